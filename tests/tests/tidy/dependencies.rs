@@ -74,12 +74,12 @@ pub(crate) fn packages() -> Vec<Package> {
         .collect()
 }
 
-/// The library with planted bugs is built from the node's sources, so it needs what the node needs,
-/// in the same words.
+/// The library with planted bugs is built from the node's sources, so it needs what the node's
+/// library needs, in the same words. A comment sets the dependencies of the commands apart.
 pub(crate) fn check_mutated(node: &str, mutated: &str) -> Vec<Finding> {
     let wanted = |manifest: &str| -> BTreeSet<String> {
         let from = manifest.split("\n[dependencies]\n").nth(1).unwrap_or_default();
-        let lines = from.lines().take_while(|line| !line.starts_with('['));
+        let lines = from.lines().take_while(|line| !line.starts_with(['[', '#']));
         lines.filter(|line| !line.is_empty()).map(str::to_owned).collect()
     };
     let (of_node, of_mutated) = (wanted(node), wanted(mutated));
