@@ -149,9 +149,9 @@ fn decode_one(
     let count = counted(batch.header.count, LEAST_RECORD, &body)?;
     room.take::<PlainRecord>(count, body.len())?;
     records.reserve(count);
-    let base = (batch.base_offset, batch.header.base_timestamp);
     for _ in 0..count {
-        let mut record = get_record(&mut body, base, room)?;
+        let mut record =
+            get_record(&mut body, batch.base_offset, batch.header.base_timestamp, room)?;
         record.timestamp_ms = batch.append_time().unwrap_or(record.timestamp_ms);
         records.push(record);
     }
@@ -182,7 +182,8 @@ fn put_record(
 
 fn get_record(
     body: &mut Bytes,
-    (base_offset, base_timestamp): (i64, i64),
+    base_offset: i64,
+    base_timestamp: i64,
     room: &mut Room,
 ) -> Result<PlainRecord, BadBatch> {
     let length =

@@ -110,7 +110,7 @@ impl OpenRecords {
 /// The same batch under other numbers: only the header changes, and the checksum over it.
 pub(crate) fn renumbered(batch: &Bytes, identity: ProducerIdentity, first_sequence: i32) -> Bytes {
     let mut bytes = BytesMut::from(&batch[..]);
-    renumber(&mut bytes, (identity.id, identity.epoch), first_sequence);
+    renumber(&mut bytes, identity.id, identity.epoch, first_sequence);
     bytes.freeze()
 }
 

@@ -182,7 +182,7 @@ async fn first_at(
     let ends_below_start = mutants::planted!("time-found-below-start");
     let mut from = if ends_below_start { 0 } else { start };
     loop {
-        let batch = shard.store().batch_at_time(at, time_ms, (from, end)).await;
+        let batch = shard.store().batch_at_time(at, time_ms, from, end).await;
         let batch = batch.map_err(|error| unread(&error))?;
         let Some(batch) = batch else { return Ok(FoundOffset::default()) };
         let epoch = batch.get(12..16).and_then(|it| it.try_into().ok()).map(i32::from_be_bytes);

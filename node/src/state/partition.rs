@@ -144,7 +144,7 @@ impl Partition {
         };
         self.note_epoch(receipt.leader_epoch);
         self.note_producer(&header, &receipt);
-        let stored = self.location(item.at, &item.batch, (&header, &receipt), at);
+        let stored = self.stamp_batch(item.at, &item.batch, &header, &receipt, at);
         self.next_offset = next_offset;
         if mutants::planted!("offset-reused") && header.record_count > 1 {
             self.next_offset -= 1;
@@ -207,11 +207,12 @@ impl Partition {
             .or_insert_with(|| Producer::starting_with(sequence.epoch, batch));
     }
 
-    fn location(
+    fn stamp_batch(
         &mut self,
         at: TopicPartition,
         batch: &Bytes,
-        (header, receipt): (&BatchHeader, &Receipt),
+        header: &BatchHeader,
+        receipt: &Receipt,
         entry: &AppendAt,
     ) -> StampedBatch {
         let base_offset = receipt.base_offset;

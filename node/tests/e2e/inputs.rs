@@ -1,4 +1,4 @@
-//! What `produce` reads: standard input however it was handed over, and what `consume` has written.
+//! Inputs of `produce`: standard input however it was handed over, and the output of `consume`.
 
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;

@@ -1,4 +1,4 @@
-//! What a node says of itself to the machine that it runs on: to a probe, and in its log.
+//! A node answers probes, and writes a log that programs can read.
 
 use std::collections::BTreeSet;
 

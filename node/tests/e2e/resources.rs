@@ -1,4 +1,4 @@
-//! What tests of one program share of a machine: its cores, by turns, and its ports.
+//! Shares the cores and the ports of a machine between the tests of one program.
 
 use std::collections::BTreeSet;
 use std::net::TcpListener;

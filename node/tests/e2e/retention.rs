@@ -1,4 +1,4 @@
-//! What retention removes, and what people hear of it.
+//! Retention removes records, and health says when they go early.
 
 use waymark_client::DeleteRecordsBefore;
 

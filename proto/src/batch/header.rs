@@ -120,7 +120,7 @@ pub fn seal(batch: &mut [u8]) {
 }
 
 /// Puts other numbers into a batch and seals it again.
-pub fn renumber(batch: &mut [u8], (id, epoch): (i64, i16), first_sequence: i32) {
+pub fn renumber(batch: &mut [u8], id: i64, epoch: i16, first_sequence: i32) {
     let mut fields = &mut batch[field::PRODUCER_ID.start..HEADER_LEN];
     fields.put_i64(id);
     fields.put_i16(epoch);

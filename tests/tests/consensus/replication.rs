@@ -1,4 +1,4 @@
-//! What survives crashes, and how a replica that lags catches up.
+//! Committed entries survive crashes, and a replica that lags catches up.
 
 use std::time::Duration;
 

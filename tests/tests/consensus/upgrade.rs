@@ -1,4 +1,4 @@
-//! How a cluster comes to new features: no program meets an entry that it does not know, whoever is
+//! A cluster activates new features: no program meets an entry that it does not know, whoever is
 //! down, slow or replaced.
 
 use std::time::Duration;

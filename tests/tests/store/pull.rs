@@ -90,7 +90,8 @@ impl Run {
         &mut self,
         follower: &ShardStore,
         manifest: &Bytes,
-        (mut most, damaged): (u32, f64),
+        mut most: u32,
+        damaged: f64,
     ) -> Result<bool, StoreError> {
         if self.rng.random_bool(0.7) {
             follower.begin_pull(manifest).await?;
@@ -147,11 +148,11 @@ impl Run {
                 _ => (None, (newer, index)),
             };
             if let Some((first, most)) = first {
-                self.pull(follower, &first.manifest, (most, 0.05)).await?;
+                self.pull(follower, &first.manifest, most, 0.05).await?;
             }
             let (taken, index) = upto;
-            if !self.pull(follower, &taken.manifest, (200, 0.05)).await? {
-                self.pull(follower, &taken.manifest, (u32::MAX, 0.0)).await?;
+            if !self.pull(follower, &taken.manifest, 200, 0.05).await? {
+                self.pull(follower, &taken.manifest, u32::MAX, 0.0).await?;
             }
             follower.install(taken.manifest.clone()).await?;
             self.installed = index;

@@ -1,4 +1,4 @@
-//! What a node removed itself needs no sync and no repair, whatever is under way with it just then,
+//! A file that a node removed needs no sync and no repair, whatever is under way with it just then,
 //! and it does not come back. A file that is missing while its topic exists is damage, for which
 //! nothing else waits.
 

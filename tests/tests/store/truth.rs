@@ -1,4 +1,4 @@
-//! What any replica of a shard must hold after each of its entries: the rows of a state that
+//! The expected content of a shard's replicas after each entry: the rows of a state that
 //! applied them in one go, and the records. Makes the entries up as they are needed.
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! What the project depends on: licences, sources, and crates that must never come in. The same
+//! Checks the dependencies: licences, sources, and crates that must never come in. The same
 //! rules stand in `deny.toml` for those who have cargo-deny; here they need no tool and no network.
 
 use std::collections::BTreeSet;

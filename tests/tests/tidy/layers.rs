@@ -1,4 +1,4 @@
-//! Who may use whom: `api → broker → consensus → storage → state → proto`, to the right only, and
+//! Checks imports: `api → broker → consensus → storage → state → proto`, to the right only, and
 //! the crates that belong to one layer. It reads paths in the code; it never resolves a name as the
 //! compiler does.
 

@@ -88,6 +88,22 @@ pub(super) enum AppendError {
     Stopped(#[from] ReplicaStopped),
 }
 
+/// Why a heartbeat got no answer of its replica.
+#[derive(Debug, Clone, thiserror::Error)]
+pub(super) enum HeartbeatError {
+    #[error(transparent)]
+    Peer(#[from] PeerError),
+    #[error(transparent)]
+    Call(#[from] Status),
+    /// The text of the peer's [`AppendError`].
+    #[error("{0}")]
+    Refused(String),
+    #[error("the peer sent an empty answer")]
+    Empty,
+    #[error("the peer did not answer in time")]
+    TimedOut,
+}
+
 /// Why segment files or a checkpoint did not come from a peer.
 #[derive(Debug, thiserror::Error)]
 pub enum PullError {

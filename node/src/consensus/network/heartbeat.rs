@@ -17,7 +17,7 @@ use waymark_proto::peer;
 use waymark_proto::peer::heartbeat_answer::Kind;
 
 use super::append::no_room_for;
-use super::error::AppendError;
+use super::error::{AppendError, HeartbeatError};
 use super::link::Link;
 use super::{PeerHandler, wire};
 use crate::mutants;
@@ -25,8 +25,7 @@ use crate::mutants;
 /// Most heartbeats in one call; more start another.
 const MOST_ITEMS: usize = 1024;
 
-/// An answer as it came, or the reason that `PeerError::Unanswered` gives.
-type HeartbeatAnswer = Result<peer::AppendAnswer, String>;
+type HeartbeatAnswer = Result<peer::AppendAnswer, HeartbeatError>;
 
 /// A heartbeat that waits for its answer.
 pub(super) struct Beat {
@@ -78,10 +77,10 @@ async fn send(link: Arc<Link>, batch: Vec<Beat>) {
         vitals: link.shared.heartbeat_info().map(wire::vitals_to),
     };
     let exchange = async {
-        let mut client = link.client(false).map_err(|error| error.to_string())?;
+        let mut client = link.client(false)?;
         let answers = client.heartbeats(link.request(request, within)).await;
-        let mut answers = answers.map_err(|status| status.to_string())?.into_inner();
-        while let Some(part) = answers.message().await.map_err(|status| status.to_string())? {
+        let mut answers = answers?.into_inner();
+        while let Some(part) = answers.message().await? {
             if let (Some(vitals), Some(host)) = (part.vitals, link.shared.host()) {
                 host.update_peer(link.node(), wire::vitals_from(vitals));
             }
@@ -89,12 +88,11 @@ async fn send(link: Arc<Link>, batch: Vec<Beat>) {
                 deliver(answer, &mut waiting);
             }
         }
-        Ok::<_, String>(())
+        Ok::<_, HeartbeatError>(())
     };
     let reason = match timeout_at(deadline, exchange).await {
-        Ok(Ok(())) => "the peer did not answer in time".to_owned(),
         Ok(Err(reason)) => reason,
-        Err(_) => "no answer in time".to_owned(),
+        Ok(Ok(())) | Err(_) => HeartbeatError::TimedOut,
     };
     for waiting in waiting.into_iter().flatten() {
         // Its caller may have given up.
@@ -110,8 +108,8 @@ fn deliver(
     let Some(waiting) = waiting.and_then(Option::take) else { return };
     let _gone = waiting.send(match answer.kind {
         Some(Kind::Answer(answer)) => Ok(answer),
-        Some(Kind::Failed(reason)) => Err(reason),
-        None => Err("an empty answer".to_owned()),
+        Some(Kind::Failed(reason)) => Err(HeartbeatError::Refused(reason)),
+        None => Err(HeartbeatError::Empty),
     });
 }
 

@@ -215,8 +215,8 @@ pub(super) struct Link {
     address: String,
     dial: Arc<dyn Dial>,
     pub(super) shared: Arc<Shared>,
-    bulk: OnceLock<Result<Channel, String>>,
-    control: OnceLock<Result<Channel, String>>,
+    bulk: OnceLock<Result<Channel, PeerError>>,
+    control: OnceLock<Result<Channel, PeerError>>,
     mux: tokio::sync::Mutex<MuxSlot>,
     beats: OnceLock<mpsc::Sender<Beat>>,
 }
@@ -235,10 +235,9 @@ impl Link {
         let slot = if bulk { &self.bulk } else { &self.control };
         let open = || {
             channel(Arc::clone(&self.dial), &self.address, Purpose::Peer)
-                .map_err(|error| error.to_string())
+                .map_err(|error| unreachable(self.node, error.to_string()))
         };
-        let channel = slot.get_or_init(open).clone();
-        let channel = channel.map_err(|reason| unreachable(self.node, reason))?;
+        let channel = slot.get_or_init(open).clone()?;
         Ok(PeerRpcClient::new(channel)
             .max_decoding_message_size(MAX_MESSAGE)
             .max_encoding_message_size(MAX_MESSAGE))
@@ -348,7 +347,7 @@ impl Link {
         let (beat, answer) = Beat::new(heartbeat, within);
         beats.send(beat).await.map_err(|_| lost("stopped".to_owned()))?;
         match timeout(within, answer).await {
-            Ok(Ok(answer)) => answer.map_err(lost),
+            Ok(Ok(answer)) => answer.map_err(|error| lost(error.to_string())),
             Ok(Err(_)) => Err(lost("the call failed".to_owned())),
             Err(_) => Err(lost(format!("no answer within {within:?}"))),
         }

@@ -99,14 +99,14 @@ pub(super) async fn replay_chain(
         };
         walk.at = start + u64::from(head.total_len);
         if !goes_on {
-            let lost = before_file(files, last.as_ref(), (candidate, start), chain_start);
+            let lost = before_file(files, last.as_ref(), candidate, start, chain_start);
             let lost = lost.await?;
             replay.lose(&lost, Some(&flush));
             all_lost.push(lost);
         }
         let next_file = chain.get(at + 1).and_then(|(_, next)| next.head);
         let next_file = next_file.filter(|(start, _)| *start == 0).map(|(_, header)| header);
-        last = Some(replay_file((walk, start), flush, next_file, replay, &mut all_lost).await?);
+        last = Some(replay_file(walk, start, flush, next_file, replay, &mut all_lost).await?);
     }
     Ok(all_lost)
 }
@@ -114,7 +114,8 @@ pub(super) async fn replay_chain(
 /// Replays one file; behind its last flush it looks for more only if the next file does not go on
 /// from there.
 async fn replay_file<'a>(
-    (mut walk, start): (FlushReader<'a>, u64),
+    mut walk: FlushReader<'a>,
+    start: u64,
     first: Flush,
     next_file: Option<FlushHeader>,
     replay: &mut Replay,
@@ -148,7 +149,8 @@ async fn replay_file<'a>(
 async fn before_file(
     files: &[Candidate],
     last: Option<&Last<'_>>,
-    (next, start): (&Candidate, u64),
+    next: &Candidate,
+    start: u64,
     ChainStart { journal, oldest }: ChainStart,
 ) -> Result<Lost, JournalError> {
     let head = next.head.map(|(_, header)| header).unwrap_or_default();

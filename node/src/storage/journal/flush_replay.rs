@@ -49,7 +49,7 @@ impl Replay {
             // An earlier recovery's finding, after which what comes is new.
             if let FrameFact::Doubt(doubt) = frame.fact {
                 self.forgets = false;
-                self.logs.entry(NODE).or_default().doubt(doubt, (location.file, self.losses));
+                self.logs.entry(NODE).or_default().doubt(doubt, location.file, self.losses);
             }
             return Ok(());
         }
@@ -64,7 +64,7 @@ impl Replay {
         });
         match &frame.fact {
             FrameFact::Entry(entry) => {
-                log.entry(entry, frame.carried, (location, losses)).map_err(|what| {
+                log.entry(entry, frame.carried, location, losses).map_err(|what| {
                     let ReplicaKey { shard, incarnation } = frame.key;
                     format!("shard {shard} incarnation {incarnation}: {what}")
                 })?
@@ -72,7 +72,7 @@ impl Replay {
             FrameFact::Vote(vote) => log.vote(*vote, location.file),
             FrameFact::Truncate(to) => log.truncate(*to),
             FrameFact::Purge(upto) => log.purge(*upto, location.file),
-            FrameFact::Doubt(doubt) => log.doubt(*doubt, (location.file, losses)),
+            FrameFact::Doubt(doubt) => log.doubt(*doubt, location.file, losses),
             FrameFact::Forget => {}
         }
         Ok(())
@@ -226,7 +226,8 @@ pub(super) fn doubts(logs: &ReplicaLogs) -> Vec<JournalFrame> {
 /// go.
 pub(super) fn settle(
     logs: &mut ReplicaLogs,
-    (frames, firsts): (&[JournalFrame], usize),
+    frames: &[JournalFrame],
+    firsts: usize,
     starts: &[u32],
     flush_at: FrameLocation,
 ) {

@@ -336,8 +336,7 @@ impl Flusher {
     async fn note(&mut self, batch: &mut FlushBatch, draft: &Draft, flush_at: FrameLocation) {
         let released = {
             let mut state = self.shared.lock();
-            let frames = (batch.frames.as_slice(), batch.firsts);
-            settle(&mut state.logs, frames, &draft.starts, flush_at);
+            settle(&mut state.logs, &batch.frames, batch.firsts, &draft.starts, flush_at);
             state.durable_to = (flush_at.file, self.at);
             state.logs.evict();
             state.queued_bytes = state.queued_bytes.saturating_sub(batch.fresh_bytes);

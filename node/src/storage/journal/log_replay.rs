@@ -91,7 +91,7 @@ impl ReplayedLog {
     }
 
     /// What an earlier recovery left in doubt.
-    pub(super) fn doubt(&mut self, doubt: Doubt, (file, losses): (u64, u32)) {
+    pub(super) fn doubt(&mut self, doubt: Doubt, file: u64, losses: u32) {
         let range = doubt.end.map_or(IndexRange::EMPTY, |last| IndexRange { first: 0, last });
         self.lose(range, false, losses);
         self.vote_doubted |= doubt.vote;
@@ -102,7 +102,8 @@ impl ReplayedLog {
         &mut self,
         entry: &LogEntry,
         carried: bool,
-        (location, losses): (FrameLocation, u32),
+        location: FrameLocation,
+        losses: u32,
     ) -> Result<(), String> {
         let LogId { index, .. } = entry.id;
         if self.purged.is_some_and(|purged| index <= purged.index) {

@@ -49,7 +49,7 @@ pub(super) async fn read(
     indexes: Range<u64>,
     max_bytes: usize,
 ) -> Result<Vec<LogEntry>, JournalError> {
-    read_under(shared, key, indexes, (max_bytes, None)).await.map(|(_, entries)| entries)
+    read_under(shared, key, indexes, max_bytes, None).await.map(|(_, entries)| entries)
 }
 
 /// Reads entries up to the first one that is missing, and the id of another entry, all of one
@@ -58,11 +58,12 @@ pub(super) async fn read_under(
     shared: &Shared,
     key: ReplicaKey,
     indexes: Range<u64>,
-    (max_bytes, anchor): (usize, Option<u64>),
+    max_bytes: usize,
+    anchor: Option<u64>,
 ) -> Result<(Option<LogId>, Vec<LogEntry>), JournalError> {
     let mut moved = None;
     for _ in 0..ATTEMPTS {
-        let (anchored, planned) = plan(shared, key, &indexes, (max_bytes, anchor));
+        let (anchored, planned) = plan(shared, key, &indexes, max_bytes, anchor);
         match fetch(key, planned).await? {
             Ok(entries) => return Ok((anchored, entries)),
             Err((id, location, file)) => {
@@ -84,7 +85,8 @@ fn plan(
     shared: &Shared,
     key: ReplicaKey,
     indexes: &Range<u64>,
-    (max_bytes, anchor): (usize, Option<u64>),
+    max_bytes: usize,
+    anchor: Option<u64>,
 ) -> (Option<LogId>, Vec<Planned>) {
     let state = shared.lock();
     let Some(log) = state.logs.replicas.get(&key) else { return (None, Vec::new()) };

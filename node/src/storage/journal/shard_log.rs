@@ -277,8 +277,7 @@ impl ShardLog {
         max_bytes: usize,
         anchor: u64,
     ) -> Result<(Option<LogId>, Vec<LogEntry>), JournalError> {
-        let limits = (max_bytes, Some(anchor));
-        read::read_under(&self.handle.shared, self.key, indexes, limits).await
+        read::read_under(&self.handle.shared, self.key, indexes, max_bytes, Some(anchor)).await
     }
 
     /// Nobody has what is missing up to here any more: the replica must be replaced. Durable on

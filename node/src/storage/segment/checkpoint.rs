@@ -297,7 +297,7 @@ pub(super) fn believed(files: &Files) -> BTreeMap<TopicPartition, PartitionSegme
         let mut partition = PartitionSegments::default();
         for extent in extents {
             let (next, bytes) = (extent.next, extent.bytes);
-            let segment = Segment::stored(extent.base, (next, bytes), extent.max_timestamp);
+            let segment = Segment::stored(extent.base, next, bytes, extent.max_timestamp);
             if let Some(last) = partition.segments.back_mut() {
                 last.sealed = true;
             }

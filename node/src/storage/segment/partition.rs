@@ -55,7 +55,7 @@ pub(super) struct Segment {
 }
 
 impl Segment {
-    pub(super) fn stored(base: i64, (next, bytes): (i64, u64), max_timestamp: i64) -> Self {
+    pub(super) fn stored(base: i64, next: i64, bytes: u64, max_timestamp: i64) -> Self {
         Self { base, next, bytes, written: bytes, durable: bytes, max_timestamp, ..Self::default() }
     }
 
@@ -88,14 +88,14 @@ impl Segment {
         for frame in self.pending.drain(..frames.min(self.pending.len())) {
             let position = self.written;
             self.written += frame.len();
-            mark(&mut self.marks, (frame.0.base_offset, position), interval);
+            mark(&mut self.marks, frame.0.base_offset, position, interval);
         }
         self.written - before
     }
 
     /// A batch was seen at a position.
     pub(super) fn saw(&mut self, offset: i64, position: u64, interval: usize) {
-        mark(&mut self.marks, (offset, position), interval);
+        mark(&mut self.marks, offset, position, interval);
     }
 
     /// The offset after the last record in the file.
@@ -126,7 +126,7 @@ impl Segment {
     }
 }
 
-fn mark(marks: &mut Vec<Mark>, (offset, position): (i64, u64), interval: usize) {
+fn mark(marks: &mut Vec<Mark>, offset: i64, position: u64, interval: usize) {
     if marks.last().is_none_or(|last| position >= last.position + interval as u64) {
         marks.push(Mark { offset, position });
     }

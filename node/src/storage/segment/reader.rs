@@ -197,7 +197,8 @@ impl ReplicaStore {
         &self,
         at: TopicPartition,
         time_ms: i64,
-        (from, to): (i64, i64),
+        from: i64,
+        to: i64,
     ) -> Result<Option<Bytes>, StoreError> {
         let segments = self.segments(at);
         let may_hold = |it: &&SegmentInfo| it.next_offset > from && it.max_timestamp >= time_ms;
