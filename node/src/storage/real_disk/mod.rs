@@ -14,6 +14,7 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use rustix::buffer::spare_capacity;
 use rustix::fs::{FallocateFlags, OFlags};
 use rustix::io::{Errno, ReadWriteFlags};
 
@@ -283,17 +284,16 @@ impl DiskFile for RealFile {
             return Ok(bytes);
         }
         self.blocking(move |this| {
-            let mut buffer = vec![0; len];
-            let mut filled = 0;
-            while filled < len {
-                match this.file.read_at(&mut buffer[filled..], offset + filled as u64) {
+            let mut buffer = Vec::with_capacity(len);
+            while buffer.len() < len {
+                let next = offset + buffer.len() as u64;
+                match rustix::io::pread(&*this.file, spare_capacity(&mut buffer), next) {
                     Ok(0) => break,
-                    Ok(count) => filled += count,
-                    Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                    Err(error) => return Err(error),
+                    Ok(_) | Err(Errno::INTR) => {}
+                    Err(error) => return Err(error.into()),
                 }
             }
-            buffer.truncate(filled);
+            buffer.truncate(len);
             Ok(buffer.into())
         })
         .await

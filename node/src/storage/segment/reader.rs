@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use tokio::task::yield_now;
 use waymark_proto::ids::TopicPartition;
 
@@ -43,9 +43,11 @@ pub(super) struct Stretch {
     pub(super) to: u64,
 }
 
-/// What a read has gathered.
+/// The batches that a read has found, as slices of the buffers in which they lie.
 struct Gathered {
-    bytes: BytesMut,
+    pieces: Vec<Bytes>,
+    /// Bytes of all pieces.
+    len: usize,
     next: i64,
     limit: i64,
     most: usize,
@@ -53,18 +55,32 @@ struct Gathered {
 
 impl Gathered {
     /// Takes a batch if it belongs; `false`: the read is over.
-    fn take(&mut self, location: BatchSpan, pieces: &[&[u8]]) -> bool {
+    fn take(&mut self, location: BatchSpan, pieces: &[Bytes]) -> bool {
         if location.next_offset <= self.next {
             return true;
         }
-        let len: usize = pieces.iter().map(|piece| piece.len()).sum();
-        let full = !self.bytes.is_empty() && self.bytes.len() + len > self.most;
-        if full || location.base_offset >= self.limit {
+        let len = pieces.iter().map(Bytes::len).sum();
+        if !self.has_room_for(len) || location.base_offset >= self.limit {
             return false;
         }
-        pieces.iter().for_each(|piece| self.bytes.put_slice(piece));
+        self.pieces.extend_from_slice(pieces);
+        self.len += len;
         self.next = location.next_offset;
         self.next < self.limit
+    }
+
+    /// The first batch fits whatever its size.
+    fn has_room_for(&self, batch_len: usize) -> bool {
+        self.len == 0 || self.len + batch_len <= self.most
+    }
+
+    /// Frame headers stand between stored batches, so several batches are copied together, once.
+    /// A single one is passed on as it is, unless it would keep a much larger buffer alive.
+    fn into_bytes(mut self) -> Bytes {
+        match self.pieces.len() {
+            1 if self.len >= STEP / 2 => self.pieces.swap_remove(0),
+            _ => self.pieces.concat().into(),
+        }
     }
 }
 
@@ -82,7 +98,7 @@ impl ReplicaStore {
         limit: i64,
         most: usize,
     ) -> Result<ReadBatches, StoreError> {
-        let mut gathered = Gathered { bytes: BytesMut::new(), next: offset, limit, most };
+        let mut gathered = Gathered { pieces: Vec::new(), len: 0, next: offset, limit, most };
         let mut more = offset < limit;
         while more {
             more = match self.offset_spec(at, gathered.next)? {
@@ -93,7 +109,8 @@ impl ReplicaStore {
                         next_offset: frame.0.next_offset,
                         max_timestamp: frame.0.max_timestamp,
                     };
-                    gathered.take(location, &[&frame.0.stamp, &frame.0.body])
+                    let stamp = Bytes::copy_from_slice(&frame.0.stamp);
+                    gathered.take(location, &[stamp, frame.0.body.clone()])
                 }),
                 Some(ReadPosition::Written(stretch)) => {
                     let before = gathered.next;
@@ -113,7 +130,7 @@ impl ReplicaStore {
                 }
             };
         }
-        Ok(ReadBatches { bytes: gathered.bytes.freeze(), next_offset: gathered.next })
+        Ok(ReadBatches { next_offset: gathered.next, bytes: gathered.into_bytes() })
     }
 
     /// Where an offset stands; `None` at the end.
@@ -153,12 +170,15 @@ impl ReplicaStore {
         let file = self.file_of_written(key).await?;
         let mut walk = FrameReader::new(file, FrameRun { from, to, first: Some(offset) }, LOOK);
         loop {
-            let room = gathered.most.saturating_sub(gathered.bytes.len()).min(STEP);
+            if walk.next_batch_len().is_some_and(|len| !gathered.has_room_for(len)) {
+                return Ok(false);
+            }
+            let room = gathered.most.saturating_sub(gathered.len).min(STEP);
             walk.look_for(room.max(LOOK));
             match walk.step().await.map_err(io_error(&self.path(key)))? {
                 FrameStep::Frame(frame) => {
                     self.saw(key, frame.location.base_offset, frame.position);
-                    if !gathered.take(frame.location, &[&frame.bytes[FRAME_OVERHEAD..]]) {
+                    if !gathered.take(frame.location, &[frame.bytes.slice(FRAME_OVERHEAD..)]) {
                         return Ok(false);
                     }
                 }

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::frame::{BatchSpan, Decoded, Head, decode};
+use super::frame::{BatchSpan, Decoded, Head, batch_len, decode};
 use super::reader::left;
+use crate::state::FRAME_OVERHEAD;
 use crate::storage::disk::DiskFile;
 
 /// What is not as it was written.
@@ -82,6 +83,12 @@ impl FrameReader {
     /// How much the next looks read, unless a frame has more.
     pub(super) fn look_for(&mut self, bytes: usize) {
         self.look = bytes;
+    }
+
+    /// The length of the next batch, if its frame's header was read already: a reader without room
+    /// for it need not fetch the rest. The length is not verified, so it may only end a read.
+    pub(super) fn next_batch_len(&self) -> Option<usize> {
+        batch_len(self.window.get(FRAME_OVERHEAD..)?)
     }
 
     pub(super) async fn step(&mut self) -> std::io::Result<FrameStep> {
