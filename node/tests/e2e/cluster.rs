@@ -291,8 +291,9 @@ impl Cluster {
         let mut folders = vec![self.path(format!("node-{node}"))];
         let mut found = Vec::new();
         while let Some(folder) = folders.pop() {
-            for entry in fs::read_dir(folder).unwrap().flatten() {
-                let (path, about) = (entry.path(), entry.metadata().unwrap());
+            // A node that runs removes files and folders meanwhile.
+            for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+                let (path, Ok(about)) = (entry.path(), entry.metadata()) else { continue };
                 if about.is_dir() {
                     folders.push(path);
                 } else if path.to_string_lossy().ends_with(ending) {

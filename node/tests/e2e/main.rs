@@ -12,6 +12,7 @@ mod examples;
 mod formation;
 mod groups;
 mod handoffs;
+mod hung_checkpoint;
 mod inputs;
 mod kafka;
 mod kafka_clients;

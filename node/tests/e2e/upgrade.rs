@@ -4,6 +4,8 @@
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::process::Command;
 use tokio::time::sleep;
 use waymark_client::{
     Client, ConfigChange, Consumer, ConsumerConfig, DeleteRecordsBefore, GroupReset, NewTopic,
@@ -12,6 +14,8 @@ use waymark_client::{
 
 use crate::cluster::{Cluster, LOOK_AGAIN, Program, assert_replicas_identical, eventually};
 use crate::delivery_log::Ledger;
+use crate::restarts::free_base_port;
+use crate::running::Running;
 
 const RECORDS: u32 = 400_000;
 /// Small, so that replicas make checkpoints on the way, each at an entry of its own.
@@ -178,4 +182,18 @@ async fn nodes_that_were_stopped_at_different_entries_are_alike_after_a_common_u
     tokio::join!(ledger.send(&producer, 0..RECORDS), stopping, administration.run(&client));
     ledger.judge(&client, RECORDS).await;
     assert_identical(&client).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the program of the first release: tests/upgrade.sh"]
+async fn a_development_cluster_of_the_first_release_names_the_command_that_finishes_its_upgrade() {
+    let (folder, port) = (tempfile::tempdir().unwrap(), free_base_port());
+    let words = format!("dev --data {} --base-port {port}", folder.path().display());
+    let mut first = Command::new(Program::FirstRelease.path());
+    let mut first = first.args(words.split(' ')).kill_on_drop(true).spawn().unwrap();
+    let health = Running::start_at(&format!("127.0.0.1:{port}"), "cluster health --wait 60s");
+    assert!(health.wait().await.0.success());
+    kill_process(Pid::from_raw(first.id().unwrap().cast_signed()).unwrap(), Signal::TERM).unwrap();
+    first.wait().await.unwrap();
+    Running::start_at("", &words).read_until("waymark cluster upgrade --finish").await;
 }

@@ -36,6 +36,8 @@ pub struct Faults {
     pub sync_errors: f64,
     /// How often a sync says yes and does nothing, 0 to 1.
     pub sync_lies: f64,
+    /// A sync of all files hides its failures, as `syncfs` does on overlayfs.
+    pub silent_sync_all: bool,
     /// Nothing may be changed, and nothing opened to change it.
     pub read_only: bool,
     /// Bytes that all files may have together.

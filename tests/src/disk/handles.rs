@@ -149,12 +149,19 @@ impl Disk for SimDisk {
     }
 
     async fn sync_all(&self) -> io::Result<()> {
-        self.sync_where(|_| true, "").await?;
+        let synced = self.sync_where(|_| true, "").await;
+        if self.tells_of_every_failure() {
+            synced?;
+        }
         let mut state = self.call()?;
         for step in std::mem::take(&mut state.name_changes) {
             set_names(&mut state.durable_names, &step);
         }
         Ok(())
+    }
+
+    fn tells_of_every_failure(&self) -> bool {
+        !self.lock().faults.silent_sync_all
     }
 
     async fn space(&self) -> io::Result<Space> {

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use waymark_node::mutants;
 use waymark_node::storage::disk::Disk;
-use waymark_node::storage::shard_store::{ShardStore, Store};
+use waymark_node::storage::shard_store::{ShardStore, Store, StoreOptions};
 use waymark_node::storage::tables::MemoryTables;
 use waymark_tests::disk::{Faults, SimDisk};
 
-use crate::model::{KEY, Logs, Op, die, open, options, simulated};
+use crate::model::{KEY, Logs, Op, die, open, open_with, options, simulated};
 
 /// A cut that was asked for, and what was applied between it and the next.
 struct Asked {
@@ -207,4 +207,55 @@ fn a_sync_that_failed_ahead_of_a_checkpoint_forbids_it() {
         disk.set_faults(Faults::default());
         shard.write_checkpoint(logs.cut(1)).await.unwrap_err();
     });
+}
+
+/// Options under which no segment is synced for its length alone.
+fn syncing_late(open_files: usize) -> StoreOptions {
+    StoreOptions { open_files, segment_sync_bytes: 1 << 20, ..options() }
+}
+
+/// Whether a checkpoint of a hundred segments succeeds although the disk has lost their bytes.
+async fn is_checkpointed_over_a_silent_failure() -> bool {
+    let disk = SimDisk::new(1);
+    let (_store, shard) = open_with(&disk, syncing_late(1000)).await.unwrap();
+    let mut logs = Logs::default();
+    for fill in 0..100 {
+        logs.apply(&shard, Op::Append { number: 0, fill, body: 1500 });
+    }
+    // Only the checkpoint's first sync fails.
+    let second = Duration::from_secs(1);
+    let silent = Faults { silent_sync_all: true, ..Faults::default() };
+    disk.set_faults(Faults {
+        sync_errors: 1.0,
+        sync_latency: second..2 * second,
+        ..silent.clone()
+    });
+    let recovering = async {
+        sleep(second / 2).await;
+        disk.set_faults(silent);
+    };
+    tokio::join!(shard.write_checkpoint(logs.cut(1)), recovering).0.is_ok()
+}
+
+#[test]
+fn many_segments_are_synced_one_by_one_where_a_sync_of_all_hides_failures() {
+    let bug = mutants::plant("silent-syncfs-trusted");
+    assert!(simulated(is_checkpointed_over_a_silent_failure()));
+    bug.set_active(false);
+    assert!(!simulated(is_checkpointed_over_a_silent_failure()));
+}
+
+#[test]
+fn a_segment_whose_handle_is_not_kept_is_synced_before_it_is_closed() {
+    let _sound = mutants::disabled();
+    for (open_files, is_synced) in [(0, true), (1, false)] {
+        simulated(async {
+            let disk = SimDisk::new(1);
+            let (_store, shard) = open_with(&disk, syncing_late(open_files)).await.unwrap();
+            disk.set_faults(Faults { sync_errors: 1.0, ..Faults::default() });
+            Logs::default().apply(&shard, Op::Append { number: 0, fill: 7, body: 700 });
+            sleep(Duration::from_secs(1)).await;
+            assert_eq!(shard.sync_failed(), is_synced, "with {open_files} open files");
+        });
+    }
 }

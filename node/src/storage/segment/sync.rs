@@ -13,6 +13,7 @@ use waymark_proto::ids::TopicPartition;
 use super::partition::{Segment, SegmentKey};
 use super::replica::{ReplicaStore, io_error};
 use super::segment_file::SegmentFile;
+use crate::mutants;
 use crate::storage::disk::{DiskFile, OpenMode};
 use crate::storage::shard_store::StoreError;
 
@@ -133,7 +134,9 @@ impl ReplicaStore {
     /// Everything written so far is durable afterwards, and every name.
     pub(super) async fn sync(&self) -> Result<(), StoreError> {
         let due = self.unsynced(1);
-        if due.len() > SINGLE_SYNCS && self.context.disk.tells_of_every_failure() {
+        let is_trusted = self.context.disk.tells_of_every_failure()
+            || mutants::planted!("silent-syncfs-trusted");
+        if due.len() > SINGLE_SYNCS && is_trusted {
             self.sync_everything().await?;
             self.note(&due);
         } else {
