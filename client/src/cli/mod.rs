@@ -49,7 +49,7 @@ pub use call::Call;
 pub use exit::{EXIT_CODES, Exit, Failure};
 pub use global::{DEFAULT_BOOTSTRAP, GlobalOptions, OutputFormat};
 pub use output::Output;
-use signals::Signals;
+pub use signals::Signals;
 
 /// How long a command may take to finish what it has begun: less than the 10 s after which
 /// containers are killed.
@@ -160,7 +160,7 @@ async fn until_interrupted(
     interrupt.cancel();
     tokio::select! {
         outcome = &mut work => outcome.map_err(|failure| failure.because_of(asked)),
-        () = signals.another() => Err(Failure::ended_by(asked)),
+        _ = signals.another() => Err(Failure::ended_by(asked)),
         () = tokio::time::sleep(ORDERLY_END) => {
             Err(Failure::new(asked, format!("not finished within {ORDERLY_END:?}")))
         }

@@ -15,7 +15,7 @@ const ONE_WISH: Duration = Duration::from_millis(500);
 
 /// The signals that ask a process to end.
 #[derive(Debug)]
-pub(super) struct Signals {
+pub struct Signals {
     interrupt: Option<Signal>,
     terminate: Option<Signal>,
     hang_up: Option<Signal>,
@@ -24,7 +24,10 @@ pub(super) struct Signals {
 impl Signals {
     /// Listens from now on. What was ignored when the process began, as under `nohup`, stays
     /// ignored.
-    pub(super) fn listen() -> io::Result<Self> {
+    ///
+    /// # Errors
+    /// When a signal handler cannot be installed.
+    pub fn listen() -> io::Result<Self> {
         let ignored = ignored();
         let listen = |kind: SignalKind| {
             let is_ignored = ignored & (1 << (kind.as_raw_value() - 1)) != 0;
@@ -38,7 +41,7 @@ impl Signals {
     }
 
     /// What the process has to end with, once it is asked to.
-    pub(super) async fn first(&mut self) -> Exit {
+    pub async fn first(&mut self) -> Exit {
         tokio::select! {
             () = received(&mut self.interrupt) => Exit::Interrupted,
             () = received(&mut self.terminate) => Exit::Terminated,
@@ -46,13 +49,13 @@ impl Signals {
         }
     }
 
-    /// Resolves when the process is asked again: called right after the first.
-    pub(super) async fn another(&mut self) {
+    /// Returns the exit code of a later signal. Call it right after [`Self::first`].
+    pub async fn another(&mut self) -> Exit {
         let first = Instant::now();
         loop {
-            self.first().await;
+            let exit = self.first().await;
             if first.elapsed() >= ONE_WISH {
-                return;
+                return exit;
             }
         }
     }

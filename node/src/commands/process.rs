@@ -1,42 +1,25 @@
 //! Signals, standard input as a lifeline, and the limit of open files of this process.
 
 use std::os::fd::AsFd;
-use std::time::Duration;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe::Receiver;
-use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::Instant;
+use waymark_client::cli::Signals;
 
 use super::CommandFailure;
-
-/// Signals so soon after the first are the same wish: a terminal tells a process and its group.
-const ONE_WISH: Duration = Duration::from_millis(500);
 
 /// Resolves when the process is asked to stop. Asked once more after that, it ends at once, with
 /// the exit code that the signal has by itself.
 pub(super) fn asked_to_stop() -> Result<impl Future<Output = ()>, CommandFailure> {
-    let listen = |kind| signal(kind).map_err(|error| CommandFailure::because("signals", error));
-    let mut interrupt = listen(SignalKind::interrupt())?;
-    let mut terminate = listen(SignalKind::terminate())?;
-    let mut asked = async move || {
-        tokio::select! {
-            _ = interrupt.recv() => SignalKind::interrupt(),
-            _ = terminate.recv() => SignalKind::terminate(),
-        }
-    };
+    let mut signals =
+        Signals::listen().map_err(|error| CommandFailure::because("signals", error))?;
     Ok(async move {
-        asked().await;
-        let first = Instant::now();
+        signals.first().await;
         tokio::spawn(async move {
-            loop {
-                let again = asked().await;
-                if first.elapsed() >= ONE_WISH {
-                    print_note!("asked to stop again: ending at once");
-                    std::process::exit(128 + again.as_raw_value());
-                }
-            }
+            let exit = signals.another().await;
+            print_note!("asked to stop again: ending at once");
+            std::process::exit(exit as i32);
         });
     })
 }

@@ -8,7 +8,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
 use tokio::time::timeout;
 
-use crate::cluster::{Cluster, PATIENCE, Program};
+use crate::cluster::{Cluster, PATIENCE, Program, eventually};
 
 /// Killed when dropped.
 pub(crate) struct Running {
@@ -27,8 +27,18 @@ impl Running {
     /// As [`Self::start`], at these addresses.
     pub(crate) fn start_at(bootstrap: &str, words: &str) -> Self {
         // What a shell runs in the background ignores signals, and so would its children.
+        Self::spawn(&["--default-signal=HUP,INT,TERM"], bootstrap, words)
+    }
+
+    /// As [`Self::start`], with SIGHUP ignored as under `nohup`.
+    pub(crate) fn start_ignoring_sighup(cluster: &Cluster, words: &str) -> Self {
+        let signals = ["--default-signal=INT,TERM", "--ignore-signal=HUP"];
+        Self::spawn(&signals, &cluster.addresses().join(","), words)
+    }
+
+    fn spawn(signal_options: &[&str], bootstrap: &str, words: &str) -> Self {
         let mut command = Command::new("env");
-        command.arg("--default-signal=HUP,INT,TERM").arg(Program::Current.path());
+        command.args(signal_options).arg(Program::Current.path());
         command.args(words.split_whitespace()).env("WAYMARK_BOOTSTRAP", bootstrap);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut process = command.kill_on_drop(true).spawn().unwrap();
@@ -85,6 +95,15 @@ impl Running {
     pub(crate) fn signal(&self, signal: Signal) {
         let process = self.process.id().and_then(|id| i32::try_from(id).ok());
         kill_process(process.and_then(Pid::from_raw).unwrap(), signal).unwrap();
+    }
+
+    /// Repeats a signal until the process has ended.
+    pub(crate) async fn signal_until_ended(&mut self, signal: Signal) {
+        eventually("the process ends", async || {
+            self.signal(signal);
+            self.process.try_wait().unwrap().ok_or("it runs")
+        })
+        .await;
     }
 
     /// Waits for its end; returns it with the rest of standard output.

@@ -8,6 +8,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::time::{Duration, sleep};
 
 use crate::cluster::Cluster;
+use crate::restarts::free_base_port;
 use crate::running::Running;
 
 fn lines(count: usize) -> String {
@@ -105,4 +106,42 @@ async fn a_member_whose_output_is_read_slowly_stays_in_its_group() {
     assert!(first.iter().chain(&rest).map(String::as_str).eq(expected.lines()), "each line once");
     reader.signal(Signal::TERM);
     assert_eq!(reader.wait().await.1, [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reader_under_nohup_reads_on_after_sighup() {
+    let cluster = Cluster::start("").await;
+    cluster.run("topic create t");
+    let mut reader = Running::start_ignoring_sighup(&cluster, "consume t");
+    for signal in [Signal::HUP, Signal::TERM] {
+        cluster.run_with("produce t", &lines(1));
+        reader.read_lines(1).await;
+        reader.signal(signal);
+    }
+    assert_eq!(code(reader.wait().await.0), Some(143));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_later_signal_ends_a_writer_that_still_waits_for_acknowledgements() {
+    let cluster = Cluster::start("[store]\nmin_free_bytes = \"16 TiB\"\n").await;
+    cluster.run("topic create t");
+    let mut writer = Running::start(&cluster, "produce t --output json");
+    writer.input.as_mut().unwrap().write_all(lines(1).as_bytes()).await.unwrap();
+    writer.read_stderr_until("t/0 takes no records").await;
+    writer.signal_until_ended(Signal::TERM).await;
+    let (ended, summary) = writer.wait().await;
+    assert_eq!(code(ended), Some(143));
+    assert_eq!(summary, [""; 0], "only the orderly end prints a summary");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sighup_stops_a_development_cluster_in_order() {
+    let folder = tempfile::tempdir().unwrap();
+    let (data, port) = (folder.path().display(), free_base_port());
+    let words = format!("dev --nodes 1 --data {data} --base-port {port}");
+    let mut cluster = Running::start_at("", &words);
+    cluster.read_until("Ready after").await;
+    cluster.signal(Signal::HUP);
+    cluster.read_until("Stopped.").await;
+    assert_eq!(code(cluster.wait().await.0), Some(0));
 }
