@@ -10,7 +10,8 @@ use super::key::ConfigError;
 pub enum OffsetReset {
     /// At the first record the log still has.
     Earliest,
-    /// After the last record; what is there already is skipped.
+    /// After the last record; what is there already is skipped. When the committed offset is below
+    /// the log's start, reading goes on at the oldest record instead.
     #[default]
     Latest,
     /// Nowhere: the application gets [`crate::Error::NoOffset`] and decides.
@@ -243,6 +244,13 @@ impl ConsumerConfig {
     #[must_use]
     pub fn fetch_bytes(self, bytes: usize) -> Self {
         self.fetch_max_bytes(bytes)
+    }
+
+    /// Sets `max.partition.fetch.bytes`.
+    #[must_use]
+    pub fn max_partition_fetch_bytes(mut self, bytes: usize) -> Self {
+        self.partition_fetch_bytes = bytes;
+        self
     }
 
     /// Sets `max.poll.records`.

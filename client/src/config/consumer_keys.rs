@@ -19,7 +19,7 @@ pub const CONSUMER_KEYS: &[Key<ConsumerConfig>] = &[
         name: "auto.offset.reset",
         value_type: ValueType::Word(&["earliest", "latest", "none"]),
         default: "latest",
-        doc: "where to begin without a committed offset, and after one that the log does not have",
+        doc: "where to begin without a committed offset, and after one that the log does not have; latest goes on at the oldest record when the committed offset is below the log's start",
         set: |config, value| {
             config.auto_offset_reset = match value.text().as_str() {
                 "earliest" => OffsetReset::Earliest,

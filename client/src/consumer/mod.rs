@@ -47,10 +47,10 @@ pub use subscription::Subscription;
 
 use self::core::ConsumerCore;
 use crate::client::Client;
-use crate::config::{AutoCommit, CommitAfter, ConsumerConfig};
+use crate::config::{AutoCommit, CommitAfter, ConsumerConfig, OffsetReset};
 use crate::error::{Error, Result};
 use crate::record::{ConsumerRecord, TopicPartition};
-use commit::{CommitCause, Committer};
+use commit::{CommitCause, Committer, OffsetsToCommit};
 use driver::Driver;
 use membership::Handle;
 use membership_status::MembershipStatus;
@@ -180,9 +180,14 @@ impl Consumer {
         for (at, _, offset) in assignment.iter_mut().filter(|(_, _, offset)| offset.is_some()) {
             *offset = starts.get(at).copied();
         }
+        let uncommitted = self.starts_to_commit(start, starts).await?;
         self.assigned_by_hand()?;
         let mut state = self.core.shared.lock();
         state.assign(assignment);
+        if !uncommitted.is_empty() {
+            // Under the lock, so that it cannot overtake a commit of the first records.
+            drop(self.core.committer.submit(uncommitted, CommitCause::Auto));
+        }
         if let StartAt::Offset(offset) = start {
             for at in &fresh {
                 state.seek(at, offset)?;
@@ -191,6 +196,24 @@ impl Consumer {
         drop(state);
         self.core.shared.changed.notify_one();
         Ok(())
+    }
+
+    /// Returns the start offsets that `latest` chose, if commits are automatic. Without a commit, a
+    /// restart before the first record would begin at a later end and skip records.
+    async fn starts_to_commit(
+        &self,
+        start: StartAt,
+        starts: BTreeMap<TopicPartition, i64>,
+    ) -> Result<OffsetsToCommit> {
+        let config = &self.core.config;
+        let commits = config.group_id.is_some() && config.auto_commit != AutoCommit::Disabled;
+        let latest = start == StartAt::Committed && config.auto_offset_reset == OffsetReset::Latest;
+        if !commits || !latest || starts.is_empty() {
+            return Ok(OffsetsToCommit::new());
+        }
+        let known = self.core.committed(starts.keys().cloned().collect()).await?;
+        let new = starts.into_iter().filter(|(at, _)| !known.contains_key(at));
+        Ok(new.map(|(at, offset)| (at, offset.into())).collect())
     }
 
     fn assigned_by_hand(&self) -> Result<()> {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::client::Client;
 use crate::config::{ConsumerConfig, OffsetReset};
-use crate::error::{Error, ErrorCode, Result};
+use crate::error::{Error, ErrorCode, Result, RetryClass, ServerError};
 use crate::record::{OffsetAndMetadata, OffsetAndTimestamp, OffsetSpec, TopicPartition};
 use crate::retry::Repeat;
 use crate::rpc;
@@ -100,8 +100,8 @@ pub(super) async fn by_policy(
     Ok(found.into_iter().map(|(at, offset)| (at, Ok(offset))).collect())
 }
 
-/// The end; but a partition whose very first record is younger than the group did not exist, or was
-/// empty, when the group began to read: nothing of it is old, so nothing of it is skipped.
+/// Returns the end of each partition, or 0 if its first record was appended after the group was
+/// created: such a partition holds no old records to skip.
 async fn latest(
     client: &Client,
     config: &ConsumerConfig,
@@ -121,11 +121,42 @@ async fn latest(
         Err(error) if error.is(ErrorCode::GroupNotFound) => return Ok(starts),
         Err(error) => return Err(error),
     };
-    let since = list_offsets(client, &written, OffsetSpec::AtTime(began)).await?;
-    starts.extend(
-        since.into_iter().filter_map(|(at, first)| Some((at, first.filter(|it| *it == 0)?))),
-    );
+    let appended = first_append_times(client, group, &written).await?;
+    let others: Vec<_> = written.into_iter().filter(|at| !appended.contains_key(at)).collect();
+    let new = appended.into_iter().filter(|(_, time_ms)| *time_ms >= began);
+    starts.extend(new.map(|(at, _)| (at, 0)));
+    // Without an append time, the producer's timestamp is the best estimate.
+    let since = list(client, &others, OffsetSpec::AtTime(began)).await?;
+    starts.extend(since.into_iter().filter(|(_, first)| *first == 0));
     Ok(starts)
+}
+
+/// Returns when offset 0 of each partition was appended, Unix ms. Only the group's lag reports an
+/// append time to readers, so the answer leaves out partitions that no member owns.
+async fn first_append_times(
+    client: &Client,
+    group: &str,
+    partitions: &[TopicPartition],
+) -> Result<BTreeMap<TopicPartition, i64>> {
+    let lag = client.admin().group_lag([group]).await?.pop();
+    let lag = lag.ok_or_else(|| Error::protocol("a group that was asked for has no answer"))??;
+    let mut times = BTreeMap::new();
+    let uncommitted = lag.partitions.into_iter().filter(|it| it.committed.is_none());
+    for partition in uncommitted.filter(|it| partitions.contains(&it.at)) {
+        let Some(records) = partition.records else {
+            // A guess could skip records, so the caller has to ask again.
+            let (code, subject) = (ErrorCode::NoLeader, partition.at.to_string());
+            let silent = ServerError::new(code, RetryClass::Retry, "no leader answered", &subject);
+            return Err(Error::Refused(Arc::new(silent)));
+        };
+        if let Some(age) =
+            partition.behind.filter(|_| records > 0 && partition.log_start == Some(0))
+        {
+            let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
+            times.insert(partition.at, lag.measured_time_ms.saturating_sub(age_ms));
+        }
+    }
+    Ok(times)
 }
 
 /// Each partition's first record, in offset order, at or after a time; `None` where there is none.

@@ -125,7 +125,7 @@ pub(super) struct ConsumerState {
     /// have still.
     left_in_hand: BTreeSet<TopicPartition>,
     failures: VecDeque<Error>,
-    /// For the listener of a subscription, which membership tells.
+    /// For the listener of a subscription, or else for `Consumer::take_notices`.
     notices: Vec<Notice>,
     /// Why nothing will ever come again; told at every call.
     ended: Option<Error>,

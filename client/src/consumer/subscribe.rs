@@ -6,6 +6,7 @@ use tokio::time::Instant;
 
 use super::membership::{self, RebalanceListener};
 use super::membership_status::GroupMetadata;
+use super::notice::Notice;
 use super::subscription::Subscription;
 use super::{Consumer, far_away};
 use crate::error::{Error, Result};
@@ -106,6 +107,16 @@ impl Consumer {
     #[must_use]
     pub fn is_starting(&self) -> bool {
         self.core.standing.is_starting()
+    }
+
+    /// Takes the notices since the last call, at most 100, of a consumer without a subscription. A
+    /// subscribed consumer returns none: it passes them to [`RebalanceListener::noticed`].
+    #[must_use]
+    pub fn take_notices(&self) -> Vec<Notice> {
+        if self.core.standing.is_subscribed() {
+            return Vec::new();
+        }
+        self.core.shared.lock().take_notices()
     }
 
     /// Who this consumer is in its group. `None` without a subscription.

@@ -3,7 +3,7 @@
 use rustix::process::Signal;
 use serde_json::Value;
 use tokio::time::{Duration, timeout};
-use waymark_client::{ConsumerConfig, OffsetReset};
+use waymark_client::{ConsumerConfig, Error, Notice, OffsetReset};
 
 use crate::cluster::{Cluster, PATIENCE, eventually};
 use crate::commands::waymark;
@@ -33,7 +33,7 @@ async fn a_reader_that_begins_at_the_end_misses_nothing_that_comes_later() {
     cluster.run_with("produce a-2", "in a new topic\n");
     assert_eq!(second.read_lines(1).await, ["in a new topic"]);
     cluster.run("topic delete a-1");
-    second.read_stderr_until("a-1").await;
+    second.read_stderr_until(r#"topic "a-1" was deleted"#).await;
     cluster.run_with("produce a-2", "after another one was deleted\n");
     assert_eq!(second.read_lines(1).await, ["after another one was deleted"]);
 }
@@ -94,6 +94,7 @@ async fn an_offset_that_is_not_there_is_told() {
     let ran = waymark(&cluster, "consume t --from 500 -n 1", "");
     let reported = String::from_utf8_lossy(&ran.stderr);
     assert!(reported.contains("t/0 has no offset 500"), "{reported}");
+    assert!(reported.contains("reading goes on at offset 0"), "{reported}");
     assert_eq!(ran.stdout, b"1\n");
 }
 
@@ -117,8 +118,54 @@ async fn what_retention_took_from_a_group_is_counted_and_the_rest_is_read() {
     let lag = json(&cluster, "offsets show g")["total_lag"].as_u64().unwrap();
     assert_eq!(lag, 4_200 - start);
     assert!(cluster.run("group lag g").contains(&lag.to_string()));
+    // The first reader is no member and commits nothing.
+    for words in ["consume t --group g --partition 0", "consume t --group g"] {
+        let mut reader = Running::start(&cluster, &format!("{words} {LATEST}"));
+        assert_eq!(reader.read_lines(1).await, [format!("{start:0100}")]);
+        let reported = reader.read_stderr_until("removed before they were read").await;
+        assert!(reported.contains(&format!("{} records", start - 100)), "{reported}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_partition_is_read_from_its_start_although_its_timestamps_are_old() {
+    let cluster = Cluster::start("").await;
+    cluster.run("topic create t");
+    cluster.run_with("produce t", "before the group\n");
+    let reader = format!("consume t --group g -e {LATEST}");
+    assert_eq!(cluster.run(&reader), "");
+    cluster.run("topic alter t --partitions 2");
+    let record = r#"{"partition":1,"timestamp_ms":1577836800000,"value":"of 2020"}"#;
+    cluster.run_with("produce t --input json", record);
     let mut reader = Running::start(&cluster, &format!("consume t --group g {LATEST}"));
-    assert_eq!(reader.read_lines(1).await, [format!("{start:0100}")]);
-    let reported = reader.read_stderr_until("removed before they were read").await;
-    assert!(reported.contains(&format!("{} records", start - 100)), "{reported}");
+    assert_eq!(reader.read_lines(1).await, ["of 2020"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reader_of_named_partitions_commits_the_end_at_which_it_begins() {
+    let cluster = Cluster::start("").await;
+    cluster.run("topic create t");
+    cluster.run_with("produce t", "old\n");
+    let reader = format!("consume t --partition 0 --group g --commit -e {LATEST}");
+    assert_eq!(cluster.run(&reader), "");
+    cluster.run_with("produce t", "between\n");
+    assert_eq!(cluster.run(&reader), "between\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_deleted_topic_is_a_notice_and_the_last_one_is_an_error() {
+    let cluster = Cluster::start("").await;
+    cluster.run("topic create a b");
+    let consumer = cluster.client().await.consumer(ConsumerConfig::default()).unwrap();
+    consumer.assign([("a", 0), ("b", 0)]).await.unwrap();
+    for topic in ["a", "b"] {
+        cluster.run_with(&format!("produce {topic}"), "read\n");
+        timeout(PATIENCE, consumer.recv()).await.expect("a record").unwrap();
+    }
+    cluster.run("topic delete a");
+    let notice = eventually("a notice comes", async || consumer.take_notices().pop().ok_or("none"));
+    assert_eq!(notice.await, Notice::TopicDeleted { topic: "a".into() });
+    cluster.run("topic delete b");
+    let error = timeout(PATIENCE, consumer.recv()).await.expect("an error").unwrap_err();
+    assert!(matches!(&error, Error::UnknownTopic { topic, .. } if &**topic == "b"), "{error}");
 }

@@ -18,6 +18,8 @@ use super::exit::{Exit, Failure};
 use super::offset_arg::OffsetArg;
 use super::reach::warn_unreachable;
 use crate::client::Client;
+use crate::config::OffsetReset;
+use crate::consumer::Consumer;
 use crate::record::{OffsetSpec, TopicPartition};
 use partitions::{ends, partitions};
 use reader::{Reader, ended};
@@ -43,8 +45,12 @@ pub(super) async fn run(
     if let OffsetArg::Offset(offset) = from {
         warn_out_of_range(&client, &partitions, offset).await?;
     }
+    let latest = from == OffsetArg::Committed && config.auto_offset_reset == OffsetReset::Latest;
     let consumer = client.consumer(config)?;
     consumer.assign_from(partitions, from.start(now_ms)).await?;
+    if latest && arguments.commits() {
+        commit_starts(&consumer).await?;
+    }
     let mut reader = Reader::new(consumer, arguments, ends);
     let read = reader.read(context).await;
     // What was printed is committed even where reading failed or the pipe was closed, or it would
@@ -55,8 +61,17 @@ pub(super) async fn run(
     ended(context)
 }
 
-/// An offset that the log does not have is answered by `auto.offset.reset`; whoever has mistyped it
-/// should know.
+/// Commits the positions of partitions without a committed offset. Otherwise a restart before the
+/// first record would begin at a later end and skip records.
+async fn commit_starts(consumer: &Consumer) -> Result<(), Failure> {
+    let known = consumer.committed(consumer.assignment()).await?;
+    let new = consumer.assignment().into_iter().filter(|at| !known.contains_key(at));
+    let starts = new.filter_map(|at| consumer.position(at.clone()).ok().map(|offset| (at, offset)));
+    Ok(consumer.commit_offsets(starts).await?)
+}
+
+/// Names the offsets that exist, because the user may have mistyped this one. The consumer's notice
+/// then names the offset where reading goes on.
 async fn warn_out_of_range(
     client: &Client,
     partitions: &[TopicPartition],
@@ -70,7 +85,7 @@ async fn warn_out_of_range(
         if !(first..=end).contains(&offset) {
             let at = &start.at;
             print_note!(
-                "{at} has no offset {offset}: its log begins at {first} and ends before {end}; reading goes on where auto.offset.reset says"
+                "{at} has no offset {offset}: its log begins at {first} and ends before {end}"
             );
         }
     }

@@ -14,7 +14,7 @@ use super::super::exit::{Exit, Failure};
 use super::super::format::JsonRecord;
 use super::arguments::ConsumeArguments;
 use crate::consumer::Consumer;
-use crate::error::Error;
+use crate::error::{Error, ErrorCode};
 use crate::record::{ConsumerRecord, OffsetAndMetadata, TopicPartition};
 
 /// How long one look for records waits before it looks at the end and the clock.
@@ -91,6 +91,7 @@ impl Reader {
                 () = &mut abandoned => return Err(Failure::from(io::Error::from(ErrorKind::BrokenPipe))),
                 () = context.interrupt.cancelled() => return Ok(()),
             };
+            self.print_notices();
             let mut next = PrintedOffsets::new();
             for record in &records {
                 if self.is_enough() || !self.wants(record) {
@@ -109,7 +110,15 @@ impl Reader {
                 return Ok(());
             }
         }
+        self.print_notices();
         Ok(())
+    }
+
+    /// A reader that is no member has no listener to print them.
+    fn print_notices(&self) {
+        for notice in self.consumer.take_notices() {
+            print_note!("{notice}");
+        }
     }
 
     /// Hands on what is gathered, after which it counts as printed. While whoever reads it takes
@@ -193,6 +202,13 @@ impl Reader {
                 if !self.arguments.quiet {
                     print_note!("not committed: {error}");
                 }
+                Ok(())
+            }
+            // A deleted topic does not end the reading of the others.
+            Err(error)
+                if self.arguments.pattern.is_some() && error.is(ErrorCode::TopicNotFound) =>
+            {
+                print_note!("not committed: {error}");
                 Ok(())
             }
             outcome => Ok(outcome?),

@@ -7,7 +7,7 @@ use crate::consumer::notice::Notice;
 use crate::error::{Error, Result};
 use crate::record::{OffsetAndMetadata, TopicPartition};
 
-/// Notices that are kept where there is no subscription, and so nobody to be told.
+/// Bounds the notices of an application that has no subscription and never takes them.
 const MOST_NOTICES: usize = 100;
 
 impl Assigned {
@@ -124,7 +124,7 @@ impl ConsumerState {
         }
     }
 
-    /// For the listener, as soon as membership looks.
+    /// Keeps a notice until the membership task or the application takes it.
     pub(in crate::consumer) fn push_notice(&mut self, notice: Notice) {
         if self.notices.len() < MOST_NOTICES {
             self.notices.push(notice);
