@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use waymark_client::{
-    AutoCommit, CommitAfter, Consumer, ConsumerConfig, ConsumerRecord, Error, ErrorCode,
+    AutoCommit, CommitAfter, Consumer, ConsumerConfig, ConsumerRecord, Error, ErrorCode, Notice,
     OffsetReset, OwnedPartition, ProducerConfig, ProducerRecord, RebalanceContext,
     RebalanceListener, Subscription, async_trait,
 };
@@ -89,6 +89,7 @@ fn committed(fake: &Fake, partition: i32) -> Option<i64> {
 #[derive(Debug, Default)]
 struct Diary {
     lines: Mutex<Vec<String>>,
+    notices: Mutex<Vec<Notice>>,
     hold_revoked: Option<Arc<tokio::sync::Semaphore>>,
     commit_revoked: bool,
     seek_to: Option<i64>,
@@ -129,6 +130,10 @@ impl RebalanceListener for Diary {
 
     async fn lost(&self, _: &RebalanceContext, partitions: &[OwnedPartition]) {
         self.write("lost", partitions);
+    }
+
+    async fn noticed(&self, notice: &Notice) {
+        self.notices.lock().push(notice.clone());
     }
 }
 
@@ -368,6 +373,20 @@ async fn a_coordinator_that_only_talks_has_not_heard_the_member() {
         fake.remind(&member);
     }
     assert_eq!(diary.read(), ["assigned 0", "lost 0"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_listener_hears_that_a_slow_member_was_expelled() {
+    let fake = filled(1, 2).await;
+    let limit = Duration::from_secs(3);
+    let (consumer, diary) =
+        with_diary(&fake, config().max_poll_interval(limit), Diary::default()).await;
+    next(&consumer).await;
+    tokio::time::sleep(limit + Duration::from_secs(1)).await;
+    fake.expel(&id(&consumer));
+    fake.until(|_| !diary.notices.lock().is_empty()).await;
+    assert_eq!(*diary.notices.lock(), [Notice::TooSlow { group: GROUP.into(), limit }]);
+    assert_eq!(next(&consumer).await.offset, 0, "it joins again");
 }
 
 #[tokio::test(start_paused = true)]
@@ -688,6 +707,21 @@ async fn progress_is_told_apart_from_the_heartbeat() {
     let _ = waiting.await;
     tokio::time::sleep(beats).await;
     assert!(last(&fake).is_some(), "a cancelled wait is no wait");
+}
+
+#[tokio::test]
+async fn latest_commits_its_start_before_any_record_with_and_without_a_subscription() {
+    for subscribes in [true, false] {
+        let fake = Fake::start(1);
+        let config = config().enable_auto_commit(AutoCommit::After(CommitAfter::Each));
+        let consumer = consumer(&fake, 1, config.auto_offset_reset(OffsetReset::Latest)).await;
+        if subscribes {
+            consumer.subscribe([TOPIC]).await.unwrap();
+        } else {
+            consumer.assign([(TOPIC, 0)]).await.unwrap();
+        }
+        fake.until(|inner| inner.committed.get(&(GROUP.to_owned(), 0)) == Some(&0)).await;
+    }
 }
 
 #[tokio::test]

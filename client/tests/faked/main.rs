@@ -24,6 +24,7 @@ macro_rules! not_in_the_box {
 
 #[cfg(feature = "cli")]
 mod commands;
+mod connecting;
 mod consume;
 mod deletion;
 mod fake_node;

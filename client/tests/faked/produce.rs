@@ -80,6 +80,24 @@ async fn a_batch_that_is_too_large_for_the_topic_arrives_in_parts() {
 }
 
 #[tokio::test]
+async fn the_producer_remembers_the_limit_of_a_refused_batch() {
+    const LIMIT: usize = 500;
+    let config = ProducerConfig::default().linger(Duration::from_secs(60));
+    let (fake, producer) = started(1, config.compression(Compression::None)).await;
+    fake.lock().max_batch_bytes = Some(LIMIT);
+    let mut refused = Vec::new();
+    for _ in 0..2 {
+        for _ in 0..8 {
+            drop(producer.send(record(&"v".repeat(100))).await.unwrap());
+        }
+        producer.flush().await.unwrap();
+        refused.push(fake.lock().arrived.drain(..).any(|(_, batch)| batch.len() > LIMIT));
+    }
+    assert_eq!(refused, [true, false]);
+    in_order(&fake, 16);
+}
+
+#[tokio::test]
 async fn a_node_that_asks_for_quiet_is_sent_nothing_meanwhile() {
     let (fake, producer) = started(1, at_once()).await;
     fake.lock().throttle_ms = 300;

@@ -12,7 +12,8 @@ use waymark_proto::v1;
 use waymark_proto::v1::cluster_service_client::ClusterServiceClient;
 use waymark_proto::v1::topic_service_client::TopicServiceClient;
 
-use crate::cluster::{Cluster, NODES, PATIENCE};
+use crate::cluster::{Cluster, NODES, PATIENCE, eventually};
+use crate::running::Running;
 
 const MANY: i32 = 1_000;
 /// What a healthy machine needs is a fiftieth of it.
@@ -144,4 +145,22 @@ async fn health_is_told_by_the_name_of_each_service_and_taken_back_when_a_node_s
     assert_eq!(first.status(), ServingStatus::Serving);
     let (_, last) = tokio::join!(cluster.stop(2), watched.message());
     assert_eq!(last.unwrap().unwrap().status(), ServingStatus::NotServing);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_are_ready_while_the_first_topic_of_another_replication_factor_is_created() {
+    let mut cluster = Cluster::start("").await;
+    create(cluster.connect(1), "triple", 1, 3).await;
+    // The new shards of a node that is down stay uninitialized, so a drop of readiness would last.
+    cluster.stop(3).await;
+    let words = "topic create single --partitions 3 --replication-factor 1";
+    let _creating = Running::start(&cluster, words);
+    eventually("the catalog has the topic", async || {
+        let topics = cluster.run("topic list");
+        if topics.contains("single") { Ok(()) } else { Err(topics) }
+    })
+    .await;
+    // The health service follows the node's state only a few times a second.
+    sleep(Duration::from_secs(1)).await;
+    cluster.ready().await;
 }

@@ -63,6 +63,8 @@ pub struct Inner {
     pub faults: VecDeque<Fault>,
     /// Every batch that arrived: partition and bytes.
     pub arrived: Vec<(i32, Bytes)>,
+    /// A larger batch is refused with this limit.
+    pub max_batch_bytes: Option<usize>,
     /// While set, batches wait unanswered.
     pub held: bool,
     pub committed: BTreeMap<(String, i32), i64>,

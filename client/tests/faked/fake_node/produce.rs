@@ -84,6 +84,11 @@ impl Inner {
         if batch.topic_id != self.made_anew.unwrap_or(TOPIC_ID).as_slice() {
             return Ok(Some(refuse(failure(Code::NoLeader, Class::Reroute))));
         }
+        if let Some(limit) = self.max_batch_bytes.filter(|limit| batch.batch.len() > *limit) {
+            let mut too_large = failure(Code::BatchTooLarge, Class::Fix);
+            too_large.limit = Some(limit.try_into().unwrap());
+            return Ok(Some(refuse(too_large)));
+        }
         match self.faults.pop_front() {
             Some(Fault::Refuse(code, class)) => return Ok(Some(refuse(failure(code, class)))),
             Some(Fault::Break) => return Err(Status::unavailable("planned")),
