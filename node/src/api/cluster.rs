@@ -15,7 +15,7 @@ use waymark_proto::v1::cluster_service_client::ClusterServiceClient;
 use waymark_proto::v1::cluster_service_server::ClusterService;
 
 use super::Api;
-use super::admin::{Problem, Topic};
+use super::admin::Problem;
 use super::call::CallContext;
 use super::convert::cluster::{
     cluster_bytes, features, limits, no_metadata, node, node_number, node_status, state_verdict,
@@ -261,14 +261,17 @@ impl Api {
         let version = *self.admin().metadata_version().borrow();
         let topics = if all {
             let topics = self.admin().topics("", ALL).await?;
-            topics.iter().map(|topic| self.whole(topic)).collect()
+            let locate = self.admin().locator();
+            topics.iter().map(|topic| topic_metadata(topic, locate(topic.id))).collect()
         } else {
             if named.len() > MAX_ITEMS {
                 let message = format!("at most {MAX_ITEMS} topics");
                 return Err(refuse(FailureCode::RequestTooLarge, message));
             }
-            let each = self.each_named(named).await.into_iter().map(|topic| match topic {
-                Ok(topic) => self.whole(&topic),
+            let topics = self.each_named(named).await;
+            let locate = self.admin().locator();
+            let each = topics.into_iter().map(|topic| match topic {
+                Ok(topic) => topic_metadata(&topic, locate(topic.id)),
                 Err((given, failure)) => no_metadata(given, failure),
             });
             each.collect()
@@ -280,10 +283,6 @@ impl Api {
             topics,
             ..v1::GetMetadataResponse::default()
         })
-    }
-
-    fn whole(&self, topic: &Topic) -> v1::TopicMetadata {
-        topic_metadata(topic, self.admin().locations(topic.id))
     }
 }
 

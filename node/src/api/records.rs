@@ -53,7 +53,10 @@ impl RecordService for Api {
         let given = optional("partition", request.partition).map_err(whole_call)?;
         let keyless = self.partition_for_keyless(&topic);
         let groups = by_partition(&request.records, given, topic.partitions, keyless);
-        let parts: Vec<_> = groups.iter().map(|group| part(&request, &topic, group)).collect();
+        let parts: Vec<_> = groups
+            .iter()
+            .map(|(partition, records)| part(&request, &topic, *partition, records))
+            .collect();
         let each = parts.iter().map(|part| self.append_part(&topic, part, call.deadline));
         let mut appended = join_all(each).await;
         ask_leaders(self, &call, &parts, &mut appended, |channel, parts| {
@@ -120,12 +123,12 @@ impl RecordService for Api {
 fn part(
     request: &v1::AppendRequest,
     topic: &Topic,
-    group: &(i32, Vec<usize>),
+    partition: i32,
+    records: &[usize],
 ) -> v1::AppendRequest {
-    let (partition, records) = group;
     v1::AppendRequest {
         topic: Some(topic_ref(topic)),
-        partition: Some(*partition),
+        partition: Some(partition),
         records: records.iter().filter_map(|at| request.records.get(*at).cloned()).collect(),
         ..request.clone()
     }

@@ -310,6 +310,9 @@ pub trait ClusterAdmin: Send + Sync + Debug + 'static {
     /// Where the partitions of a topic live, in order.
     fn locations(&self, topic: TopicId) -> Vec<PartitionLocation>;
 
+    /// As [`ClusterAdmin::locations`], for all topics of a request: it reads the shards only once.
+    fn locator(&self) -> Box<dyn Fn(TopicId) -> Vec<PartitionLocation> + '_>;
+
     /// Where the partitions of topics stand, as their leaders tell: those that answer before the
     /// deadline, and in any case soon.
     async fn statuses(

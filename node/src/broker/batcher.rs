@@ -240,14 +240,15 @@ async fn drive(core: Weak<BrokerCore>, shard: ShardId, batcher: Arc<ShardBatcher
         // Before anything is taken: what waits can still be withdrawn.
         let replica = alive.writable(shard, &mut held).await;
         if let Some(taken) = batcher.take(&alive.options) {
-            send(&alive, (shard, replica), &batcher, taken).await;
+            send(&alive, shard, replica, &batcher, taken).await;
         }
     }
 }
 
 async fn send(
     core: &Arc<BrokerCore>,
-    (shard, replica): (ShardId, Result<Shard, Failure>),
+    shard: ShardId,
+    replica: Result<Shard, Failure>,
     batcher: &Arc<ShardBatcher>,
     taken: Vec<QueuedBatch>,
 ) {

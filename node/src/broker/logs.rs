@@ -128,6 +128,10 @@ pub trait RecordLogs: Send + Sync + Debug + 'static {
     /// overtake it.
     fn append(&self, batch: Append) -> Result<Appending, Failure>;
 
+    /// Waits, after an append was refused for overload, until a batch of this size would fit. It
+    /// reserves nothing: the next append may be refused too.
+    async fn until_room(&self, bytes: usize);
+
     /// Returns once what is read here is as new as asked for.
     ///
     /// # Errors

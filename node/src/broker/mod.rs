@@ -10,6 +10,7 @@
 //! | `startup` | what a node waits for that has no catalog yet |
 //! | `batcher` | coalescing: small batches of a shard travel in one entry |
 //! | `records` | appending and reading |
+//! | `admission` | the limit on bytes that wait for the disks |
 //! | `disk_full` | what becomes of records while disks are full |
 //! | `topics` | finding and changing topics, and their way through the shards |
 //! | `offsets` | places in partitions, and what groups have committed |
@@ -24,6 +25,7 @@
 //! | `refusal` | the state's words as failures |
 
 pub mod admin;
+mod admission;
 mod batch_validation;
 mod batcher;
 mod change_notifier;

@@ -1,7 +1,4 @@
-//! Appending and reading, as the services ask for it. Owns admission by bytes and the waiting of
-//! readers.
-
-use std::sync::atomic::Ordering;
+//! Appending and reading, as the services ask for it. Owns the waiting of readers.
 
 use async_trait::async_trait;
 use futures::FutureExt;
@@ -22,7 +19,6 @@ use super::refusal::{
 use super::stats::FetchWait;
 use super::{Broker, BrokerCore, batch_validation};
 use crate::consensus::{OutcomeLost, ProposeError, Shard};
-use crate::coverage_marks::mark;
 use crate::mutants;
 use crate::state::batch::{BatchHeader, stamp};
 use crate::state::command::ProduceItem;
@@ -34,8 +30,6 @@ use crate::storage::shard_store::StoreError;
 const PRODUCER_IDS: i32 = 1000;
 /// Producers of a partition that an operator is shown.
 const MOST_PRODUCERS: usize = 10_000;
-/// Pause that a refusal for want of room asks for, ms.
-const OVERLOAD_PAUSE_MS: i32 = 20;
 
 fn log_start(shard: &Shard, at: TopicPartition) -> Option<i64> {
     shard.read(|state| state.partition(at).map(|view| view.log_start))
@@ -50,28 +44,6 @@ struct AcceptedBatch {
 }
 
 impl BrokerCore {
-    /// Whether one more batch of this many bytes may wait; if so they are counted. A node at rest
-    /// takes any batch.
-    fn admit(&self, bytes: usize) -> Result<(), Failure> {
-        let before = self.pending.fetch_add(bytes, Ordering::Relaxed);
-        if before == 0 || self.waiting_bytes(before) + bytes <= self.options.pending_bytes {
-            return Ok(());
-        }
-        self.pending.fetch_sub(bytes, Ordering::Relaxed);
-        mark!("overloaded");
-        let mut failure = failure(FailureCode::Overloaded, "too many bytes wait for the disks");
-        failure.retry_after_ms = OVERLOAD_PAUSE_MS;
-        Err(failure)
-    }
-
-    /// Bytes that this node holds until its disks have taken them (S8). Batches that wait for their
-    /// outcome are in the journal's queue too, beside those that other leaders sent: only the
-    /// larger of the two counts.
-    pub(super) fn waiting_bytes(&self, pending: usize) -> usize {
-        let storage = self.consensus.waiting_bytes();
-        pending.max(storage.journal) + storage.segments
-    }
-
     /// Where the partition of a read stands, if its caller has the same log.
     fn check_read(&self, shard: &Shard, at: &ReadAt) -> Result<Watermarks, Failure> {
         let (seen, ended) = shard.read(|state| {
@@ -304,6 +276,10 @@ impl RecordLogs for Broker {
             })
         };
         Ok(outcome.boxed())
+    }
+
+    async fn until_room(&self, bytes: usize) {
+        self.core.until_room(bytes).await;
     }
 
     async fn freshen(&self, at: TopicPartition, asked: &Freshness) -> Result<(), Failure> {

@@ -8,7 +8,8 @@ use waymark_proto::ids::{NodeId, ShardId, TopicPartition};
 
 use super::BrokerCore;
 use super::refusal::{failure, no_leader, unfollowed, unproposed};
-use crate::consensus::{ProposeError, Shard};
+use crate::consensus::{Leadership, ProposeError, Shard};
+use crate::mutants;
 use crate::state::Catalog;
 use crate::state::catalog::TopicPhase;
 
@@ -16,6 +17,38 @@ use crate::state::catalog::TopicPhase;
 const CONFIRM_PATIENCE: Duration = Duration::from_secs(2);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// A partition's leader, if one is known, and the epoch that belongs to it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct LeaderAndEpoch {
+    pub(super) node: Option<NodeId>,
+    pub(super) epoch: i32,
+}
+
+/// Derives leader and epoch together: a client that gets an old leader with a new epoch ignores the
+/// true leader afterwards. A leader's first entry raises the epoch by 1, so until that entry is
+/// applied the epoch is at least that much higher than the state says.
+pub(super) fn partition_leader(
+    shard: &Shard,
+    seen: Leadership,
+    at: TopicPartition,
+) -> Option<LeaderAndEpoch> {
+    shard.read(|state| {
+        let epoch = state.partition(at)?.leader_epoch;
+        let Some(leader) = seen.leader else { return Some(LeaderAndEpoch { node: None, epoch }) };
+        let (node, epoch) = match state.last_leader() {
+            Some(last) if last.term == seen.term && last.replica.node == leader => (leader, epoch),
+            // The state has moved on since the leadership was read.
+            Some(last)
+                if last.term > seen.term && !mutants::planted!("epoch-of-another-leader") =>
+            {
+                (last.replica.node, epoch)
+            }
+            _ => (leader, epoch.saturating_add(1)),
+        };
+        Some(LeaderAndEpoch { node: Some(node), epoch })
+    })
+}
 
 impl BrokerCore {
     /// Looks at the catalog as this node knows it.
@@ -137,21 +170,6 @@ impl BrokerCore {
         confirmed.map_err(|error| moved_coordinator(unproposed(&error)))
     }
 
-    /// The leader epoch of a partition under the leader that this node knows. A leader counts once
-    /// its first entry is applied, which raises the epoch by 1: until then it is known to be at
-    /// least that much higher.
-    pub(super) fn leader_epoch(&self, shard: &Shard, at: TopicPartition) -> Option<i32> {
-        let now = shard.leadership();
-        shard.read(|state| {
-            let epoch = state.partition(at)?.leader_epoch;
-            let counted = state.last_leader();
-            let known = now.leader.is_none_or(|leader| {
-                counted.is_some_and(|last| last.term == now.term && last.replica.node == leader)
-            });
-            Some(if known { epoch } else { epoch.saturating_add(1) })
-        })
-    }
-
     /// The failure, whose hint says under which epoch that leader leads the partition.
     pub(super) fn with_epoch(
         &self,
@@ -160,8 +178,16 @@ impl BrokerCore {
         mut failure: Failure,
     ) -> Failure {
         if let Some(hint) = &mut failure.leader {
-            let epoch = self.consensus.shard(shard).and_then(|it| self.leader_epoch(&it, at));
-            hint.leader_epoch = epoch.unwrap_or_else(|| self.epoch_elsewhere(at));
+            let replica = self.consensus.shard(shard);
+            let now = replica.and_then(|it| partition_leader(&it, it.leadership(), at));
+            hint.leader_epoch = now.map_or_else(|| self.epoch_elsewhere(at), |it| it.epoch);
+            // A third node may have taken over since the hint was made, and the epoch is its own.
+            if let Some(node) = now.and_then(|it| it.node)
+                && node != hint.node
+                && node != self.node
+            {
+                (hint.node, hint.address) = (node, self.address(node));
+            }
         }
         failure
     }

@@ -9,9 +9,9 @@ use kafka_protocol::messages::offset_delete_request::{
     OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
 use kafka_protocol::messages::{
-    ConsumerProtocolAssignment, ConsumerProtocolSubscription, DeleteGroupsRequest, GroupId,
-    HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, OffsetDeleteRequest,
-    SyncGroupRequest,
+    ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, ConsumerProtocolAssignment,
+    ConsumerProtocolSubscription, DeleteGroupsRequest, GroupId, HeartbeatRequest, JoinGroupRequest,
+    JoinGroupResponse, LeaveGroupRequest, OffsetDeleteRequest, SyncGroupRequest,
 };
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, StrBytes};
 
@@ -260,5 +260,29 @@ fn a_group_with_members_is_not_deleted_and_keeps_the_offsets_of_what_it_reads() 
         member.leave(&mut client).await;
         let told = client.ask_coordinator("kept", delete, 2).await;
         assert_eq!(told.results[0].error_code, 0);
+    });
+}
+
+#[test]
+fn later_members_of_either_protocol_leave_the_assignor_of_the_first() {
+    on_one_node_and_on_three(async |mut client| {
+        let name = "first-assignor";
+        client.create_topic(name, 1, &[]).await;
+        for assignor in ["range", "cooperative-sticky"] {
+            ClassicMember { assignor, ..ClassicMember::new(name, name) }.join(&mut client).await;
+        }
+        let newer = ConsumerGroupHeartbeatRequest::default()
+            .with_group_id(GroupId(text(name)))
+            .with_member_id(text("newer"))
+            .with_rebalance_timeout_ms(SESSION_MS)
+            .with_server_assignor(Some(text("uniform")))
+            .with_subscribed_topic_names(Some(vec![topic_name(name)]))
+            .with_topic_partitions(Some(Vec::new()));
+        assert_eq!(client.ask_coordinator(name, newer, 1).await.error_code, 0);
+        let describe =
+            ConsumerGroupDescribeRequest::default().with_group_ids(vec![GroupId(text(name))]);
+        let coordinator = client.coordinator(name).await;
+        let group = client.ask(coordinator, describe, 0).await.groups.remove(0);
+        assert_eq!((group.members.len(), &*group.assignor_name), (3, "range"), "{group:?}");
     });
 }

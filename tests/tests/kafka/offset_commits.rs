@@ -60,6 +60,9 @@ pub(crate) async fn committed(
     let told = client.ask_coordinator(group, request, 5).await;
     let told = &told.topics[0].partitions[0];
     assert_eq!(told.error_code, 0);
+    if told.committed_offset == -1 {
+        assert_eq!((told.committed_leader_epoch, told.metadata.as_deref()), (-1, Some("")));
+    }
     told.committed_offset
 }
 

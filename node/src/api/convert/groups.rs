@@ -113,6 +113,7 @@ pub(in crate::api) fn update(
     sizes(&given)?;
     Ok(MemberUpdate {
         replaces: false,
+        assignor_only_if_first: false,
         member_epoch,
         rack: given.rack.unwrap_or_default(),
         limits: speaks_of_limits.then_some(limits),

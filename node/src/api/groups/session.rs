@@ -110,7 +110,7 @@ impl GroupSession {
         if self.last.is_none() {
             return true;
         }
-        match self.api.groups().look(&seat.group, &seat.member).await {
+        match self.api.groups().assignment(&seat.group, &seat.member).await {
             Ok(now) => {
                 let answer = reported(&now, Vec::new(), PUSHED);
                 let known = Some(KnownAssignment::of(&answer));

@@ -1,4 +1,4 @@
-//! What consoles and tools ask of the cluster as a whole.
+//! Answers the calls that consoles and tools make about the whole cluster.
 
 use kafka_protocol::messages::create_acls_response::AclCreationResult;
 use kafka_protocol::messages::delete_acls_response::DeleteAclsFilterResult;

@@ -57,7 +57,8 @@ impl KafkaService {
     pub(super) async fn commit_offsets(
         &self,
         asked: OffsetCommitRequest,
-        (_, caller): (i16, Caller),
+        _: i16,
+        caller: Caller,
     ) -> OffsetCommitResponse {
         let checked = asked.topics.iter().map(|topic| self.checked(topic));
         let checked: Vec<Vec<Result<OffsetCommit, i16>>> = join_all(checked).await;
@@ -65,7 +66,7 @@ impl KafkaService {
             checked.iter().flatten().filter_map(|it| it.clone().ok()).collect();
         let mut epoch = asked.generation_id_or_member_epoch;
         if mutants::planted!("kafka-commits-in-any-generation")
-            && let Ok(now) = self.parts.groups.look(&asked.group_id, &asked.member_id).await
+            && let Ok(now) = self.parts.groups.assignment(&asked.group_id, &asked.member_id).await
         {
             epoch = now.generation;
         }
@@ -131,7 +132,9 @@ impl KafkaService {
                 .is_err_and(|failure| failure.code == FailureCode::GroupNotFound);
         let code = |failure: &Failure| match failure.code {
             FailureCode::UnknownMember if is_gone && is_consumer => GROUP_ID_NOT_FOUND,
+            // Classic members send version 9 too, and this code makes them join again.
             FailureCode::UnknownMember if is_gone => ILLEGAL_GENERATION,
+            FailureCode::NotOwner if mutants::planted!("kafka-not-owner-is-success") => NONE,
             _ => code_of(failure, family),
         };
         verdicts.iter().map(|it| it.as_ref().map_or_else(code, |()| NONE)).collect()
@@ -229,7 +232,7 @@ impl KafkaService {
             let mut all: Vec<(TopicName, Vec<Committed>)> = Vec::new();
             for commit in &stored {
                 let Some(name) = self.parts.admin.topic_name(commit.at.topic) else { continue };
-                let found = told(commit.at.partition.0, Some(commit));
+                let found = committed_or_none(commit.at.partition.0, Some(commit));
                 match all.last_mut().filter(|(known, _)| *known.0 == *name) {
                     Some((_, partitions)) => partitions.push(found),
                     None => all.push((TopicName(StrBytes::from_string(name)), vec![found])),
@@ -249,7 +252,7 @@ impl KafkaService {
             };
             let found = indexes.into_iter().map(|index| {
                 let at = id.map(|topic| TopicPartition { topic, partition: PartitionId(index) });
-                told(index, at.and_then(|at| stored.get(&at).copied()))
+                committed_or_none(index, at.and_then(|at| stored.get(&at).copied()))
             });
             all.push((name, found.collect()));
         }
@@ -297,7 +300,7 @@ fn unreadable(group: &str, failure: &Failure) -> Unanswerable {
     Unanswerable::NotNow(format!("the offsets of group {group:?} cannot be read: {failure}"))
 }
 
-fn told(index: i32, stored: Option<&GroupCommit>) -> Committed {
+fn committed_or_none(index: i32, stored: Option<&GroupCommit>) -> Committed {
     let metadata = stored.and_then(|it| it.metadata.clone()).unwrap_or_default();
     Committed {
         index,

@@ -2,6 +2,7 @@
 //! way. What waits for an answer is bounded: then nothing more is read, and the client waits.
 
 use std::io;
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes, BytesMut};
@@ -60,7 +61,8 @@ pub(super) enum ConnectionError {
 pub(super) async fn serve(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     service: KafkaService,
-    (address, closing): (String, CancellationToken),
+    address: String,
+    closing: CancellationToken,
 ) -> Result<(), ConnectionError> {
     let mut stream = BufReader::with_capacity(READ_AHEAD, stream);
     let (mut frames, mut answers) =
@@ -73,14 +75,7 @@ pub(super) async fn serve(
         tokio::select! {
             Some((cost, _room, answer)) = answers.next(), if !answers.is_empty() => {
                 in_flight -= cost;
-                let answer: Option<Frame> = answer?;
-                if let Some(mut frame) = answer {
-                    while frame.has_remaining() {
-                        let written = timeout(STALLED, stream.write_buf(&mut frame)).await;
-                        written.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-                    }
-                    stream.flush().await?;
-                }
+                write(&mut stream, answer?).await?;
             }
             frame = frames.next(&mut stream), if is_open && has_room => match frame? {
                 Some(ReadFrame { bytes: frame, room }) => {
@@ -93,8 +88,21 @@ pub(super) async fn serve(
                         requests: &requests,
                         software: &mut software,
                     };
-                    let answering = answer(&service, from, frame).await;
-                    let answering = answering.map_err(|why| why.told_by(&software))?;
+                    let answering = {
+                        let mut begun = pin!(answer(&service, from, frame));
+                        // A batch that waits for room must not hold back earlier answers.
+                        loop {
+                            tokio::select! {
+                                biased;
+                                answering = &mut begun => break answering,
+                                Some((cost, _room, answer)) = answers.next() => {
+                                    in_flight -= cost;
+                                    write(&mut stream, answer?).await?;
+                                }
+                            }
+                        }
+                    };
+                    let answering = answering.map_err(|why| why.with_software(&software))?;
                     let answering = answering.map(move |answer| (cost, room, answer));
                     if mutants::planted!("kafka-answers-the-last-first") {
                         answers.push_front(answering);
@@ -109,6 +117,16 @@ pub(super) async fn serve(
         }
     }
     Ok(())
+}
+
+/// Writes an answer, if the client wants one.
+async fn write(stream: &mut (impl AsyncWrite + Unpin), answer: Option<Frame>) -> io::Result<()> {
+    let Some(mut frame) = answer else { return Ok(()) };
+    while frame.has_remaining() {
+        let written = timeout(STALLED, stream.write_buf(&mut frame)).await;
+        written.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+    }
+    stream.flush().await
 }
 
 /// What a request takes of [`IN_FLIGHT`] until its answer is written. The answer to a fetch may be
@@ -326,6 +344,48 @@ mod tests {
         }
         drop(near);
         assert!(frames.next(&mut far).await.expect("an end").is_none());
+    }
+
+    /// The frames of bytes that arrive in pieces, and whether the stream ends without an error.
+    /// Every read that has to wait is cancelled.
+    fn frames_of(bytes: &[u8], piece: usize) -> (Vec<Bytes>, bool) {
+        let (mut near, mut far) = tokio::io::duplex(piece);
+        let mut reader = FrameReader::new(Memory::new(0, LONGEST));
+        let mut frames = Vec::new();
+        for piece in bytes.chunks(piece) {
+            near.write_all(piece).now_or_never().expect("the last piece was read").expect("open");
+            while let Some(next) = reader.next(&mut far).now_or_never() {
+                let Ok(frame) = next else { return (frames, false) };
+                frames.push(frame.expect("the stream is open").bytes);
+            }
+            let most = 2 * (FIRST_ROOM + bytes.len());
+            assert!(reader.body.capacity() <= most, "a length alone took memory");
+        }
+        drop(near);
+        let end = reader.next(&mut far).now_or_never().expect("a closed stream is ready");
+        (frames, end.is_ok())
+    }
+
+    fn with_lengths(frames: &[Bytes]) -> Vec<u8> {
+        let length = |frame: &Bytes| u32::try_from(frame.len()).expect("short").to_be_bytes();
+        frames.iter().flat_map(|frame| [&length(frame)[..], &frame[..]].concat()).collect()
+    }
+
+    #[test]
+    fn any_bytes_in_any_pieces_give_their_frames_or_an_error() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        let _timers = runtime.enter();
+        bolero::check!().for_each(|bytes: &[u8]| {
+            let [piece, size, rest @ ..] = bytes else { return };
+            // Random bytes rarely begin with a legal length, so whole frames go first.
+            let whole = rest.chunks(usize::from(*size) + 1).take(3);
+            let whole: Vec<Bytes> = whole.map(Bytes::copy_from_slice).collect();
+            let sent = [&with_lengths(&whole)[..], rest].concat();
+            let (frames, ends_well) = frames_of(&sent, usize::from(*piece) + 1);
+            let read = with_lengths(&frames);
+            assert!(frames.starts_with(&whole) && sent.starts_with(&read));
+            assert_eq!(ends_well, read == sent);
+        });
     }
 
     #[test]

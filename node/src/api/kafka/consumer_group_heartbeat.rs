@@ -56,7 +56,8 @@ impl KafkaService {
     pub(super) async fn consumer_heartbeat(
         &self,
         mut asked: ConsumerGroupHeartbeatRequest,
-        (_, caller): (i16, Caller),
+        _: i16,
+        caller: Caller,
     ) -> ConsumerGroupHeartbeatResponse {
         if asked.member_id.is_empty() && asked.member_epoch == JOINS {
             // Clients of the first version are given their id.
@@ -90,7 +91,7 @@ impl KafkaService {
         check_ids(group, member, asked.instance_id.as_ref())?;
         let joins = asked.member_epoch == JOINS;
         let view = self.view(asked)?;
-        let before = self.parts.groups.look(group, member).await.ok();
+        let before = self.parts.groups.assignment(group, member).await.ok();
         let epoch = match &before {
             Some(before) if joins => before.generation,
             _ => asked.member_epoch,
@@ -103,7 +104,8 @@ impl KafkaService {
             instance: asked.instance_id.as_ref().map(ToString::to_string),
             rack: asked.rack_id.as_ref().map(ToString::to_string).unwrap_or_default(),
             subscription: says_subscription(asked).then(|| view.subscription.clone()),
-            assignor: asked.server_assignor.as_deref().map(assignor).transpose()?,
+            assignor: Some(assignor(asked.server_assignor.as_deref().unwrap_or("uniform"))?),
+            assignor_only_if_first: true,
             limits: limits(asked)?,
             owned: before.map(|it| still_owned(&it, &view.may_own)),
             actor: caller.actor(member),

@@ -16,7 +16,7 @@ use kafka_protocol::protocol::StrBytes;
 use waymark_proto::failure::Failure;
 
 use super::error_codes::{Family, code_of};
-use super::topic_names::look_up;
+use super::topic_names::{look_up, to_uuid};
 use super::{KafkaService, Unanswerable};
 
 /// Partitions in one answer.
@@ -27,7 +27,8 @@ impl KafkaService {
         &self,
         asked: DescribeTopicPartitionsRequest,
     ) -> Result<DescribeTopicPartitionsResponse, Unanswerable> {
-        let mut room = usize::try_from(asked.response_partition_limit.clamp(1, MOST)).unwrap_or(1);
+        let mut room = asked.response_partition_limit.clamp(1, MOST);
+        let mut page = Vec::new();
         let mut answer = DescribeTopicPartitionsResponse::default();
         for name in self.names_from(&asked).await? {
             let first = asked.cursor.as_ref().filter(|from| *from.topic_name.0 == *name);
@@ -36,16 +37,30 @@ impl KafkaService {
                 answer.next_cursor = Some(cursor(&name, first));
                 break;
             }
-            let mut topic = self.described_whole(&name).await;
-            topic.partitions.retain(|it| it.partition_index >= first);
-            let next = topic.partitions.get(room).map(|it| it.partition_index);
-            topic.partitions.truncate(room);
-            room -= topic.partitions.len();
-            answer.topics.push(topic);
-            if let Some(next) = next {
-                answer.next_cursor = Some(cursor(&name, next));
+            let found = look_up(&self.parts, Some(&name), None).await;
+            let count = found.as_ref().map_or(0, |topic| topic.partitions);
+            let first = first.clamp(0, count);
+            let end = count.min(first + room);
+            room -= end - first;
+            answer.next_cursor = (end < count).then(|| cursor(&name, end));
+            page.push((name, found, first..end));
+            if end < count {
                 break;
             }
+        }
+        let locate = self.parts.admin.locator();
+        for (name, found, numbers) in page {
+            let named =
+                DescribedTopic::default().with_name(Some(TopicName(StrBytes::from_string(name))));
+            answer.topics.push(match found {
+                Ok(topic) => {
+                    let all = locate(topic.id).into_iter();
+                    let wanted = all.filter(|it| numbers.contains(&it.partition.0));
+                    let partitions = wanted.map(|it| partition(self.partition(it))).collect();
+                    named.with_topic_id(to_uuid(topic.id)).with_partitions(partitions)
+                }
+                Err(failure) => named.with_error_code(code_of(&failure, Family::Offsets)),
+            });
         }
         Ok(answer)
     }
@@ -67,19 +82,6 @@ impl KafkaService {
             names = names.split_off(topic_name.0.as_str());
         }
         Ok(names)
-    }
-
-    async fn described_whole(&self, name: &str) -> DescribedTopic {
-        let text = TopicName(StrBytes::from_string(name.to_owned()));
-        let answer = DescribedTopic::default().with_name(Some(text));
-        match look_up(&self.parts, Some(name), None).await {
-            Ok(topic) => {
-                let topic = self.described(&topic);
-                let partitions = topic.partitions.into_iter().map(partition).collect();
-                answer.with_topic_id(topic.topic_id).with_partitions(partitions)
-            }
-            Err(failure) => answer.with_error_code(code_of(&failure, Family::Offsets)),
-        }
     }
 }
 

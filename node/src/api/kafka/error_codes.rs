@@ -1,6 +1,6 @@
-//! What each failure is in Kafka's numbers. Clients know few of them for each call, and some end at
-//! any other: so the table has a column for each family of calls, and no code that is not in it is
-//! ever sent.
+//! Maps failures to Kafka's error codes. Clients know few codes for each call, and some stop at any
+//! other. So the table has a column for each family of calls, and the listener sends no code
+//! outside of that column.
 
 use kafka_protocol::protocol::StrBytes;
 use waymark_proto::failure::{Failure, FailureCode};
@@ -34,7 +34,7 @@ pub(super) const UNKNOWN_TOPIC_ID: i16 = 100;
 pub(super) const MISMATCHED_ENDPOINT_TYPE: i16 = 114;
 const UNKNOWN_SERVER_ERROR: i16 = -1;
 const CORRUPT_MESSAGE: i16 = 2;
-const REQUEST_TIMED_OUT: i16 = 7;
+pub(super) const REQUEST_TIMED_OUT: i16 = 7;
 const MESSAGE_TOO_LARGE: i16 = 10;
 const NOT_COORDINATOR: i16 = 16;
 const INVALID_TOPIC_EXCEPTION: i16 = 17;
@@ -101,6 +101,19 @@ pub(super) fn code_of(failure: &Failure, family: Family) -> i16 {
 /// What a failure says, for calls that carry words.
 pub(super) fn message_of(failure: &Failure) -> Option<StrBytes> {
     Some(StrBytes::from_string(failure.message.clone()))
+}
+
+/// Whether a Produce error says that batches before this one are missing.
+pub(super) fn is_sequence_gap(code: i16) -> bool {
+    matches!(code, OUT_OF_ORDER_SEQUENCE_NUMBER | UNKNOWN_PRODUCER_ID)
+}
+
+/// Whether a Produce error is no fault of the batch, so that clients send it again unchanged.
+pub(super) fn is_retriable_produce(code: i16) -> bool {
+    matches!(
+        code,
+        NOT_LEADER_OR_FOLLOWER | REQUEST_TIMED_OUT | NOT_ENOUGH_REPLICAS | KAFKA_STORAGE_ERROR
+    )
 }
 
 fn produce(code: FailureCode) -> i16 {

@@ -8,6 +8,7 @@ use futures::FutureExt as _;
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use tokio::time::{Duration, Instant, sleep, timeout_at};
+use waymark_proto::batch::header::{LENGTH_EXCLUDES, field};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{PartitionId, TopicPartition};
 
@@ -93,7 +94,7 @@ impl KafkaService {
         let mut round = Round::default();
         loop {
             while let Some(number) = session.next_due() {
-                self.look(session, number, &mut round, limits).await;
+                self.read_partition(session, number, &mut round, limits).await;
             }
             let is_enough =
                 round.bytes >= limits.least || round.is_urgent || !session.awaits_change();
@@ -105,7 +106,7 @@ impl KafkaService {
     }
 
     /// Reads one partition, and decides when it is worth another look.
-    async fn look(
+    async fn read_partition(
         &self,
         session: &mut FetchSession,
         number: usize,
@@ -119,7 +120,7 @@ impl KafkaService {
         let at = match self.located(name).await {
             Ok(at) => at,
             Err(failure) => {
-                session.look_again(number);
+                session.read_next_time(number);
                 return round.take(number, failed(index, &failure, limits.version));
             }
         };
@@ -128,7 +129,7 @@ impl KafkaService {
         if room.bytes() == 0 && round.bytes > 0 {
             // The answer is full: the client hears where the rest stands, and asks again.
             let marks = self.parts.logs.marks(at);
-            session.look_again(number);
+            session.read_next_time(number);
             let nothing = marks.map_or_else(
                 || FetchedPartition::refused(index, NONE),
                 |marks| FetchedPartition::at(index, marks, Bytes::new()),
@@ -137,29 +138,30 @@ impl KafkaService {
         }
         let read = match self.parts.logs.read(read_at(at, asked, room.bytes())).await {
             Ok(read) if limits.version < ZSTD && is_zstd(&read.bytes) => {
-                session.look_again(number);
+                session.read_next_time(number);
                 FetchedPartition::refused(index, UNSUPPORTED_COMPRESSION_TYPE)
             }
             Ok(read) => {
                 let is_at_end = read.next_offset >= read.marks.high_watermark;
                 if is_at_end {
-                    session.look_after(number, self.parts.logs.changed(at, read.marks));
+                    session.read_after(number, self.parts.logs.changed(at, read.marks));
                 }
                 if !is_at_end || !read.bytes.is_empty() {
-                    session.look_again(number);
+                    session.read_next_time(number);
                 }
-                FetchedPartition::at(index, read.marks, room.hold(read.bytes))
+                let records = readable(room.hold(read.bytes), limits.version);
+                FetchedPartition::at(index, read.marks, records)
             }
             Err(failure) => {
                 let mut refused = failed(index, &failure, limits.version);
                 if failure.code == FailureCode::LogDiverged {
                     refused = self.diverging(at, asked).await.unwrap_or(refused);
                 }
-                if refused.must_be_told() {
-                    session.look_again(number);
+                if refused.must_be_sent() {
+                    session.read_next_time(number);
                 } else {
                     // A leader without a quorum: nobody says when it has one again.
-                    session.look_after(number, sleep(LOOK_AGAIN).boxed());
+                    session.read_after(number, sleep(LOOK_AGAIN).boxed());
                 }
                 refused
             }
@@ -198,9 +200,25 @@ impl Round {
 
     fn take(&mut self, number: usize, read: FetchedPartition) {
         self.bytes += read.records.len();
-        self.is_urgent |= read.records.is_empty() && read.must_be_told();
+        self.is_urgent |= read.records.is_empty() && read.must_be_sent();
         self.read.insert(number, read);
     }
+}
+
+/// A client that does not know zstd gets the batches before the first one that uses it. Its next
+/// fetch begins there, and is refused.
+fn readable(mut batches: Bytes, version: i16) -> Bytes {
+    if version >= ZSTD {
+        return batches;
+    }
+    let mut end = 0;
+    while let Some(rest) = batches.get(end..).filter(|rest| !is_zstd(rest))
+        && let Some(length) = rest.get(field::LENGTH).and_then(|it| it.try_into().ok())
+    {
+        end += LENGTH_EXCLUDES + u32::from_be_bytes(length) as usize;
+    }
+    batches.truncate(end);
+    batches
 }
 
 fn read_at(at: TopicPartition, asked: &FetchPartition, max_bytes: usize) -> ReadAt {

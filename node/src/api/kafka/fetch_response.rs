@@ -80,7 +80,7 @@ impl FetchedPartition {
     }
 
     /// Whether it says more than where the partition stands.
-    pub(super) fn must_be_told(&self) -> bool {
+    pub(super) fn must_be_sent(&self) -> bool {
         self.error_code != 0 || self.diverging.is_some() || !self.records.is_empty()
     }
 }

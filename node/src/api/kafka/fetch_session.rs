@@ -1,6 +1,6 @@
-//! What a connection reads, kept from one Fetch to the next (KIP-227): the client says what has
-//! changed of it, and hears what is new. A partition that was read to its end costs nothing until
-//! something happens there.
+//! Fetch sessions (KIP-227) keep a connection's partitions from one Fetch to the next, so requests
+//! and responses carry only changes. A partition that was read to its end costs nothing until it
+//! changes.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -123,7 +123,7 @@ impl FetchSession {
     pub(super) fn begin(&mut self, asked: Vec<FetchTopic>, forgotten: &[ForgottenTopic]) {
         self.take_changes();
         for number in std::mem::take(&mut self.due_again) {
-            self.look_at(number);
+            self.mark_due(number);
         }
         for topic in asked {
             // Its own text: a slice would keep the whole request in memory.
@@ -165,10 +165,10 @@ impl FetchSession {
                 told: None,
             }),
         }
-        self.look_at(number);
+        self.mark_due(number);
     }
 
-    fn look_at(&mut self, number: usize) {
+    fn mark_due(&mut self, number: usize) {
         let partition = &mut self.partitions[number];
         if !partition.is_due {
             partition.is_due = true;
@@ -193,12 +193,12 @@ impl FetchSession {
     }
 
     /// A partition is looked at again in the next request, whatever happens there.
-    pub(super) fn look_again(&mut self, number: usize) {
+    pub(super) fn read_next_time(&mut self, number: usize) {
         self.due_again.push(number);
     }
 
     /// … or once this has happened, in this request or a later one.
-    pub(super) fn look_after(&mut self, number: usize, change: BoxFuture<'static, ()>) {
+    pub(super) fn read_after(&mut self, number: usize, change: BoxFuture<'static, ()>) {
         let partition = &mut self.partitions[number];
         let forgets = self.epoch > FIRST_EPOCH && mutants::planted!("kafka-session-forgets");
         // An earlier one is over as soon, and finds what is new.
@@ -229,14 +229,14 @@ impl FetchSession {
 
     fn note_change(&mut self, number: usize) {
         self.partitions[number].is_awaited = false;
-        self.look_at(number);
+        self.mark_due(number);
     }
 
     /// Whether the client has to hear of this. In its first answer it hears of everything.
     pub(super) fn is_news(&mut self, number: usize, read: &FetchedPartition) -> bool {
         let now = (read.log_start, read.high_watermark);
         let is_told = self.partitions[number].told.replace(now) == Some(now);
-        self.epoch <= FIRST_EPOCH || !is_told || read.must_be_told()
+        self.epoch <= FIRST_EPOCH || !is_told || read.must_be_sent()
     }
 }
 
@@ -248,26 +248,26 @@ mod tests {
     use super::*;
     use crate::api::logs::Watermarks;
 
-    fn asks(session: (i32, i32), partitions: &[i32]) -> FetchRequest {
+    fn asks(id: i32, epoch: i32, partitions: &[i32]) -> FetchRequest {
         let partitions = partitions.iter().map(|it| FetchPartition::default().with_partition(*it));
         let topic = FetchTopic::default().with_partitions(partitions.collect());
         let request = FetchRequest::default().with_topics(vec![topic]);
-        request.with_session_id(session.0).with_session_epoch(session.1)
+        request.with_session_id(id).with_session_epoch(epoch)
     }
 
     fn begun(session: &mut FetchSession, partitions: &[i32]) -> Vec<usize> {
-        session.begin(asks((0, 0), partitions).topics, &[]);
+        session.begin(asks(0, 0, partitions).topics, &[]);
         std::iter::from_fn(|| session.next_due()).collect()
     }
 
     #[test]
     fn a_session_goes_on_only_on_its_connection_and_in_its_order() {
         let (sessions, connection) = (FetchSessions::default(), ConnectionSession::default());
-        let first = sessions.of(&asks((0, 0), &[0]), &connection).expect("there is room");
+        let first = sessions.of(&asks(0, 0, &[0]), &connection).expect("there is room");
         let number = first.number;
         assert_ne!(number, NONE);
         connection.keep(first);
-        let code = |id, epoch, connection| sessions.of(&asks((id, epoch), &[]), connection).err();
+        let code = |id, epoch, connection| sessions.of(&asks(id, epoch, &[]), connection).err();
         assert_eq!(code(number, 2, &connection), Some(INVALID_FETCH_SESSION_EPOCH));
         assert_eq!(code(number + 1, 1, &connection), Some(FETCH_SESSION_ID_NOT_FOUND));
         let elsewhere = ConnectionSession::default();
@@ -278,12 +278,12 @@ mod tests {
     #[test]
     fn a_client_that_wants_no_session_gets_none_and_one_too_many_too() {
         let (sessions, connection) = (FetchSessions::default(), ConnectionSession::default());
-        let none = sessions.of(&asks((0, -1), &[0]), &connection).expect("always");
+        let none = sessions.of(&asks(0, -1, &[0]), &connection).expect("always");
         assert_eq!(none.number, NONE);
         let all: Vec<_> =
-            (0..SESSIONS).map(|_| sessions.of(&asks((0, 0), &[]), &connection)).collect();
+            (0..SESSIONS).map(|_| sessions.of(&asks(0, 0, &[]), &connection)).collect();
         assert!(all.iter().all(|it| it.as_ref().is_ok_and(|it| it.number != NONE)));
-        let late = sessions.of(&asks((0, 0), &[]), &connection).expect("it can read all the same");
+        let late = sessions.of(&asks(0, 0, &[]), &connection).expect("it can read all the same");
         assert_eq!(late.number, NONE);
     }
 
@@ -291,9 +291,9 @@ mod tests {
     fn a_partition_at_its_end_is_looked_at_again_once_something_happens_there() {
         let mut session = FetchSession::default();
         assert_eq!(begun(&mut session, &[4, 5, 6]), [0, 1, 2]);
-        session.look_again(0);
-        session.look_after(1, ready(()).boxed());
-        session.look_after(2, pending().boxed());
+        session.read_next_time(0);
+        session.read_after(1, ready(()).boxed());
+        session.read_after(2, pending().boxed());
         assert_eq!(begun(&mut session, &[]), [1, 0], "what gave records comes last");
         assert_eq!(begun(&mut session, &[]), [0; 0]);
         assert_eq!(begun(&mut session, &[6]), [2], "the client has moved");
@@ -303,8 +303,8 @@ mod tests {
     fn a_partition_that_is_read_no_more_is_not_looked_at() {
         let mut session = FetchSession::default();
         begun(&mut session, &[4, 5]);
-        session.look_again(0);
-        session.look_again(1);
+        session.read_next_time(0);
+        session.read_next_time(1);
         session.begin(Vec::new(), &[ForgottenTopic::default().with_partitions(vec![4])]);
         assert_eq!((session.next_due(), session.next_due()), (Some(1), None));
     }

@@ -97,7 +97,8 @@ impl KafkaService {
     pub(super) async fn delete_groups(
         &self,
         asked: DeleteGroupsRequest,
-        (_, caller): (i16, Caller),
+        _: i16,
+        caller: Caller,
     ) -> DeleteGroupsResponse {
         let deadline = Instant::now() + WITHIN;
         let deleted = asked.groups_names.into_iter().map(async |id| {
@@ -113,7 +114,8 @@ impl KafkaService {
     pub(super) async fn delete_offsets(
         &self,
         asked: OffsetDeleteRequest,
-        (_, caller): (i16, Caller),
+        _: i16,
+        caller: Caller,
     ) -> OffsetDeleteResponse {
         let (mut partitions, mut ids) = (Vec::new(), BTreeMap::new());
         for topic in &asked.topics {

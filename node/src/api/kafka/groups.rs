@@ -117,7 +117,8 @@ impl KafkaService {
     pub(super) async fn join_group(
         &self,
         asked: JoinGroupRequest,
-        (version, caller): (i16, Caller),
+        version: i16,
+        caller: Caller,
     ) -> JoinGroupResponse {
         let refused = |code| {
             let id = asked.member_id.clone();
@@ -159,6 +160,7 @@ impl KafkaService {
                 pattern: String::new(),
             }),
             assignor: Some(assignor),
+            assignor_only_if_first: true,
             limits: Some(limits(&asked)),
             actor: caller.actor(&member),
             ..MemberUpdate::default()
@@ -180,7 +182,7 @@ impl KafkaService {
         said: &ConsumerProtocolSubscription,
     ) -> Result<i32, Failure> {
         let (group, member) = (update.group.clone(), update.member.clone());
-        let before = self.parts.groups.look(&group, &member).await.ok();
+        let before = self.parts.groups.assignment(&group, &member).await.ok();
         let deadline = Instant::now() + WITHIN;
         let Some(before) = before else {
             return Ok(self.parts.groups.update(update, deadline).await?.generation);
@@ -228,7 +230,7 @@ impl KafkaService {
         let answer = SyncGroupResponse::default()
             .with_protocol_type(asked.protocol_type)
             .with_protocol_name(asked.protocol_name);
-        match self.parts.groups.look(&asked.group_id, &asked.member_id).await {
+        match self.parts.groups.assignment(&asked.group_id, &asked.member_id).await {
             Ok(reported) => {
                 self.generations.note(&asked.group_id, &asked.member_id, asked.generation_id);
                 answer.with_assignment(assignment(kept(&reported, asked.generation_id)))
@@ -240,7 +242,8 @@ impl KafkaService {
     pub(super) async fn heartbeat(
         &self,
         asked: HeartbeatRequest,
-        (_, caller): (i16, Caller),
+        _: i16,
+        caller: Caller,
     ) -> HeartbeatResponse {
         let update = MemberUpdate {
             group: asked.group_id.to_string(),
@@ -264,7 +267,8 @@ impl KafkaService {
     pub(super) async fn leave_group(
         &self,
         asked: LeaveGroupRequest,
-        (version, caller): (i16, Caller),
+        version: i16,
+        caller: Caller,
     ) -> LeaveGroupResponse {
         let one = MemberIdentity::default().with_member_id(asked.member_id);
         let all = if version < 3 { vec![one] } else { asked.members };

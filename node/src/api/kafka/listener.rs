@@ -100,10 +100,11 @@ async fn attend(stream: BoxedIo, mut service: KafkaService, closing: Cancellatio
     let remote = stream.connect_info().remote_addr();
     let address = remote.map(|it| it.to_string()).unwrap_or_default();
     service.connection = address.as_str().into();
+    service.batches = Arc::default();
     let span = tracing::info_span!("call", id = address);
     let (stats, refusals) = (Arc::clone(&service.stats), Arc::clone(&service.refusals));
     let _open = stats.opened();
-    match serve(stream, service, (address.clone(), closing)).instrument(span).await {
+    match serve(stream, service, address.clone(), closing).instrument(span).await {
         Ok(()) => {}
         // Clients that vanish are daily life.
         Err(ConnectionError::Broke(error)) => tracing::debug!(%error, "a Kafka client is gone"),

@@ -1,4 +1,4 @@
-//! What each partition takes of this node's disk: consoles add it up for topics and nodes.
+//! Reports each partition's size on this node's disk. Consoles add the sizes up by topic and node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,6 @@ use waymark_proto::ids::TopicPartition;
 
 use super::KafkaService;
 use super::error_codes::{Family, code_of};
-use crate::api::admin::Topic;
 
 /// A node has one folder. Where it is, is nobody's business but the operator's.
 const FOLDER: &str = "data";
@@ -56,11 +55,16 @@ impl KafkaService {
         let ids: Vec<_> = topics.iter().map(|it| it.id).collect();
         // A follower holds what its leader tells of.
         let sizes = self.parts.admin.statuses(&ids, Instant::now() + WITHIN).await;
+        let locate = self.parts.admin.locator();
         let on_disk = topics.iter().map(|topic| {
             let numbers = wanted.as_ref().and_then(|wanted| wanted.get(&topic.name));
-            let here = self.partitions_here(topic).filter(|at| {
-                numbers.is_none_or(|it| it.is_empty() || it.contains(&at.partition.0))
-            });
+            let here = locate(topic.id)
+                .into_iter()
+                .filter(|it| it.voters.contains(&self.parts.node))
+                .map(|it| TopicPartition { topic: topic.id, partition: it.partition })
+                .filter(|at| {
+                    numbers.is_none_or(|it| it.is_empty() || it.contains(&at.partition.0))
+                });
             let partitions = here.map(|at| {
                 let bytes = sizes.get(&at).map_or(0, |it| it.bytes);
                 DescribeLogDirsPartition::default()
@@ -72,13 +76,5 @@ impl KafkaService {
                 .with_partitions(partitions.collect())
         });
         Ok(on_disk.filter(|topic| !topic.partitions.is_empty()).collect())
-    }
-
-    /// The partitions of a topic that this node has a replica of.
-    fn partitions_here(&self, topic: &Topic) -> impl Iterator<Item = TopicPartition> {
-        let (id, node) = (topic.id, self.parts.node);
-        let all = self.parts.admin.locations(id).into_iter();
-        all.filter(move |it| it.voters.contains(&node))
-            .map(move |it| TopicPartition { topic: id, partition: it.partition })
     }
 }

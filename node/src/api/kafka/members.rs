@@ -1,5 +1,5 @@
-//! What members of Kafka's two group protocols have in common: what one may own in its generation,
-//! and how long it may take.
+//! Rules that Kafka's two group protocols share: the partitions that a member may own in its
+//! generation, and its timeouts.
 
 use std::collections::BTreeSet;
 

@@ -28,8 +28,8 @@ pub(super) type RequestRoom = Option<OwnedSemaphorePermit>;
 
 impl Memory {
     /// Batches that wait for their disks may take `pending_bytes` before more are refused. Requests
-    /// get half of it, and room for the longest one in any case: so Kafka's clients alone are
-    /// refused nothing while `pending_bytes` is at least twice that.
+    /// get half of it, and room for the longest one in any case. Batches of gRPC clients and of
+    /// other leaders count there too, so a request that has room here may still have to wait.
     pub(super) fn new(pending_bytes: usize, longest: usize) -> Self {
         let requests = (pending_bytes / 2).max(longest).div_ceil(UNIT);
         Self {

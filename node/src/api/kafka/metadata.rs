@@ -15,7 +15,8 @@ use waymark_proto::ids::{NodeId, TopicId};
 use waymark_proto::names::check_topic_name;
 
 use super::error_codes::{
-    Family, INVALID_REQUEST, LEADER_NOT_AVAILABLE, NONE, UNKNOWN_TOPIC_ID, code_of,
+    Family, INVALID_REQUEST, LEADER_NOT_AVAILABLE, NONE, REQUEST_TIMED_OUT, UNKNOWN_TOPIC_ID,
+    code_of,
 };
 use super::topic_names::{from_uuid, look_up, to_uuid};
 use super::{KafkaService, Unanswerable};
@@ -51,8 +52,11 @@ impl KafkaService {
         } else {
             let named = asked.topics.into_iter().flatten();
             let named = named.map(|topic| self.one_topic(topic, version, creates));
-            self.once_led(join_all(named).await, next).await
+            let topics = join_all(named).await;
+            self.until_led(&topics, next).await;
+            topics
         };
+        let topics = self.with_partitions(topics);
         let cluster = *self.parts.cluster.borrow();
         let answer = MetadataResponse::default()
             .with_brokers(self.brokers().await)
@@ -62,23 +66,24 @@ impl KafkaService {
         Ok(answer)
     }
 
-    /// The topics, once their leaders answer. A client asks when its leader is gone, often before
+    /// Waits until the leaders answer. A client asks when its leader is gone, often before
     /// anybody here knows; told of the old one, some wait five seconds before they ask again. No
     /// other request waits for it.
-    async fn once_led(
-        &self,
-        topics: Vec<MetadataResponseTopic>,
-        mut next: watch::Receiver<()>,
-    ) -> Vec<MetadataResponseTopic> {
+    async fn until_led(&self, topics: &[MetadataResponseTopic], mut next: watch::Receiver<()>) {
         let ids: Vec<TopicId> = topics.iter().filter_map(|it| from_uuid(it.topic_id)).collect();
         if ids.is_empty() || ids.len() > MOST_WAITED_FOR {
-            return topics;
+            return;
         }
         tokio::select! {
             () = self.parts.admin.until_led(&ids, Instant::now() + LED_WITHIN) => {}
             _ = next.changed() => {}
         }
-        let partitions = |id| self.parts.admin.locations(id).into_iter();
+    }
+
+    /// Adds the partitions to each topic that was found.
+    fn with_partitions(&self, topics: Vec<MetadataResponseTopic>) -> Vec<MetadataResponseTopic> {
+        let locate = self.parts.admin.locator();
+        let partitions = |id| locate(id).into_iter();
         let now = |topic: MetadataResponseTopic| match from_uuid(topic.topic_id) {
             Some(id) if topic.error_code == NONE => {
                 topic.with_partitions(partitions(id).map(|it| self.partition(it)).collect())
@@ -114,7 +119,7 @@ impl KafkaService {
         let all = all.map_err(|failure| {
             Unanswerable::NotNow(format!("topics cannot be listed: {failure}"))
         })?;
-        Ok(all.iter().map(|topic| self.described(topic)).collect())
+        Ok(all.iter().map(without_partitions).collect())
     }
 
     /// All topics, or none.
@@ -138,6 +143,8 @@ impl KafkaService {
         creates: bool,
     ) -> MetadataResponseTopic {
         let (name, id) = (asked.name.as_deref().map(StrBytes::as_str), from_uuid(asked.topic_id));
+        // A client that asks by id may leave the name empty instead of null.
+        let name = name.filter(|name| !name.is_empty() || id.is_none());
         let refused = |code| {
             MetadataResponseTopic::default()
                 .with_error_code(code)
@@ -148,18 +155,16 @@ impl KafkaService {
             return refused(INVALID_REQUEST);
         }
         let found = match look_up(&self.parts, name, id).await {
-            Err(failure) if creates && failure.code == FailureCode::TopicNotFound => {
-                self.create_on_the_way(name.unwrap_or_default()).await
-            }
-            found => found,
+            Err(failure) if failure.code == FailureCode::TopicNotFound => match name {
+                None => Err(UNKNOWN_TOPIC_ID),
+                Some(name) if creates && id.is_none() => {
+                    self.create_on_the_way(name).await.map_err(|failure| not_created(&failure))
+                }
+                Some(_) => Err(code_of(&failure, Family::Offsets)),
+            },
+            found => found.map_err(|failure| code_of(&failure, Family::Offsets)),
         };
-        match found {
-            Ok(topic) => self.described(&topic),
-            Err(failure) if failure.code == FailureCode::TopicNotFound && name.is_none() => {
-                refused(UNKNOWN_TOPIC_ID)
-            }
-            Err(failure) => refused(code_of(&failure, Family::Offsets)),
-        }
+        found.map_or_else(refused, |topic| without_partitions(&topic))
     }
 
     async fn create_on_the_way(&self, name: &str) -> Result<Topic, Failure> {
@@ -182,15 +187,7 @@ impl KafkaService {
         }
     }
 
-    pub(super) fn described(&self, topic: &Topic) -> MetadataResponseTopic {
-        let locations = self.parts.admin.locations(topic.id).into_iter();
-        MetadataResponseTopic::default()
-            .with_name(Some(TopicName(StrBytes::from_string(topic.name.clone()))))
-            .with_topic_id(to_uuid(topic.id))
-            .with_partitions(locations.map(|location| self.partition(location)).collect())
-    }
-
-    fn partition(&self, location: PartitionLocation) -> MetadataResponsePartition {
+    pub(super) fn partition(&self, location: PartitionLocation) -> MetadataResponsePartition {
         // A leader that Kafka's clients cannot reach is none for them.
         let leader = location.leader.filter(|node| self.parts.addresses.contains_key(node));
         let brokers = |nodes: Vec<NodeId>| nodes.into_iter().map(broker).collect();
@@ -205,6 +202,20 @@ impl KafkaService {
             .with_replica_nodes(brokers(replicas))
             .with_isr_nodes(brokers(location.in_sync))
             .with_offline_replicas(brokers(location.offline))
+    }
+}
+
+fn without_partitions(topic: &Topic) -> MetadataResponseTopic {
+    MetadataResponseTopic::default()
+        .with_name(Some(TopicName(StrBytes::from_string(topic.name.clone()))))
+        .with_topic_id(to_uuid(topic.id))
+}
+
+/// Clients ask again for a topic without a leader, and Metadata has no code for a timeout.
+fn not_created(failure: &Failure) -> i16 {
+    match code_of(failure, Family::Topics) {
+        REQUEST_TIMED_OUT => LEADER_NOT_AVAILABLE,
+        code => code,
     }
 }
 

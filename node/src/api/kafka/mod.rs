@@ -21,6 +21,7 @@
 //! | `group_admin`, `consumer_group_describe` | groups, as operators see and delete them |
 //! | `configs`, `cluster`, `log_dirs` | settings, nodes and sizes, for tools and consoles |
 //! | `produce`, `producers` | records in; who sends them |
+//! | `pipelined_batches` | the error code of a batch that follows a failed one |
 //! | `fetch`, `fetch_session`, `fetch_response` | records out, and what a connection reads |
 //! | `offsets` | where logs begin and end |
 //! | `other_nodes` | what another node answers |
@@ -52,6 +53,7 @@ mod memory;
 mod metadata;
 mod offsets;
 mod other_nodes;
+mod pipelined_batches;
 mod produce;
 mod producers;
 mod refusal_log;
@@ -94,11 +96,13 @@ use self::decoding::Lengths;
 use self::fetch_session::{ConnectionSession, FetchSessions};
 pub(crate) use self::listener::KafkaListener;
 use self::memory::Memory;
+use self::pipelined_batches::PipelinedBatches;
 use self::refusal_log::RefusalLog;
 use self::remembered_members::RememberedMembers;
 use self::response::{Response, encoded};
 pub(crate) use self::stats::KafkaStats;
 use self::topic_names::TopicNames;
+use self::topics::UnconfirmedTopics;
 use super::admin::SharedAdmin;
 use super::forwarding::Peers;
 use super::logs::SharedLogs;
@@ -147,6 +151,7 @@ struct KafkaService {
     parts: Arc<KafkaParts>,
     peers: Arc<Peers>,
     names: Arc<TopicNames>,
+    unconfirmed: Arc<UnconfirmedTopics>,
     /// The generations that members of the classic protocol have taken on: one that joins again
     /// does not always say its own.
     generations: Arc<RememberedMembers<i32>>,
@@ -159,6 +164,8 @@ struct KafkaService {
     /// The connection that this clone serves, by its client's address: the id of its calls in the
     /// logs of all nodes.
     connection: Arc<str>,
+    /// The batches of that connection.
+    batches: Arc<PipelinedBatches>,
 }
 
 /// An answer on its way; `None`: the client wants none.
@@ -173,7 +180,7 @@ fn deadline(timeout_ms: i32) -> Instant {
     Instant::now() + wait.min(LONGEST_WAIT)
 }
 
-/// Older clients cannot read zstd. `batches` begins with a whole header.
+/// Whether the first of these batches uses zstd, which older clients cannot read.
 fn is_zstd(batches: &[u8]) -> bool {
     let attributes = batches.get(field::ATTRIBUTES).and_then(|bytes| bytes.try_into().ok());
     let codec = attributes.map(|bytes| i16::from_be_bytes(bytes) & CODEC_BITS);
@@ -193,7 +200,7 @@ enum Unanswerable {
 
 impl Unanswerable {
     /// Names the client's library in what an operator reads.
-    fn told_by(self, software: &str) -> Self {
+    fn with_software(self, software: &str) -> Self {
         match self {
             Self::Never(why) if !software.is_empty() => Self::Never(format!("{why} ({software})")),
             other => other,
@@ -244,12 +251,14 @@ impl KafkaService {
             peers: Arc::new(Peers::new(Arc::clone(&parts.dial))),
             parts: Arc::new(parts),
             names: Arc::default(),
+            unconfirmed: Arc::default(),
             generations: Arc::default(),
             consumers: Arc::default(),
             sessions: Arc::default(),
             refusals: Arc::default(),
             stats: Arc::default(),
             connection: Arc::default(),
+            batches: Arc::default(),
         }
     }
 
@@ -301,9 +310,10 @@ impl KafkaService {
         }
         macro_rules! answered_to {
             ($asked:ty, $answer:ident) => {{
-                let (asked, by): ($asked, _) = (request.read()?, (version, request.caller));
-                let answering =
-                    async move { encoded(&this.$answer(asked, by).await, version).map(Some) };
+                let (asked, caller): ($asked, _) = (request.read()?, request.caller);
+                let answering = async move {
+                    encoded(&this.$answer(asked, version, caller).await, version).map(Some)
+                };
                 Ok(answering.boxed())
             }};
         }

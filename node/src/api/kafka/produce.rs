@@ -10,7 +10,7 @@ use kafka_protocol::messages::produce_response::{
 };
 use kafka_protocol::messages::{ProduceRequest, ProduceResponse};
 use kafka_protocol::protocol::StrBytes;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use waymark_proto::batch::header::{LENGTH_EXCLUDES, MAGIC, field};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, PartitionId, TopicId, TopicPartition};
@@ -20,6 +20,7 @@ use super::error_codes::{
     UNKNOWN_TOPIC_ID, UNSUPPORTED_COMPRESSION_TYPE, code_of,
 };
 use super::metadata::broker;
+use super::pipelined_batches::BatchLink;
 use super::response::encoded;
 use super::topic_names::from_uuid;
 use super::{Answering, KafkaService, Unanswerable, deadline, is_zstd};
@@ -35,8 +36,35 @@ const BY_ID: i16 = 13;
 /// The bit of a batch's attributes that says it belongs to a transaction.
 const TRANSACTIONAL: u8 = 1 << 4;
 
-/// What became of one partition's batch, so far.
-type Handed = (i32, Result<Appending, Box<PartitionProduceResponse>>);
+/// One partition's batch: the broker has taken it, or it is refused.
+struct Handed {
+    index: i32,
+    appending: Result<Appending, Box<PartitionProduceResponse>>,
+    link: Option<BatchLink>,
+}
+
+impl Handed {
+    fn refused(answer: PartitionProduceResponse) -> Self {
+        Self { index: answer.index, appending: Err(Box::new(answer)), link: None }
+    }
+
+    async fn outcome(self, version: i16) -> PartitionProduceResponse {
+        let answer = match self.appending {
+            Ok(appending) => match appending.await {
+                Ok(receipt) => appended(self.index, &receipt),
+                Err(failure) => failed(self.index, &failure, version),
+            },
+            Err(refused) => *refused,
+        };
+        let Some(link) = self.link else { return answer };
+        let code = link.resolve(answer.error_code).await;
+        if code == answer.error_code {
+            return answer;
+        }
+        let why = StrBytes::from_static_str("the batch before this one failed");
+        answer.with_error_code(code).with_error_message(Some(why))
+    }
+}
 
 impl KafkaService {
     /// Hands all batches over, in order. The answer comes once each has its outcome.
@@ -58,23 +86,21 @@ impl KafkaService {
                 Some(id) => Ok(id),
                 None => self.names.id(&self.parts, &topic.name).await,
             };
-            let hand = |data: PartitionProduceData| -> Handed {
-                let index = data.index;
-                let refused = |code| Err(Box::new(refusal(index, code)));
-                match (whole, &id) {
-                    (Some(code), _) => (index, refused(code)),
-                    (None, Err(failure)) => (index, Err(Box::new(failed(index, failure, version)))),
-                    (None, Ok(id)) => (index, self.hand_over(*id, data, (version, deadline))),
-                }
-            };
-            let handed: Vec<Handed> = topic.partition_data.into_iter().map(hand).collect();
+            let mut handed = Vec::with_capacity(topic.partition_data.len());
+            for data in topic.partition_data {
+                handed.push(match (whole, &id) {
+                    (Some(code), _) => Handed::refused(refusal(data.index, code)),
+                    (None, Err(failure)) => Handed::refused(failed(data.index, failure, version)),
+                    (None, Ok(id)) => self.hand_over(*id, data, version, deadline).await,
+                });
+            }
             topics.push((topic.name, topic.topic_id, handed));
         }
         let this = self.clone();
         let answering = async move {
             let mut answer = ProduceResponse::default();
             for (name, topic_id, handed) in topics {
-                let outcomes = handed.into_iter().map(|it| this.outcome(it, version));
+                let outcomes = handed.into_iter().map(|it| it.outcome(version));
                 let partitions: Vec<_> = join_all(outcomes).await;
                 let topic = TopicProduceResponse::default().with_name(name).with_topic_id(topic_id);
                 answer.responses.push(topic.with_partition_responses(partitions));
@@ -99,37 +125,44 @@ impl KafkaService {
         Ok(answering.boxed())
     }
 
-    fn hand_over(
+    async fn hand_over(
         &self,
         topic: TopicId,
         data: PartitionProduceData,
-        (version, deadline): (i16, Instant),
-    ) -> Result<Appending, Box<PartitionProduceResponse>> {
+        version: i16,
+        deadline: Instant,
+    ) -> Handed {
         let index = data.index;
-        let batch = data.records.filter(|batch| batch.len() >= field::ATTRIBUTES.end);
-        let batch = batch.ok_or_else(|| Box::new(refusal(index, INVALID_RECORD)))?;
-        if !is_one_batch(&batch) {
-            return Err(Box::new(refusal(index, INVALID_RECORD)));
+        let refused = |code| Handed::refused(refusal(index, code));
+        let batch = data.records.unwrap_or_default();
+        if batch.len() < field::ATTRIBUTES.end || !is_one_batch(&batch) {
+            return refused(INVALID_RECORD);
         }
         if batch[field::ATTRIBUTES.end - 1] & TRANSACTIONAL != 0 {
-            return Err(Box::new(refusal(index, INVALID_REQUEST)));
+            return refused(INVALID_REQUEST);
         }
         if version < ZSTD && is_zstd(&batch) {
-            return Err(Box::new(refusal(index, UNSUPPORTED_COMPRESSION_TYPE)));
+            return refused(UNSUPPORTED_COMPRESSION_TYPE);
         }
         let at = TopicPartition { topic, partition: PartitionId(index) };
+        let link = self.batches.link(at, &batch);
         let append = Append { at, leader_epoch: None, expected_base_offset: None, deadline, batch };
-        let appending = self.parts.logs.append(append);
-        appending.map_err(|failure| Box::new(failed(index, &failure, version)))
+        let appending = self.append_when_room(append).await;
+        let appending = appending.map_err(|failure| Box::new(failed(index, &failure, version)));
+        Handed { index, appending, link }
     }
 
-    async fn outcome(&self, (index, handed): Handed, version: i16) -> PartitionProduceResponse {
-        match handed {
-            Ok(appending) => match appending.await {
-                Ok(receipt) => appended(index, &receipt),
-                Err(failure) => failed(index, &failure, version),
-            },
-            Err(refused) => *refused,
+    /// Waits for room until the deadline. The connection reads no request meanwhile, so no later
+    /// batch overtakes this one.
+    async fn append_when_room(&self, append: Append) -> Result<Appending, Failure> {
+        let logs = &self.parts.logs;
+        loop {
+            let overloaded = match logs.append(append.clone()) {
+                Err(failure) if failure.code == FailureCode::Overloaded => failure,
+                other => return other,
+            };
+            let room = timeout_at(append.deadline, logs.until_room(append.batch.len()));
+            room.await.map_err(|_| overloaded)?;
         }
     }
 

@@ -1,5 +1,5 @@
-//! Whose refused connections the log has told lately: a client that speaks something else tries
-//! again many times a second.
+//! Limits log lines about refused connections by address: a client of another protocol tries again
+//! many times a second.
 
 use std::collections::HashMap;
 use std::net::IpAddr;

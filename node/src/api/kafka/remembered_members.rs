@@ -1,5 +1,5 @@
-//! What the listener remembers of members of groups while they speak. A coordinator that has just
-//! begun knows nothing here, and hears it again from them.
+//! The listener's in-memory state of active group members. A new coordinator starts without it and
+//! rebuilds it from their requests.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,4 @@
-//! What the listener counts of itself, for whoever watches the node.
+//! Counters of the Kafka listener, for the node's metrics.
 
 use std::array::from_fn;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

@@ -1,5 +1,7 @@
 //! Topics created, deleted and given more partitions, by Kafka's admin clients and tools.
 
+use std::collections::VecDeque;
+
 use futures::future::join_all;
 use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
@@ -13,19 +15,49 @@ use kafka_protocol::messages::{
     DeleteTopicsRequest, DeleteTopicsResponse,
 };
 use kafka_protocol::protocol::StrBytes;
+use parking_lot::Mutex;
+use tokio::time::{Duration, Instant};
+use uuid::Uuid;
 use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::TopicId;
 
 use super::configs::{is_always_so, topic_settings};
 use super::error_codes::{
-    Family, INVALID_REPLICA_ASSIGNMENT, UNKNOWN_TOPIC_ID, code_of, message_of,
+    Family, INVALID_REPLICA_ASSIGNMENT, REQUEST_TIMED_OUT, UNKNOWN_TOPIC_ID, code_of, message_of,
 };
 use super::metadata::legal_name;
-use super::topic_names::{from_uuid, to_uuid};
+use super::topic_names::{from_uuid, look_up, to_uuid};
 use super::{KafkaService, deadline};
 use crate::api::admin::{ConfigOperation, NamedTopic, NewTopic, Topic};
 use crate::api::refusal::refuse;
 
 const NO_ASSIGNMENT: &str = "the cluster places replicas itself: leave the assignment out";
+/// A node remembers this many creations that timed out, each for this long.
+const MOST_UNCONFIRMED: usize = 1_000;
+const RETRIED_WITHIN: Duration = Duration::from_secs(300);
+
+/// Ids of topics whose creation timed out, oldest first. Kafka's request carries no id, so only
+/// these tell a client's retry from a second creation.
+#[derive(Debug, Default)]
+pub(super) struct UnconfirmedTopics(Mutex<VecDeque<(TopicId, Instant)>>);
+
+impl UnconfirmedTopics {
+    fn insert(&self, id: TopicId) {
+        let mut all = self.0.lock();
+        if all.len() >= MOST_UNCONFIRMED {
+            all.pop_front();
+        }
+        all.push_back((id, Instant::now()));
+    }
+
+    fn contains(&self, id: TopicId) -> bool {
+        self.0.lock().iter().any(|(it, since)| *it == id && since.elapsed() < RETRIED_WITHIN)
+    }
+
+    fn remove(&self, id: TopicId) {
+        self.0.lock().retain(|(it, _)| *it != id);
+    }
+}
 
 fn change(timeout_ms: i32, validate_only: bool) -> ConfigOperation {
     ConfigOperation { validate_only, deadline: deadline(timeout_ms) }
@@ -96,7 +128,38 @@ impl KafkaService {
                 .filter(|(name, value)| !is_always_so(name, Some(value)))
                 .collect(),
         };
-        self.parts.admin.create_topic(topic, change).await
+        if change.validate_only {
+            return self.parts.admin.create_topic(topic, change).await;
+        }
+        // A new id first: an unconfirmed topic may have been deleted, and its id must not return.
+        let id = TopicId(Uuid::new_v4().into_bytes());
+        let exists = match self.create_with_id(topic.clone(), id, change).await {
+            Err(failure) if failure.code == FailureCode::TopicExists => failure,
+            outcome => return outcome,
+        };
+        match look_up(&self.parts, Some(&topic.name), None).await {
+            // The catalog accepts the same id again if the settings are the same too.
+            Ok(found) if self.unconfirmed.contains(found.id) => {
+                self.create_with_id(topic, found.id, change).await
+            }
+            _ => Err(exists),
+        }
+    }
+
+    async fn create_with_id(
+        &self,
+        topic: NewTopic,
+        id: TopicId,
+        change: ConfigOperation,
+    ) -> Result<Topic, Failure> {
+        let topic = NewTopic { id: Some(id), ..topic };
+        let outcome = self.parts.admin.create_topic(topic, change).await;
+        match outcome.as_ref().map_err(|failure| code_of(failure, Family::Topics)) {
+            Ok(_) => self.unconfirmed.remove(id),
+            Err(REQUEST_TIMED_OUT) => self.unconfirmed.insert(id),
+            Err(_) => {}
+        }
+        outcome
     }
 
     pub(super) async fn delete_topics(

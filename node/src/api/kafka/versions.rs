@@ -108,7 +108,7 @@ pub(super) fn open(frame: &mut Bytes) -> Result<Opening, Unanswerable> {
 
 /// The calls that there are.
 pub(super) fn all() -> ApiVersionsResponse {
-    ApiVersionsResponse::default().with_api_keys(TABLE.iter().map(told).collect())
+    ApiVersionsResponse::default().with_api_keys(TABLE.iter().map(advertised).collect())
 }
 
 /// For a client that is newer than this node: it asks again in a version that both know.
@@ -116,10 +116,10 @@ pub(super) fn of_this_call() -> ApiVersionsResponse {
     let row = TABLE.iter().find(|row| row.key == ApiKey::ApiVersions);
     ApiVersionsResponse::default()
         .with_error_code(UNSUPPORTED_VERSION)
-        .with_api_keys(row.into_iter().map(told).collect())
+        .with_api_keys(row.into_iter().map(advertised).collect())
 }
 
-fn told(row: &Served) -> ApiVersion {
+fn advertised(row: &Served) -> ApiVersion {
     let Served { key, least, most } = row;
     ApiVersion::default().with_api_key(*key as i16).with_min_version(*least).with_max_version(*most)
 }

@@ -63,6 +63,11 @@ struct Contents {
     /// What each coming append answers instead of a receipt.
     refusals: VecDeque<Option<Failure>>,
     committed: Vec<GroupCommit>,
+    /// The verdict on each partition of the next commit.
+    commit_refusal: Option<Failure>,
+    loses_creation: bool,
+    /// The topic whose creation had an unknown outcome.
+    created: Option<Topic>,
     /// Another node leads in truth, which this one cannot know.
     replaced: bool,
     isolated: bool,
@@ -94,6 +99,15 @@ impl Fake {
 
     pub(super) fn refuse_append(&self, refusals: Vec<Option<Failure>>) {
         self.contents.lock().refusals.extend(refusals);
+    }
+
+    pub(super) fn refuse_commit(&self, refusal: Failure) {
+        self.contents.lock().commit_refusal = Some(refusal);
+    }
+
+    /// The next topic is created, but its caller gets an unknown outcome.
+    pub(super) fn lose_outcome_of_creation(&self) {
+        self.contents.lock().loses_creation = true;
     }
 
     /// Another node leads, and this one is not told.
@@ -163,6 +177,8 @@ impl RecordLogs for Fake {
         let delay = self.contents.lock().delays.pop_front().unwrap_or_default();
         let refusal = self.contents.lock().refusals.pop_front().flatten();
         let outcome = match refusal {
+            // The broker refuses for overload before it queues the batch.
+            Some(failure) if failure.code == FailureCode::Overloaded => return Err(failure),
             Some(failure) => Err(failure),
             None => Ok(self.write(append.at, &append.batch)),
         };
@@ -185,6 +201,10 @@ impl RecordLogs for Fake {
             })
         };
         Ok(outcome.boxed())
+    }
+
+    async fn until_room(&self, _: usize) {
+        sleep(Duration::from_millis(400)).await;
     }
 
     async fn freshen(&self, at: TopicPartition, _: &Freshness) -> Result<(), Failure> {
@@ -249,7 +269,9 @@ fn not_here<T>() -> Result<T, Failure> {
 #[async_trait]
 impl TopicAdmin for Fake {
     async fn topic(&self, named: &NamedTopic) -> Result<Topic, Failure> {
-        let topic = orders();
+        let created = self.contents.lock().created.clone();
+        let topic =
+            created.filter(|it| named.name.as_ref() == Some(&it.name)).unwrap_or_else(orders);
         let same_name = named.name.as_ref().is_none_or(|name| *name == topic.name);
         if same_name && named.id.is_none_or(|id| id == topic.id) {
             Ok(topic)
@@ -273,7 +295,18 @@ impl TopicAdmin for Fake {
     }
 
     async fn create_topic(&self, topic: NewTopic, _: ConfigOperation) -> Result<Topic, Failure> {
-        Ok(Topic { name: topic.name, ..orders() })
+        let mut contents = self.contents.lock();
+        let (id, partitions) = (topic.id.unwrap_or(TOPIC), topic.partitions.unwrap_or(3));
+        let asked = Topic { id, name: topic.name, partitions, ..orders() };
+        if std::mem::take(&mut contents.loses_creation) {
+            contents.created = Some(asked);
+            return Err(Failure::new(FailureCode::OutcomeUnknown, "the answer was lost"));
+        }
+        match contents.created.as_ref().filter(|it| it.name == asked.name) {
+            Some(created) if *created == asked => Ok(asked),
+            Some(_) => Err(Failure::new(FailureCode::TopicExists, "another id or other settings")),
+            None => Ok(Topic { name: asked.name, ..orders() }),
+        }
     }
 
     async fn delete_topic(&self, topic: &NamedTopic, _: ConfigOperation) -> Result<Topic, Failure> {
@@ -332,6 +365,10 @@ impl OffsetAdmin for Fake {
         if self.contents.lock().elsewhere.is_some() {
             return Err(self.misplaced(FailureCode::NotCoordinator));
         }
+        if let Some(refusal) = self.contents.lock().commit_refusal.take() {
+            let verdicts = vec![Err(refusal); commit.items.len()];
+            return Ok(Commits { verdicts, read_token: Bytes::new() });
+        }
         let verdicts = commit.items.iter().map(|_| Ok(())).collect();
         let stored = commit.items.into_iter().map(|item| GroupCommit {
             at: item.at,
@@ -380,6 +417,10 @@ impl ClusterAdmin for Fake {
                 ..PartitionLocation::default()
             })
             .collect()
+    }
+
+    fn locator(&self) -> Box<dyn Fn(TopicId) -> Vec<PartitionLocation> + '_> {
+        Box::new(|topic| self.locations(topic))
     }
 
     async fn statuses(

@@ -113,7 +113,7 @@ impl GroupCoordinator for FakeGroups {
         })
     }
 
-    async fn look(&self, _: &str, member: &str) -> Result<MemberAssignment, Failure> {
+    async fn assignment(&self, _: &str, member: &str) -> Result<MemberAssignment, Failure> {
         self.reported(member)
     }
 

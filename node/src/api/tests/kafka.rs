@@ -6,17 +6,22 @@ use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use kafka_protocol::messages::consumer_group_heartbeat_request::TopicPartitions as OwnedPartitions;
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::describe_topic_partitions_request::Cursor;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::produce_response::PartitionProduceResponse;
 use kafka_protocol::messages::{
     ApiVersionsRequest, ApiVersionsResponse, BrokerId, ConsumerGroupHeartbeatRequest,
-    DescribeTopicPartitionsRequest, FetchRequest, GroupId, InitProducerIdRequest, MetadataRequest,
-    OffsetFetchRequest, ProduceRequest, RequestHeader, TopicName,
+    CreateTopicsRequest, DescribeTopicPartitionsRequest, FetchRequest, GroupId,
+    InitProducerIdRequest, MetadataRequest, OffsetCommitRequest, OffsetFetchRequest,
+    ProduceRequest, RequestHeader, TopicName,
 };
 use kafka_protocol::protocol::{
     Decodable, HeaderVersion as _, Request, StrBytes, encode_request_header_into_buffer,
@@ -25,6 +30,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use uuid::Uuid;
+use waymark_proto::batch::header::field;
 use waymark_proto::failure::{Failure, FailureCode, LeaderHint};
 use waymark_proto::ids::NodeId;
 use waymark_proto::transport::BoxedIo;
@@ -54,6 +60,10 @@ struct Client {
 
 impl Client {
     fn of_node_leading(partitions: &[i32]) -> Self {
+        Self::of_node(partitions, false)
+    }
+
+    fn of_node(partitions: &[i32], creates_topics: bool) -> Self {
         let node = NodeId(1);
         let here = NodeView { node, rack: String::new(), address: "n1:7001".to_owned() };
         let fake = Arc::new(Fake::leading(here, partitions));
@@ -64,7 +74,7 @@ impl Client {
             node,
             cluster: watch::Sender::new(Some(CLUSTER)).subscribe(),
             addresses: BTreeMap::from([at(1), at(2)]),
-            creates_topics: false,
+            creates_topics,
             logs: fake.clone(),
             admin: fake.clone(),
             groups: groups.clone(),
@@ -153,6 +163,23 @@ impl Client {
         MemberHeard { error: answer.error_code, epoch: answer.member_epoch, assigned }
     }
 
+    /// Sends a batch for each sequence number before it reads an answer; returns the error codes.
+    async fn pipeline(&mut self, sequences: &[i32]) -> Vec<i16> {
+        for sequence in sequences {
+            self.send(&produce(-1, &sequenced(*sequence)), 9).await;
+        }
+        let mut codes = Vec::new();
+        for _ in sequences {
+            let answer = self.answer::<ProduceRequest>(9).await;
+            codes.push(answer.responses[0].partition_responses[0].error_code);
+        }
+        codes
+    }
+
+    fn refuse_appends(&self, codes: &[FailureCode]) {
+        self.fake.refuse_append(codes.iter().map(|code| Some(Failure::new(*code, ""))).collect());
+    }
+
     async fn fetched(&mut self, request: FetchRequest, version: i16) -> PartitionData {
         self.call(request, version).await.responses[0].partitions[0].clone()
     }
@@ -181,6 +208,14 @@ fn given(partition: i32, generation: i64) -> Assigned {
 
 fn orders() -> TopicName {
     TopicName(StrBytes::from_static_str("orders"))
+}
+
+/// A batch of one record from an idempotent producer.
+fn sequenced(sequence: i32) -> [u8; 80] {
+    let mut batch = BATCH;
+    batch[field::BASE_SEQUENCE].copy_from_slice(&sequence.to_be_bytes());
+    batch[field::RECORD_COUNT].copy_from_slice(&1_i32.to_be_bytes());
+    batch
 }
 
 fn produce(acks: i16, batch: &[u8]) -> ProduceRequest {
@@ -504,4 +539,127 @@ async fn a_client_that_takes_no_answers_loses_its_connection() {
         assert!(answered < ASKED, "all of it waited in memory");
     }
     assert!(answered > 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_batch_waits_for_room_and_no_later_batch_overtakes_it() {
+    let mut client = Client::of_node_leading(&[0]);
+    client.refuse_appends(&[FailureCode::Overloaded; 2]);
+    assert_eq!(client.pipeline(&[0, 1, 2]).await, [0, 0, 0]);
+    let stored = client.fake.batches(0).into_iter();
+    let order: Vec<i32> = stored.map(|it| it.slice(field::BASE_SEQUENCE).get_i32()).collect();
+    assert_eq!(order, [0, 1, 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_batch_that_waits_for_room_holds_back_no_earlier_answer() {
+    let mut client = Client::of_node_leading(&[0]);
+    client.fake.delay_appends(&[100]);
+    client.fake.refuse_append(vec![None, Some(Failure::new(FailureCode::Overloaded, ""))]);
+    client.send(&produce(-1, &BATCH), 9).await;
+    client.send(&produce(-1, &BATCH), 9).await;
+    for stored in [1, 2] {
+        client.answer::<ProduceRequest>(9).await;
+        assert_eq!(client.fake.batches(0).len(), stored);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn batches_behind_one_that_found_no_room_get_its_code_and_no_sequence_error() {
+    for (gap, code) in [(FailureCode::OutOfOrderSequence, 45), (FailureCode::UnknownProducer, 59)] {
+        let mut client = Client::of_node_leading(&[0]);
+        // The fake pauses for 400 ms after each, and the request has 1,000 ms.
+        client.refuse_appends(&[FailureCode::Overloaded; 3]);
+        client.refuse_appends(&[gap; 3]);
+        assert_eq!(client.pipeline(&[0, 1, 2]).await, [19, 19, 19]);
+        assert_eq!(client.pipeline(&[1]).await, [code], "the client gave up on the first");
+        assert_eq!(client.pipeline(&[0, 1, 2]).await, [0, 0, 0]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_batch_inherits_a_code_that_comes_late_but_none_that_blames_the_other_batch() {
+    let mut client = Client::of_node_leading(&[0]);
+    client.fake.delay_appends(&[300]);
+    client.refuse_appends(&[FailureCode::NoQuorum, FailureCode::OutOfOrderSequence]);
+    assert_eq!(client.pipeline(&[0, 1]).await, [19, 19]);
+    client.refuse_appends(&[FailureCode::BatchTooLarge, FailureCode::OutOfOrderSequence]);
+    assert_eq!(client.pipeline(&[0, 1]).await, [10, 45]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_old_client_reads_up_to_the_first_zstd_batch_and_is_refused_there() {
+    let mut client = Client::of_node_leading(&[0]);
+    let mut zstd = BATCH;
+    zstd[22] = 4;
+    for batch in [BATCH, BATCH, zstd, BATCH] {
+        client.fake.put(0, &Bytes::copy_from_slice(&batch));
+    }
+    for (version, offset, code, batches) in
+        [(9, 0, 0, 2), (9, 2, 76, 0), (9, 3, 0, 1), (10, 0, 0, 4)]
+    {
+        let read = client.fetched(fetch(offset, 0), version).await;
+        let bytes = read.records.unwrap_or_default().len();
+        assert_eq!((read.error_code, bytes), (code, batches * BATCH.len()), "v{version}, {offset}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_creation_that_timed_out_succeeds_once_when_it_is_retried_with_the_same_settings() {
+    let mut client = Client::of_node_leading(&[0]);
+    client.fake.lose_outcome_of_creation();
+    for (partitions, code) in [(2, 7), (5, 36), (2, 0), (2, 36)] {
+        let topic = CreatableTopic::default()
+            .with_name(TopicName(StrBytes::from_static_str("returns")))
+            .with_num_partitions(partitions)
+            .with_replication_factor(-1);
+        let request = CreateTopicsRequest::default().with_topics(vec![topic]);
+        assert_eq!(client.call(request, 7).await.topics[0].error_code, code);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn metadata_says_why_it_did_not_create_a_topic() {
+    let mut client = Client::of_node(&[0], true);
+    client.fake.lose_outcome_of_creation();
+    let (none, unknown) = (Uuid::nil(), Uuid::from_u128(9));
+    for (name, id, code) in [
+        (Some("no spaces"), none, 17),
+        (None, unknown, 100),
+        (Some(""), unknown, 100),
+        (Some("returns"), none, 5),
+        (Some("returns"), none, 0),
+    ] {
+        let topic = MetadataRequestTopic::default()
+            .with_name(name.map(|it| TopicName(StrBytes::from_static_str(it))))
+            .with_topic_id(id);
+        let request = MetadataRequest::default()
+            .with_allow_auto_topic_creation(true)
+            .with_topics(Some(vec![topic]));
+        assert_eq!(client.call(request, 12).await.topics[0].error_code, code, "{name:?}");
+    }
+}
+
+async fn code_of_a_commit_by_a_former_owner() -> i16 {
+    let mut client = Client::of_node_leading(&[0]);
+    client.fake.refuse_commit(Failure::new(FailureCode::NotOwner, "the partition has moved"));
+    let topic = OffsetCommitRequestTopic::default()
+        .with_name(orders())
+        .with_partitions(vec![OffsetCommitRequestPartition::default()]);
+    let request = OffsetCommitRequest::default()
+        .with_group_id(GroupId(StrBytes::from_static_str("billing")))
+        .with_member_id(StrBytes::from_static_str("m"))
+        .with_generation_id_or_member_epoch(1)
+        .with_topics(vec![topic]);
+    client.call(request, 9).await.topics[0].partitions[0].error_code
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_commit_by_a_former_owner_is_refused_and_a_planted_success_is_caught() {
+    {
+        let _clean = super::clean();
+        assert_eq!(code_of_a_commit_by_a_former_owner().await, 27);
+    }
+    let _planted = crate::mutants::plant("kafka-not-owner-is-success");
+    assert_eq!(code_of_a_commit_by_a_former_owner().await, 0);
 }

@@ -10,6 +10,7 @@ use waymark_proto::ids::{NodeId, PartitionId, ShardId, TopicId, TopicPartition};
 
 use crate::broker::BrokerCore;
 use crate::broker::admin::PartitionLocation;
+use crate::broker::routing::{LeaderAndEpoch, partition_leader};
 use crate::consensus::LedShard;
 
 /// A leader that lives answers sooner.
@@ -30,32 +31,39 @@ impl BrokerCore {
     /// Where the partitions of a topic live, in order; none for a topic that this node does not
     /// know.
     pub(in crate::broker) fn locations(&self, topic: TopicId) -> Vec<PartitionLocation> {
+        self.locations_in(&self.shard_locations(), topic)
+    }
+
+    /// As [`BrokerCore::locations`], with shard locations that several topics share.
+    pub(super) fn locations_in(
+        &self,
+        locations: &BTreeMap<ShardId, ShardLocation>,
+        topic: TopicId,
+    ) -> Vec<PartitionLocation> {
         let shards = self.catalog(|catalog| {
             let preferred = |shard: ShardId| catalog.shard(shard).map(|it| it.initializer);
             let shards = catalog.topic(topic).into_iter().flat_map(|it| &it.partition_shards);
             shards.map(|shard| (*shard, preferred(*shard))).collect::<Vec<_>>()
         });
         let shards = shards.unwrap_or_default();
-        let locations = self.shard_locations();
-        let location = |(number, (shard, preferred)): (i32, &(ShardId, Option<NodeId>))| {
+        let partitions = (0..).zip(&shards).map(|(number, (shard, preferred))| {
             let at = TopicPartition { topic, partition: PartitionId(number) };
-            let replica = self.consensus.shard(*shard);
-            let epoch = match &replica {
-                Some(replica) => self.leader_epoch(replica, at).unwrap_or(0),
-                None => self.epoch_elsewhere(at),
+            let led = match self.consensus.shard(*shard) {
+                Some(replica) => partition_leader(&replica, replica.leadership(), at),
+                None => Some(LeaderAndEpoch { node: None, epoch: self.epoch_elsewhere(at) }),
             };
             let location = locations.get(shard).cloned().unwrap_or_default();
             PartitionLocation {
                 partition: at.partition,
-                leader: location.leader,
-                leader_epoch: epoch,
+                leader: led.and_then(|it| it.node).or(location.leader),
+                leader_epoch: led.map_or(0, |it| it.epoch),
                 preferred: *preferred,
                 voters: location.voters,
                 in_sync: location.in_sync,
                 offline: location.offline,
             }
-        };
-        (0..).zip(&shards).map(location).collect()
+        });
+        partitions.collect()
     }
 
     /// Returns once every partition of these topics has a leader that answers, and at the deadline
@@ -66,8 +74,10 @@ impl BrokerCore {
             changes.mark_unchanged();
             let soon = deadline.min(Instant::now() + LEADER_ANSWERS);
             let answered = self.statuses(topics, soon).await;
+            let shards = self.shard_locations();
             let is_led = |topic: &TopicId| {
-                let mut partitions = self.locations(*topic).into_iter().map(|it| it.partition);
+                let mut partitions =
+                    self.locations_in(&shards, *topic).into_iter().map(|it| it.partition);
                 partitions.all(|partition| {
                     answered.contains_key(&TopicPartition { topic: *topic, partition })
                 })

@@ -51,6 +51,11 @@ impl ClusterAdmin for Broker {
         self.core.locations(topic)
     }
 
+    fn locator(&self) -> Box<dyn Fn(TopicId) -> Vec<PartitionLocation> + '_> {
+        let shards = self.core.shard_locations();
+        Box::new(move |topic| self.core.locations_in(&shards, topic))
+    }
+
     async fn statuses(
         &self,
         topics: &[TopicId],

@@ -36,6 +36,9 @@ pub struct MemberUpdate {
     pub subscription: Option<Subscription>,
     /// How it wants partitions shared out; `None`: as the group does.
     pub assignor: Option<Assignor>,
+    /// `assignor` counts only if the member joins an empty group. Kafka's clients name one even if
+    /// their user chose none.
+    pub assignor_only_if_first: bool,
     /// Its limits; needed to join.
     pub limits: Option<Limits>,
     /// What it holds, with fencing epochs; `None`: as before.
@@ -270,7 +273,7 @@ pub trait GroupCoordinator: Send + Sync + Debug + 'static {
     ) -> Result<MemberAssignment, Failure>;
 
     /// What a member may hold now.
-    async fn look(&self, group: &str, member: &str) -> Result<MemberAssignment, Failure>;
+    async fn assignment(&self, group: &str, member: &str) -> Result<MemberAssignment, Failure>;
 
     /// Rises with each change of a group.
     fn changes(&self, group: &str) -> watch::Receiver<u64>;

@@ -32,7 +32,7 @@ impl GroupCoordinator for Broker {
         self.core.update_member(update, deadline).await
     }
 
-    async fn look(&self, group: &str, member: &str) -> Result<MemberAssignment, Failure> {
+    async fn assignment(&self, group: &str, member: &str) -> Result<MemberAssignment, Failure> {
         let shard = self.core.coordinating(group)?;
         self.core.assignment(&shard, group, member)
     }

@@ -68,8 +68,11 @@ impl BrokerCore {
         self.catalog_barrier(deadline).await?;
         let topics = self.topics_of(&subscription)?;
         let member: MemberId = update.member.as_str().into();
-        let is_member = shard.read(|state| {
-            state.group(&update.group).is_some_and(|it| it.members.contains_key(&member))
+        let keeps_assignor = shard.read(|state| {
+            let Some(group) = state.group(&update.group) else { return false };
+            // A repeated join is of no newer member.
+            group.members.contains_key(&member)
+                || (update.assignor_only_if_first && !group.members.is_empty())
         });
         let join = Join {
             member: Arc::clone(&member),
@@ -79,8 +82,7 @@ impl BrokerCore {
             rack: update.rack,
             subscription,
             topics,
-            // A repeated join is of no newer member.
-            assignor: update.assignor.filter(|_| !is_member),
+            assignor: update.assignor.filter(|_| !keeps_assignor),
             limits,
         };
         let (group, instance) = (&update.group, join.instance.clone().unwrap_or_default());
@@ -141,7 +143,7 @@ impl BrokerCore {
             let changed = self.change_group(shard, group, actor.clone(), release, deadline).await?;
             outcomes = verdicts(shard, &update, changed);
         }
-        let assignor = update.assignor.filter(|_| other_assignor);
+        let assignor = update.assignor.filter(|_| other_assignor && !update.assignor_only_if_first);
         if self.says_something_new(shard, &id, &update, assignor) {
             self.catalog_barrier(deadline).await?;
             let again = Join { assignor, ..self.subscribed_anew(shard, &id, &update)? };

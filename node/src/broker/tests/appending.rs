@@ -122,8 +122,11 @@ async fn too_many_bytes_are_refused_with_a_pause_and_given_back_with_the_outcome
         (0..2).map(|_| fixture.broker.append(to(0, big())).expect("there is room")).collect();
     let refused = fixture.broker.append(to(1, big())).err().expect("there is no room");
     assert_eq!((refused.code, refused.retry_after_ms), (FailureCode::Overloaded, 20));
+    let mut room = fixture.broker.until_room(big().len());
+    assert!(timeout(Duration::from_millis(50), &mut room).await.is_err());
     fixture.disk.stall(false);
     assert!(join_all(taken).await.iter().all(Result::is_ok));
+    timeout(Duration::from_secs(1), room).await.expect("there is room again");
     assert_eq!(fixture.base_of(to(1, big())).await, Ok(0));
 }
 

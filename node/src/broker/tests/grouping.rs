@@ -59,7 +59,7 @@ async fn join(fixture: &BrokerFixture, member: &str) -> MemberAssignment {
 
 /// What a member says that gives up all that was asked back, and stopped at an offset.
 async fn gives_up(fixture: &BrokerFixture, member: &str, offset: i64) -> MemberUpdate {
-    let now = fixture.broker.look(GROUP, member).await.expect("a member");
+    let now = fixture.broker.assignment(GROUP, member).await.expect("a member");
     let (kept, gone): (Vec<_>, Vec<_>) = now.assigned.iter().partition(|it| it.revoked.is_none());
     MemberUpdate {
         owned: Some(kept.iter().map(|it| (it.at, it.fencing_epoch)).collect()),
@@ -101,7 +101,7 @@ async fn live(fixture: &BrokerFixture, members: &[&str], time: Duration) {
     let until = Instant::now() + time;
     while Instant::now() < until {
         for id in members {
-            let epoch = fixture.broker.look(GROUP, id).await.map_or(0, |it| it.generation);
+            let epoch = fixture.broker.assignment(GROUP, id).await.map_or(0, |it| it.generation);
             let _ = send(fixture, says(id, Some(epoch))).await;
         }
         sleep(BEAT).await;
@@ -116,12 +116,12 @@ async fn a_partition_moves_with_the_offset_at_which_its_owner_stopped() {
     assert_eq!(first.assigned.len(), 4);
     let second = join(&fixture, "b").await;
     assert!(second.assigned.is_empty(), "nothing is free");
-    let asked = fixture.broker.look(GROUP, "a").await.expect("a member");
+    let asked = fixture.broker.assignment(GROUP, "a").await.expect("a member");
     assert_eq!(asked.assigned.iter().filter(|it| it.revoked.is_some()).count(), 2);
     let kept = drain(&fixture, "a", 17).await;
     assert_eq!(kept.assigned.len(), 2);
     assert!(kept.final_offsets.iter().all(Result::is_ok));
-    let got = fixture.broker.look(GROUP, "b").await.expect("a member");
+    let got = fixture.broker.assignment(GROUP, "b").await.expect("a member");
     assert!(got.assigned.iter().all(|it| it.committed == Some((17, None))));
     let before = held(&first);
     assert!(got.assigned.iter().all(|it| it.fencing_epoch > before[&it.at]));
@@ -144,7 +144,7 @@ async fn answers_to_repeats() -> Vec<Result<Vec<Option<FailureCode>>, FailureCod
     for _ in 0..2 {
         reported.push(outcomes(send(&fixture, release.clone()).await));
     }
-    let next = fixture.broker.look(GROUP, "b").await.expect("a member");
+    let next = fixture.broker.assignment(GROUP, "b").await.expect("a member");
     let later = next.assigned.iter().map(|it| position(it.at, 20)).collect();
     commit(&fixture, member("b", next.generation), later).await.expect("an owner commits");
     reported.push(outcomes(send(&fixture, release.clone()).await));
@@ -195,7 +195,7 @@ async fn an_owner_that_is_late_is_fenced_and_the_next_one_begins_at_the_last_com
     commit(&fixture, member("a", reported.generation), all).await.expect("an owner commits");
     join(&fixture, "b").await;
     live(&fixture, &["a", "b"], Duration::from_secs(5)).await;
-    let got = fixture.broker.look(GROUP, "b").await.expect("a member");
+    let got = fixture.broker.assignment(GROUP, "b").await.expect("a member");
     assert_eq!(got.assigned.len(), 2);
     let lost = got.assigned[0].at;
     assert_eq!(got.assigned[0].committed, Some((5, None)));
@@ -223,7 +223,7 @@ async fn a_new_coordinator_loses_no_member_and_starts_no_rebalance() {
     let reported = join(&fixture, "a").await;
     sleep(SESSION / 2).await;
     let fixture = fixture.restart().await;
-    let now = fixture.broker.look(GROUP, "a").await.expect("still a member");
+    let now = fixture.broker.assignment(GROUP, "a").await.expect("still a member");
     assert_eq!((now.generation, held(&now)), (reported.generation, held(&reported)));
     // Its time begins anew in full.
     sleep(SESSION - SOON).await;
@@ -254,7 +254,7 @@ async fn a_topic_that_is_unsubscribed_is_finished_by_its_last_reader() {
     // However often topics are looked at meanwhile.
     fixture.broker.add_partitions(&orders(), 6, change()).await.expect("grown");
     sleep(BEAT * 6).await;
-    let reported = fixture.broker.look(GROUP, "a").await.expect("a member");
+    let reported = fixture.broker.assignment(GROUP, "a").await.expect("a member");
     assert_eq!(held(&reported), held(&joined));
     assert!(reported.assigned.iter().all(|it| it.topic == "orders"), "{reported:?}");
     let stopped = (0..4).map(|number| position(at(number), 7)).collect();
@@ -282,7 +282,7 @@ async fn a_topic_that_is_deleted_leaves_nothing_to_finish() {
     send(&fixture, says_it_reads("returns", joined.generation)).await.expect("heard");
     fixture.broker.delete_topic(&orders(), change()).await.expect("deleted");
     sleep(SOON).await;
-    assert!(fixture.broker.look(GROUP, "a").await.expect("a member").assigned.is_empty());
+    assert!(fixture.broker.assignment(GROUP, "a").await.expect("a member").assigned.is_empty());
 }
 
 #[tokio::test(start_paused = true)]
@@ -303,7 +303,7 @@ async fn new_partitions_and_topics_that_match_are_picked_up() {
     assert_eq!(send(&fixture, update.clone()).await.expect("joined").assigned.len(), 4);
     fixture.broker.add_partitions(&orders(), 6, change()).await.expect("grown");
     sleep(SOON).await;
-    assert_eq!(fixture.broker.look(GROUP, "a").await.expect("a member").assigned.len(), 6);
+    assert_eq!(fixture.broker.assignment(GROUP, "a").await.expect("a member").assigned.len(), 6);
     assert!(kinds(&fixture).await.contains(&EventKind::Topics));
 }
 
@@ -317,14 +317,14 @@ async fn generations_of_members_that_differ() -> i32 {
         send(&fixture, wants(id, None, assignor)).await.expect("joined");
     }
     live(&fixture, &["a", "b"], SOON).await;
-    let before = fixture.broker.look(GROUP, "a").await.expect("a member").generation;
+    let before = fixture.broker.assignment(GROUP, "a").await.expect("a member").generation;
     for _ in 0..10 {
         for (id, assignor) in all {
-            let epoch = fixture.broker.look(GROUP, id).await.expect("a member").generation;
+            let epoch = fixture.broker.assignment(GROUP, id).await.expect("a member").generation;
             send(&fixture, wants(id, Some(epoch), assignor)).await.expect("heard");
         }
     }
-    fixture.broker.look(GROUP, "a").await.expect("a member").generation - before
+    fixture.broker.assignment(GROUP, "a").await.expect("a member").generation - before
 }
 
 #[tokio::test(start_paused = true)]
@@ -335,6 +335,22 @@ async fn members_that_name_different_assignors_do_not_share_out_at_every_heartbe
     }
     let _bug = crate::mutants::plant("each-heartbeat-shares-out");
     assert!(generations_of_members_that_differ().await > 5);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_kafka_member_sets_the_assignor_only_of_an_empty_group() {
+    let _clean = clean();
+    let fixture = BrokerFixture::start().await;
+    let after = async |update, assignor, assignor_only_if_first| {
+        let update = MemberUpdate { assignor: Some(assignor), assignor_only_if_first, ..update };
+        send(&fixture, update).await.expect("accepted");
+        fixture.broker.describe(GROUP, deadline()).await.expect("a group").summary.assignor
+    };
+    let first = Assignor::RoundRobin;
+    assert_eq!(after(says("a", None), first, true).await, first);
+    assert_eq!(after(says("b", None), Assignor::Range, true).await, first);
+    assert_eq!(after(says("b", Some(2)), Assignor::Sticky, true).await, first, "it joins again");
+    assert_eq!(after(says("grpc", None), Assignor::Range, false).await, Assignor::Range);
 }
 
 const CAUSES: [EventKind; 13] = [
@@ -382,7 +398,7 @@ async fn each_of_twelve_causes_is_told_by_its_own_name() {
     // 7: alive, and at work on the same records for too long.
     join(&fixture, "e").await;
     for _ in 0..12 {
-        let epoch = fixture.broker.look(GROUP, "e").await.map_or(0, |it| it.generation);
+        let epoch = fixture.broker.assignment(GROUP, "e").await.map_or(0, |it| it.generation);
         let _ =
             send(&fixture, MemberUpdate { working_on: Some(1), ..says("e", Some(epoch)) }).await;
         live(&fixture, &["a"], BEAT).await;
@@ -408,7 +424,7 @@ async fn each_of_twelve_causes_is_told_by_its_own_name() {
     fixture.broker.reset(GROUP, moves, order("again"), deadline()).await.expect("moved");
     // 12: another coordinator.
     fixture = fixture.restart().await;
-    reported = fixture.broker.look(GROUP, "a").await.expect("it never went away");
+    reported = fixture.broker.assignment(GROUP, "a").await.expect("it never went away");
     send(&fixture, MemberUpdate { subscription: None, ..again }).await.expect("heard");
     commit(&fixture, member("a", reported.generation), vec![position(at(0), 1)])
         .await
@@ -439,7 +455,7 @@ async fn a_live_reset_restarts_all_members_and_fences_what_they_had_in_hand() {
     let late =
         commit(&fixture, member("a", reported.generation), all).await.expect("a verdict each");
     assert_eq!(late, vec![Some(FailureCode::NotOwner); 4]);
-    let now = fixture.broker.look(GROUP, "a").await.expect("a member");
+    let now = fixture.broker.assignment(GROUP, "a").await.expect("a member");
     assert!(now.assigned.iter().all(|it| it.committed == Some((3, None))));
     let past = fixture.broker.past(GROUP, NOON + 500, deadline()).await.expect("a ledger");
     assert!(past.iter().all(|(_, stood)| *stood == PastOffset::Exact(Some(40))), "{past:?}");
@@ -451,10 +467,11 @@ async fn a_reset_gives_no_partition_away_before_its_owner_has_given_it_up() {
     let fixture = BrokerFixture::start().await;
     join(&fixture, "a").await;
     join(&fixture, "b").await;
-    let before = fixture.broker.look(GROUP, "a").await.expect("a member").assigned;
+    let before = fixture.broker.assignment(GROUP, "a").await.expect("a member").assigned;
     let moves = (0..4).map(|number| PartitionReset { at: at(number), to: Some(3) }).collect();
     fixture.broker.reset(GROUP, moves, order(""), deadline()).await.expect("moved");
-    let held_by_b = async || fixture.broker.look(GROUP, "b").await.expect("a member").assigned;
+    let held_by_b =
+        async || fixture.broker.assignment(GROUP, "b").await.expect("a member").assigned;
     assert_eq!(held_by_b().await, [], "a is at work on them");
     let mut release = gives_up(&fixture, "a", 17).await;
     for item in &mut release.final_offsets {

@@ -4,6 +4,8 @@ use super::clean;
 use super::fixture::{BrokerFixture, TOPIC, at, batch, from, to};
 use crate::broker::admin::{ClusterAdmin as _, OffsetAdmin as _};
 use crate::broker::logs::{Append, ReadAt, RecordLogs as _};
+use crate::broker::routing::{LeaderAndEpoch, partition_leader};
+use crate::consensus::Leadership;
 use waymark_proto::failure::FailureCode;
 use waymark_proto::ids::NodeId;
 
@@ -15,7 +17,8 @@ async fn reported(fixture: &BrokerFixture) -> Vec<i32> {
     let marks = fixture.broker.marks(at(0)).expect("led here");
     let location = fixture.broker.locations(TOPIC).remove(0);
     assert_eq!(location.leader, Some(NodeId(1)));
-    let hint = fixture.broker.core.leader_epoch(&fixture.shard(), at(0)).expect("held here");
+    let shard = fixture.shard();
+    let hint = partition_leader(&shard, shard.leadership(), at(0)).expect("held here").epoch;
     vec![
         receipt.leader_epoch,
         stored,
@@ -73,4 +76,20 @@ async fn a_reader_whose_last_batch_is_not_in_this_log_is_told() {
     assert!(fixture.read(read(4, 1)).await.is_ok());
     let failure = fixture.read(read(3, 0)).await.expect_err("epoch 0 ended at 2");
     assert_eq!((failure.code, failure.expected), (FailureCode::LogDiverged, Some(2)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_old_leader_never_gets_a_newer_epoch_and_a_planted_mix_is_caught() {
+    let planted = crate::mutants::plant("epoch-of-another-leader");
+    planted.set_active(false);
+    let fixture = BrokerFixture::start().await;
+    let shard = fixture.shard();
+    let now = shard.leadership();
+    let after_seeing_node_2_in =
+        |term| partition_leader(&shard, Leadership { leader: Some(NodeId(2)), term, ..now }, at(0));
+    let led = |node, epoch| Some(LeaderAndEpoch { node: Some(NodeId(node)), epoch });
+    assert_eq!(after_seeing_node_2_in(now.term + 1), led(2, 1), "the state is behind");
+    assert_eq!(after_seeing_node_2_in(now.term - 1), led(1, 0), "the state is ahead");
+    planted.set_active(true);
+    assert_eq!(after_seeing_node_2_in(now.term - 1), led(2, 1));
 }

@@ -70,7 +70,7 @@ impl Watch {
     }
 
     /// The look that is due by both, with all being looked at by the second.
-    fn look(&mut self) -> (Due, Due) {
+    fn check(&mut self) -> (Due, Due) {
         let Some(group) = self.state.group(GROUP) else { return Default::default() };
         self.all.calm = None;
         (self.one.due(group, self.now), self.all.due(group, self.now))
@@ -131,7 +131,7 @@ fn take(watch: &mut Watch, step: Step) -> Result<(), TestCaseError> {
     match step {
         Step::Look { after_ms, verdicts_are_written } => {
             watch.now += Duration::from_millis(after_ms);
-            let (one, all) = watch.look();
+            let (one, all) = watch.check();
             prop_assert_eq!(&one, &all);
             if verdicts_are_written {
                 watch.apply(one);
@@ -195,7 +195,7 @@ fn until_due(watch: &mut Watch, heartbeats: usize) -> (Due, usize) {
             heard += 1;
         }
         let before = watch.one.calm.map(|it| it.until);
-        let (due, _) = watch.look();
+        let (due, _) = watch.check();
         taken += usize::from(watch.one.calm.map(|it| it.until) != before);
         if due != Due::default() {
             return (due, taken);
@@ -208,7 +208,7 @@ fn until_due(watch: &mut Watch, heartbeats: usize) -> (Due, usize) {
 fn a_group_that_lives_is_looked_at_once_a_session_and_a_silent_member_still_goes_on_time() {
     let mut watch = Watch::new();
     watch.join("a", LIMITS);
-    watch.look();
+    watch.check();
     let began = watch.now;
     let (due, taken) = until_due(&mut watch, 50);
     // The last heartbeat came after 100 s; 30 looks are one session.
@@ -223,7 +223,7 @@ fn a_group_that_lives_is_looked_at_once_a_session_and_a_silent_member_still_goes
 fn who_begins_to_work_between_looks_is_found_stuck_on_time() {
     let mut watch = Watch::new();
     watch.join("a", Limits { session_ms: 60_000, processing_ms: 1_000, drain_ms: 1_000 });
-    watch.look();
+    watch.check();
     watch.now += LOOK / 2;
     watch.heartbeat("a", Some(1));
     let began = watch.now;
@@ -257,7 +257,7 @@ fn time_to_give_up_is_counted_from_when_the_revoke_was_first_seen() {
     let mut watch = Watch::new();
     watch.join("a", LIMITS);
     watch.join("b", LIMITS);
-    watch.look();
+    watch.check();
     watch.now += Duration::from_secs(12);
     let group = watch.state.group(GROUP).unwrap();
     let mut reported = assigned(&watch.state, GROUP, group, "a");
