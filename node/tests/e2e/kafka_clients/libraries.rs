@@ -24,9 +24,10 @@ pub(super) const LIBRDKAFKA: Library = Library { package: "confluent-kafka", ins
 /// Versions up to 2.11 compress only where the oldest version of Produce is offered.
 pub(super) const OLDER_LIBRDKAFKA: Library =
     Library { package: "confluent-kafka==2.10.1", install: librdkafka };
-const KAFKA_PYTHON: Library = Library { package: "kafka-python", install: kafka_python };
-const KAFKA_PYTHON_2: Library = Library { package: "kafka-python==2.0.2", install: kafka_python };
-const AIOKAFKA: Library = Library { package: "aiokafka", install: aiokafka };
+pub(super) const KAFKA_PYTHON: Library = Library { package: "kafka-python", install: kafka_python };
+pub(super) const KAFKA_PYTHON_2: Library =
+    Library { package: "kafka-python==2.0.2", install: kafka_python };
+pub(super) const AIOKAFKA: Library = Library { package: "aiokafka", install: aiokafka };
 pub(super) const GO: Library = Library { package: "github.com/twmb/franz-go@v1", install: go };
 pub(super) const KAFKA_JS: Library = Library { package: "kafkajs@2", install: node };
 
@@ -71,9 +72,11 @@ impl ClientProgram {
     }
 
     /// The same language and libraries with another program.
-    pub(super) fn run_instead(&self, program: &Path, arguments: &[&str]) -> Result<(), String> {
+    pub(super) fn command_instead(&self, program: &Path) -> Command {
         let (_, words) = self.words.split_last().unwrap();
-        run(Command::new(&words[0]).args(&words[1..]).arg(program).args(arguments))
+        let mut command = Command::new(&words[0]);
+        command.args(&words[1..]).arg(program);
+        command
     }
 }
 

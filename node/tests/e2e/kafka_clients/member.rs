@@ -43,9 +43,7 @@ impl Read {
 /// Killed when dropped.
 pub(super) struct ConsumerProcess {
     process: Child,
-    name: String,
-    /// What it says besides records; a failed test prints the end.
-    notes: File,
+    notes: Notes,
     /// How many records it has read itself.
     count: watch::Receiver<usize>,
 }
@@ -53,18 +51,19 @@ pub(super) struct ConsumerProcess {
 impl ConsumerProcess {
     pub(super) fn start(name: &str, command: Command, read: &Read) -> Self {
         let mut command = tokio::process::Command::from(command);
-        let notes = tempfile::tempfile().unwrap();
-        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(notes.try_clone().unwrap());
+        let notes = Notes::new(name);
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(notes.writer());
         let mut process = command.kill_on_drop(true).spawn().unwrap();
         let (counter, count) = watch::channel(0);
         tokio::spawn(listen(process.stdout.take().unwrap(), read.clone(), counter));
-        Self { process, name: name.to_owned(), count, notes }
+        Self { process, notes, count }
     }
 
-    /// Resolves once it has read a record.
+    /// Resolves once it has read another record.
     pub(super) async fn reads(&mut self) {
-        let read = timeout(PATIENCE, self.count.wait_for(|count| *count > 0)).await;
-        assert!(matches!(read, Ok(Ok(_))), "{} has read nothing", self.name);
+        let before = *self.count.borrow();
+        let read = timeout(PATIENCE, self.count.wait_for(|count| *count > before)).await;
+        assert!(matches!(read, Ok(Ok(_))), "{} has read nothing", self.notes.name);
     }
 
     /// Stops it as a service is stopped.
@@ -72,7 +71,7 @@ impl ConsumerProcess {
         let process = self.process.id().and_then(|id| i32::try_from(id).ok());
         kill_process(process.and_then(Pid::from_raw).unwrap(), Signal::TERM).unwrap();
         let ended = timeout(PATIENCE, self.process.wait()).await;
-        assert!(ended.is_ok(), "{} does not end", self.name);
+        assert!(ended.is_ok(), "{} does not end", self.notes.name);
     }
 
     /// SIGKILL: its group hears nothing.
@@ -81,12 +80,28 @@ impl ConsumerProcess {
     }
 }
 
-impl Drop for ConsumerProcess {
+/// The standard error of a process; a failed test prints the end.
+pub(super) struct Notes {
+    name: String,
+    file: File,
+}
+
+impl Notes {
+    pub(super) fn new(name: &str) -> Self {
+        Self { name: name.to_owned(), file: tempfile::tempfile().unwrap() }
+    }
+
+    pub(super) fn writer(&self) -> File {
+        self.file.try_clone().unwrap()
+    }
+}
+
+impl Drop for Notes {
     fn drop(&mut self) {
         let mut said = Vec::new();
-        if std::thread::panicking() && self.notes.rewind().is_ok() {
+        if std::thread::panicking() && self.file.rewind().is_ok() {
             // What cannot be read is not worth another panic.
-            let _ = self.notes.read_to_end(&mut said);
+            let _ = self.file.read_to_end(&mut said);
             let end = &said[said.len().saturating_sub(SHOWN)..];
             eprintln!("--- {}, end of its notes\n{}", self.name, String::from_utf8_lossy(end));
         }

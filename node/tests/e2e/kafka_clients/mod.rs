@@ -12,6 +12,7 @@ macro_rules! skipped {
 
 mod libraries;
 mod member;
+mod scenarios;
 mod tools;
 
 use std::path::Path;
@@ -23,11 +24,13 @@ use std::thread;
 use futures::future::join_all;
 
 use self::libraries::{
-    ALL, ClientProgram, GO, JAVA, JAVA_3, KAFKA_JS, LIBRDKAFKA, Library, OLDER_LIBRDKAFKA, SCRIPTS,
+    AIOKAFKA, ALL, ClientProgram, GO, JAVA, JAVA_3, KAFKA_JS, KAFKA_PYTHON, KAFKA_PYTHON_2,
+    LIBRDKAFKA, Library, OLDER_LIBRDKAFKA, SCRIPTS,
 };
 use self::member::{ConsumerProcess, Read};
 use crate::cluster::{Cluster, TOPIC};
 use crate::delivery_log::Ledger;
+use crate::python::run;
 use crate::restarts::free_base_port;
 use crate::running::Running;
 
@@ -54,7 +57,7 @@ async fn a_program_on_any_library_works_by_a_change_of_address() {
         };
         let (script, own) = (folder.path().join(name), topic_of(program));
         std::fs::write(&script, text).unwrap();
-        program.run_instead(&script, &[&address, &own]).unwrap();
+        run(program.command_instead(&script).args([&address, &own])).unwrap();
     };
     on(LIBRDKAFKA, "administration.py", include_str!("administration.py"));
     on(OLDER_LIBRDKAFKA, "compression.py", include_str!("compression.py"));
@@ -144,6 +147,7 @@ async fn members_in_five_languages_share_a_group_through_restarts_and_deaths() {
         skipped!("nobody would be left when two members have died");
         return;
     }
+    let latecomers = installed(&[KAFKA_PYTHON, KAFKA_PYTHON_2, AIOKAFKA], folder.path());
     let (mut cluster, client) = Cluster::start_for_kafka("").await.with_topic(10).await;
     let group = MixedGroup {
         programs,
@@ -172,11 +176,19 @@ async fn members_in_five_languages_share_a_group_through_restarts_and_deaths() {
     }
     assert_eq!(read.repeated(), [], "after planned changes only");
 
+    // These libraries join only for the restarts of the nodes, which keeps the test short.
+    let start = |program: &ClientProgram| {
+        let command = program.command(["consume", &group.kafka, TOPIC, GROUP]);
+        ConsumerProcess::start(program.package, command, &read)
+    };
+    let mut latecomers: Vec<_> = latecomers.iter().map(start).collect();
+    join_all(latecomers.iter_mut().map(ConsumerProcess::reads)).await;
     for node in cluster.nodes() {
         cluster.stop(node).await;
         cluster.boot(node);
         cluster.ready().await;
     }
+    join_all(latecomers.iter_mut().map(ConsumerProcess::reads)).await;
     // Kafka's own clients have short sessions here, so that others go on soon.
     for _ in 0..2 {
         members.pop().unwrap().die().await;
