@@ -1,17 +1,25 @@
 //! What tools ask of the cluster as a whole, and what is refused with Kafka's own codes.
 
+use std::time::Duration;
+
+use futures::future::join_all;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{
-    BrokerId, CreateAclsRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest,
-    DescribeClusterRequest, DescribeGroupsRequest, DescribeLogDirsRequest, FindCoordinatorRequest,
-    GroupId, SaslHandshakeRequest,
+    ApiVersionsRequest, BrokerId, CreateAclsRequest, CreatePartitionsRequest, CreateTopicsRequest,
+    DeleteAclsRequest, DescribeClusterRequest, DescribeGroupsRequest, DescribeLogDirsRequest,
+    FindCoordinatorRequest, GroupId, SaslHandshakeRequest,
 };
+use tokio::time::timeout;
 
-use crate::requester::{text, topic_name};
+use crate::requester::{
+    Requester, WITHOUT_SEQUENCE, batch, fetch, from_offset, produce, text, topic_name,
+};
 use crate::shared_cluster::on_one_node_and_on_three;
 
 #[test]
@@ -90,4 +98,55 @@ fn a_topic_grows_and_places_its_replicas_itself() {
         assert_eq!(client.ask(1, create(topic, true), 7).await.topics[0].error_code, 0);
         assert_eq!(client.described("placed").await.error_code, 3, "it was only tried");
     });
+}
+
+#[test]
+fn two_thousand_connections_that_wait_and_then_vanish_hold_nobody_up() {
+    on_one_node_and_on_three(async |mut client| {
+        // Of more partitions than nodes, two have the same leader.
+        client.create_topic("crowded", 4, &[]).await;
+        let mut leaders = Vec::new();
+        for partition in 0..4 {
+            client.write("crowded", partition, "first").await;
+            leaders.push((client.leader("crowded", partition).await.0, partition));
+        }
+        leaders.sort_unstable();
+        let pair = leaders.windows(2).find(|pair| pair[0].0 == pair[1].0).unwrap();
+        let ((node, idle), (_, busy)) = (pair[0], pair[1]);
+
+        // They connect at once, because tests share the simulated time. Turmoil's backlog is 4,096.
+        let mut crowd = join_all((0..2_000).map(async |_| {
+            let mut connection = client.connect(node).await;
+            let versions = connection.call(&ApiVersionsRequest::default(), 0).await.unwrap();
+            assert_eq!(versions.error_code, 0);
+            connection
+        }))
+        .await;
+        let request = fetch("crowded", vec![from_offset(idle, 1)]).with_max_wait_ms(20_000);
+        let mut waiting: FuturesUnordered<_> =
+            crowd.iter_mut().map(|connection| connection.call(&request, 12)).collect();
+        assert!(timeout(Duration::from_millis(200), waiting.next()).await.is_err());
+        a_new_connection_is_served(&client, node, busy).await;
+        assert!(waiting.next().now_or_never().is_none(), "all fetches still wait");
+
+        drop(waiting);
+        drop(crowd);
+        // This record wakes the fetches of the clients that are gone.
+        a_new_connection_is_served(&client, node, idle).await;
+    });
+}
+
+async fn a_new_connection_is_served(client: &Requester, node: u32, partition: i32) {
+    let round_trip = async {
+        let mut connection = client.connect(node).await;
+        let request = produce("crowded", partition, batch(WITHOUT_SEQUENCE, &["second"]));
+        let stored = connection.call(&request, 9).await.unwrap();
+        assert_eq!(stored.responses[0].partition_responses[0].base_offset, 1, "{stored:?}");
+        let request = fetch("crowded", vec![from_offset(partition, 1)]).with_max_wait_ms(500);
+        let read = connection.call(&request, 12).await.unwrap();
+        let records = &read.responses[0].partitions[0].records;
+        assert!(records.as_ref().is_some_and(|it| !it.is_empty()), "{read:?}");
+    };
+    // The clock is simulated, so the speed of the machine does not matter.
+    timeout(Duration::from_secs(2), round_trip).await.expect("the crowd holds nobody up");
 }

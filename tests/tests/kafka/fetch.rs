@@ -1,6 +1,10 @@
 //! Records on their way out: where a reader may begin, how much it gets, and what a session saves.
 
+use std::pin::pin;
+use std::time::Duration;
+
 use kafka_protocol::messages::FetchRequest;
+use tokio::time::timeout;
 use waymark_proto::batch::decode;
 
 use crate::requester::{Requester, WITHOUT_SEQUENCE, batch, fetch, from_offset};
@@ -90,5 +94,37 @@ fn a_session_of_a_hundred_partitions_answers_with_the_one_that_has_news() {
         let second = client.ask(node, next(2), FETCH).await;
         let news = &second.responses[0].partitions;
         assert_eq!((news.len(), news[0].partition_index), (1, 42), "{second:?}");
+    });
+}
+
+#[test]
+fn a_waiting_fetch_is_answered_by_the_next_record() {
+    on_one_node_and_on_three(async |mut client| {
+        six_records(&mut client, "awaited").await;
+        let (leader, _) = client.leader("awaited", 0).await;
+        let mut reader = client.connect(leader).await;
+        let request = fetch("awaited", vec![from_offset(0, 6)]).with_max_wait_ms(20_000);
+        let mut waiting = pin!(reader.call(&request, FETCH));
+        assert!(timeout(Duration::from_millis(100), &mut waiting).await.is_err());
+        client.write("awaited", 0, "news").await;
+        let answer = timeout(Duration::from_secs(1), waiting).await.expect("the record wakes it");
+        let records = answer.unwrap().responses[0].partitions[0].records.clone();
+        let records = decode(records.unwrap()).unwrap();
+        assert_eq!(records.iter().map(|record| record.offset).collect::<Vec<_>>(), [6]);
+    });
+}
+
+#[test]
+fn a_fetch_without_news_waits_and_gets_empty_records_instead_of_null() {
+    on_one_node_and_on_three(async |mut client| {
+        six_records(&mut client, "no-news").await;
+        let (leader, _) = client.leader("no-news", 0).await;
+        let request = fetch("no-news", vec![from_offset(0, 6)]).with_max_wait_ms(500);
+        let mut waiting = pin!(client.ask(leader, request, FETCH));
+        // The clock is simulated, so the speed of the machine does not matter.
+        assert!(timeout(Duration::from_millis(490), &mut waiting).await.is_err());
+        let answer = timeout(Duration::from_secs(1), waiting).await.expect("the wait ends");
+        let data = &answer.responses[0].partitions[0];
+        assert_eq!((data.error_code, data.records.as_deref()), (0, Some(&[][..])));
     });
 }

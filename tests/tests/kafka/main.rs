@@ -8,6 +8,7 @@ mod failover;
 mod fetch;
 mod groups;
 mod heartbeats;
+mod metadata;
 mod offset_commits;
 mod offsets;
 mod produce;

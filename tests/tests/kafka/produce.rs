@@ -2,10 +2,12 @@
 
 use bytes::Bytes;
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
-use kafka_protocol::messages::{DescribeProducersRequest, InitProducerIdRequest, TransactionalId};
+use kafka_protocol::messages::{
+    DescribeProducersRequest, InitProducerIdRequest, MetadataRequest, TransactionalId,
+};
 
 use crate::requester::{
-    Requester, Sequenced, WITHOUT_SEQUENCE, batch, from_offset, text, topic_name,
+    Requester, Sequenced, WITHOUT_SEQUENCE, batch, from_offset, produce, text, topic_name,
 };
 use crate::shared_cluster::on_one_node_and_on_three;
 
@@ -141,5 +143,32 @@ fn a_partition_tells_which_producers_it_remembers() {
         assert_eq!((known.len(), known[0].producer_id.0), (1, producer.id));
         assert_eq!((known[0].producer_epoch, known[0].last_sequence), (0, 1));
         assert_eq!(told[1].error_code, 3, "there is no such partition");
+    });
+}
+
+#[test]
+fn a_follower_refuses_a_batch_and_names_the_leader_with_its_epoch_and_address() {
+    on_one_node_and_on_three(async |mut client| {
+        client.create_topic("redirected", 1, &[]).await;
+        client.write("redirected", 0, "first").await;
+        let (leader, epoch) = client.leader("redirected", 0).await;
+        let id = i32::try_from(leader).unwrap();
+        let brokers = client.ask(leader, MetadataRequest::default(), 12).await.brokers;
+        let broker = brokers.iter().find(|it| it.node_id.0 == id).unwrap();
+        let request = produce("redirected", 0, batch(WITHOUT_SEQUENCE, &["second"]));
+        for follower in (1..=client.nodes).filter(|node| *node != leader) {
+            // The follower may hear of the topic later than the leader.
+            client.entry_node = follower;
+            client.leader("redirected", 0).await;
+            let answer = client.ask(follower, request.clone(), 10).await;
+            let refused = &answer.responses[0].partition_responses[0];
+            let hint = &refused.current_leader;
+            assert_eq!((refused.error_code, hint.leader_id.0, hint.leader_epoch), (6, id, epoch));
+            let at = &answer.node_endpoints[0];
+            assert_eq!((at.node_id.0, &at.host, at.port), (id, &broker.host, broker.port));
+        }
+        let answer = client.ask(leader, request, 10).await;
+        assert_eq!(answer.responses[0].partition_responses[0].base_offset, 1);
+        assert_eq!(answer.node_endpoints, []);
     });
 }
