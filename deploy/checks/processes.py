@@ -6,12 +6,15 @@ each other's names only after the nodes have started. Needs root and Linux names
     processes.py PROGRAM
 """
 
+import io
 import itertools
 import os
 import pathlib
 import re
 import shlex
 import signal
+import socket
+import struct
 import subprocess
 import sys
 import tempfile
@@ -31,10 +34,11 @@ def run(*words, **options):
 
 def until_ready(title, host, is_ready):
     end = time.monotonic() + PATIENCE
-    while not is_ready(host):
+    while not (answer := is_ready(host)):
         if time.monotonic() > end or host.process.poll() is not None:
             sys.exit(f"{title}: {host.names[0]} is not ready within {PATIENCE} s: {host.end_of_log()}")
         time.sleep(0.1)
+    return answer
 
 
 class Network:
@@ -45,6 +49,8 @@ class Network:
         run("ip", "link", "set", "lo", "up")
         run("ip", "link", "add", "bridge", "type", "bridge")
         run("ip", "link", "set", "bridge", "up")
+        # This script calls the hosts from here, as a client on another machine does.
+        run("ip", "addr", "add", "10.0.0.254/24", "dev", "bridge")
 
     def tell_names(self):
         """From here on, names resolve."""
@@ -67,6 +73,8 @@ class Host:
         self.process = None
         # What runs before it is asked to stop.
         self.before_stop = None
+        # The port that its deployment opens to Kafka's clients.
+        self.kafka_port = None
         network.hosts.append(self)
         self.furnish(program, data)
         self.connect()
@@ -145,6 +153,31 @@ def with_tools(environment):
     return {**environment, "PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
 
 
+def kafka_brokers(host):
+    """Calls Metadata v1 for no topics, and returns the name and port of each broker."""
+    # API key, version, correlation id, no client id, no topics.
+    request = struct.pack(">hhihi", 3, 1, 1, -1, 0)
+    with socket.create_connection((host.address, host.kafka_port), PATIENCE) as connection:
+        connection.sendall(struct.pack(">i", len(request)) + request)
+        with connection.makefile("rb") as stream:
+            answer = io.BytesIO(stream.read(struct.unpack(">i", stream.read(4))[0]))
+    number = lambda size: int.from_bytes(answer.read(size), "big", signed=True)
+    text = lambda: answer.read(max(number(2), 0)).decode()
+    assert number(4) == 1, "the correlation id"
+    brokers = [(number(4), text(), number(4), text()) for _ in range(number(4))]
+    return [(name, port) for _id, name, port, _rack in sorted(brokers)]
+
+
+def check_kafka_addresses(title, hosts):
+    """Each node answers at its Kafka port, and advertises each node by a name that resolves to it and by that port."""
+    for asked in hosts:
+        # Metadata leaves a node out until the others have noticed that it is back.
+        brokers = until_ready(title, asked, lambda host: len(listed := kafka_brokers(host)) == len(hosts) and listed)
+        for host, (name, port) in zip(hosts, brokers):
+            assert name in host.names and port == host.kafka_port, f"{title}: {asked.names[0]} advertises {brokers}"
+    print(f"{title}: Kafka's clients reach every node at its advertised address")
+
+
 def serve_and_restart(title, network, hosts, command, is_ready, which):
     """A cluster that is founded though names come late, serves, and goes on while each of its nodes restarts."""
     for host in hosts:
@@ -164,6 +197,8 @@ def serve_and_restart(title, network, hosts, command, is_ready, which):
     # Through the last node, whoever leads: each one knows an address at which the others are reached.
     read = last.said("waymark", "consume", "t", "-e").split()
     assert sorted(read) == ["1", "2", "3"], read
+    if first.kafka_port:
+        check_kafka_addresses(title, hosts)
     for host in hosts:
         host.stop(which)
     print(f"{title}: founded, served, and restarted node by node")
@@ -194,6 +229,8 @@ def compose(program):
         environment = {**of_image["environment"], **service["environment"]}
         host = Host(network, [service["hostname"]], program, of_image["user"], of_image["data"], environment)
         hosts.append(host)
+        host.kafka_port = int(environment["WAYMARK_LISTEN_KAFKA"].rsplit(":", 1)[1])
+        assert any(it.endswith(f"{host.kafka_port}:{host.kafka_port}") for it in service["ports"]), name
         probes[host] = service["healthcheck"]["test"][1:]
         # As a command in its container would.
         host.environment["WAYMARK_BOOTSTRAP"] = environment["WAYMARK_LISTEN_CLIENT"].replace("0.0.0.0", "127.0.0.1")
@@ -222,6 +259,7 @@ def kubernetes(program):
         [mount] = container["volumeMounts"]
         hosts.append(Host(network, names, program, pod["securityContext"]["runAsUser"], mount["mountPath"], environment))
     for host in hosts:
+        [host.kafka_port] = [it["containerPort"] for it in container["ports"] if it["name"] == "kafka"]
         host.before_stop = container["lifecycle"]["preStop"]["exec"]["command"]
     probes = [container[name]["grpc"] for name in ["startupProbe", "livenessProbe", "readinessProbe"]]
 

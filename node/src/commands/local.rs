@@ -307,3 +307,20 @@ fn start(program: &Path, node: &mut LocalNode) -> Result<(), CommandFailure> {
 async fn serves(address: &str) -> bool {
     timeout(ANSWER_WITHIN, probe::serves(address, "")).await == Ok(Some(true))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_takes_its_kafka_port_counted_from_9092_or_a_free_one_if_that_is_taken() {
+        let bind = |port: u16| TcpListener::bind(("127.0.0.1", port));
+        // A development cluster on this machine may take the ports of the first nodes at any time.
+        let free = (50..150).find_map(|node| Some((node, bind(9092 + node).ok()?)));
+        let (node, taken) = free.unwrap();
+        let fallback = kafka_port(node).unwrap();
+        assert!(![0, 9092 + node].contains(&fallback), "{fallback}");
+        drop(taken);
+        assert_eq!(kafka_port(node).unwrap(), 9092 + node);
+    }
+}
