@@ -24,10 +24,7 @@ pub struct Signals {
 impl Signals {
     /// Listens from now on. What was ignored when the process began, as under `nohup`, stays
     /// ignored.
-    ///
-    /// # Errors
-    /// When a signal handler cannot be installed.
-    pub fn listen() -> io::Result<Self> {
+    pub(super) fn listen() -> io::Result<Self> {
         let ignored = ignored();
         let listen = |kind: SignalKind| {
             let is_ignored = ignored & (1 << (kind.as_raw_value() - 1)) != 0;
@@ -40,7 +37,20 @@ impl Signals {
         })
     }
 
-    /// What the process has to end with, once it is asked to.
+    /// Listens to SIGINT and SIGTERM, and to SIGHUP unless that was ignored at the start. A shell
+    /// starts background jobs with SIGINT ignored, and scripts stop their nodes with it.
+    ///
+    /// # Errors
+    /// When a signal handler cannot be installed.
+    pub fn listen_as_server() -> io::Result<Self> {
+        Ok(Self {
+            interrupt: Some(signal(SignalKind::interrupt())?),
+            terminate: Some(signal(SignalKind::terminate())?),
+            ..Self::listen()?
+        })
+    }
+
+    /// Waits for a signal, and returns its exit code.
     pub async fn first(&mut self) -> Exit {
         tokio::select! {
             () = received(&mut self.interrupt) => Exit::Interrupted,

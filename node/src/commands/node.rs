@@ -73,7 +73,7 @@ impl NodeFailure {
     }
 }
 
-/// Run a node until it is asked to stop (SIGTERM or Ctrl-C).
+/// Run a node until it is asked to stop (SIGTERM, SIGHUP or Ctrl-C).
 ///
 /// Every setting stands in the configuration file, or in the environment as `WAYMARK_SECTION_KEY`,
 /// which wins. Exit code 0: it was asked to stop; 78: it needs another configuration or data

@@ -13,7 +13,7 @@ use super::CommandFailure;
 /// the exit code that the signal has by itself.
 pub(super) fn asked_to_stop() -> Result<impl Future<Output = ()>, CommandFailure> {
     let mut signals =
-        Signals::listen().map_err(|error| CommandFailure::because("signals", error))?;
+        Signals::listen_as_server().map_err(|error| CommandFailure::because("signals", error))?;
     Ok(async move {
         signals.first().await;
         tokio::spawn(async move {
