@@ -56,7 +56,7 @@ pub(super) struct Ports {
 /// Ports for `count` nodes from `base` on, all free now.
 pub(super) fn ports_from(base: u16, count: u16) -> Result<Vec<Ports>, CommandFailure> {
     let too_high = || CommandFailure(format!("--base-port {base} is too high: ports end at 65535"));
-    let mut ports = Vec::new();
+    let (mut ports, mut held) = (Vec::new(), Vec::new());
     for node in 0..count {
         let client = base.checked_add(node).ok_or_else(too_high)?;
         let peer = client.checked_add(PEER_PORTS).ok_or_else(too_high)?;
@@ -66,20 +66,22 @@ pub(super) fn ports_from(base: u16, count: u16) -> Result<Vec<Ports>, CommandFai
                 CommandFailure(format!("port {port}: {error}; choose other ports with --base-port"))
             })?;
         }
-        let kafka = kafka_port(node)?;
+        let kafka = kafka_port(node, &mut held)?;
         ports.push(Ports { client, peer, metrics, kafka });
     }
     Ok(ports)
 }
 
 /// Kafka's own port for the first node, and the following ones for others; another one where it is
-/// taken.
-fn kafka_port(node: u16) -> Result<u16, CommandFailure> {
+/// taken. Its listener goes to `held`, so that the next node cannot get the same port.
+fn kafka_port(node: u16, held: &mut Vec<TcpListener>) -> Result<u16, CommandFailure> {
     let refused = |error| CommandFailure::because("no free port", error);
     let listener = TcpListener::bind(("127.0.0.1", KAFKA_PORT + node))
-        .or_else(|_| TcpListener::bind(("127.0.0.1", 0)));
-    let address = listener.and_then(|listener| listener.local_addr());
-    address.map(|address| address.port()).map_err(refused)
+        .or_else(|_| TcpListener::bind(("127.0.0.1", 0)))
+        .map_err(refused)?;
+    let port = listener.local_addr().map_err(refused)?.port();
+    held.push(listener);
+    Ok(port)
 }
 
 /// Ports for `count` nodes that the system says are free.
@@ -318,9 +320,9 @@ mod tests {
         // A development cluster on this machine may take the ports of the first nodes at any time.
         let free = (50..150).find_map(|node| Some((node, bind(9092 + node).ok()?)));
         let (node, taken) = free.unwrap();
-        let fallback = kafka_port(node).unwrap();
+        let fallback = kafka_port(node, &mut Vec::new()).unwrap();
         assert!(![0, 9092 + node].contains(&fallback), "{fallback}");
         drop(taken);
-        assert_eq!(kafka_port(node).unwrap(), 9092 + node);
+        assert_eq!(kafka_port(node, &mut Vec::new()).unwrap(), 9092 + node);
     }
 }

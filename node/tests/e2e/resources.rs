@@ -15,7 +15,7 @@ static TURNS: [Mutex<()>; 2] = [Mutex::new(()), Mutex::new(())];
 /// else may be given it.
 static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
 
-/// Keeps a third cluster away for as long as it is held.
+/// Keeps another cluster away for as long as it is held.
 pub(crate) struct Turn(
     #[allow(dead_code, reason = "it is there to be held")] MutexGuard<'static, ()>,
 );
@@ -36,6 +36,13 @@ impl Turn {
             thread::sleep(LOOK_AGAIN);
         }
     }
+}
+
+/// Keeps other development clusters away. They all want Kafka's ports, and one would take the port
+/// of a node that the other is about to start.
+pub(crate) fn only_development_cluster() -> Turn {
+    static KAFKA_PORTS: Mutex<()> = Mutex::new(());
+    Turn(KAFKA_PORTS.lock())
 }
 
 /// Ports that nobody has, and that no other test is given.

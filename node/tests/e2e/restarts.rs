@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use waymark_client::{Client, ProducerConfig, ProducerRecord};
 
 use crate::cluster::{Cluster, TOPIC, described};
+use crate::resources::only_development_cluster;
 use crate::running::Running;
 
 /// The shards that a node still led, by its log, when it told its clients that it serves no more.
@@ -89,6 +90,7 @@ fn node_of(parent: u32, node: u32) -> Pid {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_is_killed_in_a_development_cluster_is_started_again() {
     let folder = tempfile::tempdir().unwrap();
+    let _turn = only_development_cluster();
     let (data, port) = (folder.path().display(), free_base_port());
     let mut cluster = Running::start_at("", &format!("dev --data {data} --base-port {port}"));
     cluster.read_until("Ready after").await;
@@ -104,6 +106,7 @@ async fn a_node_that_is_killed_in_a_development_cluster_is_started_again() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_development_cluster_runs_on_when_nobody_reads_what_it_prints() {
     let folder = tempfile::tempdir().unwrap();
+    let _turn = only_development_cluster();
     let (data, port) = (folder.path().display(), free_base_port());
     let mut cluster = Running::start_at("", &format!("dev --data {data} --base-port {port}"));
     cluster.read_until("A cluster of 3 nodes").await;

@@ -8,6 +8,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::time::{Duration, sleep};
 
 use crate::cluster::Cluster;
+use crate::resources::only_development_cluster;
 use crate::restarts::free_base_port;
 use crate::running::Running;
 
@@ -137,6 +138,7 @@ async fn a_later_signal_ends_a_writer_that_still_waits_for_acknowledgements() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sighup_stops_a_development_cluster_in_order() {
     let folder = tempfile::tempdir().unwrap();
+    let _turn = only_development_cluster();
     let (data, port) = (folder.path().display(), free_base_port());
     let words = format!("dev --nodes 1 --data {data} --base-port {port}");
     let mut cluster = Running::start_at("", &words);

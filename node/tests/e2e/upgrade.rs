@@ -14,6 +14,7 @@ use waymark_client::{
 
 use crate::cluster::{Cluster, LOOK_AGAIN, Program, assert_replicas_identical, eventually};
 use crate::delivery_log::Ledger;
+use crate::resources::only_development_cluster;
 use crate::restarts::free_base_port;
 use crate::running::Running;
 
@@ -187,6 +188,7 @@ async fn nodes_that_were_stopped_at_different_entries_are_alike_after_a_common_u
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the program of the first release: tests/upgrade.sh"]
 async fn a_development_cluster_of_the_first_release_names_the_command_that_finishes_its_upgrade() {
+    let _turn = only_development_cluster();
     let (folder, port) = (tempfile::tempdir().unwrap(), free_base_port());
     let words = format!("dev --data {} --base-port {port}", folder.path().display());
     let mut first = Command::new(Program::FirstRelease.path());

@@ -31,6 +31,7 @@ use self::member::{ConsumerProcess, Read};
 use crate::cluster::{Cluster, TOPIC};
 use crate::delivery_log::Ledger;
 use crate::python::run;
+use crate::resources::only_development_cluster;
 use crate::restarts::free_base_port;
 use crate::running::Running;
 
@@ -75,6 +76,7 @@ async fn kafkas_scripts_and_kcat_do_their_daily_work() {
 /// A development cluster, and where its first node listens to Kafka's clients.
 async fn development_cluster(folder: &Path) -> (Running, String) {
     let data = folder.join("data");
+    let _turn = only_development_cluster();
     let words = format!("dev --data {} --base-port {}", data.display(), free_base_port());
     let mut cluster = Running::start_at("", &words);
     cluster.read_until("Ready after").await;
