@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use tokio::time::timeout;
@@ -77,12 +78,18 @@ async fn services(address: &str) -> Vec<String> {
 
 /// A Python with these packages, in a folder of its own.
 pub(crate) fn python_with(folder: &Path, packages: &[&str]) -> Result<PathBuf, String> {
+    /// Setting pip up takes longer than installing a package, so all environments share one.
+    static PIP: LazyLock<Result<PathBuf, String>> = LazyLock::new(|| {
+        let environment = Path::new(env!("CARGO_TARGET_TMPDIR")).join("pip");
+        run(Command::new("python3").args(["-m", "venv"]).arg(&environment))?;
+        Ok(environment.join("bin/pip"))
+    });
     let environment = folder.join("python");
-    run(Command::new("python3").args(["-m", "venv"]).arg(&environment))?;
-    let python = environment.join("bin/python");
-    let install = ["-m", "pip", "install", "--quiet", "--retries", "1", "--timeout", "20"];
-    run(Command::new(&python).args(install).args(packages))?;
-    Ok(python)
+    run(Command::new("python3").args(["-m", "venv", "--without-pip"]).arg(&environment))?;
+    let install =
+        "install --quiet --no-compile --ignore-installed --retries 1 --timeout 20 --prefix";
+    run(Command::new(PIP.clone()?).args(install.split(' ')).arg(&environment).args(packages))?;
+    Ok(environment.join("bin/python"))
 }
 
 fn generate(python: &Path, folder: &Path) {

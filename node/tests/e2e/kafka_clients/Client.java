@@ -54,6 +54,8 @@ public class Client {
         settings.put("value.deserializer", "org.apache.kafka.common.serialization.StringDeserializer");
         settings.put("auto.offset.reset", "earliest");
         settings.put("enable.auto.commit", "false");
+        // A member gives partitions up only between two polls, and each record costs a commit.
+        settings.put("max.poll.records", "10");
         Thread reader = Thread.currentThread();
         Runtime.getRuntime().addShutdownHook(new Thread(() -> {
             leaving = true;

@@ -1,11 +1,18 @@
 //! Installs Kafka's client libraries, each with a small program that does the same in its language.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::Mutex;
 
 use crate::python::{python_with, run};
+
+/// A JVM that runs for seconds spends less time compiling.
+const QUICK_START: &str = "-XX:TieredStopAtLevel=1";
 
 /// A library that a package manager has.
 #[derive(Debug, Clone, Copy)]
@@ -44,7 +51,7 @@ pub(super) const ALL: [Library; 9] = [
 ];
 
 /// A program that is ready to run.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct ClientProgram {
     /// As its package manager calls it, with its version.
     pub(super) package: &'static str,
@@ -52,9 +59,20 @@ pub(super) struct ClientProgram {
 }
 
 impl ClientProgram {
-    /// Says why and returns nothing where the library or its language cannot be had.
-    pub(super) fn install(library: Library, folder: &Path) -> Option<Self> {
-        let own = folder.join(library.package.replace(['/', ' '], "-"));
+    /// Installs a library once for all tests. Says why and returns nothing where the library or its
+    /// language cannot be had.
+    pub(super) fn install(library: Library) -> Option<Self> {
+        type Installation = Arc<OnceLock<Option<ClientProgram>>>;
+        static INSTALLED: Mutex<BTreeMap<&str, Installation>> = Mutex::new(BTreeMap::new());
+        let installation = Arc::clone(INSTALLED.lock().entry(library.package).or_default());
+        installation.get_or_init(|| Self::install_anew(library)).clone()
+    }
+
+    fn install_anew(library: Library) -> Option<Self> {
+        let name = library.package.replace(['/', ' '], "-");
+        let own = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+        // The first run finds nothing to remove.
+        let _ = fs::remove_dir_all(&own);
         fs::create_dir_all(&own).unwrap();
         match (library.install)(&own, library.package) {
             Ok(words) => Some(Self { package: library.package, words }),
@@ -104,10 +122,9 @@ fn jars(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
     );
     fs::write(folder.join("pom.xml"), project).unwrap();
     let copy = ["-q", "-B", "dependency:copy-dependencies", "-DoutputDirectory=lib"];
-    run(Command::new("mvn").args(copy).current_dir(folder))?;
+    run(Command::new("mvn").args(copy).env("JDK_JAVA_OPTIONS", QUICK_START).current_dir(folder))?;
     let classes = format!("{0}:{0}/lib/*", folder.display());
-    // Each start compiles less and takes less memory.
-    let words = ["java", "-XX:TieredStopAtLevel=1", "-Xmx128m", "-cp", &classes];
+    let words = ["java", QUICK_START, "-Xmx128m", "-cp", &classes];
     Ok(words.map(OsString::from).to_vec())
 }
 
@@ -131,7 +148,12 @@ fn aiokafka(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
 
 fn go(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
     fs::write(folder.join("main.go"), include_str!("client.go")).unwrap();
-    for words in ["mod init client", &format!("get {package}"), "mod tidy", "build -o client ."] {
+    for words in [
+        "mod init client",
+        &format!("get {package}"),
+        "mod tidy",
+        "build -buildvcs=false -o client .",
+    ] {
         let mut command = Command::new("go");
         run(command.args(words.split(' ')).env("CGO_ENABLED", "0").current_dir(folder))?;
     }
@@ -141,7 +163,7 @@ fn go(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
 fn node(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
     let program = folder.join("client.mjs");
     fs::write(&program, include_str!("client.mjs")).unwrap();
-    let install = ["install", "--silent", "--no-audit", "--no-fund", package];
+    let install = ["install", "--prefix=.", "--silent", "--no-audit", "--no-fund", package];
     run(Command::new("npm").args(install).current_dir(folder))?;
     Ok(vec!["node".into(), program.into()])
 }

@@ -36,10 +36,10 @@ use crate::restarts::free_base_port;
 use crate::running::Running;
 
 const GROUP: &str = "readers";
-const PER_SECOND: u32 = 200;
+const PER_SECOND: u32 = 100;
 
-fn installed(libraries: &[Library], folder: &Path) -> Vec<ClientProgram> {
-    let install = |library: Library| move || ClientProgram::install(library, folder);
+fn installed(libraries: &[Library]) -> Vec<ClientProgram> {
+    let install = |library: Library| move || ClientProgram::install(library);
     thread::scope(|scope| {
         let all: Vec<_> = libraries.iter().map(|it| scope.spawn(install(*it))).collect();
         all.into_iter().filter_map(|it| it.join().unwrap()).collect()
@@ -49,7 +49,7 @@ fn installed(libraries: &[Library], folder: &Path) -> Vec<ClientProgram> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_program_on_any_library_works_by_a_change_of_address() {
     let folder = tempfile::tempdir().unwrap();
-    let programs = installed(&ALL, folder.path());
+    let programs = installed(&ALL);
     let (_cluster, address) = development_cluster(folder.path()).await;
     join_all(programs.iter().map(|program| resumes_after_a_restart(program, &address))).await;
     let on = |library: Library, name, text| {
@@ -69,7 +69,7 @@ async fn a_program_on_any_library_works_by_a_change_of_address() {
 async fn kafkas_scripts_and_kcat_do_their_daily_work() {
     let folder = tempfile::tempdir().unwrap();
     let (_cluster, address) = development_cluster(folder.path()).await;
-    installed(&[SCRIPTS], folder.path()).iter().for_each(|it| tools::scripts_work(it, &address));
+    installed(&[SCRIPTS]).iter().for_each(|it| tools::scripts_work(it, &address));
     tools::kcat_works(&address);
 }
 
@@ -143,13 +143,12 @@ impl MixedGroup {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_in_five_languages_share_a_group_through_restarts_and_deaths() {
-    let folder = tempfile::tempdir().unwrap();
-    let programs = installed(&[JAVA, LIBRDKAFKA, GO, KAFKA_JS], folder.path());
+    let programs = installed(&[JAVA, LIBRDKAFKA, GO, KAFKA_JS]);
     if programs.len() < 2 {
         skipped!("nobody would be left when two members have died");
         return;
     }
-    let latecomers = installed(&[KAFKA_PYTHON, KAFKA_PYTHON_2, AIOKAFKA], folder.path());
+    let latecomers = installed(&[KAFKA_PYTHON, KAFKA_PYTHON_2, AIOKAFKA]);
     let (mut cluster, client) = Cluster::start_for_kafka("").await.with_topic(10).await;
     let group = MixedGroup {
         programs,

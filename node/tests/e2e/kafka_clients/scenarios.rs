@@ -36,7 +36,7 @@ const RECORDS: [(&str, &str); 4] = [
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn java_clients_go_on_through_refusals_a_live_reset_and_the_death_of_a_leader() {
     let folder = tempfile::tempdir().unwrap();
-    let Some(program) = ClientProgram::install(JAVA, folder.path()) else { return };
+    let Some(program) = ClientProgram::install(JAVA) else { return };
     let (mut cluster, client) = Cluster::start_for_kafka("").await.with_topic(1).await;
     let mut java = Jvm::start(&program, folder.path(), &cluster.kafka_addresses());
     records_cross_the_protocols_byte_for_byte(&cluster, &mut java).await;
