@@ -61,8 +61,8 @@ pub(super) fn run(arguments: &RecoverArguments) -> Result<(), CommandFailure> {
     })
 }
 
-/// Gives what root has made in a data directory to the user who owns the directory: the node runs as
-/// that user, and must open its files.
+/// Gives what root has made in a data directory to the user who owns the directory: the node runs
+/// as that user, and must open its files.
 fn give_back(data: &Path) -> io::Result<()> {
     let owner = match fs::metadata(data) {
         Ok(owner) if rustix::process::geteuid().is_root() => owner,

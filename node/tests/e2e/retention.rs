@@ -46,7 +46,7 @@ async fn a_time_before_the_logs_start_means_the_first_record_that_is_left() {
     cluster.run("topic create t");
     let lines: String = (0..100).map(|line| format!("{line}\n")).collect();
     cluster.run_with("produce t", &lines);
-    cluster.run("consume t --group g --from beginning -e");
+    cluster.run("consume t --group g -e");
     let client = cluster.client().await;
     let before = DeleteRecordsBefore::Offset(50);
     client.admin().delete_records([(("t", 0), before)]).await.unwrap();

@@ -102,12 +102,15 @@ fn a_replica_waits_for_a_peer_that_has_what_it_lacks() {
 /// Keys of which an offset is committed while node 3 lacks its replicas.
 const COMMITTED_LATE: i32 = 5;
 
-/// Takes all flushes of a node that is down after the tenth but the last.
+/// Zeroes the flushes of a node that is down, from its first commit up to the last flush. Those
+/// before it stay: a journal lists only replicas of which something is left.
 pub(crate) fn put_in_doubt(cluster: &Cluster, node: u32) {
     let path = journal_file(cluster, node);
     let mut bytes = std::fs::read(&path).unwrap();
     let starts = flushes(&bytes);
-    bytes[starts[10]..starts[starts.len() - 1]].fill(0);
+    let commit = bytes.windows(64).position(|it| it == [b'x'; 64]).unwrap();
+    let first = starts.iter().rfind(|start| **start < commit).unwrap();
+    bytes[*first..starts[starts.len() - 1]].fill(0);
     std::fs::write(&path, bytes).unwrap();
 }
 

@@ -62,7 +62,7 @@ impl Run {
                         }
                     }
                 }
-                2 => tokio::time::sleep(Duration::from_millis(self.rng.random_range(0..20))).await,
+                2 => sleep(Duration::from_millis(self.rng.random_range(0..20))).await,
                 _ => {
                     let op = now.any_op(&mut self.rng);
                     let room = timeout(Duration::from_millis(50), shard.make_room());
