@@ -1,6 +1,6 @@
-//! Kafka's record batch, version 2: built from plain records, and taken apart again. Owns the
-//! format of records; `header` owns that of a batch, `compression` the codecs. Never trusts a
-//! length: whatever the bytes are, reading ends with records or an error.
+//! Encodes and decodes Kafka's record batch, version 2. Owns the record format; `header` owns the
+//! batch header and `compression` the codecs. Never trusts a length: decoding any bytes gives
+//! records or an error.
 
 mod compression;
 pub mod header;
@@ -16,36 +16,36 @@ pub use self::varint::{put_varint, take_varint, varint_len};
 
 /// The largest batch, decompressed: a small batch must not be able to fill the memory.
 const MAX_DECOMPRESSED: usize = 64 << 20;
-/// Most memory of all records that one call gives out, their structures counted: seven bytes make a
-/// record of a hundred.
+/// Maximum memory for the records of one decode call, including their structs: seven encoded bytes
+/// become about a hundred.
 const MAX_DECODED: usize = 256 << 20;
-/// Length, attributes, two deltas, two fields and the count of headers take a byte each at least.
+/// Minimum record size: a byte each for length, attributes, two deltas, key, value, header count.
 const LEAST_RECORD: usize = 7;
-/// Two lengths.
+/// Minimum size of a record header: its two lengths.
 const LEAST_HEADER: usize = 2;
 const TOO_MUCH: BadBatch = BadBatch("its records take too much memory");
 
 /// One record.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PlainRecord {
-    /// `None` and empty differ.
+    /// The key. `None` is distinct from an empty key.
     pub key: Option<Bytes>,
-    /// `None`: a tombstone.
+    /// The value. `None` is a tombstone.
     pub value: Option<Bytes>,
-    /// In order, repetitions kept; keys need not be UTF-8.
+    /// The headers, in order and with duplicates kept. Keys need not be UTF-8.
     pub headers: Vec<(Bytes, Option<Bytes>)>,
-    /// Unix ms.
+    /// The timestamp, in Unix milliseconds.
     pub timestamp_ms: i64,
-    /// Its offset; not looked at when a batch is built.
+    /// The record's offset; ignored when encoding.
     pub offset: i64,
 }
 
-/// Who sends a batch, and its place in that producer's order.
+/// The producer of a batch, and the batch's position in that producer's sequence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProducerStamp {
-    /// The producer.
+    /// The producer id.
     pub id: i64,
-    /// Its epoch.
+    /// The producer epoch.
     pub epoch: i16,
     /// Sequence of the first record.
     pub base_sequence: i32,
@@ -59,7 +59,7 @@ pub struct BadBatch(pub &'static str);
 /// Builds one batch.
 ///
 /// # Errors
-/// When there is no record, or more than a batch can hold.
+/// Fails if there are no records, or more than a batch can hold.
 pub fn encode(
     records: &[PlainRecord],
     compression: Compression,
@@ -93,12 +93,12 @@ pub fn encode(
     Ok(batch.freeze())
 }
 
-/// Takes whole batches, back to back, apart. Control batches are left out.
+/// Decodes concatenated whole batches into records. Skips control batches.
 ///
 /// # Errors
-/// When the bytes are not whole batches, what is in them is not records, or a batch takes more than
-/// 64 MiB once decompressed, or all records together more than 256 MiB of memory: fewer batches at
-/// a time may help then.
+/// Fails if a batch is incomplete or malformed, a batch exceeds 64 MiB once decompressed, or all
+/// records together need more than 256 MiB of memory. In the last case, decoding fewer batches at a
+/// time may help.
 pub fn decode(batches: Bytes) -> Result<Vec<PlainRecord>, BadBatch> {
     decode_within(batches, MAX_DECODED)
 }
@@ -113,11 +113,11 @@ fn decode_within(mut batches: Bytes, most: usize) -> Result<Vec<PlainRecord>, Ba
     Ok(records)
 }
 
-/// Memory that may still be taken.
+/// The remaining memory budget, in bytes.
 struct Room(usize);
 
 impl Room {
-    /// Takes what so many structures and bytes need, before they are made.
+    /// Charges `count` values of `T` plus `bytes` to the budget, before they are allocated.
     fn take<T>(&mut self, count: usize, bytes: usize) -> Result<(), BadBatch> {
         let size = count.checked_mul(size_of::<T>()).and_then(|size| size.checked_add(bytes));
         let left = size.and_then(|size| self.0.checked_sub(size));
@@ -126,7 +126,7 @@ impl Room {
     }
 }
 
-/// How many there are by their own word, which is worth no more than the bytes behind it.
+/// Validates a declared count against the remaining bytes, at `least` bytes per item.
 fn counted(count: i32, least: usize, bytes: &Bytes) -> Result<usize, BadBatch> {
     let count = usize::try_from(count).map_err(|_| BadBatch("a negative count"))?;
     if count > bytes.len() / least {
@@ -231,7 +231,7 @@ fn get_bytes(record: &mut Bytes) -> Result<Option<Bytes>, BadBatch> {
     }
 }
 
-/// Lengths have 32 bits.
+/// Checks that a length fits into 32 bits.
 fn length(bytes: usize) -> Result<i64, BadBatch> {
     i32::try_from(bytes).map(i64::from).map_err(|_| BadBatch("too many bytes"))
 }

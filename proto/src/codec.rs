@@ -1,6 +1,5 @@
-//! Encodes messages of a gRPC stream as prost does, into a buffer that is large enough from the
-//! start. A message of many batches would otherwise be copied again each time its buffer grows.
-//! Never knows a message.
+//! Encodes gRPC messages as prost does, but into a preallocated buffer. A message of many batches
+//! would otherwise be copied each time its buffer grows. Never depends on a message type.
 
 use std::marker::PhantomData;
 
@@ -9,7 +8,7 @@ use tonic::Status;
 use tonic::codec::{EncodeBuf, Encoder};
 use tonic_prost::ProstDecoder;
 
-/// The codec of every generated client and server: sends `T`, takes `U`.
+/// The codec of every generated client and server: encodes `T`, decodes `U`.
 #[derive(Debug, Clone)]
 pub struct Codec<T, U>(PhantomData<(T, U)>);
 
@@ -38,7 +37,7 @@ where
     }
 }
 
-/// Makes room for the whole message, then writes it.
+/// An encoder that reserves space for the whole message before writing it.
 #[derive(Debug, Clone)]
 pub struct Exact<T>(PhantomData<T>);
 

@@ -5,7 +5,7 @@
 use std::fmt::Debug;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The wall clock: for what is shown to people or stored as data.
+/// The wall clock, for timestamps that are displayed or stored.
 pub trait Clock: Send + Sync + Debug + 'static {
     /// Unix time in milliseconds.
     fn now_ms(&self) -> i64;

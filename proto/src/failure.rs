@@ -1,5 +1,5 @@
-//! The closed list of failures as domain types: what a failure is about, what its caller does next,
-//! and its gRPC row. Owns the table. Never decides that something failed.
+//! The closed list of failures as domain types, with each failure's details, retry class and gRPC
+//! status. Owns the table. Never decides that something failed.
 
 use std::ops::{Deref, DerefMut};
 
@@ -83,7 +83,7 @@ impl FailureCode {
         row.map_or((RetryClass::Fatal, Code::Unknown), |(_, class, code)| (*class, *code))
     }
 
-    /// What a caller does next.
+    /// Returns the retry class, which determines the caller's next step.
     #[must_use]
     pub fn retry(self) -> RetryClass {
         self.row().0
@@ -96,19 +96,19 @@ impl FailureCode {
     }
 }
 
-/// Who leads, as the answering node knows it.
+/// The current leader, as known to the responding node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaderHint {
     /// The leader's node.
     pub node: NodeId,
     /// The partition's leader epoch, 0 where it is not known.
     pub leader_epoch: i32,
-    /// Its address for clients, `host:port`; may be empty.
+    /// The leader's client address, `host:port`; may be empty.
     pub address: String,
 }
 
-/// Why one item, or one call, was refused: [`Facts`] behind one pointer, because it is the rare arm
-/// of most results.
+/// The reason an item or a call was refused. Boxes its [`Facts`], because a failure is the rare
+/// variant of most results.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}", .0.message)]
 pub struct Failure(Box<Facts>);
@@ -127,35 +127,35 @@ impl DerefMut for Failure {
     }
 }
 
-/// What is known of a failure.
+/// The details of a failure.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Facts {
-    /// Which.
+    /// The kind of failure.
     pub code: FailureCode,
-    /// For people.
+    /// A human-readable description.
     pub message: String,
-    /// What it is about: "topic/partition", a key, a group. May be empty.
+    /// The affected resource: "topic/partition", a key or a group. May be empty.
     pub subject: String,
-    /// Where to go instead.
+    /// The node to retry on.
     pub leader: Option<LeaderHint>,
-    /// A pause before the next attempt, ms; 0: the caller's own.
+    /// The delay before a retry, in ms; 0 leaves the backoff to the caller.
     pub retry_after_ms: i32,
     /// The first offset of the partition.
     pub log_start_offset: Option<i64>,
-    /// Its high watermark.
+    /// The high watermark of the partition.
     pub high_watermark: Option<i64>,
-    /// What must come next.
+    /// The value expected next, such as a sequence number.
     pub expected: Option<i64>,
-    /// What an expected value really is.
+    /// The actual value, if the caller expected another.
     pub actual: Option<i64>,
-    /// What would have been legal.
+    /// The limit that the request had to meet.
     pub limit: Option<i64>,
-    /// Records of a batch that broke a rule: position and why.
+    /// The invalid records of a batch: index and reason.
     pub records: Vec<(i32, String)>,
 }
 
 impl Failure {
-    /// A failure with a message for people.
+    /// Creates a failure with a human-readable message.
     #[must_use]
     pub fn new(code: FailureCode, message: impl Into<String>) -> Self {
         Self(Box::new(Facts {
@@ -174,7 +174,7 @@ impl Failure {
     }
 }
 
-/// An address as an endpoint of the gRPC listener; one without a port has port 0.
+/// Converts an address to an endpoint of the gRPC listener. A missing port becomes 0.
 #[must_use]
 pub fn endpoint(address: &str) -> v1::Endpoint {
     let (host, port) = address.rsplit_once(':').unwrap_or((address, "0"));

@@ -1,5 +1,5 @@
-//! Fuzz targets: whatever a client sends or a node answers, the batch decoder refuses or reads it,
-//! and never panics.
+//! Fuzz targets: the batch decoder decodes or refuses any bytes from a client or a node, and never
+//! panics.
 
 use bolero::check;
 use bytes::Bytes;

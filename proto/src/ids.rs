@@ -1,4 +1,4 @@
-//! Identities that every layer shares, as types that cannot be mixed up. It never parses a message.
+//! Identifiers that every layer shares, as types that cannot be mixed up. Never parses a message.
 //!
 //! Ids of topics, replicas and producers are never used again, so a stored fact keyed by one can
 //! never be inherited by something that merely has the same name.
@@ -22,13 +22,13 @@ impl ShardId {
     pub const CATALOG: ShardId = ShardId(0);
 }
 
-/// openraft's node id: a node, and how many times a replica of the shard was made anew there. Never
-/// used again (S10).
+/// openraft's node id: a node, and how many times the shard's replica was recreated there. Never
+/// reused (S10).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplicaId {
     /// The node that runs the replica.
     pub node: NodeId,
-    /// Raised when a replica of the same shard has to be made anew on the same node.
+    /// Incremented when a replica of the same shard is recreated on the same node.
     pub incarnation: u32,
 }
 
@@ -42,7 +42,7 @@ pub struct ReplicaKey {
     pub incarnation: u32,
 }
 
-/// A topic, for ever: a topic that is deleted and created again gets another one.
+/// A topic's permanent id. A topic that is deleted and recreated gets a new one.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicId(pub [u8; 16]);
 
@@ -59,7 +59,8 @@ pub struct TopicPartition {
     pub partition: PartitionId,
 }
 
-/// The cluster: drawn at its bootstrap, on every disk and in every handshake of peers (S12).
+/// The cluster's id: generated at bootstrap, stored on every disk, and sent in every peer handshake
+/// (S12).
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterId(pub [u8; 16]);
 
@@ -67,11 +68,11 @@ pub struct ClusterId(pub [u8; 16]);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{what} must be {rule}, got {got:?}")]
 pub struct InvalidId {
-    /// Which kind of id.
+    /// The kind of id.
     pub what: &'static str,
-    /// What is legal.
+    /// The valid format.
     pub rule: &'static str,
-    /// What was given.
+    /// The rejected input.
     pub got: String,
 }
 
@@ -80,10 +81,10 @@ const UUID_RULE: &str = "16 bytes, or 22 characters of base64url";
 macro_rules! sixteen_bytes {
     ($name:ident, $what:literal) => {
         impl $name {
-            /// The id in these bytes.
+            /// Parses an id from bytes.
             ///
             /// # Errors
-            /// When there are not exactly sixteen bytes.
+            /// Fails unless there are exactly sixteen bytes.
             pub fn from_slice(bytes: &[u8]) -> Result<Self, InvalidId> {
                 let fail = || InvalidId {
                     what: $what,

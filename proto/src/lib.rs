@@ -12,14 +12,14 @@ pub mod partitioner;
 pub mod rpc_status;
 pub mod transport;
 
-/// Generated from `waymark/stored/v1`: what a node keeps.
+/// Generated from `waymark/stored/v1`: the formats that a node stores.
 #[allow(missing_docs, reason = "generated code; the .proto files carry the documentation")]
 #[allow(clippy::all, clippy::pedantic, reason = "generated code")]
 pub mod stored {
     tonic::include_proto!("waymark.stored.v1");
 }
 
-/// Generated from `waymark/peer/v1`: what the nodes of a cluster say to each other.
+/// Generated from `waymark/peer/v1`: the protocol between nodes.
 #[allow(missing_docs, reason = "generated code; the .proto files carry the documentation")]
 #[allow(clippy::all, clippy::pedantic, reason = "generated code")]
 #[allow(

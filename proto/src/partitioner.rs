@@ -30,7 +30,7 @@ pub fn murmur2(key: &[u8]) -> u32 {
     hash ^ (hash >> 15)
 }
 
-/// The partition of a key among `partitions`, which count as at least one.
+/// Returns the partition for a key. A partition count of 0 is treated as 1.
 #[must_use]
 pub fn partition_for_key(key: &[u8], partitions: i32) -> i32 {
     let positive = murmur2(key) & 0x7fff_ffff;

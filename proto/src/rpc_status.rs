@@ -33,8 +33,8 @@ struct Any {
     value: Bytes,
 }
 
-/// The details of a call that failed with this status. Libraries refuse them unless code and
-/// message are those of the call.
+/// Encodes the status details of a failed call. gRPC libraries refuse them unless `code` and
+/// `message` match the call's status.
 #[must_use]
 pub fn details(code: tonic::Code, message: &str, failure: &Failure) -> Bytes {
     let any = Any { type_url: FAILURE.to_owned(), value: failure.encode_to_vec().into() };
@@ -42,14 +42,14 @@ pub fn details(code: tonic::Code, message: &str, failure: &Failure) -> Bytes {
     RpcStatus { code, message, details: vec![any] }.encode_to_vec().into()
 }
 
-/// Our failure's bytes in such details.
+/// Extracts our encoded failure from `google.rpc.Status` details.
 #[must_use]
 pub fn inner(details: &[u8]) -> Option<Bytes> {
     let all = RpcStatus::decode(details).ok()?.details;
     all.into_iter().find(|any| any.type_url == FAILURE).map(|any| any.value)
 }
 
-/// The failure in the details of any version.
+/// Decodes the failure from status details, wrapped or bare.
 #[must_use]
 pub fn failure(details: &[u8]) -> Option<Failure> {
     match inner(details) {

@@ -1,10 +1,9 @@
-//! Dials nodes, and has the gRPC settings that clients and nodes share. The simulation brings its
-//! own [`Dial`]. Never knows a service or a message.
+//! Dials nodes and holds the gRPC settings that clients and nodes share. The simulation supplies
+//! its own [`Dial`]. Never depends on a service or a message.
 //!
-//! The window and frame sizes were measured: 16 MiB a stream and 32 MiB a connection keep one
+//! The window and frame sizes were measured: 16 MiB per stream and 32 MiB per connection keep one
 //! stream at full speed, and frames of 1 MiB cost 15 % less than the default of 16 KiB. Keepalive
-//! is not an option but a need: a connection that was cut without a word stays silent for ever, and
-//! only a missed ping tells.
+//! is required: only a missed ping reveals a connection that was dropped silently.
 
 use std::fmt::{self, Debug};
 use std::io;
@@ -29,7 +28,7 @@ pub const MAX_FRAME: u32 = 1 << 20;
 /// envelope.
 pub const MAX_MESSAGE: usize = 33 << 20;
 
-/// A connection that is not made by then is given up.
+/// The timeout of a connection attempt.
 const CONNECT_WITHIN: Duration = Duration::from_secs(2);
 
 /// A byte stream to another process, real or simulated.
@@ -109,7 +108,7 @@ impl Connected for BoxedIo {
 /// The future of a connection attempt.
 pub type Connecting = Pin<Box<dyn Future<Output = io::Result<BoxedIo>> + Send>>;
 
-/// How an address becomes a byte stream.
+/// Opens byte streams to addresses.
 pub trait Dial: Send + Sync + Debug + 'static {
     /// Connects to `host:port`.
     fn connect(&self, address: &str) -> Connecting;
@@ -131,20 +130,19 @@ impl Dial for TcpDial {
     }
 }
 
-/// What a channel is for; decides how soon silence counts as death.
+/// The use of a channel, which determines its keepalive settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// Client to node: idle connections through load balancers must live, so pings are rare.
+    /// Client to node: pings are rare and keep idle connections alive through load balancers.
     Client,
-    /// Client to node, for streams that say nothing while there is nothing new: whether the node
-    /// lives is asked often.
+    /// Client to node, for streams that are silent while idle: frequent pings detect a dead node.
     Stream,
     /// Node to node: a dead peer must be noticed well within an election.
     Peer,
 }
 
 impl Purpose {
-    /// A connection in use or not is pinged this often.
+    /// Returns the keepalive interval, which also applies to idle connections.
     #[must_use]
     pub fn ping_every(self) -> Duration {
         match self {
@@ -154,7 +152,7 @@ impl Purpose {
         }
     }
 
-    /// … and is dead when a ping has no answer for so long.
+    /// Returns how long a ping may go unanswered before the connection counts as dead.
     #[must_use]
     pub fn ping_timeout(self) -> Duration {
         match self {
@@ -182,8 +180,8 @@ impl Service<http::Uri> for Connector {
 
     fn call(&mut self, _: http::Uri) -> Self::Future {
         let connecting = self.dial.connect(&self.address);
-        // Limited here and not by the endpoint, whose limit ends in an error that does not say that
-        // no connection was made.
+        // Time out here, because the error of the endpoint's own timeout does not show that no
+        // connection was made.
         Box::pin(async move {
             let connected = tokio::time::timeout(CONNECT_WITHIN, connecting).await;
             let silent = |_| {
@@ -199,14 +197,14 @@ impl Service<http::Uri> for Connector {
 #[derive(Debug, thiserror::Error)]
 #[error("{address:?} is not an address of the form host:port")]
 pub struct InvalidAddress {
-    /// What was given.
+    /// The rejected address.
     pub address: String,
 }
 
-/// A channel to `host:port`, connected when first used and again whenever it broke.
+/// Returns a channel to `host:port` that connects lazily and reconnects after a failure.
 ///
 /// # Errors
-/// When the address is malformed.
+/// Fails if the address is malformed.
 pub fn channel(
     dial: Arc<dyn Dial>,
     address: &str,

@@ -1,7 +1,7 @@
-//! The contract as a listing, held against the committed one, `contract.txt`: no field, number,
-//! type, label, rpc or failure class changes by accident, and an addition is seen in review.
-//! `WAYMARK_REWRITE_CONTRACT=1 cargo test -p waymark-proto --test contract` writes the file anew;
-//! removed or changed lines of `waymark.v1` then need a reason that outweighs every client.
+//! Compares a listing of the contract with the committed `contract.txt`: no field, number, type,
+//! label, rpc or failure class changes by accident, and additions show up in review.
+//! `WAYMARK_REWRITE_CONTRACT=1 cargo test -p waymark-proto --test contract` regenerates the file.
+//! Removing or changing a line of `waymark.v1` needs a reason that justifies breaking every client.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -21,7 +21,7 @@ fn committed() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/contract.txt")
 }
 
-/// The project's own files; what it imports from elsewhere is no contract of its.
+/// Returns the project's own files. Imported files are not part of the contract.
 fn files() -> Vec<FileDescriptorProto> {
     let set = FileDescriptorSet::decode(DESCRIPTORS).expect("descriptors that the build wrote");
     set.file.into_iter().filter(|file| file.package().starts_with("waymark.")).collect()
@@ -124,7 +124,7 @@ fn field_type(field: &FieldDescriptorProto) -> String {
     }
 }
 
-/// With a space before it; nothing for a field that is present always.
+/// Returns a field's label with a leading space, or nothing for a field that is always present.
 fn label(field: &FieldDescriptorProto, message: &DescriptorProto) -> String {
     if field.label() == Label::Repeated {
         return " repeated".to_owned();

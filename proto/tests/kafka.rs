@@ -1,6 +1,5 @@
-//! The batch format and the partitioner, held against files that Apache Kafka 4.3.1 and its Java
-//! producer wrote: segment files in all five codecs, and beside each what Kafka's own reader says
-//! of it.
+//! Checks the batch format and the partitioner against files that Apache Kafka 4.3.1 and its Java
+//! producer wrote: segment files in all five codecs, each with a dump from Kafka's own reader.
 
 use std::path::PathBuf;
 
@@ -23,7 +22,7 @@ fn hex(bytes: Option<&Bytes>) -> Value {
     })
 }
 
-/// A record as Kafka's reader writes it down.
+/// Formats a record like the dump from Kafka's reader.
 fn described(record: &PlainRecord) -> Value {
     let headers = record.headers.iter();
     let headers: Vec<Value> = headers

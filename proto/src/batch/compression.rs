@@ -1,5 +1,5 @@
-//! The five codecs of Kafka's record batches. Owns their framing, above all that snappy comes in
-//! the blocks of its Java library. Never lets a batch grow beyond a limit while it is decompressed.
+//! The five codecs of Kafka's record batches. Owns their framing, notably the block framing of the
+//! Java snappy library. Never lets a batch grow beyond a limit while it is decompressed.
 
 use std::io::{Read, Write};
 
@@ -10,14 +10,14 @@ use super::BadBatch;
 /// How the records of a batch are compressed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Compression {
-    /// Not.
+    /// No compression.
     #[default]
     None,
     /// RFC 1952.
     Gzip,
-    /// Google's, in blocks.
+    /// Google's Snappy, in blocks.
     Snappy,
-    /// The frame format.
+    /// The LZ4 frame format.
     Lz4,
     /// RFC 8878.
     Zstd,
@@ -31,7 +31,7 @@ const BAD_STREAM: BadBatch = BadBatch("its compressed records are damaged");
 const NOT_COMPRESSED: BadBatch = BadBatch("its records cannot be compressed");
 
 impl Compression {
-    /// The low bits of a batch's attributes.
+    /// Returns the codec's value in the low bits of a batch's attributes.
     #[must_use]
     pub fn bits(self) -> i16 {
         match self {
@@ -43,7 +43,7 @@ impl Compression {
         }
     }
 
-    /// What attributes say; `None`: a codec that Kafka does not have.
+    /// Parses the codec bits of the attributes. Returns `None` for a codec unknown to Kafka.
     #[must_use]
     pub fn from_bits(bits: i16) -> Option<Self> {
         match bits {
@@ -63,10 +63,10 @@ impl Compression {
         }
     }
 
-    /// Records as this codec writes them.
+    /// Compresses encoded records with this codec.
     ///
     /// # Errors
-    /// When the codec refuses them.
+    /// Fails if the codec reports an error.
     pub fn compressed(self, records: &[u8]) -> Result<Vec<u8>, BadBatch> {
         let compressed = match self {
             Self::None => return Ok(records.to_vec()),
@@ -126,7 +126,7 @@ fn snappy(records: &[u8]) -> Result<Vec<u8>, BadBatch> {
     Ok(out)
 }
 
-/// Blocks of the Java library, or one bare block as other clients send.
+/// Decompresses the Java library's framed blocks, or one raw block as other clients send.
 fn unsnappy(mut records: Bytes, most: usize) -> Result<Bytes, BadBatch> {
     let mut out = Vec::new();
     if !records.starts_with(&XERIAL[..XERIAL_MAGIC]) {

@@ -1,5 +1,5 @@
-//! The header of a record batch, version 2. The only place that knows where a field stands. Never
-//! looks at records.
+//! The header of a record batch, version 2. The only module that knows the field offsets. Never
+//! inspects records.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
@@ -9,16 +9,16 @@ use super::BadBatch;
 pub const HEADER_LEN: usize = 61;
 /// Base offset and length, which the length field does not count.
 pub const LENGTH_EXCLUDES: usize = 12;
-/// The version of the format, as batches name it.
+/// The format version, as stored in a batch's magic byte.
 pub const MAGIC: u8 = 2;
 /// Attributes: the codec.
 pub const CODEC_BITS: i16 = 0b111;
 /// Attributes: all records carry the leader's time.
 pub const LOG_APPEND_TIME: i16 = 0b1000;
-/// Attributes: written by a cluster for itself.
+/// Attributes: a control batch, written by the cluster for its own use.
 pub const CONTROL: i16 = 0b10_0000;
 
-/// Where each field stands.
+/// The byte position of each header field.
 pub mod field {
     use std::ops::Range;
 
@@ -34,15 +34,15 @@ pub mod field {
     pub const CRC: Range<usize> = 17..21;
     /// Codec, kind of timestamps, control.
     pub const ATTRIBUTES: Range<usize> = 21..23;
-    /// Last offset, from the first one on.
+    /// Offset of the last record, relative to the base offset.
     pub const LAST_OFFSET_DELTA: Range<usize> = 23..27;
-    /// Timestamp that those of the records count from.
+    /// Timestamp that the records' timestamps are relative to.
     pub const BASE_TIMESTAMP: Range<usize> = 27..35;
     /// Largest timestamp.
     pub const MAX_TIMESTAMP: Range<usize> = 35..43;
     /// Producer, or -1.
     pub const PRODUCER_ID: Range<usize> = 43..51;
-    /// Its epoch.
+    /// Producer epoch.
     pub const PRODUCER_EPOCH: Range<usize> = 51..53;
     /// Sequence of the first record.
     pub const BASE_SEQUENCE: Range<usize> = 53..57;
@@ -107,19 +107,19 @@ impl Header {
     }
 }
 
-/// The checksum of a whole batch, as it must be.
+/// Computes the checksum of a whole batch.
 #[must_use]
 pub fn checksum(batch: &[u8]) -> u32 {
     crc32c::crc32c(&batch[field::ATTRIBUTES.start..])
 }
 
-/// Writes the checksum anew, after a field behind it has changed.
+/// Rewrites the checksum after a field that it covers has changed.
 pub fn seal(batch: &mut [u8]) {
     let crc = checksum(batch);
     batch[field::CRC].copy_from_slice(&crc.to_be_bytes());
 }
 
-/// Puts other numbers into a batch and seals it again.
+/// Sets a batch's producer id, epoch and base sequence, and updates its checksum.
 pub fn renumber(batch: &mut [u8], id: i64, epoch: i16, first_sequence: i32) {
     let mut fields = &mut batch[field::PRODUCER_ID.start..HEADER_LEN];
     fields.put_i64(id);
@@ -128,8 +128,8 @@ pub fn renumber(batch: &mut [u8], id: i64, epoch: i16, first_sequence: i32) {
     seal(batch);
 }
 
-/// The leader epoch of the last of several whole batches, back to back. Bytes that are no batches
-/// are the decoder's to judge.
+/// Returns the leader epoch of the last of several concatenated batches. Validation is left to the
+/// decoder.
 #[must_use]
 pub fn last_leader_epoch(batches: &[u8]) -> Option<i32> {
     let (mut rest, mut last) = (batches, None);
@@ -149,7 +149,7 @@ pub struct ReceivedBatch {
     pub base_offset: i64,
     /// Epoch of the leader that appended it.
     pub leader_epoch: i32,
-    /// What its sender chose.
+    /// The fields that the sender chose.
     pub header: Header,
     /// Header and records.
     pub whole: Bytes,
@@ -161,8 +161,8 @@ impl ReceivedBatch {
     /// Splits the first batch off.
     ///
     /// # Errors
-    /// When the bytes are no whole batch of this version, or its checksum is wrong and `check` asks
-    /// for it.
+    /// Fails if the bytes do not begin with a whole version 2 batch, or if `check` is set and the
+    /// checksum is wrong.
     pub fn split_from(bytes: &mut Bytes, check: bool) -> Result<Self, BadBatch> {
         if bytes.len() < HEADER_LEN {
             return Err(BadBatch("shorter than a batch header"));
@@ -188,13 +188,13 @@ impl ReceivedBatch {
         })
     }
 
-    /// The time of all records, where they carry the leader's instead of their own.
+    /// Returns the leader's append time, if it overrides the records' own timestamps.
     #[must_use]
     pub fn append_time(&self) -> Option<i64> {
         (self.header.attributes & LOG_APPEND_TIME != 0).then_some(self.header.max_timestamp)
     }
 
-    /// Written by the cluster for itself.
+    /// Whether this is a control batch, written by the cluster for its own use.
     #[must_use]
     pub fn is_control(&self) -> bool {
         self.header.attributes & CONTROL != 0

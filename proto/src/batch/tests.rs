@@ -1,4 +1,4 @@
-//! Batches of our own read back, damaged ones are refused, and nothing panics.
+//! Encoded batches round-trip, damaged ones are refused, and nothing panics.
 
 use proptest::prelude::*;
 
@@ -37,7 +37,7 @@ fn numbered(mut records: Vec<PlainRecord>) -> Vec<PlainRecord> {
     records
 }
 
-/// A batch around records as they are, so many by its own word, under a right CRC.
+/// Wraps raw record bytes in a batch with the given declared count and a valid CRC.
 fn batch_of(body: &[u8], codec: u8, count: i32) -> Bytes {
     let mut batch = vec![0; HEADER_LEN];
     batch.extend_from_slice(body);

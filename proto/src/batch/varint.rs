@@ -9,7 +9,7 @@ fn zigzag(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)).cast_unsigned()
 }
 
-/// Bytes that a number takes.
+/// Returns the encoded length of a number, in bytes.
 #[inline]
 #[must_use]
 pub fn varint_len(value: i64) -> usize {
@@ -28,7 +28,7 @@ pub fn put_varint(out: &mut BytesMut, value: i64) {
     out.put_u8(low_bits(rest));
 }
 
-/// Takes a number off the front; `None` when it does not end.
+/// Reads the number at `at` and advances past it. Returns `None` if it is unterminated.
 #[inline]
 #[must_use]
 pub fn take_varint(bytes: &[u8], at: &mut usize) -> Option<i64> {
