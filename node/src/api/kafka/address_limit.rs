@@ -1,4 +1,4 @@
-//! Connections by the address of their client: one machine that leaks them leaves some to others.
+//! Limits connections per client address, so that one leaking machine cannot use them all up.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-/// See the module. A clone is the same.
+/// Counts open connections per address. Clones share the counts.
 #[derive(Debug, Clone)]
 pub(super) struct AddressLimit {
     most: usize,
     open: Arc<Mutex<HashMap<IpAddr, usize>>>,
 }
 
-/// A connection that an address has taken, until this is dropped.
+/// A permit for one connection from an address, released on drop.
 #[derive(Debug)]
 pub(super) struct AddressPermit {
     limit: AddressLimit,
@@ -25,7 +25,7 @@ impl AddressLimit {
         Self { most, open: Arc::default() }
     }
 
-    /// `None`: the address has as many as it may.
+    /// Acquires a permit, or returns `None` if the address is at its limit.
     pub(super) fn enter(&self, address: IpAddr) -> Option<AddressPermit> {
         let mut open = self.open.lock();
         let count = open.entry(address).or_default();

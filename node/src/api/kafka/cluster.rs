@@ -14,7 +14,7 @@ use super::KafkaService;
 use super::error_codes::{MISMATCHED_ENDPOINT_TYPE, SECURITY_DISABLED};
 use super::metadata::broker;
 
-/// Nodes that serve clients. There are no others, so no controllers either.
+/// The endpoint type of brokers. All nodes are brokers; there are no separate controllers.
 const BROKERS: i8 = 1;
 const NO_ACLS: &str = "there is no authentication, so there are no ACLs";
 
@@ -44,7 +44,7 @@ impl KafkaService {
             .with_brokers(nodes.collect())
     }
 
-    /// Nobody is kept from anything: the same answer as that of Kafka without an authorizer.
+    /// Responds like Kafka without an authorizer, since there is no access control.
     pub(super) async fn describe_acls(
         &self,
         _: DescribeAclsRequest,
@@ -70,7 +70,7 @@ impl KafkaService {
         DeleteAclsResponse::default().with_filter_results(vec![refused; asked.filters.len()])
     }
 
-    /// Replicas stay where they are, so none is ever on its way.
+    /// Returns an empty list, since replicas are never reassigned.
     pub(super) async fn list_reassignments(
         &self,
         _: ListPartitionReassignmentsRequest,

@@ -1,5 +1,5 @@
-//! Offsets that groups commit and read. A group that cannot be asked just now is never told that it
-//! has committed nothing: clients would begin somewhere else.
+//! Commits and fetches group offsets. An unavailable group is never reported as having no committed
+//! offsets, because clients would then reset their position.
 
 use std::collections::BTreeMap;
 
@@ -35,17 +35,17 @@ use crate::api::convert::offsets::{MAX_METADATA, group_commit};
 use crate::mutants;
 use crate::state::command::{CommitOffsets, Committer, OffsetCommit};
 
-/// From this version on, several groups are asked for at once.
+/// First version with several groups per request.
 const SEVERAL: i16 = 8;
 const WITHIN: Duration = Duration::from_secs(5);
-/// A coordinator that is just being found is waited for.
+/// Maximum time to wait for a coordinator to become available.
 const FOUND_WITHIN: Duration = Duration::from_secs(3);
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
-/// Partitions that somebody asks for, by topic.
+/// The requested partitions, by topic.
 type Asked = Vec<(TopicName, Vec<i32>)>;
 
-/// A committed offset, or that there is none.
+/// A partition's committed offset; -1 if there is none.
 struct Committed {
     index: i32,
     offset: i64,
@@ -63,7 +63,7 @@ impl KafkaService {
         let checked = asked.topics.iter().map(|topic| self.checked(topic));
         let checked: Vec<Vec<Result<OffsetCommit, i16>>> = join_all(checked).await;
         let items: Vec<OffsetCommit> =
-            checked.iter().flatten().filter_map(|it| it.clone().ok()).collect();
+            checked.iter().flatten().filter_map(|item| item.clone().ok()).collect();
         let mut epoch = asked.generation_id_or_member_epoch;
         if mutants::planted!("kafka-commits-in-any-generation")
             && let Ok(now) = self.parts.groups.assignment(&asked.group_id, &asked.member_id).await
@@ -111,18 +111,18 @@ impl KafkaService {
         OffsetCommitResponse::default().with_topics(topics.collect())
     }
 
-    /// What became of each item.
+    /// Commits the offsets and returns an error code for each item.
     async fn verdicts(&self, commit: CommitOffsets) -> Vec<i16> {
         let count = commit.items.len();
         let is_consumer = self.consumers.knows(&commit.group, &commit.actor.member);
         let family = if is_consumer { Family::ConsumerCommit } else { Family::Groups };
         let (group, deadline) = (commit.group.clone(), Instant::now() + WITHIN);
         let done = self.parts.admin.commit_offsets(commit, deadline).await;
-        let verdicts = done.map_or_else(|failure| vec![Err(failure); count], |it| it.verdicts);
-        let is_unknown = |it: &Result<(), Failure>| {
-            it.as_ref().is_err_and(|failure| failure.code == FailureCode::UnknownMember)
+        let verdicts = done.map_or_else(|failure| vec![Err(failure); count], |done| done.verdicts);
+        let is_unknown = |verdict: &Result<(), Failure>| {
+            verdict.as_ref().is_err_and(|failure| failure.code == FailureCode::UnknownMember)
         };
-        // Kafka tells a member that its whole group is gone by another code.
+        // Kafka uses a different code when the member's whole group no longer exists.
         let is_gone = verdicts.iter().any(is_unknown)
             && self
                 .parts
@@ -137,28 +137,28 @@ impl KafkaService {
             FailureCode::NotOwner if mutants::planted!("kafka-not-owner-is-success") => NONE,
             _ => code_of(failure, family),
         };
-        verdicts.iter().map(|it| it.as_ref().map_or_else(code, |()| NONE)).collect()
+        verdicts.iter().map(|verdict| verdict.as_ref().map_or_else(code, |()| NONE)).collect()
     }
 
     async fn checked(&self, topic: &OffsetCommitRequestTopic) -> Vec<Result<OffsetCommit, i16>> {
         let known = self.names.topic(&self.parts, &topic.name).await;
         let item =
-            |it: &kafka_protocol::messages::offset_commit_request::OffsetCommitRequestPartition| {
+            |row: &kafka_protocol::messages::offset_commit_request::OffsetCommitRequestPartition| {
                 let known = known.as_ref().map_err(|failure| code_of(failure, Family::Groups))?;
-                if !(0..known.partitions).contains(&it.partition_index) {
+                if !(0..known.partitions).contains(&row.partition_index) {
                     return Err(UNKNOWN_TOPIC_OR_PARTITION);
                 }
-                let metadata = it.committed_metadata.as_ref().map(ToString::to_string);
+                let metadata = row.committed_metadata.as_ref().map(ToString::to_string);
                 let length = metadata.as_ref().map_or(0, |text| text.encode_utf16().count());
                 if length > MAX_METADATA {
                     return Err(OFFSET_METADATA_TOO_LARGE);
                 }
                 let at =
-                    TopicPartition { topic: known.id, partition: PartitionId(it.partition_index) };
+                    TopicPartition { topic: known.id, partition: PartitionId(row.partition_index) };
                 Ok(OffsetCommit {
                     at,
-                    offset: it.committed_offset,
-                    leader_epoch: Some(it.committed_leader_epoch).filter(|epoch| *epoch >= 0),
+                    offset: row.committed_offset,
+                    leader_epoch: Some(row.committed_leader_epoch).filter(|epoch| *epoch >= 0),
                     metadata,
                     expected_offset: None,
                     fencing_epoch: None,
@@ -167,8 +167,9 @@ impl KafkaService {
         topic.partitions.iter().map(item).collect()
     }
 
-    /// Closes the connection where the group cannot be asked: the client looks for its coordinator
-    /// again. Some libraries take every error here for "nothing committed".
+    /// Fetches committed offsets. If the group is unavailable, closes the connection, so that the
+    /// client rediscovers its coordinator. Some libraries treat any error code here as "nothing
+    /// committed".
     pub(super) async fn fetch_offsets(
         &self,
         asked: OffsetFetchRequest,
@@ -176,16 +177,16 @@ impl KafkaService {
     ) -> Result<OffsetFetchResponse, Unanswerable> {
         if version < SEVERAL {
             let topics = asked.topics.map(|topics| {
-                topics.into_iter().map(|it| (it.name, it.partition_indexes)).collect()
+                topics.into_iter().map(|topic| (topic.name, topic.partition_indexes)).collect()
             });
             let found = self.committed(&asked.group_id, topics).await?;
             let topics = found.into_iter().map(|(name, partitions)| {
-                let partitions = partitions.into_iter().map(|it| {
+                let partitions = partitions.into_iter().map(|commit| {
                     OffsetFetchResponsePartition::default()
-                        .with_partition_index(it.index)
-                        .with_committed_offset(it.offset)
-                        .with_committed_leader_epoch(it.epoch)
-                        .with_metadata(it.metadata)
+                        .with_partition_index(commit.index)
+                        .with_committed_offset(commit.offset)
+                        .with_committed_leader_epoch(commit.epoch)
+                        .with_metadata(commit.metadata)
                 });
                 OffsetFetchResponseTopic::default()
                     .with_partitions(partitions.collect())
@@ -196,16 +197,16 @@ impl KafkaService {
         let mut groups = Vec::with_capacity(asked.groups.len());
         for group in asked.groups {
             let topics = group.topics.map(|topics| {
-                topics.into_iter().map(|it| (it.name, it.partition_indexes)).collect()
+                topics.into_iter().map(|topic| (topic.name, topic.partition_indexes)).collect()
             });
             let found = self.committed(&group.group_id, topics).await?;
             let topics = found.into_iter().map(|(name, partitions)| {
-                let partitions = partitions.into_iter().map(|it| {
+                let partitions = partitions.into_iter().map(|commit| {
                     OffsetFetchResponsePartitions::default()
-                        .with_partition_index(it.index)
-                        .with_committed_offset(it.offset)
-                        .with_committed_leader_epoch(it.epoch)
-                        .with_metadata(it.metadata)
+                        .with_partition_index(commit.index)
+                        .with_committed_offset(commit.offset)
+                        .with_committed_leader_epoch(commit.epoch)
+                        .with_metadata(commit.metadata)
                 });
                 OffsetFetchResponseTopics::default()
                     .with_partitions(partitions.collect())
@@ -220,8 +221,8 @@ impl KafkaService {
         Ok(OffsetFetchResponse::default().with_groups(groups))
     }
 
-    /// The committed offsets of the partitions asked for; of all that have one where none are
-    /// named.
+    /// Returns the committed offsets of the requested partitions, or all of the group's offsets if
+    /// `asked` is `None`.
     async fn committed(
         &self,
         group: &str,
@@ -246,7 +247,7 @@ impl KafkaService {
         for (name, indexes) in asked {
             let id = match self.names.id(&self.parts, &name).await {
                 Ok(id) => Some(id),
-                // Of a topic that is gone nothing is committed.
+                // A deleted topic has no committed offsets.
                 Err(failure) if failure.code == FailureCode::TopicNotFound => None,
                 Err(failure) => return Err(unreadable(group, &failure)),
             };
@@ -279,8 +280,8 @@ impl KafkaService {
 }
 
 impl KafkaService {
-    /// Asks the coordinator, which is another node: told to look for it, some libraries would read
-    /// the group's offsets at their next assignment only.
+    /// Fetches the offsets from the coordinator on another node. If they were redirected instead,
+    /// some libraries would not read the offsets until their next assignment.
     async fn stored_elsewhere(
         &self,
         group: &str,
@@ -301,11 +302,11 @@ fn unreadable(group: &str, failure: &Failure) -> Unanswerable {
 }
 
 fn committed_or_none(index: i32, stored: Option<&GroupCommit>) -> Committed {
-    let metadata = stored.and_then(|it| it.metadata.clone()).unwrap_or_default();
+    let metadata = stored.and_then(|commit| commit.metadata.clone()).unwrap_or_default();
     Committed {
         index,
-        offset: stored.map_or(-1, |it| it.offset),
-        epoch: stored.and_then(|it| it.leader_epoch).unwrap_or(-1),
+        offset: stored.map_or(-1, |commit| commit.offset),
+        epoch: stored.and_then(|commit| commit.leader_epoch).unwrap_or(-1),
         metadata: Some(StrBytes::from_string(metadata)),
     }
 }

@@ -23,30 +23,30 @@ use crate::api::admin::{ConfigOperation, NewConfigs, Topic};
 use crate::api::refusal::refuse;
 use crate::state::topic_config::{TOPIC_KEYS, TopicKey, ValueKind};
 
-/// Kinds of things that have settings.
+/// Kafka's config resource types.
 const TOPIC: i8 = 2;
 const NODE: i8 = 4;
-/// Where a value comes from.
+/// Kafka's config sources.
 const OF_THE_TOPIC: i8 = 1;
 const OF_THE_FILE: i8 = 4;
 const DEFAULT: i8 = 5;
-/// No change waits longer.
+/// Timeout of a config change.
 const WITHIN: Duration = Duration::from_secs(30);
 
-/// Settings of Kafka with one value that says what happens here anyway: programs that set them to
-/// it ask for nothing, so they go on.
+/// Kafka settings with the value that matches our fixed behaviour. Setting that value is accepted
+/// as a no-op, so programs that do so keep working.
 const ALWAYS: [(&str, &str); 3] = [
     ("preallocate", "false"),
     ("remote.storage.enable", "false"),
     ("unclean.leader.election.enable", "false"),
 ];
 
-/// Whether a setting of a topic asks for what happens anyway.
+/// Whether a topic setting only requests our fixed behaviour.
 pub(super) fn is_always_so(name: &str, value: Option<&str>) -> bool {
     ALWAYS.iter().any(|(key, always)| *key == name && value.is_none_or(|value| value == *always))
 }
 
-/// What becomes of a setting.
+/// The operation to apply to a setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Change {
     Set,
@@ -55,7 +55,7 @@ enum Change {
     Subtract,
 }
 
-/// A setting of a request: its name, what becomes of it, the value that comes with that.
+/// One requested change: the setting's name, the operation and its value.
 struct ConfigChange {
     name: String,
     change: Change,
@@ -111,12 +111,12 @@ impl KafkaService {
             _ => Vec::new(),
         };
         if let Some(wanted) = &resource.configuration_keys {
-            all.retain(|it| wanted.contains(&it.name));
+            all.retain(|setting| wanted.contains(&setting.name));
         }
         Ok(all)
     }
 
-    /// What consoles look for. Everything else is in the node's own page of settings.
+    /// Returns the node settings that consoles expect. The node's own settings page has the rest.
     fn of_this_node(&self) -> Vec<DescribeConfigsResourceResult> {
         let all = [
             ("auto.create.topics.enable", self.parts.creates_topics.to_string()),
@@ -182,7 +182,7 @@ impl KafkaService {
             let (name, configs) = (&resource.resource_name, &resource.configs);
             let done = async {
                 let topic = self.topic_of(resource.resource_type, name).await?;
-                let named: BTreeSet<&str> = configs.iter().map(|it| &*it.name).collect();
+                let named: BTreeSet<&str> = configs.iter().map(|config| &*config.name).collect();
                 let others = topic.configs.keys().filter(|key| !named.contains(&***key));
                 let others = others.map(|name| ConfigChange {
                     name: name.clone(),
@@ -221,12 +221,13 @@ impl KafkaService {
         changes: Vec<ConfigChange>,
         validate_only: bool,
     ) -> Result<(), Failure> {
-        // What is added to a list that changes meanwhile would take the other change away.
-        let depends = |it: &ConfigChange| matches!(it.change, Change::Append | Change::Subtract);
+        // A list edit is a read-modify-write, which must not overwrite a concurrent change.
+        let depends =
+            |wanted: &ConfigChange| matches!(wanted.change, Change::Append | Change::Subtract);
         let expected_version = changes.iter().any(depends).then_some(topic.version);
-        let ops = changes.into_iter().filter_map(|it| {
-            let value = changed_value(topic, &it);
-            (!is_always_so(&it.name, value.as_deref())).then_some((it.name, value))
+        let ops = changes.into_iter().filter_map(|change| {
+            let value = changed_value(topic, &change);
+            (!is_always_so(&change.name, value.as_deref())).then_some((change.name, value))
         });
         let configs = NewConfigs { topic: topic.id, ops: ops.collect(), expected_version };
         if configs.ops.is_empty() {
@@ -244,13 +245,14 @@ fn outcome(done: Result<(), Failure>) -> (i16, Option<StrBytes>) {
     }
 }
 
-/// The new value of a setting; `None`: the default.
+/// Returns the new value of a setting, or `None` for the default.
 fn changed_value(topic: &Topic, wanted: &ConfigChange) -> Option<String> {
     let listed = |text: &str| {
         let words = text.split(',').map(|word| word.trim().to_owned());
         words.filter(|word| !word.is_empty()).collect::<Vec<_>>()
     };
-    let of_default = || TOPIC_KEYS.iter().find(|key| key.name == wanted.name).map(|it| it.default);
+    let of_default =
+        || TOPIC_KEYS.iter().find(|key| key.name == wanted.name).map(|key| key.default);
     let now = || {
         listed(
             topic
@@ -275,7 +277,7 @@ fn changed_value(topic: &Topic, wanted: &ConfigChange) -> Option<String> {
     }
 }
 
-/// All settings of a topic, its defaults too.
+/// Returns all settings of a topic, including defaults.
 pub(super) fn topic_settings(
     topic: &Topic,
     documented: bool,

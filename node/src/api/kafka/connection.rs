@@ -1,5 +1,5 @@
-//! One connection: frames in, answers out in the order of their requests, however many are under
-//! way. What waits for an answer is bounded: then nothing more is read, and the client waits.
+//! One connection: reads pipelined requests and writes responses in request order. Requests in
+//! flight are bounded: at the limit, reading stops and the client waits.
 
 use std::io;
 use std::pin::pin;
@@ -25,30 +25,30 @@ use crate::mutants;
 
 /// The longest request, as in Kafka.
 pub(super) const LONGEST: usize = 100 << 20;
-/// … and of one that carries no records.
+/// The longest request that carries no records.
 const LONGEST_WITHOUT_RECORDS: usize = 8 << 20;
-/// What a frame begins with: its length, and the number of its call.
+/// Sizes of a frame's first fields: its length and its API key.
 const LENGTH: usize = size_of::<i32>();
 const KEY: usize = size_of::<i16>();
-/// Taken for a request before the first of it has come: more as it arrives.
+/// Limit of a request's initial allocation; the buffer grows as data arrives.
 const FIRST_ROOM: usize = 1 << 20;
-/// Small requests that come together are read together.
+/// Size of the read buffer, so that small requests arriving together take one read.
 const READ_AHEAD: usize = 8 << 10;
-/// Bytes of requests whose answers are not written; one more request always fits.
+/// Limit on the bytes of requests in flight; the last request admitted may exceed it.
 const IN_FLIGHT: usize = 64 << 20;
-/// … and how many they are.
+/// Limit on the number of requests in flight.
 const REQUESTS: usize = 1_000;
-/// A connection on which nothing happens for so long is closed, as in Kafka.
+/// A connection that is idle for this long is closed, as in Kafka.
 const IDLE: Duration = Duration::from_secs(600);
-/// … and so is one whose client takes no byte of an answer for so long, or needs longer for a part
-/// of a request, of [`FIRST_ROOM`]: others may wait for the memory.
+/// A connection is closed if its client reads no response byte for this long, or takes longer to
+/// send [`FIRST_ROOM`] bytes of a request. Other connections may be waiting for the memory.
 const STALLED: Duration = Duration::from_secs(60);
-/// Bytes of the name of a client's library, and of its version.
+/// Maximum length of a client library's name, and of its version, in bytes.
 const LONGEST_NAME: usize = 64;
-/// How a TLS handshake begins.
+/// The first bytes of a TLS handshake.
 const TLS: [u8; 2] = [0x16, 0x03];
 
-/// Why a connection ended that its client had not closed.
+/// The reason a connection ended, other than a clean close by the client.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ConnectionError {
     #[error("the connection broke: {0}")]
@@ -57,7 +57,7 @@ pub(super) enum ConnectionError {
     Unanswerable(#[from] Unanswerable),
 }
 
-/// Serves a connection until its client closes it, or `closing` and all is answered.
+/// Serves a connection until the client closes it or `closing` fires, and all responses are sent.
 pub(super) async fn serve(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     service: KafkaService,
@@ -90,7 +90,7 @@ pub(super) async fn serve(
                     };
                     let answering = {
                         let mut begun = pin!(answer(&service, from, frame));
-                        // A batch that waits for room must not hold back earlier answers.
+                        // A batch waiting for memory must not delay earlier responses.
                         loop {
                             tokio::select! {
                                 biased;
@@ -119,7 +119,7 @@ pub(super) async fn serve(
     Ok(())
 }
 
-/// Writes an answer, if the client wants one.
+/// Writes a response, if the client expects one.
 async fn write(stream: &mut (impl AsyncWrite + Unpin), answer: Option<Frame>) -> io::Result<()> {
     let Some(mut frame) = answer else { return Ok(()) };
     while frame.has_remaining() {
@@ -129,30 +129,30 @@ async fn write(stream: &mut (impl AsyncWrite + Unpin), answer: Option<Frame>) ->
     stream.flush().await
 }
 
-/// What a request takes of [`IN_FLIGHT`] until its answer is written. The answer to a fetch may be
-/// as large as all of it, so nothing is begun behind one.
+/// Returns a request's share of [`IN_FLIGHT`], held until its response is written. A fetch response
+/// may be as large as the whole limit, so no request starts while a fetch is in flight.
 fn cost(frame: &[u8]) -> usize {
     let is_fetch = frame.starts_with(&(ApiKey::Fetch as i16).to_be_bytes());
     if is_fetch { IN_FLIGHT } else { frame.len() }
 }
 
-/// The connection that a request came by.
+/// The connection that a request arrived on.
 struct Origin<'a> {
     address: &'a str,
     session: &'a ConnectionSession,
-    /// Each request is told to those before it.
+    /// Notifies earlier requests when a new one arrives.
     requests: &'a watch::Sender<()>,
-    /// The name of the client's library, which it tells with its first call.
+    /// The name of the client's library, reported in its first request.
     software: &'a mut String,
 }
 
-/// The name and version of a client's library, fit for a line of the log. Older clients do not say
-/// it.
+/// Returns the name and version of the client's library if they are safe to log. Older clients do
+/// not send them.
 fn software(mut asked: Bytes, version: i16) -> String {
     let read = decoding::read::<ApiVersionsRequest>(&mut asked, version, Lengths::Variable);
     let Ok(said) = read else { return String::new() };
     let is_plain = |text: &str| {
-        let allowed = |it: u8| it.is_ascii_alphanumeric() || matches!(it, b'.' | b'-' | b'_');
+        let allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_');
         (1..=LONGEST_NAME).contains(&text.len()) && text.bytes().all(allowed)
     };
     match (&*said.client_software_name, &*said.client_software_version) {
@@ -163,7 +163,7 @@ fn software(mut asked: Bytes, version: i16) -> String {
 
 type Framed = BoxFuture<'static, Result<Option<Frame>, Unanswerable>>;
 
-/// Begins to answer a request. What it asks for has its place in the order once this returns.
+/// Starts handling a request. Once this returns, its order relative to later requests is fixed.
 async fn answer(
     service: &KafkaService,
     from: Origin<'_>,
@@ -176,7 +176,7 @@ async fn answer(
             return Ok(futures::future::ready(Ok(Some(answer))).boxed());
         }
     };
-    let client_id = client.map(|it| it.to_string()).unwrap_or_default();
+    let client_id = client.map(|id| id.to_string()).unwrap_or_default();
     tracing::trace!(?key, version, client_id, "a request of Kafka's protocol");
     if key == ApiKey::ApiVersions {
         *from.software = software(frame, version);
@@ -192,25 +192,25 @@ async fn answer(
     Ok(framed.boxed())
 }
 
-/// Takes frames off a stream. A read that is given up loses nothing.
+/// Reads frames from a stream. Cancel safe: a cancelled read loses no data.
 struct FrameReader {
     memory: Memory,
-    /// The length of the frame that is being read, and the number of its call.
+    /// The length and API key of the current frame.
     head: BytesMut,
     body: BytesMut,
     room: FrameRoom,
-    /// The next part of the body must have come by then.
+    /// The deadline for the next part of the body.
     due: Instant,
 }
 
-/// The room of a frame that is being read.
+/// The state of the current frame's memory reservation.
 enum FrameRoom {
     NotAsked,
     Awaited(BoxFuture<'static, RequestRoom>),
     Taken(RequestRoom),
 }
 
-/// A request, and the room that it takes until it is answered.
+/// A request and the memory that it holds until its response is written.
 struct ReadFrame {
     bytes: Bytes,
     room: RequestRoom,
@@ -222,7 +222,7 @@ impl FrameReader {
         Self { memory, head, body, room: FrameRoom::NotAsked, due: Instant::now() }
     }
 
-    /// The next frame without its length; `None`: the client has closed.
+    /// Reads the next frame, without its length prefix. Returns `None` at the end of the stream.
     async fn next(
         &mut self,
         stream: &mut (impl AsyncRead + Unpin),
@@ -255,7 +255,7 @@ impl FrameReader {
         Ok(Some(ReadFrame { bytes: std::mem::take(&mut self.body).freeze(), room }))
     }
 
-    /// Reads so many bytes of what a frame begins with; `false`: the client has closed before.
+    /// Reads the first `bytes` bytes of a frame. Returns `false` if the stream ends between frames.
     async fn read_head(
         &mut self,
         stream: &mut (impl AsyncRead + Unpin),
@@ -270,8 +270,8 @@ impl FrameReader {
         Ok(true)
     }
 
-    /// Waits for the room that a frame needs. Only records wait for each other: a heartbeat must
-    /// not wait for a slow disk.
+    /// Reserves memory for a frame. Only produce requests wait for it: a heartbeat must not wait
+    /// for a slow disk.
     async fn take_room(&mut self, length: usize) -> Result<(), Unanswerable> {
         if matches!(self.room, FrameRoom::NotAsked) {
             let key = &self.head[LENGTH..];
@@ -310,7 +310,7 @@ async fn read_up_to(
     stream.take(u64::try_from(most).unwrap_or(u64::MAX)).read_buf(into).await
 }
 
-/// Judged before memory is taken.
+/// Validates a frame's length before any memory is allocated.
 fn checked_length(prefix: &[u8]) -> Result<usize, Unanswerable> {
     let refused = |why: &str| Err(Unanswerable::Never(why.to_owned()));
     if prefix.starts_with(&TLS) {

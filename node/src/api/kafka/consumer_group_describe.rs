@@ -1,5 +1,5 @@
-//! Consumer groups with the epochs and partitions of each member (KIP-848): what today's tools ask
-//! for first. Members of every protocol are in it.
+//! Describes consumer groups with each member's epoch and partitions (KIP-848). Current tools try
+//! this request first. The response includes members of every protocol.
 
 use std::collections::BTreeMap;
 
@@ -19,12 +19,12 @@ use super::group_admin::WITHIN;
 use super::topic_names::to_uuid;
 use crate::broker::groups::coordinator::{Assigned, GroupDescription, GroupPhase, MemberState};
 
-/// How a member joined, in Kafka's numbers.
+/// Kafka's member types: the protocol that a member joined with.
 const UNKNOWN_TYPE: i8 = -1;
 const CLASSIC_TYPE: i8 = 0;
 const CONSUMER_TYPE: i8 = 1;
 
-/// Kafka's name of where such a group stands.
+/// Returns the KIP-848 name of a group state.
 fn state(phase: GroupPhase) -> &'static str {
     match phase {
         GroupPhase::Empty => "Empty",
@@ -54,7 +54,7 @@ impl KafkaService {
 
     fn consumer_group(&self, group: &GroupDescription, answer: DescribedGroup) -> DescribedGroup {
         let summary = &group.summary;
-        let members = group.members.iter().map(|it| self.consumer(group, it)).collect();
+        let members = group.members.iter().map(|member| self.consumer(group, member)).collect();
         answer
             .with_group_state(StrBytes::from_static_str(state(summary.phase)))
             .with_group_epoch(summary.generation)
@@ -70,8 +70,8 @@ impl KafkaService {
             (None, Some(generation)) => (CLASSIC_TYPE, generation),
             (None, None) => (UNKNOWN_TYPE, group.summary.generation),
         };
-        let text = |it: &str| StrBytes::from_string(it.to_owned());
-        let given = |it: &str| Some(text(it)).filter(|it| !it.is_empty());
+        let text = |value: &str| StrBytes::from_string(value.to_owned());
+        let given = |value: &str| Some(text(value)).filter(|value| !value.is_empty());
         let names = member.subscription.names.iter();
         Member::default()
             .with_member_id(text(id))
@@ -80,11 +80,11 @@ impl KafkaService {
             .with_member_epoch(epoch)
             .with_client_id(text(&member.actor.client_id))
             .with_client_host(text(&member.actor.address))
-            .with_subscribed_topic_names(names.map(|it| TopicName(text(it))).collect())
+            .with_subscribed_topic_names(names.map(|topic| TopicName(text(topic))).collect())
             .with_subscribed_topic_regex(given(&member.subscription.pattern))
             .with_assignment(assignment(member.assigned.iter()))
             .with_target_assignment(assignment(
-                member.assigned.iter().filter(|it| it.revoked.is_none()),
+                member.assigned.iter().filter(|held| held.revoked.is_none()),
             ))
             .with_member_type(kind)
     }

@@ -1,7 +1,8 @@
-//! Members of Kafka's newer group protocol (KIP-848): each heartbeat says what a member wants and
-//! owns, and the answer says what it may own. A member has one epoch for all of its partitions. So
-//! while it has something to give up, it hears only what it keeps, and goes on in its old epoch: a
-//! late commit of what it gives up is refused. Then it hears everything, in the new one.
+//! Kafka's newer group protocol (KIP-848). A heartbeat reports a member's subscription and owned
+//! partitions, and the response carries its assignment. A member has one epoch for all of its
+//! partitions. While a revocation is pending, it is therefore sent only the partitions it keeps and
+//! stays in its old epoch: a late commit for a revoked partition is refused. Afterwards it gets its
+//! full assignment in the new epoch.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,29 +24,29 @@ use crate::broker::groups::coordinator::{
     Assigned, Assignor, Limits, MemberAssignment, MemberUpdate, Subscription,
 };
 
-/// The epochs by which a member joins, leaves, and leaves its seat to return to it.
+/// The special epochs for joining, leaving, and leaving temporarily as a static member.
 const JOINS: i32 = 0;
 const LEAVES: i32 = -1;
 const LEAVES_TO_RETURN: i32 = -2;
-/// The coordinator decides how long a member may be silent; as in Kafka.
+/// The session timeout, which the coordinator sets, as in Kafka.
 const SESSION_MS: i32 = 45_000;
-/// So many heartbeats a member may say nothing of what it was told to give up, before it is asked
-/// for all that it owns.
+/// Number of heartbeats for which a member may ignore a revocation before it must resend its full
+/// state.
 const UNANSWERED: u32 = 10;
 
-/// What a member has said and was told since it joined, or since this coordinator began.
+/// The state exchanged with a member since it joined, or since this coordinator took over.
 #[derive(Debug, Clone, Default)]
 pub(super) struct MemberView {
     pub(super) epoch: i32,
     subscription: Subscription,
-    /// What it said that it owns, and what it was told since.
+    /// The partitions that the member last reported as owned, plus those sent to it since.
     may_own: BTreeSet<TopicPartition>,
     told: BTreeSet<TopicPartition>,
-    /// Heartbeats that gave up nothing since it had to.
+    /// Number of heartbeats that have not acknowledged a pending revocation.
     unanswered: u32,
 }
 
-/// As over gRPC.
+/// Maximum length of a pattern, the same as over gRPC.
 const LONGEST_PATTERN: usize = 4_096;
 
 fn refusal(code: FailureCode, message: &str) -> Failure {
@@ -60,7 +61,7 @@ impl KafkaService {
         caller: Caller,
     ) -> ConsumerGroupHeartbeatResponse {
         if asked.member_id.is_empty() && asked.member_epoch == JOINS {
-            // Clients of the first version are given their id.
+            // In the first version, the server generates the member id.
             asked.member_id = StrBytes::from_string(uuid::Uuid::new_v4().to_string());
         }
         let heard = match asked.member_epoch {
@@ -99,7 +100,7 @@ impl KafkaService {
         let update = MemberUpdate {
             group: group.to_owned(),
             member: member.to_owned(),
-            // A member that joins again begins anew, and keeps what nobody has asked back.
+            // A rejoining member starts afresh, but keeps partitions that were not revoked.
             member_epoch: (!joins || before.is_some()).then_some(epoch),
             instance: asked.instance_id.as_ref().map(ToString::to_string),
             rack: asked.rack_id.as_ref().map(ToString::to_string).unwrap_or_default(),
@@ -107,17 +108,17 @@ impl KafkaService {
             assignor: Some(assignor(asked.server_assignor.as_deref().unwrap_or("uniform"))?),
             assignor_only_if_first: true,
             limits: limits(asked)?,
-            owned: before.map(|it| still_owned(&it, &view.may_own)),
+            owned: before.map(|before| still_owned(&before, &view.may_own)),
             actor: caller.actor(member),
             ..MemberUpdate::default()
         };
         let after = self.parts.groups.update(update, Instant::now() + WITHIN).await?;
-        let must_give_up = |it: &Assigned| {
-            view.may_own.contains(&it.at) && (it.revoked.is_some() || since(it) > epoch)
+        let must_give_up = |held: &Assigned| {
+            view.may_own.contains(&held.at) && (held.revoked.is_some() || since(held) > epoch)
         };
         let waits = after.assigned.iter().any(must_give_up);
         let epoch = if waits { epoch } else { after.generation };
-        let told: BTreeSet<TopicPartition> = kept(&after, epoch).map(|it| it.at).collect();
+        let told: BTreeSet<TopicPartition> = kept(&after, epoch).map(|held| held.at).collect();
         let is_news = says_all(asked) || told != view.told;
         let answer = ConsumerGroupHeartbeatResponse::default()
             .with_member_epoch(epoch)
@@ -129,19 +130,19 @@ impl KafkaService {
         Ok(answer)
     }
 
-    /// What is known of a member, with what it says now. Clients say only what has changed since
-    /// the last answer, and everything after an error.
+    /// Merges a heartbeat into the member's known state. Clients send only the changes since the
+    /// last response, and their full state after an error.
     fn view(&self, asked: &ConsumerGroupHeartbeatRequest) -> Result<MemberView, Failure> {
         let (group, member) = (asked.group_id.as_str(), asked.member_id.as_str());
         let known = self.consumers.of(group, member).filter(|_| asked.member_epoch != JOINS);
-        let must_say_all = known.as_ref().is_none_or(|it| it.unanswered > UNANSWERED);
+        let must_say_all = known.as_ref().is_none_or(|view| view.unanswered > UNANSWERED);
         if must_say_all && !says_all(asked) {
             let why = "say all that you want and own again: this node does not know it";
             return Err(refusal(FailureCode::CoordinatorLoading, why));
         }
         let mut view = known.unwrap_or_default();
         if let Some(names) = &asked.subscribed_topic_names {
-            view.subscription.names = legal_names(names.iter().map(|it| &*it.0));
+            view.subscription.names = legal_names(names.iter().map(|name| &*name.0));
         }
         if let Some(pattern) = &asked.subscribed_topic_regex {
             if pattern.len() > LONGEST_PATTERN {
@@ -181,7 +182,7 @@ fn says_subscription(asked: &ConsumerGroupHeartbeatRequest) -> bool {
     asked.subscribed_topic_names.is_some() || asked.subscribed_topic_regex.is_some()
 }
 
-/// As at the beginning, and after an error.
+/// Whether the heartbeat carries the member's full state, as on joining and after an error.
 fn says_all(asked: &ConsumerGroupHeartbeatRequest) -> bool {
     says_subscription(asked) && asked.topic_partitions.is_some()
 }
@@ -197,7 +198,7 @@ fn assignor(name: &str) -> Result<Assignor, Failure> {
     }
 }
 
-/// `None`: as before.
+/// Returns the member's timeouts, or `None` if they are unchanged.
 fn limits(asked: &ConsumerGroupHeartbeatRequest) -> Result<Option<Limits>, Failure> {
     match asked.rebalance_timeout_ms {
         1.. => Ok(Some(Limits {
@@ -212,14 +213,14 @@ fn limits(asked: &ConsumerGroupHeartbeatRequest) -> Result<Option<Limits>, Failu
     }
 }
 
-/// All that the member was given, but what it was asked back and no longer owns.
+/// Returns the member's assigned partitions, except revoked ones that it has released.
 fn still_owned(
     reported: &MemberAssignment,
     may_own: &BTreeSet<TopicPartition>,
 ) -> BTreeMap<TopicPartition, i64> {
     let owned = reported.assigned.iter();
-    let owned = owned.filter(|it| it.revoked.is_none() || may_own.contains(&it.at));
-    owned.map(|it| (it.at, it.fencing_epoch)).collect()
+    let owned = owned.filter(|held| held.revoked.is_none() || may_own.contains(&held.at));
+    owned.map(|held| (held.at, held.fencing_epoch)).collect()
 }
 
 fn named(owned: &OwnedPartitions) -> impl Iterator<Item = TopicPartition> {

@@ -1,5 +1,5 @@
-//! The bytes by which members of a consumer group tell each other what they want and what they get.
-//! Here the cluster shares partitions out, and only tools read them beside the members.
+//! Kafka's embedded consumer protocol, in which members exchange subscriptions and assignments.
+//! Here the cluster assigns partitions; besides members, only tools read the encoded bytes.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +13,10 @@ use kafka_protocol::protocol::{Encodable as _, Message as _, StrBytes};
 use super::decoding::{self, Lengths};
 use crate::broker::groups::coordinator::{Assigned, MemberState};
 
-/// The one type of groups whose partitions the cluster shares out.
+/// The only protocol type for which the cluster assigns partitions.
 pub(super) const CONSUMER: &str = "consumer";
 
-/// What a member says with the name of an assignor.
+/// Decodes the subscription that a member sends with an assignor's name.
 pub(super) fn subscription(metadata: &Bytes) -> Option<ConsumerProtocolSubscription> {
     let mut metadata = metadata.clone();
     if metadata.len() < size_of::<i16>() {
@@ -27,21 +27,21 @@ pub(super) fn subscription(metadata: &Bytes) -> Option<ConsumerProtocolSubscript
     decoding::read(&mut metadata, version, Lengths::Fixed).ok()
 }
 
-/// What a member wants to read, as a member of Kafka's own would have said it.
+/// Encodes a member's subscription as a Kafka client would.
 pub(super) fn subscribed(member: &MemberState) -> Bytes {
     let names = member.subscription.names.iter();
     let topics = names.map(|name| StrBytes::from_string(name.clone())).collect();
     let said = ConsumerProtocolSubscription::default().with_topics(topics);
     let mut bytes = BytesMut::new();
     bytes.put_i16(0);
-    // Every library reads the first version; names of topics can always be written.
+    // Every library reads version 0, and encoding topic names cannot fail.
     if let Err(error) = said.encode(&mut bytes, 0) {
         tracing::error!(%error, "a subscription cannot be written");
     }
     bytes.freeze()
 }
 
-/// What a member is given, as its library reads it.
+/// Encodes a member's assignment for its client library.
 pub(super) fn assignment<'a>(all: impl Iterator<Item = &'a Assigned>) -> Bytes {
     let mut by_topic: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     for it in all {
@@ -54,7 +54,7 @@ pub(super) fn assignment<'a>(all: impl Iterator<Item = &'a Assigned>) -> Bytes {
     let given = ConsumerProtocolAssignment::default().with_assigned_partitions(topics.collect());
     let mut bytes = BytesMut::new();
     bytes.put_i16(0);
-    // Every library reads the first version; an assignment of it can always be written.
+    // Every library reads version 0, and encoding an assignment in it cannot fail.
     if let Err(error) = given.encode(&mut bytes, 0) {
         tracing::error!(%error, "an assignment cannot be written");
     }

@@ -1,26 +1,26 @@
-//! Reads messages with the library, and keeps it from taking memory for what did not come: it makes
-//! room for as many elements as an array says it has. A few bytes of garbage would end the node.
+//! Decodes messages with `kafka_protocol` while bounding its allocations. The library preallocates
+//! an array's declared length, so a few bytes of garbage could otherwise crash the node.
 
 use bytes::{Buf, Bytes, TryGetError};
 use kafka_protocol::protocol::Decodable;
 use kafka_protocol::protocol::buf::ByteBuf;
 
-/// The bits of a byte of a number of variable length, and the one that says that more follow.
+/// Payload bits per varint byte, and the continuation bit.
 const BITS: u32 = 7;
 const MORE: u8 = 1 << BITS;
-/// Bytes of the longest of these numbers.
+/// Maximum length of a varint, in bytes.
 const LONGEST: usize = 5;
 
-/// How arrays say how long they are.
+/// The encoding of array lengths.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Lengths {
-    /// By 32 bits, as other fields have them.
+    /// 32-bit integers, indistinguishable from other fields.
     Fixed,
-    /// By numbers of variable length, which only lengths and tags are.
+    /// Varints, which only lengths and tags use.
     Variable,
 }
 
-/// Reads a message off the bytes that begin with it.
+/// Decodes a message from the start of `bytes` and advances past it.
 pub(super) fn read<T: Decodable>(
     bytes: &mut Bytes,
     version: i16,
@@ -32,8 +32,8 @@ pub(super) fn read<T: Decodable>(
         Ok::<_, String>((read, bounded.bytes))
     };
     if lengths == Lengths::Fixed {
-        // Nobody can tell an array's length from a timeout here. With each number cut to what could
-        // be there, a message whose arrays are too long ends too early.
+        // An array length is indistinguishable from, say, a timeout. So first decode with every
+        // integer clamped to the remaining bytes: an oversized array then runs out of input.
         read(true)?;
     }
     let (read, rest) = read(false)?;
@@ -41,15 +41,15 @@ pub(super) fn read<T: Decodable>(
     Ok(read)
 }
 
-/// Bytes in which no length is greater than what is left.
+/// A buffer that never yields a length greater than its remaining bytes.
 struct Bounded {
     bytes: Bytes,
-    /// Numbers of 32 bits are no greater either.
+    /// Whether 32-bit integers are clamped to the remaining bytes too.
     cuts_numbers: bool,
 }
 
 impl Bounded {
-    /// The number of variable length that begins here.
+    /// Peeks at the varint at the current position.
     fn number_ahead(&self) -> u64 {
         let (mut number, mut shift) = (0, 0);
         for byte in self.bytes.iter().take(LONGEST) {
@@ -76,7 +76,7 @@ impl Buf for Bounded {
         self.bytes.advance(count);
     }
 
-    /// Numbers of variable length are read byte by byte, and so is nothing else that is above 1.
+    /// Bounds varints, the only values above 1 that the library reads byte by byte.
     fn try_get_u8(&mut self) -> Result<u8, TryGetError> {
         let (ahead, available) = (self.number_ahead(), self.remaining());
         let requested = usize::try_from(ahead).unwrap_or(usize::MAX);

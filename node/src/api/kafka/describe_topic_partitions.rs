@@ -1,5 +1,5 @@
-//! Topics in pages of some thousand partitions, in the order of their names: today's tools ask for
-//! them like this, and go on where the last page ended.
+//! Describes topics in name order, in pages of a few thousand partitions. Current tools use this
+//! request and resume from the previous page's cursor.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ use super::error_codes::{Family, code_of};
 use super::topic_names::{look_up, to_uuid};
 use super::{KafkaService, Unanswerable};
 
-/// Partitions in one answer.
+/// Maximum number of partitions per response.
 const MOST: i32 = 2_000;
 
 impl KafkaService {
@@ -55,8 +55,9 @@ impl KafkaService {
             answer.topics.push(match found {
                 Ok(topic) => {
                     let all = locate(topic.id).into_iter();
-                    let wanted = all.filter(|it| numbers.contains(&it.partition.0));
-                    let partitions = wanted.map(|it| partition(self.partition(it))).collect();
+                    let wanted = all.filter(|location| numbers.contains(&location.partition.0));
+                    let partitions =
+                        wanted.map(|location| partition(self.partition(location))).collect();
                     named.with_topic_id(to_uuid(topic.id)).with_partitions(partitions)
                 }
                 Err(failure) => named.with_error_code(code_of(&failure, Family::Offsets)),
@@ -65,18 +66,19 @@ impl KafkaService {
         Ok(answer)
     }
 
-    /// The topics asked for, all where none is named, from where the last page ended.
+    /// Returns the requested topic names (all, if none is given), starting at the cursor.
     async fn names_from(
         &self,
         asked: &DescribeTopicPartitionsRequest,
     ) -> Result<BTreeSet<String>, Unanswerable> {
         let mut names: BTreeSet<String> =
-            asked.topics.iter().map(|it| it.name.0.to_string()).collect();
+            asked.topics.iter().map(|topic| topic.name.0.to_string()).collect();
         if names.is_empty() {
             let unlisted = |failure: Failure| {
                 Unanswerable::NotNow(format!("topics cannot be listed: {failure}"))
             };
-            names.extend(self.topics().await.map_err(unlisted)?.into_iter().map(|it| it.name));
+            names
+                .extend(self.topics().await.map_err(unlisted)?.into_iter().map(|topic| topic.name));
         }
         if let Some(From { topic_name, .. }) = &asked.cursor {
             names = names.split_off(topic_name.0.as_str());
@@ -98,7 +100,7 @@ fn partition(it: MetadataResponsePartition) -> DescribedPartition {
         .with_leader_epoch(it.leader_epoch)
         .with_replica_nodes(it.replica_nodes)
         .with_isr_nodes(it.isr_nodes)
-        // Java's admin client ends where these are missing.
+        // Java's admin client fails if these are null.
         .with_eligible_leader_replicas(Some(Vec::new()))
         .with_last_known_elr(Some(Vec::new()))
         .with_offline_replicas(it.offline_replicas)

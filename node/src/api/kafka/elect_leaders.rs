@@ -1,5 +1,5 @@
-//! Preferred leader elections, as `kafka-leader-election` asks for them. Any node is asked: a
-//! leader hands its leadership over, and another node asks the leader's.
+//! Preferred leader elections, as requested by `kafka-leader-election`. Any node accepts the
+//! request: a leader transfers its leadership, and other nodes forward the transfer to the leader.
 
 use futures::future::join_all;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
@@ -25,9 +25,9 @@ use crate::api::refusal::refuse;
 const PREFERRED: i8 = 0;
 const WOULD_LOSE_RECORDS: &str = "an unclean election would lose acknowledged records: start the \
      nodes that hold the other replicas again";
-/// From this version on, the answer as a whole may fail.
+/// First version with a top-level error code.
 const WHOLE_FAILS: i16 = 1;
-/// Until nodes agree on who leads now.
+/// Retry interval while nodes disagree about the current leader.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
 impl KafkaService {
@@ -44,7 +44,7 @@ impl KafkaService {
             Some(named) => named,
             None => match self.all_partitions().await {
                 Ok(all) => all,
-                // The first version tells only of partitions.
+                // Version 0 has only per-partition errors.
                 Err(_) if version < WHOLE_FAILS => return answer,
                 Err(failure) => return answer.with_error_code(code_of(&failure, Family::Topics)),
             },
@@ -59,8 +59,8 @@ impl KafkaService {
                 partition_result(*index, elected)
             });
             let mut partitions = join_all(elected).await;
-            // Asked for all, Kafka names those in which something happened.
-            partitions.retain(|it| !names_none || it.error_code != ELECTION_NOT_NEEDED);
+            // In a request for all partitions, Kafka omits those that needed no election.
+            partitions.retain(|result| !names_none || result.error_code != ELECTION_NOT_NEEDED);
             ReplicaElectionResult::default()
                 .with_topic(topic.topic.clone())
                 .with_partition_result(partitions)
@@ -79,8 +79,8 @@ impl KafkaService {
         Ok(topics.collect())
     }
 
-    /// Lets the preferred leader of a partition lead it. Partitions that share their replicas share
-    /// their leader, so the others of a call may find it done.
+    /// Transfers a partition's leadership to its preferred leader. Partitions of one shard share
+    /// their leader, so others in the same request may find the transfer already done.
     async fn elect_preferred(
         &self,
         topic: &TopicName,
@@ -91,7 +91,7 @@ impl KafkaService {
         let mut election = Election::NotNeeded;
         loop {
             let mut locations = self.parts.admin.locations(at.topic).into_iter();
-            let found = locations.find(|it| it.partition == at.partition);
+            let found = locations.find(|location| location.partition == at.partition);
             let Some(location) = found else {
                 return Err(refuse(FailureCode::PartitionNotFound, "no such partition"));
             };
@@ -128,7 +128,7 @@ impl KafkaService {
         to: NodeId,
         deadline: Instant,
     ) -> Result<(), Failure> {
-        let Some(leader) = leader.filter(|it| *it != self.parts.node) else {
+        let Some(leader) = leader.filter(|leader| *leader != self.parts.node) else {
             return self.parts.admin.transfer_leader(at, Some(to), deadline).await;
         };
         let topic = TopicRef { topic_id: id_bytes(at.topic), ..TopicRef::default() };
@@ -150,7 +150,7 @@ impl KafkaService {
     }
 }
 
-/// What became of a partition for which nothing went wrong.
+/// The successful outcome for one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Election {
     Held,

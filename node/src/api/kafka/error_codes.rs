@@ -65,22 +65,22 @@ const UNSUPPORTED_ASSIGNOR: i16 = 112;
 const STALE_MEMBER_EPOCH: i16 = 113;
 const INVALID_REGULAR_EXPRESSION: i16 = 128;
 
-/// Calls that know the same codes.
+/// A set of requests that share the same error codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Family {
     Produce,
     Fetch,
-    /// Where logs begin and end.
+    /// Offset lookups.
     Offsets,
-    /// Topics created, grown, deleted.
+    /// Creating, growing and deleting topics.
     Topics,
-    /// Members of groups, and what they commit.
+    /// Group membership and offset commits.
     Groups,
     /// Heartbeats of KIP-848.
     ConsumerHeartbeat,
     /// Offsets that members of KIP-848 commit.
     ConsumerCommit,
-    /// Groups as operators see them.
+    /// Group administration.
     GroupAdmin,
 }
 
@@ -98,7 +98,7 @@ pub(super) fn code_of(failure: &Failure, family: Family) -> i16 {
     }
 }
 
-/// What a failure says, for calls that carry words.
+/// Returns a failure's text, for responses that carry an error message.
 pub(super) fn message_of(failure: &Failure) -> Option<StrBytes> {
     Some(StrBytes::from_string(failure.message.clone()))
 }
@@ -120,9 +120,9 @@ fn produce(code: FailureCode) -> i16 {
     use FailureCode as Is;
     match code {
         Is::NotLeader | Is::NoLeader | Is::ReplicaBehind => NOT_LEADER_OR_FOLLOWER,
-        // Clients repeat these, and keep the sequence that they had.
+        // Clients retry these with the same sequence number.
         Is::NoQuorum | Is::Overloaded | Is::Throttled | Is::ExpiredUnsent => NOT_ENOUGH_REPLICAS,
-        // What may have been appended is found again by its sequence.
+        // If the batch was appended, the retry is deduplicated by its sequence number.
         Is::OutcomeUnknown => REQUEST_TIMED_OUT,
         Is::StorageFull | Is::RangeDamaged | Is::DataLost => KAFKA_STORAGE_ERROR,
         Is::TopicNotFound | Is::PartitionNotFound => UNKNOWN_TOPIC_OR_PARTITION,
@@ -140,12 +140,12 @@ fn produce(code: FailureCode) -> i16 {
     }
 }
 
-/// Java's consumer ends at every code that is not in here.
+/// Maps a fetch failure. Java's consumer treats every code not used here as fatal.
 fn fetch(code: FailureCode) -> i16 {
     use FailureCode as Is;
     match code {
         Is::NotLeader | Is::NoLeader => NOT_LEADER_OR_FOLLOWER,
-        // Nothing new for the moment: it asks again.
+        // Reported as no new data, so the client fetches again.
         Is::NoQuorum | Is::Overloaded | Is::Throttled | Is::ExpiredUnsent => NONE,
         Is::RangeDamaged | Is::DataLost | Is::StorageFull => KAFKA_STORAGE_ERROR,
         Is::TopicNotFound | Is::PartitionNotFound => UNKNOWN_TOPIC_OR_PARTITION,
@@ -193,7 +193,7 @@ fn groups(code: FailureCode) -> i16 {
     use FailureCode as Is;
     match code {
         Is::NotLeader | Is::NotCoordinator => NOT_COORDINATOR,
-        // Not every call of a member knows a coordinator that is still loading.
+        // Not every member request handles the code for a loading coordinator.
         Is::NoLeader
         | Is::CoordinatorLoading
         | Is::ReplicaBehind
@@ -222,7 +222,7 @@ fn groups(code: FailureCode) -> i16 {
 
 fn consumer_heartbeat(code: FailureCode) -> i16 {
     match code {
-        // It joins again, and begins anew.
+        // The member rejoins and starts afresh.
         FailureCode::MemberFenced | FailureCode::MemberEpochStale => FENCED_MEMBER_EPOCH,
         FailureCode::GroupNotFound => UNKNOWN_MEMBER_ID,
         FailureCode::InstanceInUse => UNRELEASED_INSTANCE_ID,
@@ -256,8 +256,8 @@ fn group_admin(code: FailureCode) -> i16 {
 mod tests {
     use super::*;
 
-    /// What Java's clients handle of each family of calls; any other code ends a consumer, or makes
-    /// a producer give up.
+    /// The codes that Java's clients handle for each family. Any other code is fatal to a consumer,
+    /// or makes a producer give up.
     const HANDLED: [(Family, &[i16]); 8] = [
         (Family::Produce, &[-1, 2, 3, 6, 7, 10, 19, 32, 42, 45, 46, 47, 56, 59, 76, 87]),
         (Family::Fetch, &[-1, 0, 1, 3, 6, 56, 74, 75, 78]),

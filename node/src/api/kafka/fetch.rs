@@ -1,5 +1,5 @@
-//! Fetch: what has news is read, and if that is too little, the next change is waited for. Which
-//! partitions those are, the session knows.
+//! Fetch: reads the partitions that changed and, if that yields too little data, waits for the next
+//! change. The session tracks which partitions to read.
 
 use std::collections::BTreeMap;
 
@@ -22,15 +22,15 @@ use super::topic_names::from_uuid;
 use super::{KafkaService, deadline, is_zstd};
 use crate::api::logs::ReadAt;
 
-/// From this version on, clients know zstd …
+/// First version that supports zstd.
 const ZSTD: i16 = 10;
-/// … and name topics by their ids.
+/// First version that addresses topics by id.
 const BY_ID: i16 = 13;
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
-/// Bytes of one answer, whatever is asked for; the first batch is whole.
+/// Maximum bytes per response, whatever the request allows. The first batch is always whole.
 const LARGEST: usize = 64 << 20;
 
-/// What a request wants of an answer.
+/// A request's limits on its response.
 #[derive(Debug, Clone, Copy)]
 struct FetchLimits {
     least: usize,
@@ -39,13 +39,13 @@ struct FetchLimits {
     version: i16,
 }
 
-/// What one request has read so far.
+/// The results that one request has gathered so far.
 #[derive(Default)]
 struct Round {
-    /// By the partition's number in the session.
+    /// Results, keyed by the partition's number in the session.
     read: BTreeMap<usize, FetchedPartition>,
     bytes: usize,
-    /// The client has to hear of something at once.
+    /// An error or a log divergence must be reported at once.
     is_urgent: bool,
 }
 
@@ -56,7 +56,7 @@ impl KafkaService {
         version: i16,
         connection: ConnectionSession,
     ) -> Response {
-        // Newer versions say elsewhere that a broker asks.
+        // Refuse replica fetches. Newer versions carry the replica id in `replica_state`.
         let session = match asked.replica_id.0.max(asked.replica_state.replica_id.0) {
             0.. => Err(INVALID_REQUEST),
             _ => self.sessions.of(&asked, &connection),
@@ -105,7 +105,7 @@ impl KafkaService {
         }
     }
 
-    /// Reads one partition, and decides when it is worth another look.
+    /// Reads one partition and schedules its next read.
     async fn read_partition(
         &self,
         session: &mut FetchSession,
@@ -127,7 +127,7 @@ impl KafkaService {
         let own = usize::try_from(asked.partition_max_bytes).unwrap_or(0);
         let room = self.memory.reserve(own.min(left));
         if room.bytes() == 0 && round.bytes > 0 {
-            // The answer is full: the client hears where the rest stands, and asks again.
+            // The response is full: report only watermarks, and the client fetches again.
             let marks = self.parts.logs.marks(at);
             session.read_next_time(number);
             let nothing = marks.map_or_else(
@@ -160,7 +160,7 @@ impl KafkaService {
                 if refused.must_be_sent() {
                     session.read_next_time(number);
                 } else {
-                    // A leader without a quorum: nobody says when it has one again.
+                    // The leader has no quorum. Poll, because nothing signals its return.
                     session.read_after(number, sleep(LOOK_AGAIN).boxed());
                 }
                 refused
@@ -169,7 +169,7 @@ impl KafkaService {
         round.take(number, read);
     }
 
-    /// Where a partition is now: its topic may have been made anew under its name.
+    /// Resolves a partition's current id: its topic may have been recreated under the same name.
     async fn located(&self, name: &PartitionName) -> Result<TopicPartition, Failure> {
         let topic = match from_uuid(name.topic_id) {
             Some(id) => id,
@@ -178,7 +178,7 @@ impl KafkaService {
         Ok(TopicPartition { topic, partition: PartitionId(name.index) })
     }
 
-    /// Where the log that the client has read parts from this one: it goes back there.
+    /// Finds the offset at which the client's log diverges from this one. The client rewinds to it.
     async fn diverging(
         &self,
         at: TopicPartition,
@@ -193,9 +193,9 @@ impl KafkaService {
 }
 
 impl Round {
-    /// A partition is looked at once more: what it gave does not count.
+    /// Discards a partition's result before it is read again.
     fn forget(&mut self, number: usize) {
-        self.bytes -= self.read.remove(&number).map_or(0, |it| it.records.len());
+        self.bytes -= self.read.remove(&number).map_or(0, |read| read.records.len());
     }
 
     fn take(&mut self, number: usize, read: FetchedPartition) {
@@ -213,7 +213,7 @@ fn readable(mut batches: Bytes, version: i16) -> Bytes {
     }
     let mut end = 0;
     while let Some(rest) = batches.get(end..).filter(|rest| !is_zstd(rest))
-        && let Some(length) = rest.get(field::LENGTH).and_then(|it| it.try_into().ok())
+        && let Some(length) = rest.get(field::LENGTH).and_then(|bytes| bytes.try_into().ok())
     {
         end += LENGTH_EXCLUDES + u32::from_be_bytes(length) as usize;
     }
@@ -240,6 +240,6 @@ fn failed(index: i32, failure: &Failure, version: i16) -> FetchedPartition {
     let mut refused = FetchedPartition::refused(index, code);
     refused.log_start = failure.log_start_offset.unwrap_or(-1);
     refused.high_watermark = failure.high_watermark.unwrap_or(-1);
-    refused.leader = failure.leader.as_ref().map(|it| (it.node, it.leader_epoch));
+    refused.leader = failure.leader.as_ref().map(|leader| (leader.node, leader.leader_epoch));
     refused
 }

@@ -1,5 +1,5 @@
-//! The answer of Fetch, written by hand: the library would copy every record once more. Its layout
-//! is held against the library's reader.
+//! A custom encoder for Fetch responses, because the library would copy every record once more.
+//! Tests check the layout against the library's decoder.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages;
@@ -13,25 +13,25 @@ use super::response::Response;
 use super::versions::response_header;
 use crate::api::logs::Watermarks;
 
-/// From this version on, the whole answer may have failed …
+/// First version with a top-level error code.
 const WHOLE_ERROR: i16 = 7;
-/// … partitions tell where their log begins …
+/// First version with the log start offset.
 const LOG_START: i16 = 5;
-/// … which replica to read from …
+/// First version with the preferred read replica.
 const PREFERRED_REPLICA: i16 = 11;
-/// … lengths are compact and fields may be tagged …
+/// First version with compact lengths and tagged fields.
 const FLEXIBLE: i16 = 12;
-/// … and topics have ids.
+/// First version with topic ids.
 const BY_ID: i16 = 13;
 /// Numbers of tagged fields.
 const DIVERGING_EPOCH: u32 = 0;
 const CURRENT_LEADER: u32 = 1;
 
-/// An answer in our terms.
+/// A Fetch response before encoding.
 #[derive(Debug, Default)]
 pub(super) struct FetchResponse {
     pub(super) error_code: i16,
-    /// 0: there is none.
+    /// The fetch session's id, or 0 if there is no session.
     pub(super) session_id: i32,
     pub(super) topics: Vec<FetchedTopic>,
 }
@@ -44,7 +44,7 @@ pub(super) struct PartitionName {
     pub(super) index: i32,
 }
 
-/// One topic of an answer, as the request named it.
+/// One topic of a response, identified as in the request.
 #[derive(Debug)]
 pub(super) struct FetchedTopic {
     pub(super) name: StrBytes,
@@ -52,16 +52,16 @@ pub(super) struct FetchedTopic {
     pub(super) partitions: Vec<FetchedPartition>,
 }
 
-/// One partition of it.
+/// One partition of a response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct FetchedPartition {
     pub(super) index: i32,
     pub(super) error_code: i16,
     pub(super) high_watermark: i64,
     pub(super) log_start: i64,
-    /// The end of the epoch that the client read last, where its log parts from this one.
+    /// The epoch and end offset at which the client's log diverges from this one.
     pub(super) diverging: Option<(i32, i64)>,
-    /// Who leads instead, and since which epoch.
+    /// The current leader and its epoch, if this node is not the leader.
     pub(super) leader: Option<(NodeId, i32)>,
     /// Whole batches, as stored.
     pub(super) records: Bytes,
@@ -79,14 +79,14 @@ impl FetchedPartition {
         Self { error_code, ..Self::at(index, nowhere, Bytes::new()) }
     }
 
-    /// Whether it says more than where the partition stands.
+    /// Whether the entry carries more than watermarks.
     pub(super) fn must_be_sent(&self) -> bool {
         self.error_code != 0 || self.diverging.is_some() || !self.records.is_empty()
     }
 }
 
 impl FetchResponse {
-    /// Adds a partition, to its topic if that came last.
+    /// Adds a partition, reusing the last topic entry if it matches.
     pub(super) fn add(&mut self, name: &PartitionName, read: FetchedPartition) {
         match self.topics.last_mut() {
             Some(last) if last.name == name.topic.0 && last.id == name.topic_id => {
@@ -102,7 +102,7 @@ impl FetchResponse {
 
     pub(super) fn encode(self, version: i16) -> Response {
         let mut out = PieceWriter { flexible: version >= FLEXIBLE, ..PieceWriter::default() };
-        // How long to stay away: slow clients are slowed down by their sockets.
+        // The throttle time is always 0: socket backpressure slows clients down.
         out.open.put_i32(0);
         if version >= WHOLE_ERROR {
             out.open.put_i16(self.error_code);
@@ -125,7 +125,7 @@ impl FetchResponse {
     }
 }
 
-/// Writes small fields into pieces of their own, and puts records between them as they are.
+/// Buffers small fields in pieces of their own and puts records between them without copying.
 #[derive(Default)]
 struct PieceWriter {
     pieces: Vec<Bytes>,
@@ -147,7 +147,7 @@ impl PieceWriter {
         if version >= PREFERRED_REPLICA {
             self.open.put_i32(-1);
         }
-        // A length of -1 is an error to librdkafka: nothing is a length of 0.
+        // librdkafka treats a length of -1 as an error, so empty records have length 0.
         self.length(partition.records.len());
         self.pieces.push(self.open.split().freeze());
         self.pieces.push(partition.records);
@@ -172,18 +172,18 @@ impl PieceWriter {
         }
     }
 
-    /// A tagged field with so many bytes, and the tags that it could have itself.
+    /// Writes the header of a tagged field of `bytes` bytes, plus one for its own empty tag list.
     fn tag(&mut self, number: u32, bytes: usize) {
         self.varint(number);
         self.varint(in_field(bytes + 1));
     }
 
-    /// Items of an array.
+    /// Writes the length of an array.
     fn count(&mut self, items: usize) {
         self.length(items);
     }
 
-    /// An array that may be missing, and is.
+    /// Writes a null array.
     fn no_array(&mut self) {
         if self.flexible {
             self.varint(0);
@@ -204,7 +204,7 @@ impl PieceWriter {
         if self.flexible {
             self.varint(in_field(text.len() + 1));
         } else {
-            // A name came in a field of this size.
+            // The name fits, because the request carried it in a field of the same size.
             self.open.put_u16(u16::try_from(text.len()).unwrap_or(u16::MAX));
         }
         self.open.put_slice(text.as_bytes());
@@ -230,7 +230,7 @@ impl PieceWriter {
     }
 }
 
-/// Answers are far smaller than what fits.
+/// Converts a length to 32 bits. Responses are far smaller than that limit.
 fn in_field(length: usize) -> u32 {
     u32::try_from(length).unwrap_or(u32::MAX)
 }
@@ -264,19 +264,19 @@ mod tests {
         })
     }
 
-    /// As the library reads it, back in our terms.
+    /// Converts the library's decoded response back to our types.
     fn read_back(read: messages::FetchResponse) -> Vec<Vec<FetchedPartition>> {
-        let partition = |it: messages::fetch_response::PartitionData| FetchedPartition {
-            index: it.partition_index,
-            error_code: it.error_code,
-            high_watermark: it.high_watermark,
-            log_start: it.log_start_offset,
-            diverging: Some((it.diverging_epoch.epoch, it.diverging_epoch.end_offset))
-                .filter(|it| *it != (-1, -1)),
-            leader: u32::try_from(it.current_leader.leader_id.0)
+        let partition = |data: messages::fetch_response::PartitionData| FetchedPartition {
+            index: data.partition_index,
+            error_code: data.error_code,
+            high_watermark: data.high_watermark,
+            log_start: data.log_start_offset,
+            diverging: Some((data.diverging_epoch.epoch, data.diverging_epoch.end_offset))
+                .filter(|end| *end != (-1, -1)),
+            leader: u32::try_from(data.current_leader.leader_id.0)
                 .ok()
-                .map(|node| (NodeId(node), it.current_leader.leader_epoch)),
-            records: it.records.expect("never missing"),
+                .map(|node| (NodeId(node), data.current_leader.leader_epoch)),
+            records: data.records.expect("never missing"),
         };
         let topics = read.responses.into_iter();
         topics.map(|topic| topic.partitions.into_iter().map(partition).collect()).collect()
@@ -308,11 +308,11 @@ mod tests {
             prop_assert!(bytes.is_empty());
             prop_assert_eq!(read.session_id, if version >= WHOLE_ERROR { 9 } else { 0 });
             let expected: Vec<Vec<_>> = topics.into_iter().map(|partitions| {
-                partitions.into_iter().map(|it| FetchedPartition {
-                    log_start: if version >= LOG_START { it.log_start } else { -1 },
-                    diverging: it.diverging.filter(|it| version >= FLEXIBLE && *it != (-1, -1)),
-                    leader: it.leader.filter(|_| version >= FLEXIBLE),
-                    ..it
+                partitions.into_iter().map(|sent| FetchedPartition {
+                    log_start: if version >= LOG_START { sent.log_start } else { -1 },
+                    diverging: sent.diverging.filter(|end| version >= FLEXIBLE && *end != (-1, -1)),
+                    leader: sent.leader.filter(|_| version >= FLEXIBLE),
+                    ..sent
                 }).collect()
             }).collect();
             prop_assert_eq!(read_back(read), expected);

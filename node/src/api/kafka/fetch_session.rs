@@ -19,16 +19,16 @@ use super::error_codes::{FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH
 use super::fetch_response::{FetchedPartition, PartitionName};
 use crate::mutants;
 
-/// Sessions of a node, as in Kafka. Who gets none names all partitions in every request.
+/// Maximum sessions per node, as in Kafka. A client without one lists all partitions every time.
 const SESSIONS: usize = 1_000;
-/// Partitions of a session, with those that are read no more.
+/// Maximum partitions per session, including forgotten ones.
 const PARTITIONS: usize = 100_000;
-/// The epoch of a request that begins a session; below it, a request wants none.
+/// The epoch of a request that creates a session. A lower epoch requests no session.
 const FIRST_EPOCH: i32 = 0;
-/// The number of no session.
+/// The session id that means "no session".
 const NONE: i32 = 0;
 
-/// Gives sessions out.
+/// Allocates fetch sessions.
 #[derive(Debug)]
 pub(super) struct FetchSessions {
     room: Arc<Semaphore>,
@@ -42,7 +42,7 @@ impl Default for FetchSessions {
 }
 
 impl FetchSessions {
-    /// The session that a request goes on with, or a new one; which may be for this request alone.
+    /// Returns the session that a request continues, or a new one, possibly for this request only.
     pub(super) fn of(
         &self,
         asked: &FetchRequest,
@@ -50,7 +50,7 @@ impl FetchSessions {
     ) -> Result<FetchSession, i16> {
         let mut kept = kept.0.lock();
         if asked.session_epoch > FIRST_EPOCH {
-            let known = kept.take_if(|it| it.number == asked.session_id);
+            let known = kept.take_if(|session| session.number == asked.session_id);
             let known = known.ok_or(FETCH_SESSION_ID_NOT_FOUND)?;
             if known.epoch != asked.session_epoch {
                 *kept = Some(known);
@@ -68,7 +68,7 @@ impl FetchSessions {
     }
 
     fn next_number(&self) -> i32 {
-        // Numbers are above 0, also after the last one.
+        // Ids stay positive when the counter wraps.
         (self.next.fetch_add(1, Ordering::Relaxed) & i32::MAX).max(1)
     }
 }
@@ -78,7 +78,7 @@ impl FetchSessions {
 pub(super) struct ConnectionSession(Arc<Mutex<Option<FetchSession>>>);
 
 impl ConnectionSession {
-    /// Keeps a session for the next request, unless it was for one alone.
+    /// Keeps a session for the next request, unless it was for a single request.
     pub(super) fn keep(&self, session: FetchSession) {
         if session.number != NONE {
             let epoch = session.epoch.checked_add(1).unwrap_or(FIRST_EPOCH + 1);
@@ -92,41 +92,41 @@ impl ConnectionSession {
 pub(super) struct ReadPartition {
     pub(super) name: PartitionName,
     pub(super) asked: FetchPartition,
-    /// The client has not taken it out again.
+    /// The client has not removed the partition from the session.
     is_read: bool,
-    /// It stands in the row of those to look at.
+    /// The partition is in the `due` queue.
     is_due: bool,
-    /// A change of it is waited for.
+    /// A future in `changes` is watching the partition.
     is_awaited: bool,
-    /// Where it stood when the client last heard of it: log start and high watermark.
+    /// The log start and high watermark last sent to the client.
     told: Option<(i64, i64)>,
 }
 
-/// See the module.
+/// The partitions of one session and the schedule of their reads.
 #[derive(Debug, Default)]
 pub(super) struct FetchSession {
     pub(super) number: i32,
     epoch: i32,
     partitions: Vec<ReadPartition>,
     numbers: HashMap<PartitionName, usize>,
-    /// Partitions to look at in this request.
+    /// Partitions to read in this request.
     due: VecDeque<usize>,
-    /// … and in the next one: their records may not have been taken in.
+    /// Partitions to read in the next request: the client may not have accepted their records.
     due_again: Vec<usize>,
     changes: FuturesUnordered<BoxFuture<'static, usize>>,
     _permit: Option<OwnedSemaphorePermit>,
 }
 
 impl FetchSession {
-    /// Takes in what a request says. Those that gave records last time come after the others, so
-    /// that a busy partition holds nobody up.
+    /// Applies a request's changes. Partitions that returned records last time are queued after the
+    /// others, so that a busy partition starves none.
     pub(super) fn begin(&mut self, asked: Vec<FetchTopic>, forgotten: &[ForgottenTopic]) {
         self.take_changes();
         for number in std::mem::take(&mut self.due_again) {
             self.mark_due(number);
         }
         for topic in asked {
-            // Its own text: a slice would keep the whole request in memory.
+            // Copy the name: a slice would keep the whole request in memory.
             let name = TopicName(StrBytes::from_string(topic.topic.to_string()));
             for asked in topic.partitions {
                 let (topic_id, index) = (topic.topic_id, asked.partition);
@@ -143,7 +143,7 @@ impl FetchSession {
             }
         }
         if self.partitions.len() > PARTITIONS {
-            // The client hears that its session has ended, and names everything anew.
+            // End the session, so that the client sends a full request.
             self.number = NONE;
         }
     }
@@ -152,7 +152,7 @@ impl FetchSession {
         let number = *self.numbers.entry(name.clone()).or_insert(self.partitions.len());
         match self.partitions.get_mut(number) {
             Some(known) => {
-                // One that comes back is new to the client, which has to hear where it stands.
+                // A re-added partition is new to the client, which needs its watermarks again.
                 known.told = known.told.filter(|_| known.is_read);
                 (known.asked, known.is_read) = (asked, true);
             }
@@ -176,7 +176,7 @@ impl FetchSession {
         }
     }
 
-    /// The next partition to look at.
+    /// Returns the next partition to read.
     pub(super) fn next_due(&mut self) -> Option<usize> {
         loop {
             let number = self.due.pop_front()?;
@@ -192,28 +192,28 @@ impl FetchSession {
         &self.partitions[number]
     }
 
-    /// A partition is looked at again in the next request, whatever happens there.
+    /// Schedules a partition for the next request, whether or not it changes.
     pub(super) fn read_next_time(&mut self, number: usize) {
         self.due_again.push(number);
     }
 
-    /// … or once this has happened, in this request or a later one.
+    /// Schedules a partition for when `change` resolves, in this request or a later one.
     pub(super) fn read_after(&mut self, number: usize, change: BoxFuture<'static, ()>) {
         let partition = &mut self.partitions[number];
         let forgets = self.epoch > FIRST_EPOCH && mutants::planted!("kafka-session-forgets");
-        // An earlier one is over as soon, and finds what is new.
+        // An existing watcher fires just as soon, and its read finds the new data.
         if !partition.is_awaited && !forgets {
             partition.is_awaited = true;
             self.changes.push(change.map(move |()| number).boxed());
         }
     }
 
-    /// Whether anything can still happen.
+    /// Whether any partition is being watched.
     pub(super) fn awaits_change(&self) -> bool {
         !self.changes.is_empty()
     }
 
-    /// Returns once something has happened in a partition, or in several.
+    /// Waits until at least one partition has changed.
     pub(super) async fn changed(&mut self) {
         if let Some(number) = self.changes.next().await {
             self.note_change(number);
@@ -232,7 +232,7 @@ impl FetchSession {
         self.mark_due(number);
     }
 
-    /// Whether the client has to hear of this. In its first answer it hears of everything.
+    /// Whether a result must be sent. A session's first response includes every partition.
     pub(super) fn is_news(&mut self, number: usize, read: &FetchedPartition) -> bool {
         let now = (read.log_start, read.high_watermark);
         let is_told = self.partitions[number].told.replace(now) == Some(now);
@@ -249,7 +249,8 @@ mod tests {
     use crate::api::logs::Watermarks;
 
     fn asks(id: i32, epoch: i32, partitions: &[i32]) -> FetchRequest {
-        let partitions = partitions.iter().map(|it| FetchPartition::default().with_partition(*it));
+        let partitions =
+            partitions.iter().map(|index| FetchPartition::default().with_partition(*index));
         let topic = FetchTopic::default().with_partitions(partitions.collect());
         let request = FetchRequest::default().with_topics(vec![topic]);
         request.with_session_id(id).with_session_epoch(epoch)
@@ -282,7 +283,7 @@ mod tests {
         assert_eq!(none.number, NONE);
         let all: Vec<_> =
             (0..SESSIONS).map(|_| sessions.of(&asks(0, 0, &[]), &connection)).collect();
-        assert!(all.iter().all(|it| it.as_ref().is_ok_and(|it| it.number != NONE)));
+        assert!(all.iter().all(|opened| opened.as_ref().is_ok_and(|new| new.number != NONE)));
         let late = sessions.of(&asks(0, 0, &[]), &connection).expect("it can read all the same");
         assert_eq!(late.number, NONE);
     }

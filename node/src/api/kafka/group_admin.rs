@@ -1,4 +1,4 @@
-//! Consumer groups as operators see them: listed, described, deleted, offsets forgotten. Members of
+//! Group administration: lists, describes and deletes groups, and deletes their offsets. Members of
 //! every protocol are shown alike.
 
 use std::collections::BTreeMap;
@@ -28,13 +28,13 @@ use crate::broker::groups::coordinator::{GroupDescription, GroupPhase, MemberSta
 
 /// From this version on, a group that does not exist is an error; before, it is a dead group.
 const NOT_FOUND_IS_ERROR: i16 = 6;
-/// The type of a group whose members all speak the older protocol. Members of both may be in any
-/// group here, so that it is shown to those who ask for either type.
+/// The type of a group whose members all use the older protocol. Here any group may mix both
+/// protocols, so every group matches a filter for either type.
 const CLASSIC: &str = "classic";
-/// Operators wait for an answer no longer than this.
+/// Timeout of administrative requests.
 pub(super) const WITHIN: Duration = Duration::from_secs(10);
 
-/// Kafka's name of where a group stands.
+/// Returns Kafka's name for a group state.
 fn state(phase: GroupPhase) -> &'static str {
     match phase {
         GroupPhase::Empty => "Empty",
@@ -43,13 +43,13 @@ fn state(phase: GroupPhase) -> &'static str {
     }
 }
 
-/// Whether a filter of names lets this one through. No filter lets everything through.
+/// Whether `name` matches a filter. An empty filter matches everything.
 fn passes(filter: &[StrBytes], name: &str) -> bool {
-    filter.is_empty() || filter.iter().any(|it| it.eq_ignore_ascii_case(name))
+    filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(name))
 }
 
 impl KafkaService {
-    /// The groups that this node coordinates: clients ask every node.
+    /// Lists the groups that this node coordinates. Clients query every node.
     pub(super) async fn list_groups(&self, asked: ListGroupsRequest, _: i16) -> ListGroupsResponse {
         let all = self.parts.groups.led().into_iter();
         let wanted = all.filter(|group| {
@@ -84,7 +84,7 @@ impl KafkaService {
                     answer.with_group_state(StrBytes::from_static_str("Dead"))
                 }
                 Err(failure) => {
-                    // Older answers have no room for words.
+                    // Older versions have no error message field.
                     let why = message_of(&failure).filter(|_| version >= NOT_FOUND_IS_ERROR);
                     let code = code_of(&failure, Family::GroupAdmin);
                     answer.with_error_code(code).with_error_message(why)
@@ -109,8 +109,8 @@ impl KafkaService {
         DeleteGroupsResponse::default().with_results(join_all(deleted).await)
     }
 
-    /// Forgets committed offsets: of all partitions that are named, or, while members read one of
-    /// them, of none.
+    /// Deletes the committed offsets of the named partitions. If members are consuming any of them,
+    /// nothing is deleted.
     pub(super) async fn delete_offsets(
         &self,
         asked: OffsetDeleteRequest,
@@ -120,7 +120,7 @@ impl KafkaService {
         let (mut partitions, mut ids) = (Vec::new(), BTreeMap::new());
         for topic in &asked.topics {
             let Ok(id) = self.names.id(&self.parts, &topic.name).await else { continue };
-            let numbers = topic.partitions.iter().map(|it| PartitionId(it.partition_index));
+            let numbers = topic.partitions.iter().map(|named| PartitionId(named.partition_index));
             partitions.extend(numbers.map(|partition| TopicPartition { topic: id, partition }));
             ids.insert(topic.name.clone(), id);
         }
@@ -143,9 +143,9 @@ impl KafkaService {
         let topics = asked.topics.into_iter().map(|topic| {
             let is_known = ids.contains_key(&topic.name);
             let code = if is_known { of_each } else { UNKNOWN_TOPIC_OR_PARTITION };
-            let partitions = topic.partitions.iter().map(|it| {
+            let partitions = topic.partitions.iter().map(|named| {
                 OffsetDeleteResponsePartition::default()
-                    .with_partition_index(it.partition_index)
+                    .with_partition_index(named.partition_index)
                     .with_error_code(code)
             });
             OffsetDeleteResponseTopic::default()
@@ -168,7 +168,7 @@ fn member(member: &MemberState) -> DescribedGroupMember {
     let instance = Some(member.instance.as_str()).filter(|instance| !instance.is_empty());
     DescribedGroupMember::default()
         .with_member_id(StrBytes::from_string(member.member.clone()))
-        .with_group_instance_id(instance.map(|it| StrBytes::from_string(it.to_owned())))
+        .with_group_instance_id(instance.map(|id| StrBytes::from_string(id.to_owned())))
         .with_client_id(StrBytes::from_string(member.actor.client_id.clone()))
         .with_client_host(StrBytes::from_string(member.actor.address.clone()))
         .with_member_metadata(subscribed(member))

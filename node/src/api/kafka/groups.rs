@@ -1,11 +1,11 @@
-//! Members of consumer groups that speak Kafka's classic protocol. The cluster shares partitions
-//! out, so no member leads: each is answered at once, as a follower, and mixes with members of
-//! every other kind.
+//! Kafka's classic group protocol. The cluster assigns partitions, so there is no group leader:
+//! every member gets an immediate response as a follower, and can share a group with members of any
+//! other protocol.
 //!
-//! A member knows one generation for all of its partitions. While it still has to give something
-//! up, it hears only what it keeps, under the generation that it has; when that is given up it
-//! hears everything, under the group's. So a partition has one owner at each moment, and after a
-//! reset every member reads the committed offset again.
+//! A member has one generation for all of its partitions. While a revocation is pending, it is sent
+//! only the partitions it keeps, under its old generation. Afterwards it gets its full assignment
+//! under the group's generation. So a partition has one owner at any time, and after a reset every
+//! member reads the committed offset again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,14 +40,14 @@ use crate::mutants;
 
 /// From this version on, a member asks for its id before it joins.
 const ID_FIRST: i16 = 4;
-/// From this version on, several groups are asked for at once.
+/// First version with several groups per request.
 const SEVERAL: i16 = 4;
-/// Coordinators of groups; others are of transactions.
+/// The key type of group coordinators, as opposed to transaction coordinators.
 const OF_GROUPS: i8 = 0;
-/// Sessions that may be asked for, ms.
+/// The allowed session timeouts, in ms.
 const SESSIONS: std::ops::RangeInclusive<i32> = 6_000..=1_800_000;
 
-/// How the cluster shares out what clients call by this name.
+/// Maps a client's assignor name to the cluster's assignor.
 fn assignor(name: &str) -> Option<Assignor> {
     match name {
         "range" => Some(Assignor::Range),
@@ -58,8 +58,8 @@ fn assignor(name: &str) -> Option<Assignor> {
     }
 }
 
-/// Whether a member of this generation has to join again: for more, for less, or from another
-/// place.
+/// Whether a member of this generation must rejoin, because it gains or loses partitions or their
+/// offsets were reset.
 fn must_join_again(reported: &MemberAssignment, generation: i32) -> bool {
     kept(reported, generation).count() < reported.assigned.len()
 }
@@ -103,7 +103,7 @@ impl KafkaService {
                 .with_error_message(Some(why));
         }
         let found = self.parts.admin.coordinator(&key).await.ok();
-        let at = found.and_then(|it| Some((it.node, self.parts.addresses.get(&it.node)?)));
+        let at = found.and_then(|view| Some((view.node, self.parts.addresses.get(&view.node)?)));
         let answer = answer.with_key(key);
         match at {
             Some((node, at)) => answer
@@ -130,8 +130,8 @@ impl KafkaService {
         if !SESSIONS.contains(&asked.session_timeout_ms) {
             return refused(INVALID_SESSION_TIMEOUT);
         }
-        let known = asked.protocols.iter().find_map(|it| {
-            Some((it.name.clone(), assignor(&it.name)?, subscription(&it.metadata)?))
+        let known = asked.protocols.iter().find_map(|offer| {
+            Some((offer.name.clone(), assignor(&offer.name)?, subscription(&offer.metadata)?))
         });
         let Some((name, assignor, said)) = known.filter(|_| &*asked.protocol_type == CONSUMER)
         else {
@@ -153,7 +153,7 @@ impl KafkaService {
             group: asked.group_id.to_string(),
             member: member.to_string(),
             instance: asked.group_instance_id.as_ref().map(ToString::to_string),
-            // A process that was started again does not know the id that it had.
+            // A restarted process does not know its previous member id.
             replaces: is_new,
             subscription: Some(Subscription {
                 names: legal_names(said.topics.iter().map(|name| &**name)),
@@ -175,7 +175,7 @@ impl KafkaService {
         }
     }
 
-    /// Takes a member in, or hears what it has given up; returns the generation that it takes on.
+    /// Adds a member, or records the partitions it has released. Returns its new generation.
     async fn joined(
         &self,
         update: MemberUpdate,
@@ -188,16 +188,16 @@ impl KafkaService {
             return Ok(self.parts.groups.update(update, deadline).await?.generation);
         };
         let generation = self.generations.of(&group, &member).or(Some(said.generation_id));
-        let generation = generation.filter(|it| *it >= 0).unwrap_or(before.generation);
+        let generation = generation.filter(|known| *known >= 0).unwrap_or(before.generation);
         let still_read = self.named(said).await?;
-        // A member that gives up everything whenever it joins keeps what nobody has asked back.
-        let keeps = |it: &&Assigned| it.revoked.is_none() || still_read.contains(&it.at);
-        let owned = before.assigned.iter().filter(keeps).map(|it| (it.at, it.fencing_epoch));
+        // An eager member releases everything on each join, but keeps all that was not revoked.
+        let keeps = |held: &&Assigned| held.revoked.is_none() || still_read.contains(&held.at);
+        let owned = before.assigned.iter().filter(keeps).map(|held| (held.at, held.fencing_epoch));
         let owned: BTreeMap<TopicPartition, i64> = owned.collect();
         let heard = MemberUpdate { member_epoch: Some(generation), owned: Some(owned), ..update };
         let after = self.parts.groups.update(heard, deadline).await?;
-        let must_give_up = |it: &Assigned| {
-            still_read.contains(&it.at) && (it.revoked.is_some() || since(it) > generation)
+        let must_give_up = |held: &Assigned| {
+            still_read.contains(&held.at) && (held.revoked.is_some() || since(held) > generation)
         };
         let is_done = !after.assigned.iter().any(must_give_up)
             || mutants::planted!("kafka-hears-all-at-once");
@@ -206,8 +206,8 @@ impl KafkaService {
         Ok(generation)
     }
 
-    /// The partitions that a member says it still reads. Were one left out because its topic cannot
-    /// be looked up just now, another member would be given it.
+    /// Returns the partitions that a member reports as owned. Fails if a topic lookup fails,
+    /// because an omitted partition would be assigned to another member.
     async fn named(
         &self,
         said: &ConsumerProtocolSubscription,
@@ -216,7 +216,7 @@ impl KafkaService {
         for topic in &said.owned_partitions {
             let id = match self.names.id(&self.parts, &topic.topic).await {
                 Ok(id) => id,
-                // Of a topic that is gone, nothing is left to be given up.
+                // A deleted topic has no partitions left to release.
                 Err(failure) if failure.code == FailureCode::TopicNotFound => continue,
                 Err(failure) => return Err(failure),
             };
@@ -294,11 +294,11 @@ impl KafkaService {
         let deadline = Instant::now() + WITHIN;
         let mut id = member.member_id.to_string();
         if id.is_empty() {
-            // An operator names the seat, not who sits on it.
+            // An operator gives the instance id instead of the member id.
             let described = self.parts.groups.describe(group, deadline).await;
             let seat = member.group_instance_id.as_deref();
             let found = described.ok().and_then(|group| {
-                group.members.into_iter().find(|it| Some(it.instance.as_str()) == seat)
+                group.members.into_iter().find(|state| Some(state.instance.as_str()) == seat)
             });
             match found {
                 Some(found) => id = found.member,
@@ -323,7 +323,7 @@ impl KafkaService {
 }
 
 impl Caller {
-    /// For the history of the group.
+    /// Returns the actor to record in the group's history.
     pub(super) fn actor(&self, member: &str) -> Actor {
         Actor {
             member: member.to_owned(),

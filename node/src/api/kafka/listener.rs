@@ -1,4 +1,4 @@
-//! The listener for Kafka's clients: lets connections in, and bounds how many there are.
+//! The listener for Kafka clients: accepts connections and limits their number.
 
 use std::io;
 use std::sync::Arc;
@@ -15,12 +15,12 @@ use super::address_limit::AddressLimit;
 use super::connection::{ConnectionError, serve};
 use super::{KafkaParts, KafkaService, KafkaStats, Unanswerable};
 
-/// Connections at a time; more wait to be taken. A client has one to each node, a consumer two.
+/// Maximum open connections; more wait to be accepted. A client has one per node, a consumer two.
 const CONNECTIONS: usize = 10_000;
-/// … of which one address may have so many.
+/// Maximum open connections from one address.
 const BY_ADDRESS: usize = CONNECTIONS / 2;
 
-/// Lets Kafka's clients in until it is closed.
+/// Accepts Kafka clients until it is closed.
 #[derive(Debug)]
 pub(crate) struct KafkaListener {
     task: JoinHandle<()>,
@@ -44,7 +44,7 @@ impl KafkaListener {
         Arc::clone(&self.stats)
     }
 
-    /// Lets nobody in any more, and waits a while for the answers that are on the way.
+    /// Stops accepting connections and waits up to `patience` for responses in flight.
     pub(crate) async fn close(mut self, patience: Duration) {
         self.closing.cancel();
         if timeout(patience, &mut self.task).await.is_err() {
@@ -66,7 +66,7 @@ async fn accept(
             next = incoming.next(), if connections.len() < CONNECTIONS => match next {
                 Some(Ok(stream)) => {
                     let remote = stream.connect_info().remote_addr();
-                    let permit = remote.map(|it| (it, limit.enter(it.ip())));
+                    let permit = remote.map(|remote| (remote, limit.enter(remote.ip())));
                     if let Some((remote, None)) = permit {
                         service.stats.refused();
                         if service.refusals.is_new(remote.ip(), Instant::now()) {
@@ -98,7 +98,7 @@ async fn accept(
 
 async fn attend(stream: BoxedIo, mut service: KafkaService, closing: CancellationToken) {
     let remote = stream.connect_info().remote_addr();
-    let address = remote.map(|it| it.to_string()).unwrap_or_default();
+    let address = remote.map(|remote| remote.to_string()).unwrap_or_default();
     service.connection = address.as_str().into();
     service.batches = Arc::default();
     let span = tracing::info_span!("call", id = address);
@@ -106,14 +106,14 @@ async fn attend(stream: BoxedIo, mut service: KafkaService, closing: Cancellatio
     let _open = stats.opened();
     match serve(stream, service, address.clone(), closing).instrument(span).await {
         Ok(()) => {}
-        // Clients that vanish are daily life.
+        // Abrupt disconnects are routine.
         Err(ConnectionError::Broke(error)) => tracing::debug!(%error, "a Kafka client is gone"),
         Err(ConnectionError::Unanswerable(Unanswerable::NotNow(why))) => {
             tracing::debug!(address, why, "a connection of a Kafka client was closed for now");
         }
         Err(error) => {
             stats.refused();
-            if remote.is_none_or(|it| refusals.is_new(it.ip(), Instant::now())) {
+            if remote.is_none_or(|remote| refusals.is_new(remote.ip(), Instant::now())) {
                 tracing::warn!(address, %error, "a connection of a Kafka client was closed");
             } else {
                 tracing::debug!(address, %error, "a connection of a Kafka client was closed again");

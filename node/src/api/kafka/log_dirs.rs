@@ -14,9 +14,9 @@ use waymark_proto::ids::TopicPartition;
 use super::KafkaService;
 use super::error_codes::{Family, code_of};
 
-/// A node has one folder. Where it is, is nobody's business but the operator's.
+/// The name reported for the node's only data directory. Clients are not shown its real path.
 const FOLDER: &str = "data";
-/// Told where the disk does not say.
+/// The size reported when disk statistics are unavailable.
 const UNKNOWN: i64 = -1;
 const WITHIN: Duration = Duration::from_secs(5);
 
@@ -28,15 +28,16 @@ impl KafkaService {
     ) -> DescribeLogDirsResponse {
         let answer = DescribeLogDirsResponse::default();
         let space = self.parts.admin.disk_space().await;
-        let bytes =
-            |count: Option<u64>| count.map_or(UNKNOWN, |it| i64::try_from(it).unwrap_or(i64::MAX));
+        let bytes = |count: Option<u64>| {
+            count.map_or(UNKNOWN, |count| i64::try_from(count).unwrap_or(i64::MAX))
+        };
         match self.topics_on_disk(asked).await {
             Ok(topics) => answer.with_results(vec![
                 DescribeLogDirsResult::default()
                     .with_log_dir(StrBytes::from_static_str(FOLDER))
                     .with_topics(topics)
-                    .with_total_bytes(bytes(space.map(|it| it.total)))
-                    .with_usable_bytes(bytes(space.map(|it| it.free))),
+                    .with_total_bytes(bytes(space.map(|space| space.total)))
+                    .with_usable_bytes(bytes(space.map(|space| space.free))),
             ]),
             Err(failure) => answer.with_error_code(code_of(&failure, Family::Topics)),
         }
@@ -48,25 +49,30 @@ impl KafkaService {
     ) -> Result<Vec<DescribeLogDirsTopic>, Failure> {
         let wanted: Option<BTreeMap<String, BTreeSet<i32>>> = asked.topics.map(|topics| {
             let named = topics.into_iter();
-            named.map(|it| (it.topic.0.to_string(), it.partitions.into_iter().collect())).collect()
+            named
+                .map(|entry| (entry.topic.0.to_string(), entry.partitions.into_iter().collect()))
+                .collect()
         });
         let mut topics = self.topics().await?;
-        topics.retain(|it| wanted.as_ref().is_none_or(|wanted| wanted.contains_key(&it.name)));
-        let ids: Vec<_> = topics.iter().map(|it| it.id).collect();
-        // A follower holds what its leader tells of.
+        topics
+            .retain(|topic| wanted.as_ref().is_none_or(|wanted| wanted.contains_key(&topic.name)));
+        let ids: Vec<_> = topics.iter().map(|topic| topic.id).collect();
+        // A follower is assumed to hold the size that its leader reports.
         let sizes = self.parts.admin.statuses(&ids, Instant::now() + WITHIN).await;
         let locate = self.parts.admin.locator();
         let on_disk = topics.iter().map(|topic| {
             let numbers = wanted.as_ref().and_then(|wanted| wanted.get(&topic.name));
             let here = locate(topic.id)
                 .into_iter()
-                .filter(|it| it.voters.contains(&self.parts.node))
-                .map(|it| TopicPartition { topic: topic.id, partition: it.partition })
+                .filter(|location| location.voters.contains(&self.parts.node))
+                .map(|location| TopicPartition { topic: topic.id, partition: location.partition })
                 .filter(|at| {
-                    numbers.is_none_or(|it| it.is_empty() || it.contains(&at.partition.0))
+                    numbers.is_none_or(|numbers| {
+                        numbers.is_empty() || numbers.contains(&at.partition.0)
+                    })
                 });
             let partitions = here.map(|at| {
-                let bytes = sizes.get(&at).map_or(0, |it| it.bytes);
+                let bytes = sizes.get(&at).map_or(0, |status| status.bytes);
                 DescribeLogDirsPartition::default()
                     .with_partition_index(at.partition.0)
                     .with_partition_size(i64::try_from(bytes).unwrap_or(i64::MAX))

@@ -12,16 +12,16 @@ use crate::api::convert::fields;
 use crate::api::refusal::refuse;
 use crate::broker::groups::coordinator::{Assigned, MemberAssignment};
 
-/// A client watches for itself whether its application still works.
+/// The processing timeout, at its maximum because Kafka clients enforce their own.
 pub(super) const LONGEST_WORK_MS: i32 = 86_400_000;
-/// The longest that a member may take to give something up, ms.
+/// Maximum time a member may take to release a partition, in ms.
 pub(super) const LONGEST_DRAIN_MS: i32 = 3_600_000;
-/// Members wait for an answer no longer than this.
+/// Timeout of member requests.
 pub(super) const WITHIN: Duration = Duration::from_secs(5);
-/// The lower half of a fencing epoch is the generation that gave the partition.
+/// Masks the lower half of a fencing epoch: the generation that assigned the partition.
 const GENERATION: i64 = 0xffff_ffff;
 
-/// Refuses what no group and no member may be called: all of it is kept.
+/// Validates the group, member and instance ids, all of which are stored.
 pub(super) fn check_ids(
     group: &str,
     member: &str,
@@ -36,18 +36,18 @@ pub(super) fn check_ids(
     Ok(())
 }
 
-/// The topics that a member wants; names that no topic can have are left out.
+/// Collects the subscribed topic names, dropping invalid ones.
 pub(super) fn legal_names<'a>(names: impl Iterator<Item = &'a str>) -> BTreeSet<String> {
     names.filter(|name| check_topic_name(name).is_ok()).map(str::to_owned).collect()
 }
 
-/// What a member that has taken on this generation may hold: nothing that it was asked to give up,
-/// and nothing that it has not heard of.
+/// Returns the partitions that a member in `generation` may hold: those neither revoked nor
+/// assigned in a later generation.
 pub(super) fn kept(
     reported: &MemberAssignment,
     generation: i32,
 ) -> impl Iterator<Item = &Assigned> {
-    reported.assigned.iter().filter(move |it| it.revoked.is_none() && since(it) <= generation)
+    reported.assigned.iter().filter(move |held| held.revoked.is_none() && since(held) <= generation)
 }
 
 pub(super) fn since(assigned: &Assigned) -> i32 {

@@ -1,6 +1,6 @@
-//! The memory that records of all connections take together. A request with records waits for room
-//! before they are read, as in Kafka: then its client waits, and is refused nothing. An answer
-//! takes part of what is left, so that clients that read slowly leave room for others.
+//! The memory budget for records, shared by all connections. As in Kafka, a request waits for
+//! memory before its records are read, so its client is delayed rather than refused. A response
+//! takes only a fraction of the free memory, so that slow readers leave room for others.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
@@ -10,26 +10,26 @@ use futures::FutureExt as _;
 use futures::future::{BoxFuture, ready};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Requests are counted in units of so many bytes.
+/// Request memory is counted in units of this many bytes.
 const UNIT: usize = 1 << 10;
-/// An answer takes at most this part of what is left.
+/// A response takes at most the free memory divided by this.
 const PART: i64 = 8;
 
-/// See the module. A clone is the same.
+/// The budgets for requests and responses. Clones share them.
 #[derive(Debug, Clone)]
 pub(super) struct Memory {
     requests: Arc<Semaphore>,
-    /// Free bytes. The first batch of an answer is whole, so there may be less than none.
+    /// Free bytes. Can be negative, because the first batch of a response is always whole.
     answers: Arc<AtomicI64>,
 }
 
-/// Room for a request, until it is dropped.
+/// Memory reserved for a request, released on drop.
 pub(super) type RequestRoom = Option<OwnedSemaphorePermit>;
 
 impl Memory {
-    /// Batches that wait for their disks may take `pending_bytes` before more are refused. Requests
-    /// get half of it, and room for the longest one in any case. Batches of gRPC clients and of
-    /// other leaders count there too, so a request that has room here may still have to wait.
+    /// Derives the budgets from `pending_bytes`, the limit on batches waiting for disk. Requests
+    /// get half of it, but at least `longest`. Batches from gRPC clients and other leaders also
+    /// count towards that limit, so a request admitted here may still have to wait.
     pub(super) fn new(pending_bytes: usize, longest: usize) -> Self {
         let requests = (pending_bytes / 2).max(longest).div_ceil(UNIT);
         Self {
@@ -38,7 +38,7 @@ impl Memory {
         }
     }
 
-    /// Room for a request of so many bytes, in the order in which requests ask.
+    /// Reserves memory for a request, in FIFO order.
     pub(super) fn request(&self, bytes: usize) -> BoxFuture<'static, RequestRoom> {
         let units = u32::try_from(bytes.div_ceil(UNIT)).unwrap_or(u32::MAX);
         let all = Arc::clone(&self.requests);
@@ -48,18 +48,18 @@ impl Memory {
         }
     }
 
-    /// Room for records of an answer: as much as is wanted, or part of what is left.
+    /// Reserves `wanted` bytes for a response's records, capped at a fraction of the free memory.
     pub(super) fn reserve(&self, wanted: usize) -> Reservation {
         let wanted = i64::try_from(wanted).unwrap_or(i64::MAX);
         let part = |free: i64| wanted.min(free.max(0) / PART);
         let before = self.answers.fetch_update(Relaxed, Relaxed, |free| Some(free - part(free)));
-        // The update never refuses.
+        // The update cannot fail.
         let bytes = before.map_or(0, part);
         Reservation { answers: Arc::clone(&self.answers), bytes }
     }
 }
 
-/// Room for records that are being read.
+/// Memory reserved for records that are being read.
 #[derive(Debug)]
 pub(super) struct Reservation {
     answers: Arc<AtomicI64>,
@@ -77,7 +77,7 @@ impl Reservation {
         usize::try_from(self.bytes).unwrap_or(0)
     }
 
-    /// Keeps what these records take until the last slice of them is dropped.
+    /// Resizes the reservation to `records` and holds it until their last slice is dropped.
     pub(super) fn hold(mut self, records: Bytes) -> Bytes {
         if records.is_empty() {
             return records;
@@ -89,7 +89,7 @@ impl Reservation {
     }
 }
 
-/// Records with their room.
+/// Records together with their reservation.
 struct Held {
     records: Bytes,
     _room: Reservation,

@@ -1,33 +1,34 @@
-//! Kafka's own protocol beside gRPC: its clients and tools work by a change of address. The same
-//! partitions, through the same seams to the broker; what a request means is decided below.
+//! The Kafka wire protocol, served alongside gRPC: Kafka clients and tools only need a new address.
+//! Serves the same partitions through the same broker traits; the layers below decide a request's
+//! effect.
 //!
 //! | file | owns |
 //! |---|---|
-//! | `listener`, `connection` | who may connect; frames in, answers out in order |
-//! | `memory`, `address_limit` | what all of them together, and those of one address, may take |
-//! | `stats`, `refusal_log` | what is counted of them, and what is logged |
-//! | `versions` | which calls there are, in which versions |
-//! | `decoding` | requests out of bytes, however wrong those are |
-//! | `response` | an answer on its way, without a copy of its records |
-//! | `error_codes` | what each failure is in Kafka's numbers |
+//! | `listener`, `connection` | accepting connections; framing and response order |
+//! | `memory`, `address_limit` | the shared memory budget; the connection limit per address |
+//! | `stats`, `refusal_log` | counters; rate-limited logging |
+//! | `versions` | the supported APIs and versions |
+//! | `decoding` | decoding requests from untrusted bytes |
+//! | `response` | encoded responses, without copying records |
+//! | `error_codes` | the mapping from failures to Kafka's error codes |
 //! | `topic_names` | names and ids of topics |
-//! | `metadata`, `describe_topic_partitions` | who leads what, at once or in pages |
-//! | `topics` | topics created, grown, deleted |
-//! | `elect_leaders` | leaderships moved back to where they should be |
+//! | `metadata`, `describe_topic_partitions` | partition leaders, in full or paginated |
+//! | `topics` | creating, growing and deleting topics |
+//! | `elect_leaders` | preferred leader elections |
 //! | `groups`, `consumer_group_heartbeat` | members of the classic and of the newer protocol |
-//! | `members`, `remembered_members` | what both have in common; what the listener knows of members while they speak |
+//! | `members`, `remembered_members` | rules shared by both protocols; in-memory state of active members |
 //! | `commits` | offsets that groups commit and read |
-//! | `consumer_protocol` | what members tell each other, in bytes |
-//! | `group_admin`, `consumer_group_describe` | groups, as operators see and delete them |
+//! | `consumer_protocol` | the encoding of subscriptions and assignments |
+//! | `group_admin`, `consumer_group_describe` | listing, describing and deleting groups |
 //! | `configs`, `cluster`, `log_dirs` | settings, nodes and sizes, for tools and consoles |
-//! | `produce`, `producers` | records in; who sends them |
+//! | `produce`, `producers` | appending records; producer ids |
 //! | `pipelined_batches` | the error code of a batch that follows a failed one |
-//! | `fetch`, `fetch_session`, `fetch_response` | records out, and what a connection reads |
-//! | `offsets` | where logs begin and end |
-//! | `other_nodes` | what another node answers |
+//! | `fetch`, `fetch_session`, `fetch_response` | reading records; fetch sessions |
+//! | `offsets` | offset lookups |
+//! | `other_nodes` | forwarding to other nodes |
 //!
-//! Only elections and reads of committed offsets are passed on: a client that asks the wrong node
-//! for anything else is told so, and looks again.
+//! Only elections and reads of committed offsets are forwarded. Any other request to the wrong node
+//! gets an error, and the client refreshes its metadata.
 
 mod address_limit;
 mod cluster;
@@ -108,14 +109,14 @@ use super::forwarding::Peers;
 use super::logs::SharedLogs;
 use crate::broker::groups::coordinator::SharedGroups;
 
-/// What the listener is built from.
+/// The dependencies of the listener.
 #[derive(Debug, Clone)]
 pub(crate) struct KafkaParts {
     /// This node.
     pub(crate) node: NodeId,
-    /// The cluster, once founded.
+    /// The cluster id, once the cluster is bootstrapped.
     pub(crate) cluster: watch::Receiver<Option<ClusterId>>,
-    /// Where Kafka's clients reach each node; nodes without a listener are left out.
+    /// The advertised Kafka address of each node that has a listener.
     pub(crate) addresses: BTreeMap<NodeId, HostPort>,
     /// Whether a topic is created when a client that allows it asks for its metadata.
     pub(crate) creates_topics: bool,
@@ -125,35 +126,35 @@ pub(crate) struct KafkaParts {
     pub(crate) admin: SharedAdmin,
     /// Consumer groups.
     pub(crate) groups: SharedGroups,
-    /// Batches that may wait for their disks, bytes: `broker.pending_bytes`.
+    /// Limit on the bytes of batches waiting for disk: `broker.pending_bytes`.
     pub(crate) pending_bytes: usize,
-    /// The way to the other nodes.
+    /// Opens connections to other nodes.
     pub(crate) dial: Arc<dyn Dial>,
 }
 
-/// Who asks, as groups remember it.
+/// The client's identity, as recorded in group history.
 #[derive(Debug, Clone, Default)]
 struct Caller {
     client_id: String,
     address: String,
 }
 
-/// An address as Kafka tells it.
+/// An address in Kafka's form.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct HostPort {
     pub(crate) host: String,
     pub(crate) port: i32,
 }
 
-/// Serves the requests of all connections. A clone is the same.
+/// Serves the requests of all connections. Clones share their state.
 #[derive(Debug, Clone)]
 struct KafkaService {
     parts: Arc<KafkaParts>,
     peers: Arc<Peers>,
     names: Arc<TopicNames>,
     unconfirmed: Arc<UnconfirmedTopics>,
-    /// The generations that members of the classic protocol have taken on: one that joins again
-    /// does not always say its own.
+    /// The current generation of each classic member, because a rejoining member does not always
+    /// send its own.
     generations: Arc<RememberedMembers<i32>>,
     /// Members of the newer protocol.
     consumers: Arc<RememberedMembers<MemberView>>,
@@ -161,20 +162,20 @@ struct KafkaService {
     memory: Memory,
     refusals: Arc<RefusalLog>,
     stats: Arc<KafkaStats>,
-    /// The connection that this clone serves, by its client's address: the id of its calls in the
+    /// The client address of the connection that this clone serves. Used as the request id in the
     /// logs of all nodes.
     connection: Arc<str>,
     /// The batches of that connection.
     batches: Arc<PipelinedBatches>,
 }
 
-/// An answer on its way; `None`: the client wants none.
+/// A pending response. Resolves to `None` if the client expects no response.
 type Answering = BoxFuture<'static, Result<Option<Response>, Unanswerable>>;
 
-/// No call waits longer, whatever its client allows.
+/// Upper bound on the timeout of any request.
 const LONGEST_WAIT: Duration = Duration::from_secs(300);
 
-/// When a call ends that may take this long.
+/// Converts a request's timeout to a deadline.
 fn deadline(timeout_ms: i32) -> Instant {
     let wait = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
     Instant::now() + wait.min(LONGEST_WAIT)
@@ -187,19 +188,19 @@ fn is_zstd(batches: &[u8]) -> bool {
     codec.and_then(Compression::from_bits) == Some(Compression::Zstd)
 }
 
-/// The connection must end without an answer.
+/// An error that closes the connection without a response.
 #[derive(Debug, thiserror::Error)]
 enum Unanswerable {
-    /// What came is wrong, or not served.
+    /// The request is malformed or unsupported.
     #[error("{0}")]
     Never(String),
-    /// The client hears so that it has to look for another node, or that a batch was not taken.
+    /// Closing signals the client to find another node, or that a batch was refused.
     #[error("{0}")]
     NotNow(String),
 }
 
 impl Unanswerable {
-    /// Names the client's library in what an operator reads.
+    /// Adds the name of the client's library to the logged message.
     fn with_software(self, software: &str) -> Self {
         match self {
             Self::Never(why) if !software.is_empty() => Self::Never(format!("{why} ({software})")),
@@ -217,16 +218,16 @@ struct Request {
     key: ApiKey,
     version: i16,
     caller: Caller,
-    /// What its connection reads.
+    /// The connection's fetch session.
     session: ConnectionSession,
-    /// Changes when another request comes on the connection.
+    /// Changes when another request arrives on the connection.
     next: watch::Receiver<()>,
     body: Bytes,
 }
 
 impl Request {
     fn read<T: Decodable>(&self) -> Result<T, Unanswerable> {
-        // Both came with the same version of each call.
+        // Every API introduced tagged fields and compact lengths in the same version.
         let has_tags = self.key.request_header_version(self.version) >= HEADER_WITH_TAGS;
         let lengths = if has_tags { Lengths::Variable } else { Lengths::Fixed };
         let mut body = self.body.clone();
@@ -262,8 +263,8 @@ impl KafkaService {
         }
     }
 
-    /// Begins to answer a request. Returns once what it asks for has its place in the order of the
-    /// connection: batches are handed over, the outcome comes later.
+    /// Starts handling a request. Returns once its order on the connection is fixed: batches have
+    /// been submitted, and the returned future yields the outcome.
     async fn begin(&self, request: Request) -> Result<Answering, Unanswerable> {
         let (this, version) = (self.clone(), request.version);
         match request.key {
@@ -297,7 +298,7 @@ impl KafkaService {
         }
     }
 
-    /// Answers a request that needs no place in the order.
+    /// Handles a request that needs no ordering.
     fn answer(self, request: Request) -> Result<Answering, Unanswerable> {
         let (this, version) = (self, request.version);
         macro_rules! answered {
@@ -361,7 +362,7 @@ impl KafkaService {
         }
     }
 
-    /// A client that expects to log in hears that there is nothing to log in to.
+    /// Refuses a SASL handshake, since there is no authentication.
     async fn refuse_sasl(&self, _: SaslHandshakeRequest, _: i16) -> SaslHandshakeResponse {
         SaslHandshakeResponse::default().with_error_code(error_codes::ILLEGAL_SASL_STATE)
     }

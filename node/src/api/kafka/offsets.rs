@@ -1,4 +1,4 @@
-//! Where logs begin and end, by offset, time and leader epoch; and records deleted up to an offset.
+//! Looks up offsets by position, time and leader epoch, and deletes records up to an offset.
 
 use futures::future::join_all;
 use kafka_protocol::messages::delete_records_response::{
@@ -23,9 +23,9 @@ use super::error_codes::{Family, code_of};
 use super::{KafkaService, deadline};
 use crate::api::admin::OffsetSpec;
 
-/// From this version on, clients hear the epoch of an offset.
+/// First version that returns the leader epoch of an offset.
 const EPOCHS: i16 = 4;
-/// Times that stand for places.
+/// Special timestamps that select a position in the log.
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 const MAX_TIMESTAMP: i64 = -3;
@@ -39,7 +39,7 @@ impl KafkaService {
     ) -> ListOffsetsResponse {
         let topics = asked.topics.into_iter().map(async |topic| {
             let partitions = topic.partitions.iter();
-            let found = partitions.map(|it| self.offset_of(&topic.name, it, version));
+            let found = partitions.map(|partition| self.offset_of(&topic.name, partition, version));
             ListOffsetsTopicResponse::default()
                 .with_partitions(join_all(found).await)
                 .with_name(topic.name.clone())
@@ -84,7 +84,7 @@ impl KafkaService {
     ) -> OffsetForLeaderEpochResponse {
         let topics = asked.topics.into_iter().map(async |topic| {
             let partitions = topic.partitions.iter();
-            let ends = partitions.map(|it| self.epoch_end_of(&topic.topic, it));
+            let ends = partitions.map(|partition| self.epoch_end_of(&topic.topic, partition));
             OffsetForLeaderTopicResult::default()
                 .with_partitions(join_all(ends).await)
                 .with_topic(topic.topic.clone())
@@ -105,7 +105,7 @@ impl KafkaService {
         };
         match found.await {
             Ok(Some(end)) => answer.with_leader_epoch(end.epoch).with_end_offset(end.end_offset),
-            // The leader knows that there was no such epoch: the client begins where it is told to.
+            // The leader knows that the epoch never existed: the client applies its reset policy.
             Ok(None) => answer,
             Err(failure) => answer.with_error_code(code_of(&failure, Family::Offsets)),
         }
@@ -118,17 +118,17 @@ impl KafkaService {
     ) -> DeleteRecordsResponse {
         let deadline = deadline(asked.timeout_ms);
         let topics = asked.topics.into_iter().map(async |topic| {
-            let deleted = topic.partitions.iter().map(async |it| {
+            let deleted = topic.partitions.iter().map(async |partition| {
                 let answer = DeleteRecordsPartitionResult::default()
-                    .with_partition_index(it.partition_index);
+                    .with_partition_index(partition.partition_index);
                 let done = async {
-                    let at = self.partition_of(&topic.name, it.partition_index).await?;
-                    self.parts.admin.delete_records(at, known(it.offset), deadline).await
+                    let at = self.partition_of(&topic.name, partition.partition_index).await?;
+                    self.parts.admin.delete_records(at, known(partition.offset), deadline).await
                 };
                 match done.await {
                     Ok(log_start) => answer.with_low_watermark(log_start),
                     Err(failure) => {
-                        // Told of a timeout, clients ask the same node again.
+                        // On a timeout code, clients would retry on the same node.
                         let has_moved =
                             matches!(failure.code, FailureCode::NotLeader | FailureCode::NoLeader);
                         let family = if has_moved { Family::Offsets } else { Family::Topics };
@@ -154,7 +154,7 @@ impl KafkaService {
     }
 }
 
-/// Below 0: not said.
+/// Maps a negative value, which means "unset", to `None`.
 fn known<T: PartialOrd + Default>(number: T) -> Option<T> {
     (number >= T::default()).then_some(number)
 }

@@ -1,5 +1,5 @@
-//! Calls that another node answers, over gRPC and in one hop: few, since a client that asks the
-//! wrong node is told so and looks again.
+//! Forwards requests to another node over gRPC, in one hop. Few requests need this, since a client
+//! that contacts the wrong node usually gets an error and refreshes its metadata.
 
 use tokio::time::Instant;
 use tonic::Request;
@@ -13,14 +13,14 @@ use crate::api::call::{HOP, REQUEST_ID};
 use crate::api::refusal::refuse;
 
 impl KafkaService {
-    /// The way to a node.
+    /// Returns the channel to a node.
     pub(super) fn channel_to(&self, node: NodeId) -> Result<Channel, Failure> {
-        let found = self.parts.admin.nodes().into_iter().find(|it| it.node == node);
+        let found = self.parts.admin.nodes().into_iter().find(|view| view.node == node);
         let channel = found.and_then(|found| self.peers.channel(&found.address));
         channel.ok_or_else(|| not_reached(node, "its address is not known"))
     }
 
-    /// A request that the node it comes to answers itself. Its log calls it as this node's does.
+    /// Builds a request that its receiver does not forward, and logs under this node's request id.
     pub(super) fn in_one_hop<T>(&self, message: T, deadline: Instant) -> Request<T> {
         let mut request = Request::new(message);
         request.set_timeout(deadline.saturating_duration_since(Instant::now()));
@@ -33,7 +33,7 @@ impl KafkaService {
     }
 }
 
-/// The node did not answer.
+/// Returns the failure for a node that did not respond.
 pub(super) fn not_reached(node: NodeId, why: &str) -> Failure {
     refuse(FailureCode::NoLeader, format!("node {node}: {why}"))
 }

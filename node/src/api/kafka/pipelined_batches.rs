@@ -33,7 +33,7 @@ pub(super) struct BatchLink {
 }
 
 impl PipelinedBatches {
-    /// Call it in the order of arrival. `None`: the batch is not idempotent.
+    /// Links a batch to its predecessor; call in arrival order. Returns `None` if not idempotent.
     pub(super) fn link(&self, at: TopicPartition, batch: &[u8]) -> Option<BatchLink> {
         let sequence = BatchHeader::read(batch)?.sequence?;
         let (next, code) = oneshot::channel();
@@ -42,8 +42,8 @@ impl PipelinedBatches {
             all.pop_first();
         }
         let last = all.insert(at, LastBatch { sequence, code });
-        // A client that gave up on a batch and retries only the next one must hear of the gap.
-        let preceding = last.filter(|it| follows(sequence, it.sequence)).map(|it| it.code);
+        // A client that gave up on a batch and retries only the next one must get the gap error.
+        let preceding = last.filter(|last| follows(sequence, last.sequence)).map(|last| last.code);
         Some(BatchLink { preceding, next })
     }
 }
@@ -60,7 +60,7 @@ impl BatchLink {
         if is_sequence_gap(code)
             && let Some(preceding) = self.preceding
         {
-            code = preceding.await.ok().filter(|it| is_retriable_produce(*it)).unwrap_or(code);
+            code = preceding.await.ok().filter(|code| is_retriable_produce(*code)).unwrap_or(code);
         }
         // The next batch may have its outcome already.
         let _ = self.next.send(code);

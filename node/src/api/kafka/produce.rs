@@ -1,6 +1,6 @@
-//! Produce: a batch for each partition goes to the broker as it came, in the order of the requests
-//! of a connection. Every `acks` above 0 means a quorum of disks, and 0 that the
-//! client does not want to hear of it.
+//! Produce: submits each partition's batch to the broker unchanged, in the connection's request
+//! order. Every non-zero `acks` waits for a quorum of disks; 0 means that the client expects no
+//! response.
 
 use futures::FutureExt as _;
 use futures::future::join_all;
@@ -26,17 +26,17 @@ use super::topic_names::from_uuid;
 use super::{Answering, KafkaService, Unanswerable, deadline, is_zstd};
 use crate::api::logs::{Append, AppendReceipt, Appending};
 
-/// From this version on, clients know zstd …
+/// First version that supports zstd.
 const ZSTD: i16 = 7;
-/// … hear who leads instead …
+/// First version with leader hints.
 const HINTS: i16 = 10;
-/// … and name topics by their ids.
+/// First version that addresses topics by id.
 const BY_ID: i16 = 13;
 
 /// The bit of a batch's attributes that says it belongs to a transaction.
 const TRANSACTIONAL: u8 = 1 << 4;
 
-/// One partition's batch: the broker has taken it, or it is refused.
+/// One partition's batch, either submitted to the broker or refused.
 struct Handed {
     index: i32,
     appending: Result<Appending, Box<PartitionProduceResponse>>,
@@ -67,7 +67,7 @@ impl Handed {
 }
 
 impl KafkaService {
-    /// Hands all batches over, in order. The answer comes once each has its outcome.
+    /// Submits all batches in order. The response is ready once every batch has an outcome.
     pub(super) async fn produce(
         &self,
         asked: ProduceRequest,
@@ -100,25 +100,26 @@ impl KafkaService {
         let answering = async move {
             let mut answer = ProduceResponse::default();
             for (name, topic_id, handed) in topics {
-                let outcomes = handed.into_iter().map(|it| it.outcome(version));
+                let outcomes = handed.into_iter().map(|batch| batch.outcome(version));
                 let partitions: Vec<_> = join_all(outcomes).await;
                 let topic = TopicProduceResponse::default().with_name(name).with_topic_id(topic_id);
                 answer.responses.push(topic.with_partition_responses(partitions));
             }
-            let all = || answer.responses.iter().flat_map(|it| &it.partition_responses);
+            let all = || answer.responses.iter().flat_map(|topic| &topic.partition_responses);
             if acks == 0 {
-                // Closing the connection is the one way to tell.
-                let failed = all().find(|it| it.error_code != NONE);
-                let why = |it: &PartitionProduceResponse| {
+                // Closing the connection is the only way to report a failure.
+                let failed = all().find(|partition| partition.error_code != NONE);
+                let why = |refused: &PartitionProduceResponse| {
                     Unanswerable::NotNow(format!(
                         "a batch without an answer was refused: error {}",
-                        it.error_code
+                        refused.error_code
                     ))
                 };
-                return failed.map_or(Ok(None), |it| Err(why(it)));
+                return failed.map_or(Ok(None), |partition| Err(why(partition)));
             }
-            let leaders =
-                all().map(|it| NodeId(u32::try_from(it.current_leader.leader_id.0).unwrap_or(0)));
+            let leaders = all().map(|partition| {
+                NodeId(u32::try_from(partition.current_leader.leader_id.0).unwrap_or(0))
+            });
             let endpoints = this.endpoints(leaders.collect());
             encoded(&answer.with_node_endpoints(endpoints), version).map(Some)
         };
@@ -166,7 +167,7 @@ impl KafkaService {
         }
     }
 
-    /// Where the leaders are that an answer names.
+    /// Returns the addresses of the leaders named in a response.
     fn endpoints(&self, mut leaders: Vec<NodeId>) -> Vec<NodeEndpoint> {
         leaders.sort_unstable();
         leaders.dedup();
@@ -181,8 +182,8 @@ impl KafkaService {
     }
 }
 
-/// Whether it is of today's format, and no other follows it. A client would send damaged bytes
-/// again, and these must not come again. `batch` begins with a whole header.
+/// Whether `batch` is a single batch in the current format. Checked separately because clients
+/// retry corrupt batches, and these must not be retried. `batch` begins with a whole header.
 fn is_one_batch(batch: &[u8]) -> bool {
     let length = batch[field::LENGTH].try_into().map(u32::from_be_bytes).unwrap_or(0);
     batch[field::MAGIC] == MAGIC && length as usize + LENGTH_EXCLUDES >= batch.len()
@@ -199,7 +200,7 @@ fn failed(index: i32, failure: &Failure, version: i16) -> PartitionProduceRespon
     };
     let refused = refusal(index, code)
         .with_error_message(Some(StrBytes::from_string(failure.message.clone())))
-        // Without it they send the batch of an unknown producer again for ever.
+        // Without the log start, clients retry the batch of an unknown producer forever.
         .with_log_start_offset(failure.log_start_offset.unwrap_or(-1));
     match &failure.leader {
         Some(leader) if code == NOT_LEADER_OR_FOLLOWER && version >= HINTS => refused

@@ -1,4 +1,4 @@
-//! Idempotent producers: the ids that they get, and which of them a partition has heard.
+//! Idempotent producers: allocates producer ids and describes a partition's active producers.
 
 use futures::future::join_all;
 use kafka_protocol::messages::describe_producers_response::{
@@ -14,11 +14,11 @@ use super::KafkaService;
 use super::error_codes::{Family, INVALID_REQUEST, code_of, message_of};
 use crate::api::logs::HeardProducer;
 
-/// How long a producer id may take.
+/// Timeout for allocating a producer id.
 const ID_WITHIN: Duration = Duration::from_secs(10);
 
 impl KafkaService {
-    /// Each call gets an id of its own: nothing has to be remembered of it.
+    /// Allocates a new id on every call, so no per-producer state is needed.
     pub(super) async fn init_producer_id(
         &self,
         asked: InitProducerIdRequest,

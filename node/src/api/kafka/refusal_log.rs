@@ -7,17 +7,17 @@ use std::net::IpAddr;
 use parking_lot::Mutex;
 use tokio::time::{Duration, Instant};
 
-/// For so long an address is not told again.
+/// Minimum interval between log lines about one address.
 const QUIET: Duration = Duration::from_secs(60);
-/// Addresses that are remembered; with more at a time, none is told.
+/// Maximum number of tracked addresses. At the limit, no further refusal is logged.
 const MOST: usize = 1_000;
 
-/// See the module.
+/// The time at which each address was last logged.
 #[derive(Debug, Default)]
 pub(super) struct RefusalLog(Mutex<HashMap<IpAddr, Instant>>);
 
 impl RefusalLog {
-    /// Whether a refusal of this address belongs into the log; it counts as told.
+    /// Returns whether to log a refusal of this address and, if so, records it as logged.
     pub(super) fn is_new(&self, address: IpAddr, now: Instant) -> bool {
         let mut told = self.0.lock();
         if told.len() >= MOST {
@@ -44,7 +44,7 @@ mod tests {
         assert!(log.is_new(address(0), begun));
         assert!(!log.is_new(address(0), begun + QUIET / 2));
         assert!(log.is_new(address(0), begun + QUIET));
-        let told = (0..5_000).filter(|it| log.is_new(address(*it), begun + QUIET)).count();
+        let told = (0..5_000).filter(|number| log.is_new(address(*number), begun + QUIET)).count();
         assert_eq!(told, MOST - 1);
         assert!(log.is_new(address(9_999), begun + 2 * QUIET));
     }

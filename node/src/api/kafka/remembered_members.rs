@@ -6,12 +6,12 @@ use std::collections::HashMap;
 use parking_lot::Mutex;
 use tokio::time::{Duration, Instant};
 
-/// Members that are remembered before the silent ones are forgotten.
+/// Number of members at which eviction of inactive ones begins.
 const MANY: usize = 10_000;
-/// No session is longer.
+/// Inactivity after which a member may be evicted: the longest session timeout.
 const SILENT: Duration = Duration::from_secs(1_800);
 
-/// Something of each member, by group and member.
+/// A value per member, keyed by group and member id.
 #[derive(Debug)]
 pub(super) struct RememberedMembers<T>(Mutex<HashMap<(String, String), (T, Instant)>>);
 

@@ -1,4 +1,4 @@
-//! An answer on its way: small pieces between slices of what the disk gave, written in one go.
+//! An encoded response: small buffers between slices read from disk, sent with vectored writes.
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
@@ -9,19 +9,19 @@ use kafka_protocol::protocol::{Encodable, HeaderVersion};
 use super::Unanswerable;
 use super::versions::response_header;
 
-/// From this version on, the header of an answer ends with its tagged fields: none.
+/// First response header version that ends with tagged fields. We send none.
 const HEADER_WITH_TAGS: i16 = 1;
 
-/// An answer without its frame.
+/// A response body, without length prefix or header.
 #[derive(Debug)]
 pub(super) struct Response {
-    /// The version of the header before it.
+    /// The version of the response header.
     pub(super) header: i16,
-    /// One after the other.
+    /// The pieces of the body, in order.
     pub(super) pieces: Vec<Bytes>,
 }
 
-/// An answer as the library writes it.
+/// Encodes a response with the library.
 pub(super) fn encoded<T: Encodable + HeaderVersion>(
     answer: &T,
     version: i16,
@@ -34,13 +34,13 @@ pub(super) fn encoded<T: Encodable + HeaderVersion>(
 }
 
 impl Response {
-    /// With length and header, ready for the socket.
+    /// Prepends the length and the header.
     pub(super) fn framed(self, correlation: i32) -> Frame {
         let has_tags = self.header >= HEADER_WITH_TAGS;
         let body: usize = self.pieces.iter().map(Bytes::len).sum();
         let length = body + size_of::<i32>() + usize::from(has_tags);
         let mut head = BytesMut::with_capacity(length - body + size_of::<i32>());
-        // An answer has at most what the request allowed: far below the limit of the field.
+        // The request's limits keep a response far below `i32::MAX` bytes.
         head.put_i32(i32::try_from(length).unwrap_or(i32::MAX));
         head.put_i32(correlation);
         if has_tags {

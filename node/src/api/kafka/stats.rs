@@ -5,19 +5,19 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use kafka_protocol::messages::ApiKey;
 
-/// More than the largest number of a call.
+/// An upper bound on API keys.
 const CALLS: usize = 128;
 
-/// See the module.
+/// Connection and request counters.
 #[derive(Debug)]
 pub(crate) struct KafkaStats {
     connections: AtomicU64,
     refused: AtomicU64,
-    /// By the number of the call.
+    /// Request counts, indexed by API key.
     requests: [AtomicU64; CALLS],
 }
 
-/// A connection is open while this lives.
+/// Counts a connection as open until dropped.
 #[derive(Debug)]
 pub(super) struct OpenConnection<'a>(&'a AtomicU64);
 
@@ -50,17 +50,17 @@ impl KafkaStats {
         }
     }
 
-    /// Open now.
+    /// Returns the number of open connections.
     pub(crate) fn connections(&self) -> u64 {
         self.connections.load(Relaxed)
     }
 
-    /// Closed by the node, for what came on them.
+    /// Returns the number of connections that the node refused, or closed after a bad request.
     pub(crate) fn refused_connections(&self) -> u64 {
         self.refused.load(Relaxed)
     }
 
-    /// By the name of the call; calls that nobody made are left out.
+    /// Returns request counts by API name, omitting APIs that were never called.
     pub(crate) fn requests(&self) -> Vec<(String, u64)> {
         let counts = (0_i16..).zip(&self.requests).map(|(call, count)| (call, count.load(Relaxed)));
         let made = counts.filter(|(_, count)| *count > 0);

@@ -1,5 +1,5 @@
-//! Names and ids of topics, as they were when the metadata last changed: a producer names its topic
-//! with every request.
+//! Caches topic ids by name until the metadata changes, because a producer names its topic in every
+//! request.
 
 use std::collections::HashMap;
 
@@ -11,10 +11,10 @@ use waymark_proto::ids::TopicId;
 use super::KafkaParts;
 use crate::api::admin::{NamedTopic, Topic};
 
-/// Topics that are remembered; beyond it all are looked up again.
+/// Maximum number of cached topics. At the limit, the cache is cleared.
 const MOST: usize = 100_000;
 
-/// See the module.
+/// The cache of topic lookups.
 #[derive(Debug, Default)]
 pub(super) struct TopicNames(Mutex<Known>);
 
@@ -24,7 +24,7 @@ struct Known {
     topics: HashMap<String, KnownTopic>,
 }
 
-/// What is remembered of a topic.
+/// A cache entry.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct KnownTopic {
     pub(super) id: TopicId,
@@ -34,7 +34,7 @@ pub(super) struct KnownTopic {
 impl TopicNames {
     /// The id of a topic.
     pub(super) async fn id(&self, parts: &KafkaParts, name: &str) -> Result<TopicId, Failure> {
-        self.topic(parts, name).await.map(|it| it.id)
+        self.topic(parts, name).await.map(|topic| topic.id)
     }
 
     pub(super) async fn topic(
@@ -60,7 +60,7 @@ impl TopicNames {
     }
 }
 
-/// A topic by its name, or by its id where there is none.
+/// Looks up a topic by name, or by id if no name is given.
 pub(super) async fn look_up(
     parts: &KafkaParts,
     name: Option<&str>,
@@ -69,12 +69,12 @@ pub(super) async fn look_up(
     parts.admin.topic(&NamedTopic { name: name.map(str::to_owned), id }).await
 }
 
-/// An id as Kafka writes it.
+/// Converts a topic id to Kafka's UUID.
 pub(super) fn to_uuid(id: TopicId) -> Uuid {
     Uuid::from_bytes(id.0)
 }
 
-/// … and back; `None`: none was given.
+/// Converts Kafka's UUID to a topic id; the nil UUID gives `None`.
 pub(super) fn from_uuid(id: Uuid) -> Option<TopicId> {
     (!id.is_nil()).then(|| TopicId(id.into_bytes()))
 }

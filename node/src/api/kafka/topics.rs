@@ -1,4 +1,4 @@
-//! Topics created, deleted and given more partitions, by Kafka's admin clients and tools.
+//! Creates and deletes topics and adds partitions, for Kafka's admin clients and tools.
 
 use std::collections::VecDeque;
 
@@ -63,13 +63,13 @@ fn change(timeout_ms: i32, validate_only: bool) -> ConfigOperation {
     ConfigOperation { validate_only, deadline: deadline(timeout_ms) }
 }
 
-/// All settings of a topic, its defaults too.
+/// Returns all settings of a topic, including defaults.
 fn settings_of_new(topic: &Topic) -> Vec<CreatableTopicConfigs> {
-    let told = topic_settings(topic, false).map(|it| {
+    let told = topic_settings(topic, false).map(|setting| {
         CreatableTopicConfigs::default()
-            .with_name(it.name)
-            .with_value(it.value)
-            .with_config_source(it.config_source)
+            .with_name(setting.name)
+            .with_value(setting.value)
+            .with_config_source(setting.config_source)
     });
     told.collect()
 }
@@ -107,7 +107,7 @@ impl KafkaService {
         change: ConfigOperation,
     ) -> Result<Topic, Failure> {
         legal_name(&asked.name)?;
-        // -1 stands for the cluster's default; what else is not positive is a mistake.
+        // -1 selects the cluster's default; any other value below 1 is invalid.
         let given = |count: i32, code, what: &str| match count {
             -1 => Ok(None),
             ..1 => Err(refuse(code, format!("{what} must be at least 1"))),
@@ -168,7 +168,7 @@ impl KafkaService {
         _: i16,
     ) -> DeleteTopicsResponse {
         let change = change(asked.timeout_ms, false);
-        // Older clients name topics, newer ones say more of each.
+        // Older versions send topic names; newer ones send entries with a name or an id.
         let named = asked.topic_names.into_iter();
         let named = named.map(|name| DeleteTopicState::default().with_name(Some(name)));
         let deleted = asked.topics.into_iter().chain(named).map(async |topic| {
@@ -199,7 +199,7 @@ impl KafkaService {
         let change = change(asked.timeout_ms, asked.validate_only);
         let grown = asked.topics.into_iter().map(async |topic| {
             let answer = CreatePartitionsTopicResult::default().with_name(topic.name.clone());
-            if topic.assignments.is_some_and(|it| !it.is_empty()) {
+            if topic.assignments.is_some_and(|given| !given.is_empty()) {
                 let why = Some(StrBytes::from_static_str(NO_ASSIGNMENT));
                 return answer.with_error_code(INVALID_REPLICA_ASSIGNMENT).with_error_message(why);
             }

@@ -1,5 +1,5 @@
-//! Which of Kafka's calls are served, and in which versions: the one table, what clients are told
-//! of it, and the headers that each version has.
+//! The supported Kafka APIs and versions: the single table, the `ApiVersions` responses built from
+//! it, and the headers of each version.
 
 use bytes::{Buf, Bytes};
 use kafka_protocol::messages::api_versions_response::ApiVersion;
@@ -9,7 +9,7 @@ use kafka_protocol::protocol::{Decodable, HeaderVersion, StrBytes};
 use super::Unanswerable;
 use super::error_codes::UNSUPPORTED_VERSION;
 
-/// A call, and the versions that clients are told.
+/// An API and its advertised version range.
 struct Served {
     key: ApiKey,
     least: i16,
@@ -20,8 +20,8 @@ const fn served(key: ApiKey, least: i16, most: i16) -> Served {
     Served { key, least, most }
 }
 
-/// Clients read much out of this list. Without version 0 of Produce, librdkafka up to 2.11 sends
-/// everything uncompressed, though the versions below 3 are refused.
+/// Clients infer features from this list. Produce is advertised from version 0, although versions
+/// below 3 are refused, because librdkafka up to 2.11 otherwise disables compression.
 const TABLE: [Served; 37] = [
     served(ApiKey::Produce, 0, 13),
     served(ApiKey::Fetch, 4, 16),
@@ -61,10 +61,10 @@ const TABLE: [Served; 37] = [
     served(ApiKey::ConsumerGroupHeartbeat, 0, 1),
     served(ApiKey::ConsumerGroupDescribe, 0, 1),
 ];
-/// The least version of Produce that carries batches of today's format.
+/// First version of Produce that carries the current batch format.
 const LEAST_PRODUCE: i16 = 3;
 
-/// Who asks for what.
+/// The header of a request.
 #[derive(Debug)]
 pub(super) struct CallHeader {
     pub(super) key: ApiKey,
@@ -73,16 +73,16 @@ pub(super) struct CallHeader {
     pub(super) client: Option<StrBytes>,
 }
 
-/// What a frame begins with.
+/// The result of parsing a request header.
 #[derive(Debug)]
 pub(super) enum Opening {
     /// A request that is served.
     Served(CallHeader),
-    /// It asks for the versions in one that is not known here, and hears which ones are.
+    /// An `ApiVersions` request in an unknown version. The response lists the known ones.
     NewerVersions { correlation: i32 },
 }
 
-/// Takes the header off a frame.
+/// Parses the header and advances `frame` past it.
 pub(super) fn open(frame: &mut Bytes) -> Result<Opening, Unanswerable> {
     if frame.len() < 8 {
         return Err(Unanswerable::Never("a request is shorter than its header".to_owned()));
@@ -106,12 +106,12 @@ pub(super) fn open(frame: &mut Bytes) -> Result<Opening, Unanswerable> {
     Ok(Opening::Served(CallHeader { key, version, correlation, client: header.client_id }))
 }
 
-/// The calls that there are.
+/// Returns the response that lists all supported APIs.
 pub(super) fn all() -> ApiVersionsResponse {
     ApiVersionsResponse::default().with_api_keys(TABLE.iter().map(advertised).collect())
 }
 
-/// For a client that is newer than this node: it asks again in a version that both know.
+/// Returns the response for a client newer than this node, which then retries in a shared version.
 pub(super) fn of_this_call() -> ApiVersionsResponse {
     let row = TABLE.iter().find(|row| row.key == ApiKey::ApiVersions);
     ApiVersionsResponse::default()
@@ -124,8 +124,8 @@ fn advertised(row: &Served) -> ApiVersion {
     ApiVersion::default().with_api_key(*key as i16).with_min_version(*least).with_max_version(*most)
 }
 
-/// The header of an answer has no tagged fields for this call, in no version: a client that does
-/// not know yet what the node can do must be able to read it.
+/// Returns the version of a response header. That of `ApiVersions` never has tagged fields, because
+/// a client must parse it before it knows what the node supports.
 pub(super) fn response_header<T: HeaderVersion>(version: i16) -> i16 {
     T::header_version(version)
 }
