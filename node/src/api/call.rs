@@ -1,5 +1,5 @@
-//! Reads the metadata of one call: its id, its deadline, whether another node has passed it on, and
-//! what the caller requires. Owns the names of the metadata keys. Never looks into a message.
+//! Parses the metadata of one call: its id, its deadline, whether another node forwarded it, and
+//! the required features. Owns the names of the metadata keys. Never inspects a message.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -14,64 +14,64 @@ use super::features;
 use super::refusal::{UNFORMED, refuse};
 use crate::broker::groups::coordinator::Actor;
 
-/// Names a call in logs of every node that it passes; made here when the caller gives none.
+/// Identifies a call in the logs of every node it passes. Generated here if the caller sends none.
 pub(super) const REQUEST_ID: &str = "waymark-request-id";
-/// The cluster that the caller means.
+/// The id of the cluster that the caller expects.
 pub(super) const CLUSTER_ID: &str = "waymark-cluster-id";
 /// Features without which the call must be refused, separated by commas.
 pub(super) const REQUIRE: &str = "waymark-require";
-/// Present on a call that a node passed on: it is never passed on again.
+/// Marks a forwarded call, which is never forwarded again.
 pub(super) const HOP: &str = "waymark-hop";
 /// The name that a client gives itself.
 pub(super) const CLIENT_ID: &str = "waymark-client-id";
-/// Beside [`HOP`]: where the call came from first.
+/// The address of the original client, sent together with [`HOP`].
 pub(super) const CLIENT_ADDRESS: &str = "waymark-client-address";
 /// gRPC's own deadline.
 pub(super) const GRPC_TIMEOUT: &str = "grpc-timeout";
 
 const MAX_REQUEST_ID: usize = 128;
-/// A call without a deadline of its own.
+/// The timeout of a call that has no deadline.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// No call waits longer than this, whatever it asks for.
 const MAX_TIMEOUT: Duration = Duration::from_secs(300);
-/// The answer leaves this long before the caller stops listening, or a tenth of its patience,
-/// whichever is less.
+/// The response is due this long before the caller's deadline, or a tenth of its timeout, whichever
+/// is less.
 const ANSWER_AHEAD: Duration = Duration::from_millis(100);
 
-/// What is known of a call beside its message. A clone is the same call.
+/// The metadata of a call. Clones refer to the same call.
 #[derive(Debug, Clone)]
 pub(super) struct CallContext {
     /// Printable ASCII, at most 128 bytes.
     pub(super) id: Arc<str>,
-    /// The answer must be on its way by then; a little before the caller's own deadline.
+    /// The time by which the response must be sent, shortly before the caller's own deadline.
     pub(super) deadline: Instant,
-    /// Who calls: kept in the history of groups.
+    /// The caller's identity, recorded in group history.
     pub(super) caller: Caller,
     /// Features that the caller requires, as written; all are active.
     pub(super) require: Option<HeaderValue>,
-    /// Set once by a handler: the address of the node that must answer the whole call. Absent when
-    /// another node passed this call on.
+    /// The address of the node to forward the whole call to, set once by a handler. `None` if the
+    /// call was already forwarded.
     relay: Option<Arc<OnceLock<String>>>,
 }
 
-/// Who calls, as this node knows; a request has no say in it.
+/// The caller's identity, taken from the transport and the metadata, never from the message.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Caller {
     /// The name that the client gave itself; may be empty.
     pub(super) client_id: String,
-    /// Where the call came from; empty where the transport does not know.
+    /// The client's address; empty if the transport does not know it.
     pub(super) address: String,
 }
 
-/// Longest name of a client, bytes.
+/// Maximum length of a client id, in bytes.
 const MAX_CLIENT_ID: usize = 1024;
 
 impl Caller {
-    /// A call that another node passed on says where it came from first.
+    /// Reads the caller's identity. A forwarded call carries the original client's address.
     fn read(headers: &HeaderMap, remote: Option<SocketAddr>) -> Self {
         let text = |name| headers.get(name).and_then(|value: &HeaderValue| value.to_str().ok());
         let passed_on = headers.get(HOP).and(text(CLIENT_ADDRESS));
-        let remote = || remote.map(|it| it.to_string()).unwrap_or_default();
+        let remote = || remote.map(|address| address.to_string()).unwrap_or_default();
         Self {
             client_id: text(CLIENT_ID).unwrap_or_default().chars().take(MAX_CLIENT_ID).collect(),
             address: passed_on.map_or_else(remote, str::to_owned),
@@ -83,7 +83,7 @@ impl CallContext {
     /// Reads the metadata of a call.
     ///
     /// # Errors
-    /// When it means another cluster or requires what is not active.
+    /// Fails if the call is for another cluster or requires an inactive feature.
     pub(super) fn read(
         headers: &HeaderMap,
         remote: Option<SocketAddr>,
@@ -98,8 +98,8 @@ impl CallContext {
         Ok(Self { id, deadline: deadline(headers), caller, require, relay })
     }
 
-    /// The call that a request belongs to. One that did not come through the edge, as in a test,
-    /// gets the defaults.
+    /// Returns the context of a request. A request that bypassed the middleware, as in a test, gets
+    /// the defaults.
     pub(super) fn of<T>(request: &tonic::Request<T>) -> Self {
         request.extensions().get::<Self>().cloned().unwrap_or_else(|| Self {
             id: "-".into(),
@@ -110,39 +110,39 @@ impl CallContext {
         })
     }
 
-    /// The call that a request belongs to, and its message.
+    /// Splits a request into its context and its message.
     pub(super) fn split<T>(request: tonic::Request<T>) -> (Self, T) {
         (Self::of(&request), request.into_inner())
     }
 
-    /// Whether this node may ask another one in the caller's name.
+    /// Whether this node may forward requests on the caller's behalf.
     pub(super) fn may_hop(&self) -> bool {
         self.relay.is_some()
     }
 
-    /// The address of the node that must answer the whole call, if a handler gave one.
+    /// Returns the address to forward the whole call to, if a handler set one.
     pub(super) fn relay_target(&self) -> Option<&str> {
         self.relay.as_ref()?.get().map(String::as_str)
     }
 
-    /// Asks the edge to let the node at this address answer the whole call. `false`: this call may
-    /// not hop.
+    /// Asks the middleware to forward the whole call to `address`. Returns `false` if the call may
+    /// not be forwarded.
     pub(super) fn pass_on(&self, address: String) -> bool {
         self.relay.as_ref().is_some_and(|relay| relay.set(address).is_ok())
     }
 
-    /// A message of a stream: the same call, with a deadline of its own.
+    /// Returns the context for one message of a stream: the same call with a fresh deadline.
     pub(super) fn again(&self) -> Self {
         Self { deadline: Instant::now() + DEFAULT_TIMEOUT, ..self.clone() }
     }
 
-    /// Who does this, for the history of a group; `member` is empty for an operator.
+    /// Returns the actor to record in a group's history; `member` is empty for an operator.
     pub(super) fn actor(&self, member: &str) -> Actor {
         let Caller { client_id, address } = self.caller.clone();
         Actor { member: member.to_owned(), client_id, address }
     }
 
-    /// A deadline that a message itself asks for, within that of the call.
+    /// Returns the deadline for a message's own timeout, capped at the call's deadline.
     pub(super) fn deadline_within(&self, timeout: Option<Duration>) -> Instant {
         let own = timeout.map(|timeout| Instant::now() + timeout.min(MAX_TIMEOUT));
         own.map_or(self.deadline, |own| own.min(self.deadline))
@@ -154,7 +154,7 @@ impl CallContext {
     }
 }
 
-/// The caller's id of the call where it is fit to be logged and echoed.
+/// Returns the caller's request id if it is safe to log and echo.
 pub(super) fn given_id(headers: &HeaderMap) -> Option<Arc<str>> {
     let id = headers.get(REQUEST_ID)?.to_str().ok()?;
     let fit =
@@ -198,7 +198,7 @@ fn deadline(headers: &HeaderMap) -> Instant {
     Instant::now() + (patience - ahead)
 }
 
-/// gRPC's form: up to eight digits and a unit.
+/// Parses a gRPC timeout: up to eight digits and a unit.
 fn parse_timeout(text: &str) -> Option<Duration> {
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     if digits.is_empty() || digits.len() > 8 || !digits.bytes().all(|b| b.is_ascii_digit()) {
@@ -216,7 +216,7 @@ fn parse_timeout(text: &str) -> Option<Duration> {
     }
 }
 
-/// How gRPC writes a timeout: milliseconds as long as they fit into eight digits.
+/// Formats a gRPC timeout, in milliseconds if they fit into eight digits.
 pub(super) fn write_timeout(timeout: Duration) -> String {
     let millis = timeout.as_millis();
     if millis < 100_000_000 { format!("{millis}m") } else { format!("{}S", timeout.as_secs()) }

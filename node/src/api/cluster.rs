@@ -1,6 +1,6 @@
-//! The cluster service: what this node can do, where everything is, and how it feels. Any node
-//! answers from what it knows; a topic by name is looked up so that "not found" is true, and after
-//! a look at the newest catalog unless less is asked for.
+//! The cluster service: node capabilities, cluster metadata and health. Any node responds from its
+//! local state. A lookup by topic name never gives a stale "not found", and it first catches up
+//! with the newest catalog unless the caller asks for weaker consistency.
 
 use std::time::Duration;
 
@@ -32,12 +32,12 @@ use super::status::whole_call;
 use super::topic_refs::{MAX_ITEMS, bounded, deadline};
 use crate::mutants;
 
-/// A leader without followers tells of leaders after this long. Clients that can ask another node
-/// give each one less.
+/// A leader without a quorum delays metadata responses by this long. Clients that can try another
+/// node use a shorter timeout per node.
 const ASK_ANOTHER: Duration = Duration::from_millis(1_200);
-/// Topics of one answer that asks for all of them.
+/// Maximum number of topics in the response to a request for all topics.
 const ALL: usize = 1 << 20;
-/// A node that does not tell within this long what it runs is down.
+/// A node that does not report its version within this time counts as down.
 const SURVEY_TIME: Duration = Duration::from_secs(2);
 
 #[async_trait::async_trait]
@@ -227,7 +227,7 @@ impl ClusterService for Api {
         let call = CallContext::of(&request);
         let active = self.admin().finish_upgrade(call.deadline).await;
         let active = active.map_err(self.refused(&call))?;
-        // In the order in which the nodes list theirs.
+        // Use the same order as the nodes' own feature lists.
         let mut active = active.names();
         active.sort_unstable();
         Ok(Response::new(v1::FinalizeFeaturesResponse {
@@ -238,8 +238,9 @@ impl ClusterService for Api {
 }
 
 impl Api {
-    /// A leader that is cut off names itself for as long as that lasts. Whoever is in a hurry is
-    /// sent to another node at once; everyone else is told what is known here, a little later.
+    /// Waits for a quorum, because an isolated leader keeps reporting itself as leader. Without
+    /// one, calls with a short deadline fail at once, so that they try another node; all others get
+    /// this node's view after a delay.
     async fn until_followed(&self, call: &CallContext) -> Result<(), Failure> {
         let now = Instant::now();
         let has_time = call.deadline > now + ASK_ANOTHER;
@@ -251,13 +252,13 @@ impl Api {
         Err(refuse(FailureCode::ReplicaBehind, why))
     }
 
-    /// Nodes, and the topics asked for.
+    /// Returns the metadata of all nodes and of the requested topics.
     pub(super) async fn metadata(
         &self,
         named: Vec<v1::TopicRef>,
         all: bool,
     ) -> Result<v1::GetMetadataResponse, Failure> {
-        // Read first: what is looked at afterwards is at least as new as the version says.
+        // Read the version first, so that the data is at least as new as the version.
         let version = *self.admin().metadata_version().borrow();
         let topics = if all {
             let topics = self.admin().topics("", ALL).await?;
@@ -289,7 +290,7 @@ impl Api {
 /// Metadata by name is linearizable unless the caller asks for less.
 fn is_linearizable(level: v1::ConsistencyLevel, request: &v1::GetMetadataRequest) -> bool {
     match level {
-        // What is as of now is behind every token and of no age.
+        // A linearizable read satisfies every token and every staleness bound.
         v1::ConsistencyLevel::Linearizable
         | v1::ConsistencyLevel::AtLeast
         | v1::ConsistencyLevel::Bounded => true,

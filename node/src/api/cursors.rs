@@ -1,6 +1,6 @@
-//! The cursors of one fetch stream, as a state machine without time or input: who is read next,
-//! what may be sent, and which control message has been applied. Owns credit and fairness. Never
-//! reads a batch.
+//! The cursors of one fetch stream, as a state machine without clock or I/O. Tracks the next cursor
+//! to read, the bytes that may be sent, and the last applied control message. Owns credit and
+//! fairness. Never reads a batch.
 //!
 //! A cursor is in one of four states: waiting for its turn (in the queue, once), taken (being
 //! read), parked (at the high watermark, until it is woken) or paused.
@@ -14,23 +14,23 @@ use super::logs::ReadAt;
 use super::refusal::{invalid, refuse, too_large};
 use crate::mutants;
 
-/// Where to read and under which conditions.
+/// A read position and its preconditions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Position {
     /// The partition.
     pub(super) at: TopicPartition,
     /// The next offset to read.
     pub(super) offset: i64,
-    /// The leader epoch that the caller believes in.
+    /// The leader epoch that the caller expects.
     pub(super) leader_epoch: Option<i32>,
     /// The epoch of the last batch that the caller read.
     pub(super) last_fetched_epoch: Option<i32>,
-    /// Most bytes of one read; `None`: no limit of its own.
+    /// Maximum bytes per read; `None` if the position has no limit of its own.
     pub(super) max_bytes: Option<usize>,
 }
 
 impl Position {
-    /// A read of at most `max_bytes` here.
+    /// Returns a request to read at most `max_bytes` at this position.
     pub(super) fn read(&self, max_bytes: usize) -> ReadAt {
         ReadAt {
             at: self.at,
@@ -42,16 +42,16 @@ impl Position {
     }
 }
 
-/// A control message that was checked.
+/// A validated control message.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Control {
     pub(super) remove: Vec<i32>,
     pub(super) add: Vec<(i32, Result<Position, Failure>)>,
     pub(super) pause: Vec<i32>,
     pub(super) resume: Vec<i32>,
-    /// Bytes granted on top, never negative.
+    /// Additional credit in bytes, never negative.
     pub(super) credit: i64,
-    /// The client's number of this message.
+    /// The client's sequence number for this message.
     pub(super) sequence: i64,
 }
 
@@ -67,9 +67,9 @@ struct Cursor {
     position: Position,
     state: CursorState,
     paused: bool,
-    /// Woken while it was taken: its turn comes again although it had caught up.
+    /// The cursor was woken while taken, so it is requeued even if the read caught up.
     woken: bool,
-    /// It was read once, so its client knows where the partition stands.
+    /// The cursor was read at least once, so the client knows the partition's watermarks.
     reported: bool,
 }
 
@@ -80,7 +80,7 @@ pub(super) struct DueCursor {
     pub(super) position: Position,
     /// Bytes that may be read; the first batch is whole whatever its size.
     pub(super) budget: usize,
-    /// Not its first turn: an empty read is no news.
+    /// The cursor was read before, so an empty read need not be reported.
     pub(super) reported: bool,
 }
 
@@ -122,7 +122,7 @@ impl Cursors {
         self.applied
     }
 
-    /// The next turn, if anyone waits for one and there is credit.
+    /// Takes the next queued cursor, if there is one and credit remains.
     pub(super) fn take(&mut self) -> Option<DueCursor> {
         if self.credit <= 0 && !mutants::planted!("fetch-ignores-credit") {
             return None;
@@ -136,18 +136,18 @@ impl Cursors {
         Some(DueCursor { cursor, position: open.position.clone(), budget, reported: open.reported })
     }
 
-    /// Whether a cursor waits for its turn and could have it.
+    /// Whether a cursor is queued and there is credit to read it.
     pub(super) fn has_turn(&self) -> bool {
         self.credit > 0 && !self.queue.is_empty()
     }
 
-    /// Nothing can be sent until more is granted.
+    /// Whether the credit is used up.
     pub(super) fn is_spent(&self) -> bool {
         self.credit <= 0
     }
 
-    /// A taken cursor was read up to `next_offset`. `false`: it was removed meanwhile, so nothing
-    /// of it may be sent.
+    /// Records that a taken cursor was read up to `next_offset`. Returns `false` if the cursor was
+    /// removed meanwhile, in which case its data must not be sent.
     pub(super) fn served(
         &mut self,
         cursor: i32,
@@ -158,7 +158,7 @@ impl Cursors {
         let Some(open) = self.open.get_mut(&cursor) else { return false };
         if next_offset > open.position.offset {
             open.position.offset = next_offset;
-            // What it reads on from is of this log, under the leader epoch that each read is
+            // The position now comes from this log, under the leader epoch that each read is
             // checked against.
             open.position.last_fetched_epoch = None;
         }
@@ -172,7 +172,7 @@ impl Cursors {
         true
     }
 
-    /// A taken cursor was not read after all: it keeps its place at the head.
+    /// Returns a taken cursor that was not read to the head of the queue.
     pub(super) fn put_back(&mut self, cursor: i32) {
         let Some(open) = self.open.get_mut(&cursor) else { return };
         open.state = CursorState::Queued;
@@ -181,7 +181,7 @@ impl Cursors {
         }
     }
 
-    /// Something happened at the cursor's partition.
+    /// Wakes a cursor after its partition changed.
     pub(super) fn wake(&mut self, cursor: i32) {
         let Some(open) = self.open.get_mut(&cursor) else { return };
         match open.state {
@@ -191,13 +191,13 @@ impl Cursors {
         }
     }
 
-    /// A failure ends its cursor. `false`: it was removed before.
+    /// Closes a cursor after a failure. Returns `false` if it was already removed.
     pub(super) fn end(&mut self, cursor: i32) -> bool {
         self.queue.retain(|queued| *queued != cursor);
         self.open.remove(&cursor).is_some()
     }
 
-    /// Open cursors that have caught up, from the one after `last` on and around.
+    /// Iterates over parked cursors, starting after `last` and wrapping around.
     pub(super) fn parked_after(&self, last: i32) -> impl Iterator<Item = (i32, &Position)> {
         let behind = self.open.range(last.saturating_add(1)..);
         let before = self.open.range(..=last);
@@ -252,7 +252,7 @@ impl Cursors {
         }
     }
 
-    /// To the end of the queue, unless it is paused: then its place comes with `resume`.
+    /// Appends a cursor to the queue. A paused cursor is appended by `resume` instead.
     fn enqueue(&mut self, cursor: i32) {
         let Some(open) = self.open.get_mut(&cursor) else { return };
         open.state = CursorState::Queued;

@@ -1,9 +1,9 @@
-//! A call whose items are led by several nodes: what is not led here is asked of the nodes that
-//! lead it, each once, and the answers are put back in their places.
+//! Fans out a call whose items have different leaders. Items not led here are sent to their
+//! leaders, one request per node, and the results are merged in the original order.
 //!
-//! Where one other node leads everything, the whole call is passed on as it came. Otherwise the
-//! items are encoded anew, so a field that this node does not know would be lost on the way: calls
-//! that need such a field say so in `waymark-require`, and were refused at the edge.
+//! If one other node leads every item, the whole call is forwarded unchanged. Otherwise the items
+//! are re-encoded, which would drop fields unknown to this node. Calls that depend on such a field
+//! declare it in `waymark-require`, so the middleware has already refused them.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ use super::forwarding::silenced;
 use super::refusal::refuse;
 use super::status::whole_call;
 
-/// An answer to one item.
+/// The result for one item.
 pub(super) trait ItemAnswer {
     fn failure(&self) -> Option<&v1::Failure>;
     fn set_failure(&mut self, failure: v1::Failure);
@@ -44,7 +44,7 @@ macro_rules! item_answers {
 item_answers!(OffsetAnswer, EpochAnswer, DeleteRecordsResult, LeaderMoveResult, OffsetResult);
 item_answers!(GroupDescription, GroupResult, GroupLag, AppendedRecords);
 
-/// Items that another node leads, by its address.
+/// Groups the items that other nodes lead by the leader's address.
 fn misplaced<A: ItemAnswer>(answers: &[A], here: i32) -> BTreeMap<String, Vec<usize>> {
     let mut nodes: BTreeMap<String, Vec<usize>> = BTreeMap::new();
     for (item, answer) in answers.iter().enumerate() {
@@ -61,10 +61,10 @@ fn misplaced<A: ItemAnswer>(answers: &[A], here: i32) -> BTreeMap<String, Vec<us
     nodes
 }
 
-/// Lets other nodes answer the items that they lead.
+/// Forwards items to the nodes that lead them and merges the results into `answers`.
 ///
 /// # Errors
-/// When one node must answer the whole call: the edge then passes it on.
+/// Fails if one other node leads all items. The middleware then forwards the whole call.
 pub(super) async fn ask_leaders<Q, A, F>(
     api: &Api,
     call: &CallContext,
@@ -91,8 +91,8 @@ where
     Ok(())
 }
 
-/// As [`ask_leaders`], for questions that this node has on its way to an answer of its own: they
-/// are no hop of the call.
+/// Like [`ask_leaders`], but for queries that this node makes to build its own response. These do
+/// not count as forwarding the call.
 pub(super) async fn ask_other_leaders<Q, A, F>(
     api: &Api,
     call: &CallContext,
@@ -108,7 +108,8 @@ pub(super) async fn ask_other_leaders<Q, A, F>(
     ask_nodes(api, call, queries, nodes, answers, ask).await;
 }
 
-/// Asks every other node the same, each to answer for itself alone. `None`: it did not answer.
+/// Sends the same request to every other node, each of which responds from its local state only. A
+/// node that did not respond yields `None`.
 pub(super) async fn ask_every_node<Q, A, F>(
     api: &Api,
     call: &CallContext,
@@ -169,7 +170,7 @@ async fn ask_nodes<Q, A, F>(
     }
 }
 
-/// What a node says, as long as it gives signs of life.
+/// Awaits a node's response, failing early if the node is considered down.
 async fn answer<A>(
     api: &Api,
     address: &str,
@@ -181,7 +182,7 @@ async fn answer<A>(
     }
 }
 
-/// The other node may have done what it was asked.
+/// Fails the items with an unknown outcome: the other node may have executed them.
 fn unanswered<A: ItemAnswer>(
     call: &CallContext,
     status: Option<&Status>,
@@ -196,7 +197,7 @@ fn unanswered<A: ItemAnswer>(
     }
 }
 
-/// A part of a call, in its name.
+/// Builds a request for part of a call, carrying the call's metadata.
 fn request<Q>(call: &CallContext, part: Q) -> Request<Q> {
     let mut request = Request::new(part);
     request.set_timeout(call.remaining());

@@ -1,6 +1,6 @@
-//! The features that a caller may require by name: each field whose loss would weaken a promise.
-//! Owns the list. All of them are in the first release, so all are active on every node; a later
-//! one becomes active by a decision of the cluster.
+//! The features that a caller may require by name, one for each field whose loss would weaken a
+//! guarantee. Owns the list. All of them are in the first release, so all are active on every node;
+//! a later feature is activated by a cluster-wide decision.
 
 /// Names, sorted.
 pub(super) const ACTIVE: [&str; 8] = [

@@ -1,5 +1,5 @@
-//! The fetch service's long poll: one pass over the positions, and if there is too little, a wait
-//! for their high watermarks and another pass. Never polls by time.
+//! The fetch service's long poll. Reads all positions once and, if there is too little data, waits
+//! for a high watermark to change and reads again. Never polls on a timer.
 
 use futures::future::select_all;
 use tokio::time::{Instant, timeout_at};
@@ -48,7 +48,7 @@ impl FetchService for Api {
     }
 }
 
-/// Answers once there is enough, something failed, or the time is up.
+/// Returns once there is enough data, a position has failed, or the deadline has passed.
 async fn poll(
     logs: &SharedLogs,
     positions: &[RequestedPosition],
@@ -71,7 +71,7 @@ async fn poll(
 struct Pass {
     frame: FetchFrameBuilder,
     failed: bool,
-    /// Partitions that were read to their end, and where they stood.
+    /// Partitions that were read to their end, with their watermarks at that time.
     idle: Vec<(waymark_proto::ids::TopicPartition, Watermarks)>,
 }
 
@@ -88,7 +88,7 @@ async fn pass(logs: &SharedLogs, positions: &[RequestedPosition], limits: FetchL
                 let room = position.max_bytes.map_or(room, |own| own.min(room));
                 logs.read(position.read(room)).await
             }
-            // Full: the rest learn where they stand.
+            // The frame is full: the remaining positions get only their watermarks.
             (Ok(position), None) => {
                 if let Some(now) = logs.marks(position.at) {
                     pass.frame.push(marks(cursor, now));

@@ -1,6 +1,6 @@
-//! One fetch stream: control messages change the cursors, cursors with a turn are read into frames,
-//! and cursors at their high watermark wait to be woken. Owns the stream's one task. What may be
-//! read, and by whom, is decided in `cursors`.
+//! One fetch stream: control messages change the cursors, queued cursors are read into frames, and
+//! cursors at their high watermark wait to be woken. Owns the stream's single task. `cursors`
+//! decides which cursor is read, and how much.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -28,13 +28,13 @@ use super::read_consistency::new_enough;
 use super::status::{translated, whole_call};
 use super::{Api, draining_notice};
 
-/// A stream that has nothing to say says where its partitions stand.
+/// Interval at which an idle stream reports its partitions' watermarks.
 const IDLE_FRAME: Duration = Duration::from_secs(5);
-/// Cursors of one idle frame; the others follow in the next ones.
+/// Maximum number of cursors per idle frame; the rest follow in later frames.
 const IDLE_CURSORS: usize = 1_000;
-/// Frames that wait for the transport: one on its way and one behind it keep a fast client busy.
+/// Frames queued for the transport: one in flight and one behind it keep a fast client busy.
 const FRAMES_WAITING: usize = 2;
-/// Turns of one frame, so that control messages are heard between many empty reads.
+/// Maximum reads per frame, so that many empty reads do not starve control messages.
 const TURNS: usize = 256;
 
 type Frames = mpsc::Sender<Result<v1::FetchFrame, Status>>;
@@ -49,13 +49,13 @@ pub(super) fn open(
     let (out, frames) = mpsc::channel(FRAMES_WAITING);
     let (logs, draining) = (api.logs().clone(), api.draining());
     tokio::spawn(async move {
-        // An error means that the client is gone, and with it everyone who could be told.
+        // An error means that the client is gone, so there is nobody to report it to.
         let _ = serve(logs, controls, out, draining).await;
     });
     ReceiverStream::new(frames)
 }
 
-/// The client is gone, or was told why its stream ends.
+/// The stream has ended: the client disconnected or was sent the reason.
 struct Over;
 
 async fn serve(
@@ -97,7 +97,7 @@ async fn serve(
             () = tokio::time::sleep_until(idle_at) => session.idle_frame().await?,
             () = session.out.closed() => return Err(Over),
         }
-        // Nobody can grant more.
+        // The client has closed its side, so no more credit can arrive.
         if !open && session.cursors.is_spent() {
             return Ok(());
         }
@@ -109,7 +109,7 @@ async fn refuse(out: &Frames, failure: Failure) -> Result<(), Over> {
     Err(Over)
 }
 
-/// Tells what was wrong with a message, if it was not the connection.
+/// Reports an invalid message to the client. Connection errors are not reported.
 async fn broken(out: &Frames, status: &Status) -> Result<(), Over> {
     if let Some(status) = translated(status) {
         let _ = out.send(Err(status)).await;
@@ -126,19 +126,19 @@ struct Held {
 struct FetchSession {
     logs: SharedLogs,
     limits: FetchLimits,
-    /// How new a cursor's first read has to be, at least.
+    /// The freshness required of a cursor's first read.
     asked: Freshness,
     cursors: Cursors,
-    /// One for each parked cursor; those of removed cursors are aborted.
+    /// One future per parked cursor, aborted when the cursor is removed.
     waiting: CursorWait,
     /// Handles of `waiting`, by cursor.
     handles: BTreeMap<i32, AbortHandle>,
-    /// What was read and is not yet as much as the client waits for. Its cursors have moved on:
-    /// nothing may be told of them before it was sent.
+    /// A frame that has not reached the client's `min_bytes` yet. Its cursors have already
+    /// advanced, so it must be sent before any other report on them.
     held: Option<Held>,
     out: Frames,
     last_frame: Instant,
-    /// The last cursor that an idle frame told of.
+    /// The last cursor reported in an idle frame.
     last_idle: i32,
 }
 
@@ -158,8 +158,8 @@ impl FetchSession {
         }
     }
 
-    /// Applies a control message. One that moves cursors is confirmed at once, even if there is
-    /// nothing to send.
+    /// Applies a control message. A message that adds or removes cursors is acknowledged at once,
+    /// even if there is no data to send.
     async fn control(&mut self, given: v1::FetchControl) -> Result<(), Over> {
         let mut given = match control(given) {
             Ok(given) => given,
@@ -192,8 +192,8 @@ impl FetchSession {
         self.cursors.wake(cursor);
     }
 
-    /// Reads cursors in turn until the frame is full, the credit is used up or everyone has caught
-    /// up.
+    /// Reads cursors in turn until the frame is full, the credit is used up or all cursors have
+    /// caught up.
     async fn frame(&mut self) -> Result<(), Over> {
         let (mut frame, until) = match self.held.take() {
             Some(held) => (held.frame, held.until),
@@ -228,8 +228,8 @@ impl FetchSession {
         self.send(v1::FetchFrame { data: frame.data, ..Default::default() }).await
     }
 
-    /// Whether the client wants to hear this now. News without bytes, a failure and the last of the
-    /// credit never wait.
+    /// Whether to send the frame now. A frame is never held if it has no batches, contains a
+    /// failure or uses up the credit.
     fn is_enough(&self, frame: &FetchFrameBuilder) -> bool {
         frame.bytes == 0
             || frame.bytes >= self.limits.min_bytes
@@ -241,7 +241,7 @@ impl FetchSession {
         FetchFrameBuilder::new(self.limits.max_bytes, self.limits.max_message_bytes)
     }
 
-    /// Sends what is held.
+    /// Sends the held frame, if any.
     async fn release(&mut self) -> Result<(), Over> {
         let Some(held) = self.held.take() else { return Ok(()) };
         self.send(v1::FetchFrame { data: held.frame.data, ..Default::default() }).await
@@ -262,7 +262,7 @@ impl FetchSession {
         if caught_up {
             self.wait(turn.cursor, turn.position.at, seen);
         }
-        // A cursor that was woken for nothing says so in an idle frame only.
+        // After a spurious wakeup, the cursor is reported only in an idle frame.
         if moved {
             frame.push(data(turn.cursor, read));
         }

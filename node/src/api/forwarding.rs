@@ -1,9 +1,9 @@
-//! One hop to the node that leads. Owns the buffered bytes of a call that may be passed on, and the
-//! channels to the other nodes. A call is passed on as it came, byte for byte, once, and its answer
-//! is returned as it is.
+//! Forwards calls to the leader. Owns the buffered bytes of a forwardable call and the channels to
+//! the other nodes. A call is forwarded at most once, byte for byte, and its response is returned
+//! unchanged.
 //!
-//! What can be sure not to have been sent is answered as if there had been no hop; what may have
-//! been sent and changes something has an unknown outcome.
+//! A call that was certainly never sent gets this node's own response. A mutating call that may
+//! have been sent fails with an unknown outcome.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -45,7 +45,7 @@ impl Peers {
         Self { dial, channels: Mutex::default() }
     }
 
-    /// The channel to an address; `None` when it is not an address.
+    /// Returns the channel to an address, or `None` if the address is invalid.
     pub(super) fn channel(&self, address: &str) -> Option<Channel> {
         let mut channels = self.channels.lock();
         if let Some(open) = channels.get(address) {
@@ -70,7 +70,7 @@ pub(super) struct BufferedCall {
 /// Reads the whole body of a unary call.
 ///
 /// # Errors
-/// When it is larger than any request may be, or breaks off.
+/// Fails if the body exceeds the request size limit or is cut short.
 pub(super) async fn buffer(
     request: Request<Body>,
     call: CallContext,
@@ -101,7 +101,7 @@ pub(super) async fn buffer(
 }
 
 impl BufferedCall {
-    /// The call for a handler of this node.
+    /// Builds the request for a local handler.
     pub(super) fn request(&self) -> Request<Body> {
         let mut request = self.base(self.uri.clone());
         *request.headers_mut() = self.headers.clone();
@@ -109,7 +109,7 @@ impl BufferedCall {
         request
     }
 
-    /// The call for another node.
+    /// Builds the request to forward to another node.
     fn outgoing(self) -> Option<Request<Body>> {
         let path = self.uri.path_and_query()?.clone();
         let mut request = self.base(Uri::from(path));
@@ -136,11 +136,11 @@ impl BufferedCall {
     }
 }
 
-/// How often a node that owes an answer is looked for.
+/// Interval between liveness checks of a node with a request in flight.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Resolves once the other nodes' signs of life say that the one at `address` is gone or cut off.
-/// It may be reached by clients all the same, and keep them waiting for a quorum that it does not
+/// Resolves once liveness tracking shows that the node at `address` is down or isolated. An
+/// isolated node may still accept client calls and keep them waiting for a quorum that it does not
 /// have.
 pub(super) async fn silenced(admin: &SharedAdmin, address: &str) {
     loop {
@@ -151,7 +151,7 @@ pub(super) async fn silenced(admin: &SharedAdmin, address: &str) {
     }
 }
 
-/// Lets the node at `address` answer. `here` is what this node would have said.
+/// Forwards a call to the node at `address`. `here` is the local response, used as a fallback.
 pub(super) async fn pass_on(
     api: &Api,
     address: &str,
@@ -183,7 +183,7 @@ pub(super) async fn pass_on(
     }
 }
 
-/// A connection that was never made cannot have carried anything.
+/// Whether connecting failed, in which case the request cannot have been sent.
 fn never_sent(error: &(dyn Error + 'static)) -> bool {
     let mut cause = Some(error);
     while let Some(error) = cause {

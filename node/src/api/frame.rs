@@ -1,20 +1,18 @@
-//! One message of fetched batches: what still fits. Owns the arithmetic of the soft limit, of the
-//! hard limit and of what a message costs beside its batches. Never reads.
+//! Size accounting for one message of fetched batches. Owns the soft limit, the hard limit and the
+//! encoding overhead. Never reads.
 
 use waymark_proto::v1::CursorData;
 
-/// What a message costs beside its entries: notice, numbers, and the length of an answer's
-/// envelope.
+/// Overhead per message: the notice, numeric fields, and the length of the response envelope.
 const FRAME_COST: usize = 256;
-/// What an entry costs beside its batches: seven numbers of up to ten bytes with their tags, and
-/// two lengths.
+/// Overhead per entry: seven numbers of up to ten bytes with their tags, and two lengths.
 const ENTRY_COST: usize = 96;
 
-/// A message in the making.
+/// A message under construction.
 #[derive(Debug)]
 pub(super) struct FetchFrameBuilder {
     pub(super) data: Vec<CursorData>,
-    /// Bytes of batches in it.
+    /// Total bytes of the batches in `data`.
     pub(super) bytes: usize,
     soft: usize,
     hard: usize,
@@ -23,11 +21,11 @@ pub(super) struct FetchFrameBuilder {
 /// Whether a batch fits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fit {
-    /// Into this message.
+    /// The batch fits into this message.
     Yes,
-    /// Into the next one, which is empty.
+    /// The batch fits into the next, empty message.
     Later,
-    /// Into no message of this caller; it would need one of this size.
+    /// The batch exceeds the caller's limit; it needs a message of this size.
     Never(usize),
 }
 
@@ -36,7 +34,7 @@ impl FetchFrameBuilder {
         Self { data: Vec::new(), bytes: 0, soft, hard }
     }
 
-    /// Bytes of batches that may still be read for this message; `None`: it is full.
+    /// Returns the batch bytes that may still be read, or `None` if the message is full.
     pub(super) fn room(&self) -> Option<usize> {
         let hard = self.hard.saturating_sub(self.cost() + ENTRY_COST);
         let soft = self.soft.saturating_sub(self.bytes);
@@ -46,8 +44,8 @@ impl FetchFrameBuilder {
         }
     }
 
-    /// Whether batches of this many bytes fit, whatever was asked for: the first batch is always
-    /// whole.
+    /// Checks whether batches of this size fit. A read can exceed its budget, because its first
+    /// batch is always whole.
     pub(super) fn fits(&self, bytes: usize) -> Fit {
         let needed = FRAME_COST + ENTRY_COST + bytes;
         if needed > self.hard {

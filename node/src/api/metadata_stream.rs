@@ -1,5 +1,5 @@
-//! One watch of the metadata: the whole at first, then what changed, as often as it changes but not
-//! more often than a client could use. Owns what the client was last told. Never polls.
+//! One metadata watch: sends a full snapshot, then the changes, coalesced to a rate that a client
+//! can use. Owns the metadata last sent to the client. Never polls.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,9 +14,9 @@ use waymark_proto::v1;
 use super::Api;
 use super::status::whole_call;
 
-/// Changes within this time travel together: an election moves many partitions at once.
+/// Changes within this time are coalesced: an election moves many partitions at once.
 const GATHER: Duration = Duration::from_millis(20);
-/// A look at the metadata that failed is repeated after this.
+/// Delay before a failed metadata read is retried.
 const AGAIN: Duration = Duration::from_millis(500);
 const MESSAGES_WAITING: usize = 2;
 
@@ -65,18 +65,18 @@ async fn watch(api: Api, request: v1::WatchMetadataRequest, out: Messages) {
     }
 }
 
-/// What the client knows.
+/// The metadata last sent to the client.
 #[derive(Debug, Default)]
 struct SentMetadata {
     /// Absent before the first message.
     nodes: Option<Vec<v1::Node>>,
-    /// By name and id as told; as many as the client watches.
+    /// One entry per watched topic, keyed by the name and id that were sent.
     topics: BTreeMap<(String, Bytes), v1::TopicMetadata>,
 }
 
 impl SentMetadata {
-    /// What of this is new to the client; topics that are gone are told once, as not found. `None`:
-    /// nothing.
+    /// Returns the changes since the last message, or `None` if there are none. A deleted topic is
+    /// reported once, as not found.
     fn news(&mut self, mut whole: v1::GetMetadataResponse) -> Option<v1::GetMetadataResponse> {
         let mut gone = std::mem::take(&mut self.topics);
         let mut news = Vec::new();

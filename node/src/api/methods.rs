@@ -1,15 +1,15 @@
-//! Table of all calls: whether any node can answer one, and whether it changes something.
+//! The table of all RPC methods: whether any node can serve a method, and whether it mutates state.
 
-/// A call's nature.
+/// The properties of an RPC method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Method {
-    /// For logs.
+    /// The name used in logs.
     pub(super) name: &'static str,
-    /// Any node answers it, if need be through the node that leads.
+    /// Any node serves the method, forwarding to the leader if necessary.
     pub(super) any_node: bool,
-    /// After a deadline its outcome is unknown.
+    /// The method mutates state, so its outcome is unknown after a timeout.
     pub(super) changes: bool,
-    /// Answered before the cluster is formed.
+    /// The method is served before the cluster is formed.
     pub(super) unformed: bool,
 }
 
@@ -25,11 +25,11 @@ const fn at_leader(name: &'static str, changes: bool) -> Method {
     Method { name, any_node: false, changes, unformed: false }
 }
 
-/// Who this node is, which it always knows.
+/// A node always knows its own identity, so this method needs no cluster.
 const SERVER_INFO: Method =
     Method { name: "get_server_info", any_node: false, changes: false, unformed: true };
 
-/// Calls that it does not know are taken for changes that stay here.
+/// Unknown methods are treated as mutating and are never forwarded.
 const UNKNOWN: Method = at_leader("unknown", true);
 
 /// Sorted by path.
@@ -80,7 +80,7 @@ const METHODS: [(&str, Method); 44] = [
     ("/waymark.v1.TopicService/ListTopics", read("list_topics")),
 ];
 
-/// The nature of the call at a path.
+/// Returns the properties of the method at a path.
 pub(super) fn method(path: &str) -> Method {
     METHODS.iter().find(|(known, _)| *known == path).map_or(UNKNOWN, |(_, method)| *method)
 }
@@ -91,8 +91,8 @@ mod tests {
 
     use super::*;
 
-    /// Every call of the public contract stands in the table, or a new one would silently stay on
-    /// this node.
+    /// Every public method must be in the table; otherwise a new one would silently never be
+    /// forwarded.
     #[test]
     fn the_table_knows_every_call_of_the_contract() {
         let all = prost_types::FileDescriptorSet::decode(waymark_proto::DESCRIPTORS)

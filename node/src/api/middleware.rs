@@ -1,9 +1,9 @@
-//! The outermost layer of every service: reads the metadata of a call, gives it an id and a
-//! deadline, lets another node answer where a handler asks for it, and puts our own code on
-//! refusals that the library made. Never looks into a message.
+//! The outermost layer of every service: parses a call's metadata, assigns an id and a deadline,
+//! forwards the call if a handler asks for it, and adds our failure code to tonic's own errors.
+//! Never inspects a message.
 //!
-//! A call that may be answered by another node has its body kept as it came, so that fields unknown
-//! to this node survive the hop.
+//! The body of a forwardable call is buffered unchanged, so that fields unknown to this node
+//! survive the hop.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -29,7 +29,7 @@ use super::methods::{Method, method};
 use super::refusal::{UNFORMED, refuse};
 use super::status::{for_first_version, translated, whole_call};
 
-/// A service behind the edge.
+/// A service wrapped in the middleware.
 #[derive(Debug, Clone)]
 pub(super) struct CallMiddleware<S> {
     service: S,
@@ -46,7 +46,7 @@ impl<S: NamedService> NamedService for CallMiddleware<S> {
     const NAME: &'static str = S::NAME;
 }
 
-/// gRPC's code of an answer that has no message.
+/// The header with the gRPC status of a response that has no message.
 const GRPC_STATUS: &str = "grpc-status";
 /// The version of the caller's library.
 const CLIENT_VERSION: &str = "waymark-client-version";
@@ -70,7 +70,7 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Answering {
-        // The clone left behind may not be ready; the one that was polled is taken.
+        // Take the service that was polled; its clone may not be ready.
         let next = self.service.clone();
         let service = std::mem::replace(&mut self.service, next);
         let api = self.api.clone();
@@ -86,7 +86,7 @@ where
     let method = method(request.uri().path());
     let span = tracing::info_span!("call", id = %id, method = method.name);
     let is_first_version =
-        request.headers().get(CLIENT_VERSION).is_some_and(|it| it == VERSION_WITHOUT_STATUS);
+        request.headers().get(CLIENT_VERSION).is_some_and(|value| value == VERSION_WITHOUT_STATUS);
     let remote = request.extensions().get::<TcpConnectInfo>().and_then(TcpConnectInfo::remote_addr);
     let read = ready(api, method).and_then(|()| {
         CallContext::read(request.headers(), remote, Arc::clone(&id), api.cluster())
@@ -102,7 +102,7 @@ where
         }
         Err(failure) => whole_call(failure).into_http(),
     };
-    // Of a stream, this is its beginning.
+    // For a stream, this logs only its start.
     let refused =
         response.headers().get(GRPC_STATUS).map(|code| String::from_utf8_lossy(code.as_bytes()));
     tracing::debug!(parent: &span, refused = refused.as_deref(), "call answered");
@@ -112,7 +112,7 @@ where
     if is_first_version { for_first_version(response) } else { response }
 }
 
-/// Before there is a cluster, this node can only say who it is.
+/// Refuses every call except server info until the cluster is formed.
 fn ready(api: &Api, method: Method) -> Result<(), Failure> {
     if api.cluster().is_some() || method.unformed {
         return Ok(());
@@ -124,8 +124,8 @@ fn ready(api: &Api, method: Method) -> Result<(), Failure> {
 
 const FORMING_RETRY_MS: i32 = 100;
 
-/// Whatever a handler forgot: a caller that waits hears what is known before its own clock runs
-/// out.
+/// Time past the deadline after which a handler is cancelled. Even if a handler ignores the
+/// deadline, the caller gets a response before its own timeout.
 const GRACE: Duration = Duration::from_millis(20);
 
 async fn handle<S>(
@@ -154,7 +154,7 @@ where
     }
 }
 
-/// Past the deadline: a change may have been made, a read has not been answered.
+/// Returns the failure for a missed deadline: an unknown outcome for a mutation, else expiry.
 fn late(method: Method) -> Failure {
     if method.changes {
         refuse(FailureCode::OutcomeUnknown, "the deadline passed; what was asked for may be done")
@@ -163,7 +163,7 @@ fn late(method: Method) -> Failure {
     }
 }
 
-/// Puts our code on a refusal that the library made.
+/// Adds our failure code to an error that tonic produced.
 fn coded(response: Response<Body>) -> Response<Body> {
     match response.extensions().get::<Status>().and_then(translated) {
         Some(status) => status.into_http(),

@@ -1,19 +1,19 @@
-//! The gRPC edge: the public services over the broker. Each service reads its message into domain
-//! types, calls the layer below under the call's deadline, and writes the answer. Owns the protocol
-//! of the streams and the metadata of calls; what a request means is decided below.
+//! The public gRPC services on top of the broker. Each service parses its request into domain
+//! types, calls the layer below under the call's deadline, and builds the response. Owns the stream
+//! protocols and call metadata; the layers below decide a request's effect.
 //!
 //! | file | owns |
 //! |---|---|
 //! | `middleware`, `call`, `methods`, `features`, `status`, `refusal` | metadata of calls, deadlines, refusals |
-//! | `topic_refs` | what references to topics mean |
-//! | `forwarding`, `fan_out` | the one hop to the node that leads, for a call and for its items |
-//! | `logs`, `admin` | the seam to the broker |
+//! | `topic_refs` | resolving topic references |
+//! | `forwarding`, `fan_out` | forwarding a call, or its items, to the leader |
+//! | `logs`, `admin` | the interface to the broker |
 //! | `produce`, `produce_stream`, `receipt_order` | appending |
 //! | `fetch`, `fetch_stream`, `cursors`, `frame` | reading |
-//! | `groups` | members at their coordinator, and what operators do with groups |
+//! | `groups` | group membership and administration |
 //! | `records`, `offsets`, `topics`, `cluster`, `metadata_stream` | everything else |
 //! | `kafka` | Kafka's protocol, beside gRPC |
-//! | `reflection` | the description of all of it |
+//! | `reflection` | gRPC reflection |
 //! | `convert` | wire ⇄ domain |
 
 mod call;
@@ -73,7 +73,7 @@ use self::middleware::CallMiddleware;
 use crate::broker::groups::coordinator::SharedGroups;
 use crate::env::{Clock, Random};
 
-/// What the services are built from.
+/// The dependencies of the services.
 #[derive(Debug, Clone)]
 pub struct ApiParts {
     /// This node.
@@ -86,18 +86,18 @@ pub struct ApiParts {
     pub admin: SharedAdmin,
     /// Consumer groups.
     pub groups: SharedGroups,
-    /// How other nodes are reached.
+    /// Opens connections to other nodes.
     pub dial: Arc<dyn Dial>,
-    /// For ids of calls that bring none.
+    /// Generates request ids for calls that have none.
     pub random: Arc<Random>,
-    /// For records that bring no timestamp.
+    /// Supplies timestamps for records that have none.
     pub clock: Arc<dyn Clock>,
-    /// Cancelled when the node is about to stop: streams are told, and go on until their clients
-    /// end them.
+    /// Cancelled when the node is about to stop. Streams get a notice and continue until their
+    /// clients end them.
     pub draining: CancellationToken,
 }
 
-/// Tells a client, beside its answers, that the node is about to stop.
+/// Returns the notice that this node is about to stop, sent along with responses.
 fn draining_notice() -> v1::Notice {
     v1::Notice {
         kind: v1::NoticeKind::Draining.into(),
@@ -106,12 +106,12 @@ fn draining_notice() -> v1::Notice {
     }
 }
 
-/// The implementation of every service. A clone is the same.
+/// The implementation of every service. Clones share their state.
 #[derive(Debug, Clone)]
 struct Api {
     parts: Arc<ApiParts>,
     peers: Arc<Peers>,
-    /// Turns at the processor for calls that need batches built or taken apart.
+    /// Limits the CPU use of calls that encode or decode batches.
     codec: Arc<Semaphore>,
 }
 
@@ -177,8 +177,8 @@ impl Api {
         format!("{:016x}", self.parts.random.next_u64()).into()
     }
 
-    /// For `map_err`: makes the status of a call that failed as a whole. Where another node must
-    /// answer, the edge is told to ask it.
+    /// Returns a `map_err` function that converts a failure to the status of the whole call. If
+    /// another node must respond, it also asks the middleware to forward the call.
     fn refused(&self, call: &CallContext) -> impl Fn(Failure) -> Status {
         move |failure| {
             let elsewhere =

@@ -1,5 +1,5 @@
-//! The offset service: offsets of partitions are asked of their leaders, offsets of a group of its
-//! coordinator. Any node answers, itself or through those.
+//! The offset service. Partition offsets come from partition leaders, and group offsets from the
+//! group's coordinator. Any node responds, forwarding if necessary.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -196,7 +196,7 @@ impl Api {
         each.collect()
     }
 
-    /// Commits what passed the checks, or nothing where one bad item refuses all.
+    /// Commits the valid items. In an all-or-nothing commit, one invalid item fails them all.
     async fn commit_checked(
         &self,
         call: &CallContext,

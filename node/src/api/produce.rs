@@ -1,5 +1,5 @@
-//! The produce service: a request's batches go to the broker in order, and each has its own
-//! receipt. Never waits for one batch before it hands over the next.
+//! The produce service: submits a request's batches to the broker in order, each with its own
+//! receipt. Never waits for one batch before submitting the next.
 
 use futures::future::join_all;
 use tokio_stream::wrappers::ReceiverStream;
@@ -31,7 +31,7 @@ impl ProduceService for Api {
                 receipt(tag, outcome.await)
             }
         });
-        // Collected before the first is awaited: every batch is handed over at once, in order.
+        // Collect before awaiting, so that all batches are submitted at once and in order.
         let outcomes: Vec<_> = outcomes.collect();
         let receipts = join_all(outcomes).await;
         Ok(Response::new(v1::ProduceResponse { receipts, ..v1::ProduceResponse::default() }))

@@ -1,7 +1,7 @@
-//! One produce stream: requests are handed over in order, outcomes come back as they are known, and
-//! receipts leave in the order of each partition, many in one response. Owns the stream's bytes in
-//! flight; when they are used up it stops reading, which is the client's back-pressure. Never ends
-//! for one batch's failure.
+//! One produce stream: submits requests in order, collects outcomes as they complete, and sends
+//! receipts in per-partition order, many per response. Owns the stream's window of bytes in flight;
+//! when it is full, reading stops, which applies backpressure. A failed batch never ends the
+//! stream.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -22,20 +22,20 @@ use super::receipt_order::{DueReceipt, Receipts};
 use super::status::translated;
 use super::{Api, draining_notice};
 
-/// Bytes of one stream whose outcome is not known yet.
+/// Maximum bytes in flight per stream.
 pub(super) const WINDOW_BYTES: usize = 64 << 20;
-/// What a batch costs beside its bytes, so that very small ones are bounded too.
+/// Overhead charged per batch, so that the number of tiny batches is bounded too.
 const BATCH_COST: usize = 512;
-/// Receipts of one response: well below what any library receives by default.
+/// Maximum receipts per response: well below the default receive limit of any library.
 const RECEIPTS_AT_ONCE: usize = 4_096;
 /// Responses that wait for the transport.
 const RESPONSES_WAITING: usize = 4;
 
 type Responses = mpsc::Sender<Result<v1::ProduceResponse, Status>>;
-/// What became of a batch, and the bytes that it gives back.
+/// A batch's ticket, the window bytes that it releases, and its outcome.
 type Completed = (DueReceipt, usize, Result<AppendReceipt, Failure>);
 
-/// A batch on its way. A stream has one for each of its batches, so that it is not boxed once more.
+/// A batch in flight. A named future type avoids boxing every batch a second time.
 struct PendingBatch {
     ticket: DueReceipt,
     cost: usize,
@@ -66,7 +66,7 @@ pub(super) fn open(
     };
     let draining = api.draining();
     tokio::spawn(async move {
-        // An error means that the client is gone: what is in flight is decided without a listener.
+        // An error means that the client is gone: batches in flight complete unobserved.
         let _ = session.run(requests, out, draining).await;
     });
     ReceiverStream::new(responses)
@@ -74,9 +74,9 @@ pub(super) fn open(
 
 struct ProduceSession {
     logs: SharedLogs,
-    /// Batches handed over, bounded by `in_flight`.
+    /// Submitted batches, bounded by `in_flight`.
     flights: FuturesUnordered<PendingBatch>,
-    /// Cost of all flights, at most [`WINDOW_BYTES`] unless a single request is larger.
+    /// Total cost of `flights`, at most [`WINDOW_BYTES`] unless a single request is larger.
     in_flight: usize,
     receipts: Receipts,
     /// Receipts that may be sent.
@@ -94,7 +94,7 @@ impl ProduceSession {
         draining: CancellationToken,
     ) -> Result<(), ClientGone> {
         let (mut waiting, mut open, mut reported) = (None, true, false);
-        // What was wrong with the last message.
+        // The error of an invalid message, sent after all receipts.
         let mut broken = None;
         loop {
             if let Some(request) = waiting.take_if(|request| self.has_room(request)) {
@@ -117,7 +117,7 @@ impl ProduceSession {
                 request = requests.message(), if open && waiting.is_none() => match request {
                     Ok(Some(request)) => waiting = Some(request),
                     Ok(None) => open = false,
-                    // What was handed over before still gets its receipts.
+                    // Batches that were already submitted still get their receipts.
                     Err(status) => (open, broken) = (false, translated(&status)),
                 },
                 () = out.closed() => return Err(ClientGone),
@@ -125,7 +125,7 @@ impl ProduceSession {
         }
     }
 
-    /// A request that is larger than the window is taken once nothing else is in flight.
+    /// Whether a request fits the window. An oversized one fits once nothing else is in flight.
     fn has_room(&self, request: &v1::ProduceRequest) -> bool {
         let cost: usize = request.batches.iter().map(cost).sum();
         self.in_flight == 0 || self.in_flight + cost <= WINDOW_BYTES
@@ -159,8 +159,8 @@ impl ProduceSession {
         }
     }
 
-    /// Takes one outcome and every other that is there already: one entry of the log often decides
-    /// many batches.
+    /// Handles one outcome and all others that are ready: one log entry often completes many
+    /// batches.
     fn complete(&mut self, first: Completed) {
         let mut next = Some(first);
         while let Some((ticket, cost, outcome)) = next.take() {

@@ -1,5 +1,4 @@
-//! Makes sure that what is fetched is as new as its reader asks for, by one call or by a stream.
-//! Never reads a record.
+//! Enforces the requested consistency of unary and streaming fetches. Never reads a record.
 
 use futures::future::join_all;
 use waymark_proto::failure::Failure;
@@ -7,11 +6,11 @@ use waymark_proto::failure::Failure;
 use super::cursors::Position;
 use super::logs::{Freshness, SharedLogs};
 
-/// A position that a reader asks for, or why it is none.
+/// A requested position, or the reason it was refused.
 pub(super) type RequestedPosition = Result<Position, Failure>;
 
-/// The positions, once what is read there is as new as asked for; where that cannot be, the
-/// failure.
+/// Waits until each position's partition is as fresh as requested. A position for which this fails
+/// is replaced by the failure.
 pub(super) async fn new_enough(
     logs: &SharedLogs,
     positions: impl Iterator<Item = RequestedPosition>,

@@ -1,6 +1,6 @@
-//! The order of acknowledgements on a produce stream: those of a partition leave in the order of
-//! its batches, whatever the order in which their outcomes become known. Owns the receipts that
-//! wait for an earlier one. Never waits itself.
+//! Orders acknowledgements on a produce stream: a partition's receipts are sent in batch order,
+//! regardless of completion order. Owns the receipts that wait for an earlier one. Never waits
+//! itself.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -20,9 +20,9 @@ pub(super) struct DueReceipt {
 
 #[derive(Debug, Default)]
 struct PartitionReceipts {
-    /// The number of the first of `due`.
+    /// The batch number of the first slot in `due`.
     first: u64,
-    /// One place for each batch; bounded by the bytes in flight of the stream.
+    /// One slot per batch; bounded by the stream's bytes in flight.
     due: VecDeque<Option<BatchReceipt>>,
 }
 
@@ -34,7 +34,7 @@ pub(super) struct Receipts {
 }
 
 impl Receipts {
-    /// The next batch of a partition.
+    /// Reserves the receipt slot for a partition's next batch.
     pub(super) fn expect(&mut self, partition: Option<TopicPartition>, tag: i64) -> DueReceipt {
         let Some(at) = partition else { return DueReceipt { partition, number: 0, tag } };
         let lane_of = self.lanes.entry(at).or_default();
@@ -43,7 +43,7 @@ impl Receipts {
         DueReceipt { partition, number, tag }
     }
 
-    /// An outcome became known; what may leave now is added to `out`.
+    /// Records a batch's outcome and appends all receipts that may now be sent to `out`.
     pub(super) fn settle(
         &mut self,
         ticket: DueReceipt,
@@ -99,7 +99,7 @@ mod tests {
         tickets.sort_by_key(|(key, ..)| *key);
         let mut out = Vec::new();
         for (_, ticket, partition) in tickets {
-            // The partition travels in a field that the order does not look at.
+            // Carry the partition in a field that does not affect ordering.
             let receipt = BatchReceipt {
                 base_offset: Some(ticket.tag),
                 record_count: partition,

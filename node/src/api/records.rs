@@ -1,6 +1,6 @@
-//! The record service: plain records for callers without an encoder. The node builds and decodes
-//! the batches itself, so its calls have low limits and a share of the processor of their own;
-//! below that they are the same calls as everyone's.
+//! The record service: plain records for callers without a batch encoder. The node encodes and
+//! decodes the batches itself, so these calls have low limits and their own CPU budget. Below that,
+//! they use the normal produce and fetch paths.
 
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ const BYTES: usize = 1 << 20;
 const MAX_BYTES: usize = 16 << 20;
 const MAX_WAIT: Duration = Duration::from_secs(60);
 const ANSWERS_WAITING: usize = 2;
-/// Batches that are built or taken apart at the same time: half of a small machine.
+/// Maximum number of batches encoded or decoded concurrently: half the cores of a small machine.
 pub(super) const CODEC_PERMITS: usize = 2;
 
 #[async_trait::async_trait]
@@ -104,7 +104,7 @@ impl RecordService for Api {
                 self.named_partition(request.topic.as_ref(), request.partition).await?;
             let from = match from {
                 Some(from) => from,
-                // What is not led here fails in the read, with a hint.
+                // If this node is not the leader, the read fails with a leader hint.
                 None => self.logs().marks(at).map_or(0, |marks| marks.high_watermark),
             };
             let page = Page { records: RECORDS, bytes: BYTES };
@@ -119,7 +119,7 @@ impl RecordService for Api {
     }
 }
 
-/// The records of one partition as a call of their own, for whichever node leads it.
+/// Builds a separate request with one partition's records, for that partition's leader.
 fn part(
     request: &v1::AppendRequest,
     topic: &Topic,
@@ -158,8 +158,8 @@ fn read_page(request: &v1::ReadRequest) -> Result<Page, Failure> {
 }
 
 impl Api {
-    /// Records without a key may go anywhere: to a partition that this node leads, so that they
-    /// need no hop.
+    /// Picks a partition for records without a key. Prefers one that this node leads, to avoid
+    /// forwarding.
     fn partition_for_keyless(&self, topic: &Topic) -> i32 {
         let locations = self.admin().locations(topic.id);
         let here = locations.iter().filter(|location| location.leader == Some(self.parts.node));
@@ -198,7 +198,7 @@ impl Api {
             .map_err(|error| refuse(FailureCode::InvalidArgument, error.to_string()))
     }
 
-    /// Reads records; at the end of the partition it waits for more until then.
+    /// Reads records. At the end of the partition, waits for more until the deadline.
     async fn read_until(
         &self,
         topic: &Topic,
@@ -234,7 +234,7 @@ impl Api {
             if !answer.records.is_empty() || Instant::now() >= until {
                 return Ok(answer);
             }
-            // Batches without a record for this caller: go on behind them before waiting.
+            // These batches had no records for the caller: read past them before waiting.
             let has_more = next > offset && next < seen.high_watermark;
             offset = next;
             if !has_more && timeout_at(until, self.logs().changed(at, seen)).await.is_err() {
@@ -243,7 +243,7 @@ impl Api {
         }
     }
 
-    /// Reads again and again until the client ends it or a read fails.
+    /// Streams records until the client ends the call or a read fails.
     async fn follow(
         &self,
         topic: Topic,

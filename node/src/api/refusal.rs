@@ -1,33 +1,33 @@
-//! Failures that are made at the edge: what is missing, malformed, unknown or too large. Owns their
-//! words.
+//! Failures that the API layer creates for missing, malformed, unknown or oversized input. Owns
+//! their messages.
 
 use waymark_proto::failure::{Failure, FailureCode};
 
-/// Said by a node that belongs to no cluster.
+/// The message of a node that belongs to no cluster.
 pub(super) const UNFORMED: &str =
     "this node belongs to no cluster yet: a new one is formed once all of its nodes run";
 
-/// A failure with a message for people.
+/// Returns a failure with a human-readable message.
 pub(super) fn refuse(code: FailureCode, message: impl Into<String>) -> Failure {
     Failure::new(code, message)
 }
 
-/// A field without which a request must not be guessed at.
+/// Returns the failure for a missing required field.
 pub(super) fn missing(field: &str) -> Failure {
     refuse(FailureCode::InvalidArgument, format!("{field} is missing"))
 }
 
-/// A field with a value that is not legal.
+/// Returns the failure for an invalid field value.
 pub(super) fn invalid(field: &str, rule: &str) -> Failure {
     refuse(FailureCode::InvalidArgument, format!("{field} must be {rule}"))
 }
 
-/// Something this node does not know or do.
+/// Returns the failure for an unknown or unsupported feature.
 pub(super) fn unsupported(what: impl Into<String>) -> Failure {
     refuse(FailureCode::Unsupported, what)
 }
 
-/// More than a request may hold.
+/// Returns the failure for a request that exceeds a limit.
 pub(super) fn too_large(what: &str, limit: usize) -> Failure {
     let message = format!("{what}: at most {limit}");
     let mut failure = refuse(FailureCode::RequestTooLarge, message);

@@ -1,5 +1,5 @@
-//! The failure of a whole call as a gRPC status: its code, the trailers that say the same in ASCII,
-//! and the failure itself in the details. Owns that form. Never used for one item of a call.
+//! Encodes the failure of a whole call as a gRPC status: the status code, ASCII trailers with our
+//! own codes, and the full failure in the details. Owns that format. Never used for a single item.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
@@ -16,9 +16,9 @@ use super::refusal::refuse;
 
 /// The failure's code, a number.
 pub(super) const CODE: &str = "waymark-code";
-/// Its retry class, a number.
+/// The failure's retry class, a number.
 pub(super) const RETRY: &str = "waymark-retry";
-/// Details are left out beyond this: trailers travel in headers, which proxies keep small.
+/// Larger details are omitted: trailers are sent as headers, whose size proxies limit.
 const MAX_DETAILS: usize = 4 << 10;
 const MAX_MESSAGE: usize = 1 << 10;
 
@@ -37,8 +37,8 @@ pub(super) fn whole_call(failure: Failure) -> Status {
     Status::with_details_and_metadata(code, message, details, metadata)
 }
 
-/// A caller of the first version reads our failure in the details, where others expect a
-/// `google.rpc.Status` around it.
+/// Unwraps the status details for a client of the first version, which expects our bare failure
+/// instead of a `google.rpc.Status`.
 pub(super) fn for_first_version(response: Response<Body>) -> Response<Body> {
     let (mut parts, body) = response.into_parts();
     unwrap_details(&mut parts.headers);
@@ -50,7 +50,8 @@ pub(super) fn for_first_version(response: Response<Body>) -> Response<Body> {
 }
 
 fn unwrap_details(trailers: &mut HeaderMap) {
-    let details = trailers.get(rpc_status::DETAILS).and_then(|it| STANDARD_NO_PAD.decode(it).ok());
+    let details =
+        trailers.get(rpc_status::DETAILS).and_then(|text| STANDARD_NO_PAD.decode(text).ok());
     let failure = details.and_then(|details| rpc_status::inner(&details));
     let encoded = failure.map(|failure| HeaderValue::try_from(STANDARD_NO_PAD.encode(failure)));
     if let Some(Ok(encoded)) = encoded {
@@ -58,8 +59,9 @@ fn unwrap_details(trailers: &mut HeaderMap) {
     }
 }
 
-/// Refusals of the library itself carry no code of ours; a caller would have to take them for an
-/// unknown outcome although nothing was executed. `None`: it has a code, or may have been executed.
+/// Adds our failure code to an error from tonic. Without one, a caller would have to assume an
+/// unknown outcome although nothing was executed. Returns `None` if the status already has a code
+/// or the call may have been executed.
 pub(super) fn translated(status: &Status) -> Option<Status> {
     if status.metadata().get(CODE).is_some() {
         return None;
@@ -69,7 +71,7 @@ pub(super) fn translated(status: &Status) -> Option<Status> {
         Code::OutOfRange => FailureCode::RequestTooLarge,
         Code::Unimplemented => FailureCode::Unsupported,
         Code::InvalidArgument => FailureCode::InvalidArgument,
-        // What tonic says of bytes that are not the message.
+        // tonic's errors for bytes that do not decode as the message.
         Code::Internal if message.contains("decode") || message.contains("protocol error") => {
             FailureCode::InvalidArgument
         }

@@ -1,5 +1,5 @@
-//! Resolves references in messages: topics and partitions by name, by id or by both, and lists with
-//! an end. Owns the look-up that the services share.
+//! Resolves topic and partition references by name, id or both, and bounds item lists. Owns the
+//! lookup that the services share.
 
 use futures::future::join_all;
 use tokio::time::Instant;
@@ -16,10 +16,10 @@ use super::convert::topics::MAX_TIMEOUT;
 use super::refusal::{missing, too_large};
 use super::status::whole_call;
 
-/// Items of one administrative call.
+/// Maximum number of items per administrative call.
 pub(super) const MAX_ITEMS: usize = 10_000;
 
-/// Lists of a call are neither empty nor without end.
+/// Refuses an item list that is empty or too long.
 pub(super) fn bounded(items: usize) -> Result<(), Status> {
     match items {
         0 => Err(whole_call(missing("the list of items"))),
@@ -28,24 +28,24 @@ pub(super) fn bounded(items: usize) -> Result<(), Status> {
     }
 }
 
-/// By when a call that says how long it may take has to be answered.
+/// Returns the deadline of a call whose request carries a timeout.
 pub(super) fn deadline(call: &CallContext, timeout_ms: i32) -> Result<Instant, Status> {
     let own = timeout("timeout_ms", timeout_ms, MAX_TIMEOUT).map_err(whole_call)?;
     Ok(call.deadline_within(own))
 }
 
 impl Api {
-    /// The topic that a reference means.
+    /// Resolves a topic reference.
     pub(super) async fn named(&self, given: Option<&v1::TopicRef>) -> Result<Topic, Failure> {
         self.admin().topic(&topic("topic", given)?).await
     }
 
-    /// The name of a partition's topic; empty where it is not known any more.
+    /// Returns the name of a partition's topic, or an empty string if it is no longer known.
     pub(super) fn topic_name_of(&self, at: TopicPartition) -> String {
         self.admin().topic_name(at.topic).unwrap_or_default()
     }
 
-    /// The topics that references mean; one that means none comes back with the reason.
+    /// Resolves topic references. An unresolved reference is returned with its failure.
     pub(super) async fn each_named(
         &self,
         given: Vec<v1::TopicRef>,
@@ -56,7 +56,7 @@ impl Api {
         join_all(each).await
     }
 
-    /// The partition that a reference means, with its topic.
+    /// Resolves a partition reference to its topic and partition.
     pub(super) async fn named_partition(
         &self,
         given: Option<&v1::TopicRef>,

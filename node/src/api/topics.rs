@@ -1,5 +1,5 @@
-//! The topic service: each item of a list is checked, asked for and answered by itself, in order.
-//! The catalog's leader is found by the layer below, so that any node answers.
+//! The topic service. Each item of a request is validated and executed independently, and results
+//! keep the request's order. The layer below finds the catalog's leader, so any node responds.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ use super::refusal::invalid;
 use super::status::whole_call;
 use super::topic_refs::{bounded, deadline};
 
-/// Where partitions stand at their leaders.
+/// The status of each partition, as reported by its leader.
 type PartitionStatuses = BTreeMap<TopicPartition, PartitionStatus>;
 
 #[async_trait::async_trait]
@@ -71,7 +71,7 @@ impl TopicService for Api {
         let (call, request) = CallContext::split(request);
         let size = page_size(request.page_size).map_err(whole_call)?;
         let after = page_after(&request.page_token).map_err(whole_call)?;
-        // One more than asked for tells whether there is another page.
+        // Fetch one extra item to detect whether there is another page.
         let topics = self.admin().topics(after, size + 1).await;
         let mut topics = topics.map_err(self.refused(&call))?;
         let next_page_token = cut_page(&mut topics, size, |topic| topic.name.clone());
@@ -221,8 +221,8 @@ impl Api {
         }
     }
 
-    /// Words are added to and taken from what is set now, so such a change holds only while that is
-    /// still set.
+    /// Alters a topic's settings. List edits depend on the current value, so they are conditional
+    /// on the topic's version.
     async fn altered(
         &self,
         given: &v1::AlterTopicConfigs,
@@ -276,7 +276,7 @@ fn placed(
     partition_description(location, statuses.get(&at).copied())
 }
 
-/// `None` is the high watermark.
+/// Parses the offset to delete up to; `None` means the high watermark.
 fn before(given: &v1::DeleteRecordsTo) -> Result<Option<i64>, Failure> {
     match known("target", given.target)? {
         v1::DeleteRecordsTarget::Unspecified => {
@@ -311,7 +311,7 @@ fn listing(topic: &Topic) -> v1::TopicListing {
     }
 }
 
-/// How the changes of a call are made.
+/// Builds the options shared by all changes of a call.
 fn change(
     call: &CallContext,
     timeout_ms: i32,

@@ -1,4 +1,4 @@
-//! Nodes, metadata and limits, to the wire.
+//! Converts nodes, metadata and limits to wire messages.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::api::convert::{fetch, fields, offsets, produce};
 use crate::api::features;
 use crate::state::PRODUCER_WINDOW;
 
-/// A node's number.
+/// Converts a node id to its wire form.
 pub(in crate::api) fn node_number(node: NodeId) -> i32 {
     i32::try_from(node.0).unwrap_or(i32::MAX)
 }
@@ -25,7 +25,7 @@ pub(in crate::api) fn cluster_bytes(cluster: Option<ClusterId>) -> Bytes {
     cluster.map_or_else(Bytes::new, |id| Bytes::copy_from_slice(&id.0))
 }
 
-/// A node.
+/// Converts a node to its wire form.
 pub(in crate::api) fn node(view: NodeView) -> v1::Node {
     v1::Node {
         node_id: node_number(view.node),
@@ -34,7 +34,7 @@ pub(in crate::api) fn node(view: NodeView) -> v1::Node {
     }
 }
 
-/// How a node is.
+/// Converts a node's status to its wire form.
 pub(in crate::api) fn node_status(state: NodeState) -> v1::NodeStatus {
     v1::NodeStatus {
         node: Some(node(state.view)),
@@ -45,7 +45,7 @@ pub(in crate::api) fn node_status(state: NodeState) -> v1::NodeStatus {
     }
 }
 
-/// A topic and where its partitions live.
+/// Builds the metadata of a topic from its partition locations.
 pub(in crate::api) fn topic_metadata(
     topic: &Topic,
     locations: Vec<PartitionLocation>,
@@ -59,7 +59,7 @@ pub(in crate::api) fn topic_metadata(
     }
 }
 
-/// A topic that has no metadata, named as its caller named it.
+/// Builds the entry for a failed topic lookup, echoing the caller's topic reference.
 pub(in crate::api) fn no_metadata(given: v1::TopicRef, failure: Failure) -> v1::TopicMetadata {
     v1::TopicMetadata {
         name: given.name,
@@ -69,7 +69,7 @@ pub(in crate::api) fn no_metadata(given: v1::TopicRef, failure: Failure) -> v1::
     }
 }
 
-/// What each replica has, or why nobody knows.
+/// Each replica's digest, or the failure to get it.
 type Digests = Vec<(NodeId, Result<String, Failure>)>;
 
 /// Whether every replica answered, and all with the same digest.
@@ -92,7 +92,7 @@ fn digests(replicas: Digests) -> Vec<v1::ReplicaDigest> {
     replicas.into_iter().map(replica).collect()
 }
 
-/// What replicas know beside records.
+/// Converts a comparison of the replicas' state, records excluded, to its wire form.
 pub(in crate::api) fn state_verdict(verdict: StateComparison) -> v1::StateVerdict {
     v1::StateVerdict {
         part: verdict.part,
@@ -102,7 +102,7 @@ pub(in crate::api) fn state_verdict(verdict: StateComparison) -> v1::StateVerdic
     }
 }
 
-/// What the replicas of a partition hold.
+/// Converts a comparison of a partition's replicas to its wire form.
 pub(in crate::api) fn verdict(topic: &Topic, verdict: ReplicaComparison) -> v1::PartitionVerdict {
     v1::PartitionVerdict {
         topic: Some(topic_ref(topic)),
@@ -136,7 +136,7 @@ pub(in crate::api) fn limits() -> v1::Limits {
     }
 }
 
-/// What this node can do.
+/// Returns the features that this node supports.
 pub(in crate::api) fn features() -> Vec<v1::Feature> {
     let active = |name: &str| v1::Feature { name: name.to_owned(), supported: true, active: true };
     features::ACTIVE.iter().copied().map(active).collect()

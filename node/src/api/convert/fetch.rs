@@ -1,4 +1,4 @@
-//! Fetch: positions, limits and control messages from the wire, and what was read back.
+//! Fetch conversions: parses positions, limits and control messages, and builds read results.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::api::cursors::{Control, Position};
 use crate::api::logs::{Batches, Freshness, Watermarks};
 use crate::api::refusal::{invalid, missing, too_large, unsupported};
 
-/// What every gRPC library receives by default, with room for what is not batches.
+/// The default receive limit of gRPC libraries, minus room for fields other than batches.
 const DEFAULT_MESSAGE_BYTES: usize = (4 << 20) - (64 << 10);
 /// Less than this leaves no room for a batch beside the positions.
 const LEAST_MESSAGE_BYTES: usize = 1 << 10;
@@ -19,15 +19,15 @@ const MOST_MESSAGE_BYTES: usize = 32 << 20;
 const DEFAULT_WAIT: Duration = Duration::from_millis(500);
 /// The longest long poll.
 pub(in crate::api) const MAX_WAIT: Duration = Duration::from_secs(60);
-/// Cursors of one stream, and positions of one request.
+/// Maximum number of cursors per stream, and of positions per request.
 pub(in crate::api) const MAX_CURSORS: usize = 10_000;
 
-/// How much is sent, and when.
+/// Size and wait limits of a fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::api) struct FetchLimits {
-    /// How long an answer may wait for data.
+    /// Maximum time a response may wait for data.
     pub(in crate::api) max_wait: Duration,
-    /// Bytes that end the wait.
+    /// The wait ends once this many bytes are available.
     pub(in crate::api) min_bytes: usize,
     /// Soft limit of a message's batches.
     pub(in crate::api) max_bytes: usize,
@@ -35,7 +35,7 @@ pub(in crate::api) struct FetchLimits {
     pub(in crate::api) max_message_bytes: usize,
 }
 
-/// A request's limits.
+/// Parses the limits of a request.
 pub(in crate::api) fn request_limits(request: &v1::FetchRequest) -> Result<FetchLimits, Failure> {
     isolation(request.isolation)?;
     if request.positions.len() > MAX_CURSORS {
@@ -45,7 +45,7 @@ pub(in crate::api) fn request_limits(request: &v1::FetchRequest) -> Result<Fetch
     limits(request.max_wait_ms, sizes)
 }
 
-/// A stream's limits, from its first message.
+/// Parses the limits of a stream from its first message.
 pub(in crate::api) fn stream_limits(first: &v1::FetchControl) -> Result<FetchLimits, Failure> {
     isolation(first.isolation)?;
     let sizes = [first.min_bytes, first.max_bytes, first.max_message_bytes];
@@ -72,13 +72,13 @@ fn limits(wait: Option<i32>, [min, max, message]: [i32; 3]) -> Result<FetchLimit
     })
 }
 
-/// Until there are transactions both isolations read the same.
+/// Validates the isolation level. Without transactions, both levels read the same data.
 fn isolation(asked: i32) -> Result<(), Failure> {
     known("isolation", asked).map(|_: v1::Isolation| ())
 }
 
-/// How new a fetch must be. Any leader's answer is final, which is all that is asked for by
-/// default; an age is satisfied by no age at all.
+/// Parses the freshness that a fetch requires. Data from any leader is final, which is all the
+/// default requires. Bounded staleness is served with the newest data.
 pub(in crate::api) fn freshness(asked: Option<&v1::Consistency>) -> Result<Freshness, Failure> {
     let level = consistency(asked)?;
     Ok(match level {
@@ -90,7 +90,7 @@ pub(in crate::api) fn freshness(asked: Option<&v1::Consistency>) -> Result<Fresh
     })
 }
 
-/// How fresh an answer must be.
+/// Validates the requested consistency and returns its level.
 pub(in crate::api) fn consistency(
     asked: Option<&v1::Consistency>,
 ) -> Result<v1::ConsistencyLevel, Failure> {
@@ -104,7 +104,7 @@ pub(in crate::api) fn consistency(
     known("consistency.level", asked.level)
 }
 
-/// Where to read.
+/// Parses a fetch position.
 pub(in crate::api) fn position(given: &v1::FetchPosition) -> Result<Position, Failure> {
     Ok(Position {
         at: by_id(&given.topic_id, given.partition)?,
@@ -118,11 +118,11 @@ pub(in crate::api) fn position(given: &v1::FetchPosition) -> Result<Position, Fa
     })
 }
 
-/// A control message.
+/// Parses a control message.
 ///
 /// # Errors
-/// When a number of the message itself is negative. What is wrong with a cursor is that cursor's
-/// failure alone.
+/// Fails if the credit or the sequence number is negative. An invalid cursor fails only that
+/// cursor.
 pub(in crate::api) fn control(given: v1::FetchControl) -> Result<Control, Failure> {
     if given.credit_bytes < 0 || given.control_seq < 0 {
         return Err(invalid("credit_bytes and control_seq", "0 or more"));
@@ -146,7 +146,7 @@ fn added(add: &v1::CursorAdd) -> Result<Position, Failure> {
     position(add.position.as_ref().ok_or_else(|| missing("add.position"))?)
 }
 
-/// What was read for a cursor.
+/// Builds a cursor's entry from the batches read.
 pub(in crate::api) fn data(cursor: i32, read: Batches) -> v1::CursorData {
     let caught_up = read.next_offset >= read.marks.high_watermark;
     v1::CursorData {
@@ -157,7 +157,7 @@ pub(in crate::api) fn data(cursor: i32, read: Batches) -> v1::CursorData {
     }
 }
 
-/// Where a cursor's partition stands.
+/// Builds a cursor's entry with only the partition's watermarks.
 pub(in crate::api) fn marks(cursor: i32, marks: Watermarks) -> v1::CursorData {
     v1::CursorData {
         cursor,
@@ -169,12 +169,12 @@ pub(in crate::api) fn marks(cursor: i32, marks: Watermarks) -> v1::CursorData {
     }
 }
 
-/// A failure, which ends its cursor.
+/// Builds a failure entry, which ends its cursor.
 pub(in crate::api) fn failed(cursor: i32, failure: Failure) -> v1::CursorData {
     v1::CursorData { cursor, failure: Some(failure.into()), ..v1::CursorData::default() }
 }
 
-/// The next batch does not fit into any message of the caller.
+/// Returns the failure for a batch that exceeds the caller's message size limit.
 pub(in crate::api) fn limit_too_small(needed: usize) -> Failure {
     let needed = i64::try_from(needed).unwrap_or(i64::MAX);
     let message = format!("the next batch needs a message of {needed} bytes");

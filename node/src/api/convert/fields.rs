@@ -1,5 +1,5 @@
-//! Checks of single fields: present, not negative, of the right length, known. Owns the rules that
-//! all messages share. Never guesses: what is missing or unknown is refused by the field's name.
+//! Validates single fields: presence, sign, length and enum values. Owns the rules that all
+//! messages share. Never guesses: a missing or unknown value is refused, naming the field.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use waymark_proto::v1;
 use crate::api::admin::NamedTopic;
 use crate::api::refusal::{invalid, missing, refuse, unsupported};
 
-/// Longest id of a group, member, instance or client, bytes.
+/// Maximum length of a group, member, instance or client id, in bytes.
 pub(in crate::api) const MAX_ID: usize = 1_024;
 
-/// A value that must be there and not negative.
+/// Parses a required, non-negative value.
 pub(in crate::api) fn count<T: Copy + Default + PartialOrd>(
     field: &str,
     value: Option<T>,
@@ -22,7 +22,7 @@ pub(in crate::api) fn count<T: Copy + Default + PartialOrd>(
     optional(field, value)?.ok_or_else(|| missing(field))
 }
 
-/// A value that may be absent but not negative.
+/// Parses an optional, non-negative value.
 pub(in crate::api) fn optional<T: Copy + Default + PartialOrd>(
     field: &str,
     value: Option<T>,
@@ -35,7 +35,7 @@ pub(in crate::api) fn optional<T: Copy + Default + PartialOrd>(
     }
 }
 
-/// A size or count where 0 stands for a default.
+/// Parses a size or count where 0 selects the default.
 pub(in crate::api) fn or_default(
     field: &str,
     value: i32,
@@ -48,7 +48,7 @@ pub(in crate::api) fn or_default(
     }
 }
 
-/// A relative time where 0 stands for a default; `None` then.
+/// Parses a timeout. Returns `None` for 0, which selects the default.
 pub(in crate::api) fn timeout(
     field: &str,
     ms: i32,
@@ -62,12 +62,12 @@ pub(in crate::api) fn timeout(
     Ok((ms > 0).then_some(timeout))
 }
 
-/// A partition number.
+/// Parses a partition number.
 pub(in crate::api) fn partition(field: &str, value: Option<i32>) -> Result<PartitionId, Failure> {
     count(field, value).map(PartitionId)
 }
 
-/// A topic id that must be there.
+/// Parses a required topic id.
 pub(in crate::api) fn topic_id(field: &str, bytes: &Bytes) -> Result<TopicId, Failure> {
     if bytes.is_empty() {
         return Err(missing(field));
@@ -79,13 +79,13 @@ pub(in crate::api) fn topic_id(field: &str, bytes: &Bytes) -> Result<TopicId, Fa
     }
 }
 
-/// A partition of a topic known by its id, as in messages that carry data.
+/// Parses a partition addressed by topic id, as in messages that carry data.
 pub(in crate::api) fn by_id(bytes: &Bytes, number: Option<i32>) -> Result<TopicPartition, Failure> {
     let topic = topic_id("topic_id", bytes)?;
     Ok(TopicPartition { topic, partition: partition("partition", number)? })
 }
 
-/// A reference to a topic.
+/// Parses a topic reference.
 pub(in crate::api) fn topic(
     field: &str,
     given: Option<&v1::TopicRef>,
@@ -105,13 +105,13 @@ pub(in crate::api) fn topic(
     Ok(NamedTopic { name, id })
 }
 
-/// The name of a topic.
+/// Validates a topic name.
 pub(in crate::api) fn topic_name(name: &str) -> Result<(), Failure> {
     waymark_proto::names::check_topic_name(name)
         .map_err(|error| refuse(FailureCode::InvalidTopicName, error.to_string()))
 }
 
-/// The id of a group.
+/// Validates a group id.
 pub(in crate::api) fn group(id: &str) -> Result<&str, Failure> {
     if id.is_empty() {
         return Err(refuse(FailureCode::InvalidGroupId, "group_id is missing"));
@@ -122,7 +122,7 @@ pub(in crate::api) fn group(id: &str) -> Result<&str, Failure> {
     Ok(id)
 }
 
-/// The value of an enum that this node knows.
+/// Parses an enum value, refusing values that this node does not know.
 pub(in crate::api) fn known<E: TryFrom<i32>>(field: &str, value: i32) -> Result<E, Failure> {
     E::try_from(value).map_err(|_| unsupported(format!("{field}: {value} is not known here")))
 }

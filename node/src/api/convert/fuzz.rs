@@ -1,4 +1,4 @@
-//! Fuzz targets: whatever a client sends, it is read or refused in words, and never panics.
+//! Fuzz targets: any client input is parsed or refused with a message, and never causes a panic.
 
 use bolero::check;
 use prost::Message;
@@ -13,7 +13,7 @@ use crate::broker::groups::coordinator::Actor;
 
 const AT: TopicPartition = TopicPartition { topic: TopicId([7; 16]), partition: PartitionId(3) };
 
-/// Reads a message, and what we make of it.
+/// Decodes a message and runs a conversion on it.
 fn read<M: Message + Default, T>(bytes: &[u8], made: impl Fn(M) -> T) {
     if let Ok(message) = M::decode(bytes) {
         let _ = made(message);
@@ -22,33 +22,33 @@ fn read<M: Message + Default, T>(bytes: &[u8], made: impl Fn(M) -> T) {
 
 #[test]
 fn no_record_and_no_fetch_makes_a_node_panic() {
-    // A clock that is read, and decides nothing.
+    // The clock's value does not affect the outcome.
     let deadline = Instant::now();
     check!().for_each(|bytes: &[u8]| {
-        read(bytes, |it: v1::ProduceRequest| produce::request_timeout(&it));
-        read(bytes, |it| produce::append(it, deadline).map(drop));
-        read(bytes, |it: v1::InitProducerRequest| produce::init_producer(&it));
-        read(bytes, |it: v1::AppendRequest| records::append_head(&it));
-        read(bytes, |it: v1::ProducerRef| records::producer(Some(&it)).map(drop));
-        read(bytes, |it: v1::LogRecord| records::plain(&it, 1).map(drop));
-        read(bytes, |it: v1::FetchRequest| fetch::request_limits(&it).map(drop));
-        read(bytes, |it: v1::FetchControl| fetch::stream_limits(&it).map(drop));
-        read(bytes, |it: v1::FetchPosition| fetch::position(&it).map(drop));
-        read(bytes, |it| fetch::control(it).map(drop));
-        read(bytes, |it: v1::Consistency| fetch::consistency(Some(&it)));
+        read(bytes, |message: v1::ProduceRequest| produce::request_timeout(&message));
+        read(bytes, |batch| produce::append(batch, deadline).map(drop));
+        read(bytes, |message: v1::InitProducerRequest| produce::init_producer(&message));
+        read(bytes, |message: v1::AppendRequest| records::append_head(&message));
+        read(bytes, |message: v1::ProducerRef| records::producer(Some(&message)).map(drop));
+        read(bytes, |message: v1::LogRecord| records::plain(&message, 1).map(drop));
+        read(bytes, |message: v1::FetchRequest| fetch::request_limits(&message).map(drop));
+        read(bytes, |message: v1::FetchControl| fetch::stream_limits(&message).map(drop));
+        read(bytes, |message: v1::FetchPosition| fetch::position(&message).map(drop));
+        read(bytes, |message| fetch::control(message).map(drop));
+        read(bytes, |message: v1::Consistency| fetch::consistency(Some(&message)));
     });
 }
 
 #[test]
 fn no_offset_and_no_member_makes_a_node_panic() {
     check!().for_each(|bytes: &[u8]| {
-        read(bytes, |it: v1::OffsetQuery| offsets::offset_spec(&it).map(drop));
-        read(bytes, |it: v1::CommitOffsetsRequest| offsets::commit_head(&it));
-        read(bytes, |it: v1::CommitOffsetsRequest| {
-            offsets::commit(&it, Vec::new(), Actor::default())
+        read(bytes, |message: v1::OffsetQuery| offsets::offset_spec(&message).map(drop));
+        read(bytes, |message: v1::CommitOffsetsRequest| offsets::commit_head(&message));
+        read(bytes, |message: v1::CommitOffsetsRequest| {
+            offsets::commit(&message, Vec::new(), Actor::default())
         });
-        read(bytes, |it: v1::OffsetCommit| offsets::commit_item(AT, &it).map(drop));
-        read(bytes, |it| groups::update(it, Vec::new(), Actor::default()).map(drop));
+        read(bytes, |message: v1::OffsetCommit| offsets::commit_item(AT, &message).map(drop));
+        read(bytes, |message| groups::update(message, Vec::new(), Actor::default()).map(drop));
     });
 }
 
@@ -57,8 +57,8 @@ fn no_topic_and_no_setting_makes_a_node_panic() {
     let lists = [("cleanup.policy".to_owned(), "delete".to_owned())];
     let topic = Topic { configs: lists.into(), ..orders() };
     check!().for_each(|bytes: &[u8]| {
-        read(bytes, |it| topics::new_topic(it).map(drop));
-        read(bytes, |it: v1::ConfigChange| topics::config_op(&it, &topic));
+        read(bytes, |new| topics::new_topic(new).map(drop));
+        read(bytes, |wanted: v1::ConfigChange| topics::config_op(&wanted, &topic));
         if let Ok(text) = std::str::from_utf8(bytes) {
             let _ = topics::page_after(text);
             let _ = topics::config_entries(&topic, &[text.to_owned()]);

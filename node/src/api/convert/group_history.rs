@@ -1,4 +1,4 @@
-//! Groups as operators see them, their events and their ledger, for the wire.
+//! Converts group descriptions, events and ledger entries to wire messages.
 
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
@@ -11,7 +11,7 @@ use crate::broker::groups::coordinator::{
     LedgerFact, MemberState, PartitionLag,
 };
 
-/// The name of a topic, where it is known still.
+/// Looks up the name of a topic, if it is still known.
 pub(in crate::api) type NameOf<'a> = &'a dyn Fn(TopicPartition) -> String;
 
 fn location(at: TopicPartition, name_of: NameOf<'_>) -> v1::PartitionRef {
@@ -60,7 +60,7 @@ pub(in crate::api) fn description(
     }
 }
 
-/// A group that cannot be described.
+/// Builds the entry for a group that could not be described.
 pub(in crate::api) fn undescribed(group: String, failure: Failure) -> v1::GroupDescription {
     let failure = Some(failure.into());
     v1::GroupDescription { group_id: group, failure, ..v1::GroupDescription::default() }
@@ -186,7 +186,7 @@ fn change_kind(kind: ChangeKind) -> v1::OffsetChangeKind {
     }
 }
 
-/// How far a group is behind, or why that is not known.
+/// Converts a group's lag, or the failure to measure it, to its wire form.
 pub(in crate::api) fn group_lag(
     name: &str,
     lag: Result<GroupLag, Failure>,
@@ -203,10 +203,10 @@ pub(in crate::api) fn group_lag(
     v1::GroupLag {
         group_id: lag.group.clone(),
         state: phase(lag.phase).into(),
-        records: known(|it| it.records).sum(),
-        behind_ms: known(|it| it.behind_ms).max().unwrap_or_default(),
+        records: known(|partition| partition.records).sum(),
+        behind_ms: known(|partition| partition.behind_ms).max().unwrap_or_default(),
         measured_time_ms: lag.measured_ms,
-        partitions: lag.partitions.into_iter().map(|it| partition_lag(it, name_of)).collect(),
+        partitions: lag.partitions.into_iter().map(|lag| partition_lag(lag, name_of)).collect(),
         failure: None,
     }
 }
@@ -231,7 +231,7 @@ fn partition_lag(it: PartitionLag, name_of: NameOf<'_>) -> v1::PartitionLag {
     }
 }
 
-/// The number after which a page of history begins.
+/// Parses a page token into the first sequence number of a history page.
 pub(in crate::api) fn number_after(token: &str) -> Result<u64, Failure> {
     let after = crate::api::convert::topics::page_after(token)?;
     if after.is_empty() {

@@ -1,4 +1,4 @@
-//! Groups: messages of members from the wire, and what members and operators are told back.
+//! Group conversions: parses member messages and builds responses for members and operators.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -18,17 +18,17 @@ use crate::broker::groups::coordinator::{
 };
 use crate::state::command::OffsetCommit;
 
-/// Topics that one member may name.
+/// Maximum number of topics in a subscription.
 const MAX_NAMES: usize = 10_000;
-/// Partitions that one member may hold.
+/// Maximum number of partitions that one member may own.
 const MAX_OWNED: usize = 100_000;
-/// Longest pattern, bytes.
+/// Maximum length of a pattern, in bytes.
 const MAX_PATTERN: usize = 4_096;
 const DEFAULT_SESSION_MS: i32 = 45_000;
 const DEFAULT_PROCESSING_MS: i32 = 300_000;
 const DEFAULT_DRAIN_MS: i32 = 30_000;
 
-/// A time limit, where 0 stands for its default.
+/// Parses a timeout where 0 selects the default.
 fn limit(field: &str, ms: i32, default: i32, legal: RangeInclusive<i32>) -> Result<i32, Failure> {
     match ms {
         0 => Ok(default),
@@ -84,7 +84,7 @@ fn id(field: &str, id: &str) -> Result<(), Failure> {
     }
 }
 
-/// A member's message. Its final offsets are read by the caller, who looks their topics up.
+/// Parses a member's message. The caller parses the final offsets, which need topic lookups.
 pub(in crate::api) fn update(
     given: v1::MemberUpdate,
     final_offsets: Vec<OffsetCommit>,
@@ -108,7 +108,7 @@ pub(in crate::api) fn update(
     }
     let limits_given =
         [given.session_timeout_ms, given.processing_timeout_ms, given.drain_timeout_ms];
-    let speaks_of_limits = joins || limits_given.iter().any(|it| *it != 0);
+    let speaks_of_limits = joins || limits_given.iter().any(|ms| *ms != 0);
     let limits = limits(&given)?;
     sizes(&given)?;
     Ok(MemberUpdate {
@@ -131,7 +131,7 @@ pub(in crate::api) fn update(
     })
 }
 
-/// What would be kept, or looked through, at any length.
+/// Bounds the fields that would otherwise be stored or scanned at any length.
 fn sizes(given: &v1::MemberUpdate) -> Result<(), Failure> {
     if given.rack.as_ref().is_some_and(|rack| rack.len() > MAX_ID) {
         return Err(invalid("rack", "at most 1024 bytes"));
@@ -142,7 +142,7 @@ fn sizes(given: &v1::MemberUpdate) -> Result<(), Failure> {
     if given.message_number < 0 {
         return Err(invalid("message_number", "0 or more"));
     }
-    let owned = given.owned.as_ref().map_or(0, |it| it.partitions.len());
+    let owned = given.owned.as_ref().map_or(0, |owned| owned.partitions.len());
     if owned > MAX_OWNED {
         return Err(too_large("partitions that a member owns", MAX_OWNED));
     }
@@ -154,17 +154,17 @@ fn sizes(given: &v1::MemberUpdate) -> Result<(), Failure> {
 
 fn owned(given: &v1::Owned) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
     let each = given.partitions.iter();
-    each.map(|it| Ok((by_id(&it.topic_id, it.partition)?, it.fencing_epoch))).collect()
+    each.map(|held| Ok((by_id(&held.topic_id, held.partition)?, held.fencing_epoch))).collect()
 }
 
-/// What a member is told: in answer to a message, with the outcome of each of its final offsets, or
-/// (`answers` is 0) pushed.
+/// Builds an update for a member: either a response, with the outcome of each final offset, or a
+/// push (`answers` is 0).
 pub(in crate::api) fn reported(
     reported: &MemberAssignment,
     final_offsets: Vec<(v1::OffsetCommit, Result<(), Failure>)>,
     answers: i64,
 ) -> v1::CoordinatorUpdate {
-    let revoked = reported.assigned.iter().filter_map(|it| Some(revoke(it, it.revoked?)));
+    let revoked = reported.assigned.iter().filter_map(|held| Some(revoke(held, held.revoked?)));
     let revoke = revoked.collect();
     let outcomes = final_offsets.into_iter().map(|(item, outcome)| v1::OffsetResult {
         topic: item.topic,
@@ -188,7 +188,7 @@ pub(in crate::api) fn reported(
     }
 }
 
-/// A member's message was refused, or (`answers` is 0) the member itself.
+/// Builds the refusal of a member's message, or of the member itself if `answers` is 0.
 pub(in crate::api) fn refused(failure: Failure, answers: i64) -> v1::CoordinatorUpdate {
     let failure = Some(failure.into());
     v1::CoordinatorUpdate { failure, answers, ..v1::CoordinatorUpdate::default() }
@@ -254,8 +254,7 @@ pub(in crate::api) fn phase(phase: GroupPhase) -> v1::GroupState {
     }
 }
 
-/// Where a reset puts a partition that may lie between `start` and `end`; and what had to be
-/// changed for that.
+/// Clamps a reset offset to `start..=end`. Also returns a note on the adjustment, if any.
 pub(in crate::api) fn inside(offset: i64, start: i64, end: i64) -> (i64, String) {
     if offset < start {
         (start, format!("{offset} is before the log: it starts at {start}"))
@@ -266,7 +265,7 @@ pub(in crate::api) fn inside(offset: i64, start: i64, end: i64) -> (i64, String)
     }
 }
 
-/// What a move means in records, as far as the log still has them.
+/// Describes an offset move, counting the replayed and skipped records that are still in the log.
 pub(in crate::api) fn offset_move(
     topic: &Topic,
     at: TopicPartition,

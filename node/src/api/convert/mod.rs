@@ -1,6 +1,6 @@
-//! From the wire to domain types and back, by topic: the only place where a malformed request is
-//! refused. A field that is missing, negative, of the wrong length or unknown is named in the
-//! failure. Pure functions; nothing panics on any input.
+//! Conversions between wire and domain types, one module per subject: the only place where a
+//! malformed request is refused. The failure names the field that is missing, negative, of the
+//! wrong length or unknown. Pure functions; nothing panics on any input.
 
 pub(super) mod cluster;
 pub(super) mod fetch;

@@ -1,4 +1,4 @@
-//! Offsets of partitions and of groups: queries and commits from the wire, and what is stored back.
+//! Offset conversions: parses queries and commits, and builds responses from stored offsets.
 
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
@@ -11,19 +11,19 @@ use crate::api::refusal::{invalid, missing, refuse, too_large, unsupported};
 use crate::state::command::{CommitOffsets, Committer, OffsetCommit};
 use crate::state::groups::Actor;
 
-/// Partitions of one commit.
+/// Maximum number of partitions per commit.
 pub(in crate::api) const MAX_PARTITIONS: usize = 10_000;
 /// Longest metadata of a committed offset, UTF-16 units, as Kafka counts.
 pub(in crate::api) const MAX_METADATA: usize = 4_096;
 
-/// Highest `commit_seq` in line: whoever comes next still has room above. Our client's, a time, are
-/// below it for 70 years.
+/// Maximum `commit_seq` with `commit_seq_in_line`, which leaves room for later committers. Our
+/// client uses a timestamp, which stays below this for 70 years.
 const HIGHEST_IN_LINE: i64 = 1 << 62;
 
-/// Longest note, bytes: it is kept in the history of the group.
+/// Maximum length of a note, in bytes. Notes are stored in the group's history.
 pub(in crate::api) const MAX_NOTE: usize = 1_024;
 
-/// Which offset is asked for.
+/// Parses the kind of offset that a query asks for.
 pub(in crate::api) fn offset_spec(query: &v1::OffsetQuery) -> Result<OffsetSpec, Failure> {
     let _: v1::Isolation = known("isolation", query.isolation)?;
     match known("spec", query.spec)? {
@@ -37,7 +37,7 @@ pub(in crate::api) fn offset_spec(query: &v1::OffsetQuery) -> Result<OffsetSpec,
     }
 }
 
-/// What concerns a whole commit.
+/// Validates the request-level fields of a commit.
 pub(in crate::api) fn commit_head(request: &v1::CommitOffsetsRequest) -> Result<(), Failure> {
     group(&request.group_id)?;
     if request.offsets.len() > MAX_PARTITIONS {
@@ -63,7 +63,7 @@ pub(in crate::api) fn commit_head(request: &v1::CommitOffsetsRequest) -> Result<
     }
 }
 
-/// One position to commit.
+/// Parses the commit of one partition.
 pub(in crate::api) fn commit_item(
     at: TopicPartition,
     given: &v1::OffsetCommit,
@@ -85,7 +85,7 @@ pub(in crate::api) fn commit_item(
     })
 }
 
-/// The whole commit. The time is set by the layer below.
+/// Builds the commit command. The layer below sets the time.
 pub(in crate::api) fn commit(
     request: &v1::CommitOffsetsRequest,
     items: Vec<OffsetCommit>,
@@ -110,7 +110,7 @@ pub(in crate::api) fn commit(
     }
 }
 
-/// A committed offset.
+/// Converts a committed offset to its wire form.
 pub(in crate::api) fn committed(name: String, stored: GroupCommit) -> v1::CommittedOffset {
     v1::CommittedOffset {
         topic: Some(v1::TopicRef { name, topic_id: id_bytes(stored.at.topic) }),
@@ -125,7 +125,7 @@ pub(in crate::api) fn committed(name: String, stored: GroupCommit) -> v1::Commit
     }
 }
 
-/// … as another node tells it.
+/// Parses a committed offset from another node's response.
 pub(in crate::api) fn group_commit(told: v1::CommittedOffset) -> Result<GroupCommit, Failure> {
     if let Some(failure) = told.failure {
         return Err(refuse(failure.code(), failure.message));

@@ -1,4 +1,4 @@
-//! Produce: from the wire to batches to append, and receipts back.
+//! Produce conversions: parses batches to append and builds receipts.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,17 +12,16 @@ use super::fields::{by_id, count, known, optional, timeout};
 use crate::api::logs::{Append, AppendReceipt};
 use crate::api::refusal::{invalid, missing, refuse, too_large, unsupported};
 
-/// Batches of one request.
+/// Maximum number of batches per request.
 pub(in crate::api) const MAX_BATCHES: usize = 4_096;
-/// Bytes of one request.
+/// Maximum bytes per request.
 pub(in crate::api) const MAX_REQUEST_BYTES: usize = 32 << 20;
 /// The longest a batch may wait for its outcome.
 pub(in crate::api) const MAX_TIMEOUT: Duration = Duration::from_secs(300);
-/// How long it waits when the request does not say.
+/// The timeout of a request that specifies none.
 pub(in crate::api) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Checks what concerns the whole message. Returns how long its batches may take from its arrival
-/// on.
+/// Validates the request-level fields. Returns the timeout of its batches, counted from arrival.
 pub(in crate::api) fn request_timeout(request: &v1::ProduceRequest) -> Result<Duration, Failure> {
     if request.batches.len() > MAX_BATCHES {
         return Err(too_large("batches of a request", MAX_BATCHES));
@@ -36,7 +35,7 @@ pub(in crate::api) fn request_timeout(request: &v1::ProduceRequest) -> Result<Du
     Ok(own.unwrap_or(DEFAULT_TIMEOUT))
 }
 
-/// Everything below a synced quorum is raised to it; what is above is not built.
+/// Validates the durability. Levels below quorum fsync are raised to it; higher ones are refused.
 pub(in crate::api) fn durability(asked: i32) -> Result<(), Failure> {
     match known("durability", asked)? {
         v1::Durability::AllFsync => Err(unsupported("durability: ALL_FSYNC is not built")),
@@ -44,7 +43,7 @@ pub(in crate::api) fn durability(asked: i32) -> Result<(), Failure> {
     }
 }
 
-/// A batch to append.
+/// Parses a batch to append.
 pub(in crate::api) fn append(
     batch: v1::ProduceBatch,
     deadline: Instant,
@@ -65,18 +64,18 @@ pub(in crate::api) fn append(
     })
 }
 
-/// The partitions of a message of which a batch was refused: later ones must not overtake it.
+/// Tracks the partitions with a refused batch in one message, so later batches cannot overtake it.
 #[derive(Debug, Default)]
 pub(in crate::api) struct PartitionOrder {
     refused: BTreeSet<TopicPartition>,
 }
 
-/// A batch of a message that was handed over, or refused at once.
+/// A batch that was either submitted or refused immediately.
 #[derive(Debug)]
 pub(in crate::api) struct Admitted<T> {
-    /// Whose order its receipt keeps; `None`: it named no partition.
+    /// The partition that orders the receipt; `None` if the batch named no valid partition.
     pub(in crate::api) partition: Option<TopicPartition>,
-    /// What `take` gave, or why it was refused.
+    /// The result of `take`, or the reason for the refusal.
     pub(in crate::api) taken: Result<T, Failure>,
 }
 
@@ -102,7 +101,7 @@ impl PartitionOrder {
     }
 }
 
-/// The receipt of a batch, under its tag.
+/// Builds the receipt for the batch with this tag.
 pub(in crate::api) fn receipt(
     tag: i64,
     outcome: Result<AppendReceipt, Failure>,
@@ -134,12 +133,12 @@ pub(in crate::api) fn receipt(
     }
 }
 
-/// The receipt of a batch that was not appended, or of which that is not known.
+/// Builds the receipt for a batch that failed or whose outcome is unknown.
 pub(in crate::api) fn refused_receipt(tag: i64, failure: Failure) -> v1::BatchReceipt {
     v1::BatchReceipt { tag, failure: Some(failure.into()), ..v1::BatchReceipt::default() }
 }
 
-/// A producer to raise, or `None` for a new one.
+/// Parses the producer whose epoch to bump; `None` requests a new producer.
 pub(in crate::api) fn init_producer(
     request: &v1::InitProducerRequest,
 ) -> Result<Option<(i64, i16)>, Failure> {

@@ -1,4 +1,4 @@
-//! Plain records: from the wire to a batch's records, and back.
+//! Converts plain records between wire messages and batch records.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +11,12 @@ use waymark_proto::v1;
 use super::fields::{count, known, optional};
 use crate::api::refusal::{invalid, missing, refuse, too_large};
 
-/// Records of one append, and of one read.
+/// Maximum number of records per append and per read.
 pub(in crate::api) const MAX_RECORDS: usize = 10_000;
-/// Bytes of keys, values and headers of one append.
+/// Maximum bytes of keys, values and headers per append.
 const MAX_BYTES: usize = 4 << 20;
 
-/// The codec that is asked for.
+/// Parses the requested codec.
 pub(in crate::api) fn compression(asked: i32) -> Result<Compression, Failure> {
     Ok(match known("compression", asked)? {
         v1::Compression::Unspecified | v1::Compression::None => Compression::None,
@@ -27,7 +27,7 @@ pub(in crate::api) fn compression(asked: i32) -> Result<Compression, Failure> {
     })
 }
 
-/// Checks what concerns the whole append.
+/// Validates the request-level fields of an append.
 pub(in crate::api) fn append_head(request: &v1::AppendRequest) -> Result<(), Failure> {
     if request.records.is_empty() {
         return Err(missing("records"));
@@ -56,7 +56,7 @@ fn size(record: &v1::LogRecord) -> usize {
     length(&record.key) + length(&record.value) + headers
 }
 
-/// Who appends.
+/// Parses the producer's id, epoch and base sequence, if given.
 pub(in crate::api) fn producer(
     given: Option<&v1::ProducerRef>,
 ) -> Result<Option<ProducerStamp>, Failure> {
@@ -70,7 +70,7 @@ pub(in crate::api) fn producer(
     }))
 }
 
-/// Positions of the records of each partition, in the order of each partition's first record.
+/// Groups record indexes by partition, in the order of each partition's first record.
 pub(in crate::api) fn by_partition(
     records: &[v1::LogRecord],
     given: Option<i32>,
@@ -94,7 +94,7 @@ pub(in crate::api) fn by_partition(
     groups
 }
 
-/// A record for a batch.
+/// Converts a wire record to a batch record.
 pub(in crate::api) fn plain(record: &v1::LogRecord, now_ms: i64) -> Result<PlainRecord, Failure> {
     let headers = record.headers.iter();
     let headers = headers.map(|header| (Bytes::from(header.key.clone()), header.value.clone()));
@@ -107,8 +107,8 @@ pub(in crate::api) fn plain(record: &v1::LogRecord, now_ms: i64) -> Result<Plain
     })
 }
 
-/// A record that was read. Header keys that are not UTF-8 are mended, because protobuf would refuse
-/// the whole message.
+/// Converts a stored record to its wire form. Invalid UTF-8 in header keys is replaced, because
+/// protobuf would refuse the whole message.
 pub(in crate::api) fn log_record(record: PlainRecord) -> v1::LogRecord {
     let headers = record
         .headers
@@ -123,20 +123,21 @@ pub(in crate::api) fn log_record(record: PlainRecord) -> v1::LogRecord {
     }
 }
 
-/// Stored batches are checked when they come, but their inner records are the producer's word.
+/// Returns the failure for an undecodable stored batch. Batches are validated on arrival, but the
+/// producer is trusted for the records inside.
 pub(in crate::api) fn unreadable(error: &BadBatch) -> Failure {
     refuse(FailureCode::CorruptBatch, format!("the stored batch cannot be decoded: {error}"))
 }
 
-/// How much of a read is returned.
+/// Limits on the result of one read.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::api) struct Page {
     pub(in crate::api) records: usize,
     pub(in crate::api) bytes: usize,
 }
 
-/// The records from `offset` on that fit, and where to go on: behind the last of them, or `next` if
-/// all fit.
+/// Returns the records from `offset` on that fit the page, and the offset to continue from: after
+/// the last returned record, or `next` if all fit.
 pub(in crate::api) fn page(
     records: Vec<PlainRecord>,
     offset: i64,

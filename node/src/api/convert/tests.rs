@@ -1,4 +1,4 @@
-//! Messages with any numbers and bytes in them: reading one ends with a value or a failure.
+//! Property tests: parsing a message with arbitrary numbers and bytes gives a value or a failure.
 
 use bytes::Bytes;
 use proptest::prelude::*;

@@ -1,4 +1,4 @@
-//! Topics: new topics, settings and pages from the wire, and topics back.
+//! Topic conversions: parses new topics, settings and page tokens, and builds topic responses.
 
 use std::time::Duration;
 
@@ -17,10 +17,10 @@ use crate::state::topic_config::{TOPIC_KEYS, TopicKey, ValueKind};
 pub(in crate::api) const MAX_TIMEOUT: Duration = Duration::from_secs(300);
 const PAGE: usize = 1_000;
 const MAX_PAGE: usize = 10_000;
-/// Tokens name the last key; the prefix is their version.
+/// The version prefix of a page token. The last key of the previous page follows it.
 const TOKEN: &str = "1:";
 
-/// A topic to create.
+/// Parses a topic to create.
 pub(in crate::api) fn new_topic(given: v1::NewTopic) -> Result<NewTopic, Failure> {
     topic_name(&given.name)?;
     let id = match given.topic_id.is_empty() {
@@ -51,13 +51,13 @@ fn at_least_1(field: &str, value: Option<i32>, code: FailureCode) -> Result<Opti
     }
 }
 
-/// The new total of partitions.
+/// Parses the new total number of partitions.
 pub(in crate::api) fn total(value: Option<i32>) -> Result<i32, Failure> {
     let total = at_least_1("total", Some(count("total", value)?), FailureCode::InvalidPartitions)?;
     total.ok_or_else(|| missing("total"))
 }
 
-/// What a change of settings makes of what is set now. Lists keep their order.
+/// Returns the key and new value that a config change produces. Lists keep their order.
 pub(in crate::api) fn config_op(
     change: &v1::ConfigChange,
     topic: &Topic,
@@ -89,7 +89,7 @@ pub(in crate::api) fn config_op(
     Ok((change.key.clone(), value))
 }
 
-/// A topic's settings: all, or those asked for.
+/// Returns the requested settings of a topic, or all of them if `keys` is empty.
 pub(in crate::api) fn config_entries(
     topic: &Topic,
     keys: &[String],
@@ -125,7 +125,7 @@ fn config_entry(topic: &Topic, key: &TopicKey) -> v1::ConfigEntry {
     }
 }
 
-/// How many items a page holds.
+/// Parses the requested page size.
 pub(in crate::api) fn page_size(asked: i32) -> Result<usize, Failure> {
     match or_default("page_size", asked, PAGE)? {
         size if size <= MAX_PAGE => Ok(size),
@@ -141,8 +141,8 @@ pub(in crate::api) fn page_after(token: &str) -> Result<&str, Failure> {
     token.strip_prefix(TOKEN).ok_or_else(|| invalid("page_token", "what an earlier answer gave"))
 }
 
-/// Cuts a page off. Returns the token of the next one, which begins after the key of the last item
-/// here; empty: there is none.
+/// Truncates `items` to one page. Returns the token of the next page, which begins after the last
+/// key kept, or an empty string if there is none.
 pub(in crate::api) fn cut_page<T, K: std::fmt::Display>(
     items: &mut Vec<T>,
     size: usize,
@@ -163,12 +163,12 @@ pub(in crate::api) fn id_bytes(id: TopicId) -> Bytes {
     Bytes::copy_from_slice(&id.0)
 }
 
-/// A topic with both of its names.
+/// Returns a reference with both the topic's name and its id.
 pub(in crate::api) fn topic_ref(topic: &Topic) -> v1::TopicRef {
     v1::TopicRef { name: topic.name.clone(), topic_id: id_bytes(topic.id) }
 }
 
-/// What became of a change; a refused one is named as its caller named it.
+/// Builds the result of a topic change. A failure echoes the caller's topic reference.
 pub(in crate::api) fn topic_result(
     named: v1::TopicRef,
     outcome: Result<Topic, Failure>,
@@ -191,7 +191,7 @@ pub(in crate::api) fn topic_result(
     }
 }
 
-/// Where a partition lives and, if its leader told, where it stands.
+/// Describes a partition's replicas and, if its leader reported them, its offsets and size.
 pub(in crate::api) fn partition_description(
     location: PartitionLocation,
     stand: Option<PartitionStatus>,
@@ -212,7 +212,7 @@ pub(in crate::api) fn partition_description(
     }
 }
 
-/// Where a partition lives.
+/// Converts a partition's leader and replicas to their wire form.
 pub(in crate::api) fn partition_metadata(location: PartitionLocation) -> v1::PartitionMetadata {
     let numbers = |nodes: Vec<_>| nodes.into_iter().map(node_number).collect();
     v1::PartitionMetadata {

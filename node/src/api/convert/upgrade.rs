@@ -1,4 +1,4 @@
-//! The programs of the nodes and the features of the cluster, to the wire.
+//! Converts node versions and cluster features to wire messages.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use crate::api::admin::{Program, Programs};
 use crate::api::convert::cluster::node_number;
 use crate::state::{Feature, Features};
 
-/// What each node runs, and what the cluster can and could do.
+/// Describes each node's version, and the cluster's active and supported features.
 pub(in crate::api) fn described(
     programs: Programs,
     active: Features,
@@ -16,12 +16,12 @@ pub(in crate::api) fn described(
     let known = programs.iter().filter_map(|(_, program)| Some(&program.as_ref().ok()?.features));
     let mut names: BTreeSet<String> = known.flatten().cloned().collect();
     names.extend(active.names());
-    let is_active = |name: &str| Feature::named(name).is_some_and(|it| active.contains(it));
+    let is_active = |name: &str| Feature::named(name).is_some_and(|known| active.contains(known));
     let feature = |name: String| v1::ClusterFeature {
-        summary: Feature::named(&name).map(|it| it.summary().to_owned()).unwrap_or_default(),
-        supported: programs
-            .iter()
-            .all(|(_, program)| program.as_ref().is_ok_and(|it| it.features.contains(&name))),
+        summary: Feature::named(&name).map(|known| known.summary().to_owned()).unwrap_or_default(),
+        supported: programs.iter().all(|(_, program)| {
+            program.as_ref().is_ok_and(|program| program.features.contains(&name))
+        }),
         active: is_active(&name),
         name,
     };
@@ -58,7 +58,7 @@ mod tests {
         };
         let judged = |second| {
             let programs = vec![(NodeId(1), program(Features::all())), (NodeId(2), second)];
-            described(programs, Features::NONE).features.iter().all(|it| it.supported)
+            described(programs, Features::NONE).features.iter().all(|feature| feature.supported)
         };
         assert!(judged(program(Features::all())));
         assert!(!judged(program(Features::NONE)));

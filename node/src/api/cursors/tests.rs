@@ -1,4 +1,4 @@
-//! The cursors against a client that keeps its own books.
+//! Tests the cursors against a model client that does its own accounting.
 
 use std::collections::BTreeSet;
 
@@ -156,7 +156,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 1..200)
 }
 
-/// What a client knows: what it granted, what it got, and which cursors may still speak.
+/// The client's view: credit granted, bytes received, and the cursors that may still send data.
 #[derive(Debug, Default)]
 struct Books {
     used: Vec<i32>,

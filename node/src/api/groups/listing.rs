@@ -1,5 +1,5 @@
-//! Lists: groups of all nodes, the events and the ledger of one group, page by page. Owns how pages
-//! are cut.
+//! Paginated listings: the groups of all nodes, and the events and ledger of one group. Owns the
+//! pagination.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ use super::super::fan_out::ask_every_node;
 use super::super::refusal::refuse;
 
 impl Api {
-    /// The groups that all nodes coordinate, or this one alone where another node asks.
+    /// Lists the groups of all nodes, or only this node's if the request was forwarded.
     pub(super) async fn listed(
         &self,
         call: &CallContext,
@@ -32,13 +32,13 @@ impl Api {
             Ok(*state)
         });
         let states = states.collect::<Result<BTreeSet<i32>, Failure>>()?;
-        let wanted = |it: &v1::GroupSummary| {
-            *it.group_id > *after
-                && pattern.is_match(&it.group_id)
-                && (states.is_empty() || states.contains(&it.state))
+        let wanted = |group: &v1::GroupSummary| {
+            *group.group_id > *after
+                && pattern.is_match(&group.group_id)
+                && (states.is_empty() || states.contains(&group.state))
         };
         let own = self.groups().led();
-        let own = own.iter().map(|it| summary(it, self.node_view(it)));
+        let own = own.iter().map(|group| summary(group, self.node_view(group)));
         let mut groups: Vec<v1::GroupSummary> = own.filter(wanted).collect();
         let (mut silent_nodes, mut others_go_on) = (Vec::new(), false);
         if call.may_hop() {
@@ -113,14 +113,14 @@ impl Api {
     }
 }
 
-/// Makes one page of those of all nodes; the token of the next one, or nothing.
+/// Merges the pages of all nodes into one. Returns the next page's token, empty if there is none.
 fn one_page(groups: &mut Vec<v1::GroupSummary>, size: usize, others_go_on: bool) -> String {
     groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
-    // While a group's coordinator changes, two nodes may tell of it.
+    // While a group's coordinator changes, two nodes may report the group.
     groups.dedup_by(|a, b| a.group_id == b.group_id);
-    let next = cut_page(groups, size, |it| it.group_id.clone());
-    // A node that has more has given a whole page, so nothing of it is left out before the last one
-    // here.
+    let next = cut_page(groups, size, |group| group.group_id.clone());
+    // A node with more groups has returned a full page, so none of its groups before our last entry
+    // is missing.
     let last = groups.last().filter(|_| next.is_empty() && others_go_on);
     last.map_or(next, |last| page_token(&last.group_id))
 }

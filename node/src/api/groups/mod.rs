@@ -1,6 +1,6 @@
-//! The group service: members at their coordinator, operators anywhere. Owns the way of a call to
-//! the node that coordinates, and lists that no single node knows. What a message means for the
-//! group is decided below.
+//! The group service. Members call their coordinator; operators may call any node. Owns routing to
+//! the coordinator, and listings that span nodes. The layers below decide a message's effect on the
+//! group.
 
 mod listing;
 mod reset;
@@ -155,7 +155,7 @@ impl GroupService for Api {
             let (page_size, page_token) = (request.page_size, request.page_token);
             let page = v1::ListGroupsRequest { page_size, page_token, ..Default::default() };
             let listed = self.listed(&call, page).await.map_err(self.refused(&call))?;
-            (listed.groups.into_iter().map(|it| it.group_id).collect(), listed.next_page_token)
+            (listed.groups.into_iter().map(|row| row.group_id).collect(), listed.next_page_token)
         } else {
             bounded(request.group_ids.len())?;
             (request.group_ids, String::new())
@@ -179,7 +179,7 @@ impl Api {
         &self.parts.groups
     }
 
-    /// A member's message, and its answer.
+    /// Handles a member's message and returns the response.
     async fn updated(
         &self,
         call: &CallContext,
@@ -187,7 +187,7 @@ impl Api {
     ) -> Result<v1::CoordinatorUpdate, Failure> {
         let (given, number) = (message.final_offsets.clone(), message.message_number);
         let topics = self.topics_of(given.iter().map(|item| item.topic.as_ref())).await;
-        // A topic that is gone refuses its own offset, not the member's whole message.
+        // A deleted topic fails only its own offset, not the member's whole message.
         let read = given.iter().map(|item| {
             let (_, at) = topics.partition(item.topic.as_ref(), item.partition)?;
             commit_item(at, item)
@@ -198,7 +198,7 @@ impl Api {
         let update = update(message, good, actor)?;
         let mut answer = self.groups().update(update, call.deadline).await?;
         let mut stored = std::mem::take(&mut answer.final_offsets).into_iter();
-        let outcomes = read.into_iter().map(|it| match it {
+        let outcomes = read.into_iter().map(|parsed| match parsed {
             Ok(_) => stored.next().unwrap_or(Ok(())),
             Err(failure) => Err(failure),
         });
@@ -260,9 +260,9 @@ impl Api {
         let mut gone: Vec<MemberId> = Vec::new();
         let mut results = Vec::new();
         let meant = |result: &v1::MemberResult| {
-            members.iter().find(|it| match result.instance_id.is_empty() {
-                true => it.member == result.member_id,
-                false => it.instance == result.instance_id,
+            members.iter().find(|state| match result.instance_id.is_empty() {
+                true => state.member == result.member_id,
+                false => state.instance == result.instance_id,
             })
         };
         for mut result in named_members(&request, &members) {
@@ -293,7 +293,7 @@ fn named_members(
 ) -> Vec<v1::MemberResult> {
     let by_id = |id: &str| v1::MemberResult { member_id: id.to_owned(), ..Default::default() };
     if request.all {
-        return members.iter().map(|it| by_id(&it.member)).collect();
+        return members.iter().map(|state| by_id(&state.member)).collect();
     }
     let by_instance =
         |id: &String| v1::MemberResult { instance_id: id.clone(), ..Default::default() };

@@ -1,6 +1,6 @@
-//! Moving a group's offsets: what "earliest", a time or a shift means for each partition is asked
-//! of its leader, then all of it goes into the group's log at once. Owns that arithmetic. An undo
-//! is a reset to where the ledger says things stood.
+//! Resets a group's offsets. Resolves "earliest", a time or a shift with each partition's leader,
+//! then writes all offsets to the group's log atomically. Owns that arithmetic. An undo is a reset
+//! to earlier offsets from the ledger.
 
 use std::collections::BTreeMap;
 
@@ -21,10 +21,10 @@ use super::super::fan_out::ask_other_leaders;
 use super::super::refusal::{invalid, missing, refuse, too_large};
 use crate::broker::groups::coordinator::{ChangeKind, PartitionReset, PastOffset, ResetRequest};
 
-/// Partitions of one reset.
+/// Maximum number of partitions per reset.
 const MAX_PARTITIONS: usize = 10_000;
 
-/// Where one partition goes, before its leader was asked.
+/// The requested position of one partition, before it is resolved with the leader.
 #[derive(Debug, Clone, Copy)]
 enum Aim {
     Earliest,
@@ -32,7 +32,7 @@ enum Aim {
     Offset(i64),
     Time(i64),
     Shift(i64),
-    /// Where the ledger says; `false`: not exactly.
+    /// An offset from the ledger, and whether it is exact.
     Past(Option<i64>, bool),
 }
 
@@ -43,7 +43,7 @@ struct Target {
     aim: Aim,
 }
 
-/// What a partition's leader says of its log.
+/// The offsets that a partition's leader reports for its log.
 struct LogBounds {
     start: i64,
     end: i64,
@@ -118,10 +118,10 @@ impl Api {
         call: &CallContext,
     ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
         let stored = self.admin().fetch_offsets(group, None, call.deadline).await?;
-        Ok(stored.into_iter().map(|it| (it.at, it.offset)).collect())
+        Ok(stored.into_iter().map(|commit| (commit.at, commit.offset)).collect())
     }
 
-    /// Partitions that a target means.
+    /// Expands a target into its partitions.
     async fn target_partitions(
         &self,
         given: &v1::ResetTarget,
@@ -146,7 +146,8 @@ impl Api {
         }
         let mut all: Vec<TopicPartition> = committed.keys().copied().collect();
         if let Ok(described) = self.groups().describe(group, call.deadline).await {
-            let held = described.members.iter().flat_map(|it| &it.assigned).map(|it| it.at);
+            let held =
+                described.members.iter().flat_map(|member| &member.assigned).map(|held| held.at);
             all.extend(held);
         }
         all.sort_unstable();
@@ -216,7 +217,7 @@ impl Api {
         })
     }
 
-    /// What the leaders of the partitions say.
+    /// Fetches the log bounds of each target from its leader.
     async fn logs_of(
         &self,
         call: &CallContext,
@@ -264,7 +265,8 @@ fn query(target: &Target, spec: v1::OffsetSpec, time_ms: Option<i64>) -> v1::Off
 
 fn offset_of(answer: v1::OffsetAnswer) -> Result<Option<i64>, Failure> {
     match answer.failure {
-        // Which node leads is nothing to the caller, who asks again and lets this node find out.
+        // The caller has no use for the partition's leader: it retries, and this node finds the
+        // leader.
         Some(failure) => {
             let code = match failure.code() {
                 FailureCode::NotLeader => FailureCode::NoLeader,
@@ -290,8 +292,8 @@ fn aim(given: &v1::ResetTarget) -> Result<Aim, Failure> {
     })
 }
 
-/// A move as it happened: since it was planned, members may have committed, and the beginning of
-/// the log may be gone.
+/// Describes a move as it was applied. Since it was planned, members may have committed and the log
+/// start may have advanced.
 fn as_moved(
     planned: v1::OffsetMove,
     target: &Target,
@@ -309,7 +311,7 @@ fn as_moved(
     offset_move(&target.topic, target.at, before, after, log_start, adjusted)
 }
 
-/// Where a partition goes, inside of its log.
+/// Resolves a target to an offset within the log, with a note on any adjustment.
 fn target_offset(aim: Aim, before: Option<i64>, log: &LogBounds) -> (Option<i64>, String) {
     let (offset, words) = match aim {
         Aim::Earliest => (log.start, String::new()),
@@ -319,7 +321,7 @@ fn target_offset(aim: Aim, before: Option<i64>, log: &LogBounds) -> (Option<i64>
         Aim::Shift(shift) => {
             inside(before.unwrap_or(log.start).saturating_add(shift), log.start, log.end)
         }
-        // Where it stood is put back as it was, out of range or not: that is what undo means.
+        // An undo restores the old offset exactly, even if it is now out of range.
         Aim::Past(offset, true) => return (offset, String::new()),
         Aim::Past(offset, false) => {
             let words = "commits of that time are folded in the ledger: back to before them";

@@ -1,5 +1,6 @@
-//! One session of a member: its messages in, each answered, and whatever changes for it in between.
-//! Owns what the member was last told, so that only news is sent. The end of a session is no leave.
+//! One member's session: responds to each message and pushes assignment changes in between. Owns
+//! the last assignment sent, so that only changes are pushed. Ending a session does not leave the
+//! group.
 
 use bytes::Bytes;
 use tokio::sync::{mpsc, watch};
@@ -13,7 +14,7 @@ use super::super::call::CallContext;
 use super::super::convert::groups::{refused, reported};
 
 const MESSAGES_WAITING: usize = 4;
-/// Answers no message.
+/// The `answers` value of an update that is not a response.
 const PUSHED: i64 = 0;
 
 type Updates = mpsc::Sender<Result<v1::CoordinatorUpdate, Status>>;
@@ -30,7 +31,7 @@ pub(super) fn open(
     ReceiverStream::new(answers)
 }
 
-/// Who is at the other end, from its first message on.
+/// The member on this session, known from its first message.
 struct SessionMember {
     group: String,
     member: String,
@@ -45,7 +46,7 @@ struct GroupSession {
     last: Option<KnownAssignment>,
 }
 
-/// What the member knows of its partitions: it is told again only when this changes. Committed
+/// The assignment last sent to the member; an update is pushed only when this changes. Committed
 /// offsets and elapsed times are left out, because they change all the time.
 #[derive(PartialEq)]
 struct KnownAssignment {
@@ -56,9 +57,10 @@ struct KnownAssignment {
 
 impl KnownAssignment {
     fn of(answer: &v1::CoordinatorUpdate) -> Self {
-        let held = answer.assignment.iter().flat_map(|it| &it.partitions);
-        let held = held.map(|it| (it.topic_id.clone(), it.partition, it.fencing_epoch));
-        let revoked = answer.revoke.iter().map(|it| (it.topic_id.clone(), it.partition));
+        let held = answer.assignment.iter().flat_map(|assignment| &assignment.partitions);
+        let held = held.map(|held| (held.topic_id.clone(), held.partition, held.fencing_epoch));
+        let revoked =
+            answer.revoke.iter().map(|revoke| (revoke.topic_id.clone(), revoke.partition));
         Self { held: held.collect(), revoked: revoked.collect() }
     }
 }
@@ -75,7 +77,7 @@ impl GroupSession {
                 },
                 () = changed(self.member.as_mut()) => self.push_changes().await,
                 () = out.closed() => false,
-                // The member's next session finds the coordinator of then.
+                // The member finds the new coordinator with its next session.
                 () = draining.cancelled() => false,
             };
             if !goes_on {
@@ -94,7 +96,7 @@ impl GroupSession {
             Ok(answer) => answer,
             Err(failure) => return self.send_failure(failure, number).await,
         };
-        // Only who is a member is known to be connected.
+        // Only an accepted member is marked as connected.
         if let Some(seat) = seat {
             self.leave_seat();
             self.api.groups().connected(&seat.group, &seat.member, true);
@@ -104,7 +106,7 @@ impl GroupSession {
         self.out.send(Ok(answer)).await.is_ok() && !leaves
     }
 
-    /// Something changed in the group: the member is told if that concerns it.
+    /// Pushes the member's assignment if a change in the group has affected it.
     async fn push_changes(&mut self) -> bool {
         let Some(seat) = &self.member else { return true };
         if self.last.is_none() {
@@ -124,8 +126,8 @@ impl GroupSession {
         }
     }
 
-    /// What the member may do about it stands in the failure. Where another node coordinates, this
-    /// session is over.
+    /// Sends a failure, which says how the member can recover. Returns `false` to end the session,
+    /// for example if another node is the coordinator.
     async fn send_failure(&mut self, failure: Failure, answers: i64) -> bool {
         let over = matches!(
             failure.code,
@@ -137,8 +139,8 @@ impl GroupSession {
         self.out.send(Ok(refused(failure, answers))).await.is_ok() && !over
     }
 
-    /// Who speaks, if that is news. Changes are listened for from before the message is taken, so
-    /// that none is missed.
+    /// Returns the sender if it is not yet the session's member. Subscribes to group changes before
+    /// the message is handled, so that none is missed.
     fn new_seat(&self, message: &v1::MemberUpdate) -> Option<SessionMember> {
         let same = self
             .member
@@ -161,7 +163,7 @@ impl GroupSession {
 
 async fn changed(seat: Option<&mut SessionMember>) {
     let Some(seat) = seat else { return std::future::pending().await };
-    // Its sender lives as long as the node.
+    // The channel's sender lives as long as the node.
     if seat.changes.changed().await.is_err() {
         std::future::pending().await
     }

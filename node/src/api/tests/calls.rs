@@ -1,4 +1,4 @@
-//! Tests of what all calls share: an id, a deadline, and refusals that say what to do.
+//! Tests the behaviour that all calls share: request ids, deadlines and actionable refusals.
 
 use std::time::Duration;
 
@@ -71,7 +71,7 @@ async fn details_are_what_grpc_libraries_expect_and_for_the_first_version_what_i
     }
 }
 
-/// What a node says of a topic that cannot confirm its catalog with a quorum.
+/// Requests topic metadata from a node that cannot confirm its catalog; returns the error code.
 async fn asks_a_node_without_a_quorum(level: Option<v1::ConsistencyLevel>) -> Option<Code> {
     let node = TestNetwork::default().serve(1, &[]);
     let topic = v1::TopicRef { name: "orders".to_owned(), topic_id: Bytes::new() };

@@ -1,5 +1,5 @@
-//! Partitions and topics that a test writes: what is led here, how long an append takes, and what
-//! it answers.
+//! Scriptable fake partitions and topics: a test sets the partitions led here, and the delay and
+//! outcome of appends.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -56,11 +56,11 @@ struct FakeLog {
 #[derive(Debug, Default)]
 struct Contents {
     logs: BTreeMap<TopicPartition, FakeLog>,
-    /// Where everything else is led.
+    /// The leader of all partitions not led here.
     elsewhere: Option<LeaderHint>,
-    /// How long each coming append takes; none: no time.
+    /// Delays of the next appends; no delay once empty.
     delays: VecDeque<Duration>,
-    /// What each coming append answers instead of a receipt.
+    /// Failures that the next appends return instead of a receipt.
     refusals: VecDeque<Option<Failure>>,
     committed: Vec<GroupCommit>,
     /// The verdict on each partition of the next commit.
@@ -68,7 +68,7 @@ struct Contents {
     loses_creation: bool,
     /// The topic whose creation had an unknown outcome.
     created: Option<Topic>,
-    /// Another node leads in truth, which this one cannot know.
+    /// Another node has become leader without this one noticing.
     replaced: bool,
     isolated: bool,
     reads: usize,
@@ -110,23 +110,23 @@ impl Fake {
         self.contents.lock().loses_creation = true;
     }
 
-    /// Another node leads, and this one is not told.
+    /// Makes this node a stale leader: another node leads without its knowledge.
     pub(super) fn replace_unnoticed(&self) {
         self.contents.lock().replaced = true;
     }
 
-    /// The other nodes are silent from now on.
+    /// Cuts this node off from the other nodes.
     pub(super) fn isolate(&self) {
         self.contents.lock().isolated = true;
     }
 
-    /// The leadership of a partition goes to the other node.
+    /// Moves the leadership of a partition to the other node.
     pub(super) fn lose(&self, partition: i32) {
         self.contents.lock().logs.remove(&at(partition));
         self.changes.send_modify(|change| *change += 1);
     }
 
-    /// Appends from behind the API.
+    /// Appends a batch directly, bypassing the API.
     pub(super) fn put(&self, partition: i32, batch: &Bytes) {
         self.write(at(partition), batch);
         self.changes.send_modify(|change| *change += 1);
@@ -271,7 +271,7 @@ impl TopicAdmin for Fake {
     async fn topic(&self, named: &NamedTopic) -> Result<Topic, Failure> {
         let created = self.contents.lock().created.clone();
         let topic =
-            created.filter(|it| named.name.as_ref() == Some(&it.name)).unwrap_or_else(orders);
+            created.filter(|topic| named.name.as_ref() == Some(&topic.name)).unwrap_or_else(orders);
         let same_name = named.name.as_ref().is_none_or(|name| *name == topic.name);
         if same_name && named.id.is_none_or(|id| id == topic.id) {
             Ok(topic)
@@ -302,7 +302,7 @@ impl TopicAdmin for Fake {
             contents.created = Some(asked);
             return Err(Failure::new(FailureCode::OutcomeUnknown, "the answer was lost"));
         }
-        match contents.created.as_ref().filter(|it| it.name == asked.name) {
+        match contents.created.as_ref().filter(|topic| topic.name == asked.name) {
             Some(created) if *created == asked => Ok(asked),
             Some(_) => Err(Failure::new(FailureCode::TopicExists, "another id or other settings")),
             None => Ok(Topic { name: asked.name, ..orders() }),

@@ -1,4 +1,4 @@
-//! Groups that a test writes: what each member is told, and what was asked.
+//! A scriptable fake coordinator: a test sets each member's assignment and inspects the requests.
 
 use std::collections::BTreeMap;
 
@@ -17,13 +17,13 @@ use crate::broker::groups::coordinator::{
 
 #[derive(Debug, Default)]
 struct Contents {
-    /// What each member holds, by member.
+    /// The assigned partitions, by member.
     held: BTreeMap<String, Vec<Assigned>>,
     generation: i32,
     sessions: i64,
     callers: Vec<Actor>,
     moves: Vec<PartitionReset>,
-    /// In which generation whoever asked for the last reset saw the group.
+    /// The `seen` generation of the last reset request.
     seen: Option<i32>,
 }
 
@@ -39,7 +39,7 @@ impl FakeGroups {
         Self { node, contents: Mutex::default(), changes: watch::Sender::new(0) }
     }
 
-    /// From now on a member holds this; its session hears of it.
+    /// Sets a member's assignment and notifies its session.
     pub(super) fn give(&self, member: &str, held: Vec<Assigned>) {
         let mut contents = self.contents.lock();
         contents.generation += 1;
@@ -48,7 +48,7 @@ impl FakeGroups {
         self.changes.send_modify(|count| *count += 1);
     }
 
-    /// A member is none any more.
+    /// Removes a member from the group.
     pub(super) fn expel(&self, member: &str) {
         self.contents.lock().held.remove(member);
         self.changes.send_modify(|count| *count += 1);
@@ -164,7 +164,7 @@ impl GroupCoordinator for FakeGroups {
         _: Instant,
     ) -> Result<ResetOutcome, Failure> {
         let before = vec![None; moves.len()];
-        let after = moves.iter().map(|it| it.to).collect();
+        let after = moves.iter().map(|reset| reset.to).collect();
         let mut contents = self.contents.lock();
         (contents.moves, contents.seen) = (moves, order.seen);
         Ok(ResetOutcome { generation: 7, before, after, members: 2 })

@@ -132,7 +132,7 @@ fn reading(add: Vec<v1::CursorAdd>, credit_bytes: i64) -> v1::FetchControl {
     v1::FetchControl { add, credit_bytes, ..v1::FetchControl::default() }
 }
 
-/// A fetch stream and the way to control it.
+/// A fetch stream and the sender of its control messages.
 struct Stream {
     controls: mpsc::Sender<v1::FetchControl>,
     frames: Streaming<v1::FetchFrame>,
@@ -155,7 +155,7 @@ impl Stream {
         self.frames.message().await.expect("a good stream").expect("a frame")
     }
 
-    /// Frames until nothing comes for a second.
+    /// Collects frames until the stream has been idle for a second.
     async fn frames(&mut self) -> Vec<v1::FetchFrame> {
         let mut frames = Vec::new();
         while let Ok(frame) = timeout(Duration::from_secs(1), self.frame()).await {

@@ -1,5 +1,5 @@
-//! Groups over the wire: a session hears what concerns its member and nothing else, lists join what
-//! all nodes know, resets land inside of the log.
+//! Groups over gRPC: a session receives only its own member's changes, listings merge all nodes,
+//! and resets stay within the log.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Kafka's protocol as its clients speak it, frame by frame, over streams in memory.
+//! Tests Kafka's protocol from the client's side, frame by frame, over in-memory streams.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,7 +43,7 @@ use crate::api::kafka::{HostPort, KafkaListener, KafkaParts};
 use crate::broker::groups::coordinator::{Assigned, Reason, Revoked};
 
 const PATIENCE: Duration = Duration::from_secs(60);
-/// One batch of today's format by its header: what is in it is no matter here.
+/// A batch with a header in the current format. Its contents do not matter here.
 const BATCH: [u8; 80] = {
     let mut batch = [0; 80];
     (batch[11], batch[16]) = (68, 2);
@@ -107,7 +107,7 @@ impl Client {
         self.stream.write_all(&whole).await.expect("it listens");
     }
 
-    /// The next answer without its header; `None`: the node has closed the connection.
+    /// Reads the next response's correlation id and remaining bytes; `None` if the node closed.
     async fn next(&mut self) -> Option<(i32, Bytes)> {
         let length = timeout(PATIENCE, self.stream.read_u32()).await.expect("an answer").ok()?;
         let mut frame = vec![0; usize::try_from(length).expect("short")];
@@ -139,7 +139,7 @@ impl Client {
         answer.responses[0].partition_responses[0].clone()
     }
 
-    /// A member of the newer protocol tells what it owns, or nothing; what it hears.
+    /// Sends a KIP-848 heartbeat, optionally with the owned partitions, and returns the response.
     async fn heartbeat(&mut self, epoch: i32, owns: Option<&[i32]>) -> MemberHeard {
         let topic_id = Uuid::from_bytes(at(0).topic.0);
         let owns = owns.map(|partitions| {
@@ -157,9 +157,9 @@ impl Client {
             .with_subscribed_topic_names((epoch == 0).then(|| vec![orders()]))
             .with_topic_partitions(owns);
         let answer = self.call(request, 1).await;
-        let assigned = answer
-            .assignment
-            .map(|it| it.topic_partitions.into_iter().flat_map(|topic| topic.partitions).collect());
+        let assigned = answer.assignment.map(|all| {
+            all.topic_partitions.into_iter().flat_map(|topic| topic.partitions).collect()
+        });
         MemberHeard { error: answer.error_code, epoch: answer.member_epoch, assigned }
     }
 
@@ -185,7 +185,7 @@ impl Client {
     }
 }
 
-/// What a member of the newer protocol hears; no partitions: as before.
+/// A KIP-848 heartbeat response. `assigned` is `None` if the assignment is unchanged.
 #[derive(Debug, PartialEq)]
 struct MemberHeard {
     error: i16,
@@ -418,14 +418,14 @@ async fn a_reader_at_the_end_hears_of_the_next_record_at_once_or_of_nothing_in_t
     let mut client = Client::of_node_leading(&[0]);
     let begun = Instant::now();
     let nothing = client.fetched(fetch(0, 500), 12).await;
-    assert_eq!((nothing.error_code, nothing.records.map(|it| it.len())), (0, Some(0)));
+    assert_eq!((nothing.error_code, nothing.records.map(|bytes| bytes.len())), (0, Some(0)));
     assert_eq!(begun.elapsed(), Duration::from_millis(500));
     client.send(&fetch(0, 60_000), 12).await;
     tokio::time::sleep(Duration::from_millis(100)).await;
     client.fake.put(0, &Bytes::from_static(&BATCH));
     let answer = client.answer::<FetchRequest>(12).await;
     let records = answer.responses[0].partitions[0].records.clone();
-    assert_eq!(records.map(|it| it.len()), Some(BATCH.len()));
+    assert_eq!(records.map(|bytes| bytes.len()), Some(BATCH.len()));
     assert!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
 }
 
@@ -443,8 +443,9 @@ async fn reads_that_cannot_be_served_say_why() {
 #[tokio::test(start_paused = true)]
 async fn a_client_with_a_session_names_partitions_once_and_hears_only_what_is_new() {
     let mut client = Client::of_node_leading(&[0, 1, 2]);
-    let wanted = (0..3)
-        .map(|it| FetchPartition::default().with_partition(it).with_partition_max_bytes(1 << 20));
+    let wanted = (0..3).map(|index| {
+        FetchPartition::default().with_partition(index).with_partition_max_bytes(1 << 20)
+    });
     let topic = FetchTopic::default().with_topic(orders()).with_partitions(wanted.collect());
     let first = fetch(0, 0).with_topics(vec![topic]).with_session_epoch(0);
     let first = client.call(first, 12).await;
@@ -521,7 +522,8 @@ async fn topics_come_in_pages_that_go_on_where_the_last_one_ended() {
         .with_topic_name(next.topic_name)
         .with_partition_index(next.partition_index);
     let last = client.call(ask(Some(cursor)), 0).await;
-    let numbers: Vec<i32> = last.topics[0].partitions.iter().map(|it| it.partition_index).collect();
+    let numbers: Vec<i32> =
+        last.topics[0].partitions.iter().map(|entry| entry.partition_index).collect();
     assert_eq!((numbers, last.next_cursor.is_none()), (vec![2], true));
 }
 
@@ -547,7 +549,7 @@ async fn a_batch_waits_for_room_and_no_later_batch_overtakes_it() {
     client.refuse_appends(&[FailureCode::Overloaded; 2]);
     assert_eq!(client.pipeline(&[0, 1, 2]).await, [0, 0, 0]);
     let stored = client.fake.batches(0).into_iter();
-    let order: Vec<i32> = stored.map(|it| it.slice(field::BASE_SEQUENCE).get_i32()).collect();
+    let order: Vec<i32> = stored.map(|batch| batch.slice(field::BASE_SEQUENCE).get_i32()).collect();
     assert_eq!(order, [0, 1, 2]);
 }
 
@@ -631,7 +633,7 @@ async fn metadata_says_why_it_did_not_create_a_topic() {
         (Some("returns"), none, 0),
     ] {
         let topic = MetadataRequestTopic::default()
-            .with_name(name.map(|it| TopicName(StrBytes::from_static_str(it))))
+            .with_name(name.map(|name| TopicName(StrBytes::from_static_str(name))))
             .with_topic_id(id);
         let request = MetadataRequest::default()
             .with_allow_auto_topic_creation(true)

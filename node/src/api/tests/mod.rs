@@ -1,5 +1,4 @@
-//! The protocols end to end: real gRPC over streams in memory, a paused clock, and partitions that
-//! the test writes.
+//! End-to-end protocol tests: real gRPC over in-memory streams, a paused clock and fake partitions.
 
 mod calls;
 pub(super) mod fake;

@@ -53,7 +53,7 @@ impl Clock for Noon {
     }
 }
 
-/// A node that serves.
+/// A running test node.
 #[derive(Debug, Clone)]
 pub(super) struct Served {
     pub(super) fake: Arc<Fake>,
@@ -64,7 +64,7 @@ pub(super) struct Served {
 }
 
 impl TestNetwork {
-    /// A world whose cluster is not formed yet.
+    /// Returns a network whose cluster is not formed yet.
     pub(super) fn unformed() -> Self {
         Self { unformed: true, ..Self::default() }
     }

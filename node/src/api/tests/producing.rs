@@ -81,7 +81,7 @@ async fn a_batch_that_the_node_does_not_take_stops_what_follows_it_in_its_partit
     assert_eq!(outcomes(&receipts), expected);
 }
 
-/// Sends all of this, half-closes, and reads to the end.
+/// Sends all requests, half-closes, and reads all responses.
 async fn stream_of(
     channel: tonic::transport::Channel,
     requests: Vec<v1::ProduceRequest>,

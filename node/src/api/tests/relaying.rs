@@ -1,4 +1,4 @@
-//! Calls that another node answers: whole, by item, and not at all.
+//! Tests forwarding: of whole calls, of single items, and to nodes that do not respond.
 
 use std::time::Duration;
 
@@ -167,8 +167,8 @@ async fn one_bad_item_of_an_all_or_nothing_commit_stops_the_others() {
     assert_eq!(codes(answer.into_inner().results), [None, Some(invalid)]);
 }
 
-/// How long a caller waits whose record is passed on to a leader that is cut off from the other
-/// nodes, and what it is told.
+/// Appends through a node that forwards to an isolated leader. Returns the elapsed time and the
+/// failure code.
 async fn answer_of_a_leader_that_is_cut_off() -> (Duration, Option<i32>) {
     let world = TestNetwork::default();
     let (one, two) = (world.serve(1, &[]), world.serve(2, &[0]));
