@@ -17,11 +17,16 @@ fn adding(cursors: &[i32], credit: i64) -> Control {
     Control { add, credit, ..Control::default() }
 }
 
+fn opened(numbers: &[i32], credit: i64) -> Cursors {
+    let mut cursors = Cursors::new(10);
+    cursors.apply(adding(numbers, credit));
+    cursors
+}
+
 #[test]
 fn nothing_is_read_without_credit() {
     let _clean = mutants::disabled();
-    let mut cursors = Cursors::new(10);
-    cursors.apply(adding(&[1], 0));
+    let mut cursors = opened(&[1], 0);
     assert_eq!(cursors.take(), None);
     cursors.apply(Control { credit: 5, ..Control::default() });
     assert_eq!(cursors.take().map(|turn| turn.budget), Some(5));
@@ -29,8 +34,7 @@ fn nothing_is_read_without_credit() {
 
 #[test]
 fn turns_go_round() {
-    let mut cursors = Cursors::new(10);
-    cursors.apply(adding(&[1, 2, 3], 1_000));
+    let mut cursors = opened(&[1, 2, 3], 1_000);
     let mut turns = Vec::new();
     for _ in 0..6 {
         let turn = cursors.take().expect("credit and cursors");
@@ -55,8 +59,7 @@ fn a_cursor_is_held_to_the_epoch_it_came_with_until_it_has_read_from_this_log() 
 
 #[test]
 fn a_cursor_that_caught_up_is_read_again_only_when_woken() {
-    let mut cursors = Cursors::new(10);
-    cursors.apply(adding(&[1], 1_000));
+    let mut cursors = opened(&[1], 1_000);
     let turn = cursors.take().expect("its turn");
     assert!(cursors.served(turn.cursor, 0, 0, true));
     assert_eq!(cursors.take(), None);
@@ -66,8 +69,7 @@ fn a_cursor_that_caught_up_is_read_again_only_when_woken() {
 
 #[test]
 fn a_wake_during_the_read_is_not_lost() {
-    let mut cursors = Cursors::new(10);
-    cursors.apply(adding(&[1], 1_000));
+    let mut cursors = opened(&[1], 1_000);
     cursors.take().expect("its turn");
     cursors.wake(1);
     cursors.served(1, 0, 0, true);
@@ -76,8 +78,7 @@ fn a_wake_during_the_read_is_not_lost() {
 
 #[test]
 fn what_was_read_for_a_removed_cursor_is_not_sent() {
-    let mut cursors = Cursors::new(10);
-    cursors.apply(adding(&[1], 1_000));
+    let mut cursors = opened(&[1], 1_000);
     cursors.take().expect("its turn");
     cursors.apply(Control { remove: vec![1], sequence: 7, ..Control::default() });
     assert_eq!(cursors.applied(), 7);
@@ -87,8 +88,7 @@ fn what_was_read_for_a_removed_cursor_is_not_sent() {
 
 #[test]
 fn a_paused_cursor_is_skipped_until_it_is_resumed() {
-    let mut cursors = Cursors::new(10);
-    cursors.apply(adding(&[1, 2], 1_000));
+    let mut cursors = opened(&[1, 2], 1_000);
     cursors.apply(Control { pause: vec![1], ..Control::default() });
     assert_eq!(cursors.take().map(|turn| turn.cursor), Some(2));
     cursors.served(2, 0, 0, true);
@@ -99,8 +99,7 @@ fn a_paused_cursor_is_skipped_until_it_is_resumed() {
 
 #[test]
 fn a_seek_is_one_message() {
-    let mut cursors = Cursors::new(10);
-    cursors.apply(adding(&[1], 1_000));
+    let mut cursors = opened(&[1], 1_000);
     let seek = Control { remove: vec![1], add: vec![(2, Ok(position(50)))], ..Control::default() };
     assert!(cursors.apply(seek).is_empty());
     let turn = cursors.take().expect("its turn");
@@ -109,8 +108,7 @@ fn a_seek_is_one_message() {
 
 #[test]
 fn a_number_used_twice_ends_both_uses() {
-    let mut cursors = Cursors::new(10);
-    cursors.apply(adding(&[1], 1_000));
+    let mut cursors = opened(&[1], 1_000);
     let refused = cursors.apply(adding(&[1], 0));
     assert_eq!(refused.len(), 1);
     assert!(!cursors.open.contains_key(&1));

@@ -303,23 +303,13 @@ fn setting(key: &TopicKey, topic: &Topic, documented: bool) -> DescribeConfigsRe
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
-    use waymark_proto::ids::TopicId;
-
     use super::*;
+    use crate::api::tests::fake::orders;
 
     #[test]
     fn a_list_grows_and_shrinks_by_its_words() {
         let held = ("retention.hold.groups".to_owned(), "a,b".to_owned());
-        let topic = Topic {
-            id: TopicId([1; 16]),
-            name: "orders".to_owned(),
-            partitions: 1,
-            replication: 1,
-            version: 1,
-            configs: BTreeMap::from([held]),
-        };
+        let topic = Topic { configs: [held].into(), ..orders() };
         let changed = |name: &str, change, value: &str| {
             let wanted = ConfigChange { name: name.to_owned(), change, value: value.to_owned() };
             changed_value(&topic, &wanted)

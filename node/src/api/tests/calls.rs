@@ -10,9 +10,8 @@ use waymark_proto::v1::produce_service_client::ProduceServiceClient;
 use waymark_proto::v1::topic_service_client::TopicServiceClient;
 use waymark_proto::{rpc_status, v1};
 
-use super::fake::TOPIC;
 use super::network::{CLUSTER, TestNetwork};
-use super::{clean, code_of};
+use super::{clean, code_of, producing};
 use crate::api::forwarding::Whole;
 
 #[tokio::test(start_paused = true)]
@@ -119,13 +118,7 @@ async fn a_leader_without_followers_tells_who_leads_only_those_who_have_time() {
 async fn an_append_that_takes_too_long_is_unknown_before_the_caller_gives_up() {
     let node = TestNetwork::default().serve(1, &[0]);
     node.fake.delay_appends(&[60_000]);
-    let batch = v1::ProduceBatch {
-        topic_id: Bytes::copy_from_slice(&TOPIC.0),
-        partition: Some(0),
-        batch: Bytes::from_static(b"batch"),
-        ..v1::ProduceBatch::default()
-    };
-    let mut call = Request::new(v1::ProduceRequest { batches: vec![batch], ..Default::default() });
+    let mut call = Request::new(producing::request(vec![producing::batch(0, 0)]));
     call.set_timeout(Duration::from_secs(5));
     let begun = Instant::now();
     let status = ProduceServiceClient::new(node.channel).produce(call).await.expect_err("too late");

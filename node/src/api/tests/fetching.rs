@@ -32,6 +32,21 @@ fn sized(bytes: usize) -> Bytes {
     Bytes::from(vec![1; bytes])
 }
 
+fn polling(positions: Vec<v1::FetchPosition>) -> v1::FetchRequest {
+    v1::FetchRequest { positions, ..v1::FetchRequest::default() }
+}
+
+/// Appends ten bytes to each partition in the background, each after a delay.
+fn put_later(node: &Served, delay_ms: u64, partitions: Vec<i32>) {
+    let node = node.clone();
+    tokio::spawn(async move {
+        for partition in partitions {
+            tokio::time::sleep(Duration::from_millis(delay_ms)).await;
+            node.fake.put(partition, &sized(10));
+        }
+    });
+}
+
 async fn fetch(node: &Served, request: v1::FetchRequest) -> Vec<v1::CursorData> {
     let answer = FetchServiceClient::new(node.channel.clone()).fetch(request).await;
     answer.expect("an answer").into_inner().data
@@ -42,15 +57,11 @@ async fn a_long_poll_ends_when_something_is_appended() {
     let _clean = clean();
     let node = TestNetwork::default().serve(1, &[0, 1]);
     let request = v1::FetchRequest {
-        positions: vec![position(0, 0), position(1, 0)],
         max_wait_ms: Some(30_000),
-        ..v1::FetchRequest::default()
+        ..polling(vec![position(0, 0), position(1, 0)])
     };
-    let (begun, other) = (Instant::now(), node.clone());
-    tokio::spawn(async move {
-        tokio::time::sleep(Duration::from_millis(700)).await;
-        other.fake.put(1, &sized(10));
-    });
+    let begun = Instant::now();
+    put_later(&node, 700, vec![1]);
     let data = fetch(&node, request).await;
     assert_eq!(begun.elapsed(), Duration::from_millis(700));
     assert_eq!((data[1].cursor, data[1].batches.len(), data[1].next_offset), (1, 10, Some(1)));
@@ -62,8 +73,7 @@ async fn a_long_poll_without_news_ends_at_its_time_and_reads_only_twice() {
     let _clean = clean();
     let node = TestNetwork::default().serve(1, &[0]);
     let begun = Instant::now();
-    let request = v1::FetchRequest { positions: vec![position(0, 0)], ..Default::default() };
-    let data = fetch(&node, request).await;
+    let data = fetch(&node, polling(vec![position(0, 0)])).await;
     assert_eq!(begun.elapsed(), Duration::from_millis(500));
     assert_eq!((data[0].next_offset, data[0].caught_up), (Some(0), true));
     assert!(node.fake.reads() <= 2, "{} reads", node.fake.reads());
@@ -75,16 +85,12 @@ async fn a_long_poll_waits_for_the_bytes_that_it_asks_for() {
     let node = TestNetwork::default().serve(1, &[0]);
     node.fake.put(0, &sized(10));
     let request = v1::FetchRequest {
-        positions: vec![position(0, 0)],
         max_wait_ms: Some(30_000),
         min_bytes: 15,
-        ..v1::FetchRequest::default()
+        ..polling(vec![position(0, 0)])
     };
-    let (begun, other) = (Instant::now(), node.clone());
-    tokio::spawn(async move {
-        tokio::time::sleep(Duration::from_millis(300)).await;
-        other.fake.put(0, &sized(10));
-    });
+    let begun = Instant::now();
+    put_later(&node, 300, vec![0]);
     let data = fetch(&node, request).await;
     assert_eq!((begun.elapsed(), data[0].batches.len()), (Duration::from_millis(300), 20));
 }
@@ -95,11 +101,7 @@ async fn a_failure_is_its_positions_alone() {
     let node = TestNetwork::default().serve(1, &[0]);
     node.fake.put(0, &sized(10));
     let nameless = v1::FetchPosition { offset: None, ..position(0, 0) };
-    let request = v1::FetchRequest {
-        positions: vec![position(2, 0), position(0, 0), nameless],
-        ..v1::FetchRequest::default()
-    };
-    let data = fetch(&node, request).await;
+    let data = fetch(&node, polling(vec![position(2, 0), position(0, 0), nameless])).await;
     let code = |index: usize| data[index].failure.as_ref().map(v1::Failure::code);
     assert_eq!(code(0), Some(v1::FailureCode::NotLeader));
     assert_eq!((code(1), data[1].batches.len()), (None, 10));
@@ -113,10 +115,9 @@ async fn the_first_batch_is_whole_and_one_that_never_fits_says_what_it_needs() {
     node.fake.put(0, &sized(3_000));
     node.fake.put(0, &sized(3_000));
     let request = |max_bytes, max_message_bytes| v1::FetchRequest {
-        positions: vec![position(0, 0)],
         max_bytes,
         max_message_bytes,
-        ..v1::FetchRequest::default()
+        ..polling(vec![position(0, 0)])
     };
     let data = fetch(&node, request(100, 0)).await;
     assert_eq!((data[0].batches.len(), data[0].next_offset), (3_000, Some(1)));
@@ -291,13 +292,8 @@ async fn a_stream_waits_for_the_bytes_that_it_asks_for() {
     let node = TestNetwork::default().serve(1, &[0, 1]);
     let mut stream = Stream::open(&node, patient(25)).await;
     assert_eq!(stream.frame().await.data.len(), 2, "where the cursors stand is told at once");
-    let (begun, other) = (Instant::now(), node.clone());
-    tokio::spawn(async move {
-        for partition in [0, 1, 0] {
-            tokio::time::sleep(Duration::from_millis(200)).await;
-            other.fake.put(partition, &sized(10));
-        }
-    });
+    let begun = Instant::now();
+    put_later(&node, 200, vec![0, 1, 0]);
     let frame = stream.frame().await;
     assert_eq!(begun.elapsed(), Duration::from_millis(600));
     let read: Vec<_> = frame.data.iter().map(|data| (data.cursor, data.next_offset)).collect();
@@ -351,9 +347,8 @@ async fn a_leader_that_was_replaced_serves_only_who_does_not_ask_for_more_than_i
         (v1::ConsistencyLevel::AtLeast, false),
         (v1::ConsistencyLevel::Bounded, false),
     ] {
-        let consistency = wanted(level);
-        let positions = vec![position(0, 0)];
-        let request = v1::FetchRequest { positions, consistency, ..Default::default() };
+        let request =
+            v1::FetchRequest { consistency: wanted(level), ..polling(vec![position(0, 0)]) };
         let data = fetch(&node, request).await;
         assert_eq!(data[0].failure.is_none(), is_served, "{level:?}");
         let consistency = wanted(level);

@@ -13,7 +13,7 @@ use super::clean;
 use super::fake::TOPIC;
 use super::network::{Served, TestNetwork};
 
-fn batch(tag: i64, partition: i32) -> v1::ProduceBatch {
+pub(super) fn batch(tag: i64, partition: i32) -> v1::ProduceBatch {
     v1::ProduceBatch {
         tag,
         topic_id: Bytes::copy_from_slice(&TOPIC.0),
@@ -23,7 +23,7 @@ fn batch(tag: i64, partition: i32) -> v1::ProduceBatch {
     }
 }
 
-fn request(batches: Vec<v1::ProduceBatch>) -> v1::ProduceRequest {
+pub(super) fn request(batches: Vec<v1::ProduceBatch>) -> v1::ProduceRequest {
     v1::ProduceRequest { batches, ..v1::ProduceRequest::default() }
 }
 

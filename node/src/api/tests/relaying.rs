@@ -11,8 +11,16 @@ use waymark_proto::v1::offset_service_client::OffsetServiceClient;
 use waymark_proto::v1::record_service_client::RecordServiceClient;
 use waymark_proto::{rpc_status, v1};
 
-use super::network::TestNetwork;
+use super::network::{Served, TestNetwork};
 use super::{clean, code_of};
+
+/// Serves two nodes that lead these partitions. The first forwards everything else to the second.
+fn two_nodes(first: &[i32], second: &[i32]) -> (Served, Served) {
+    let network = TestNetwork::default();
+    let (one, two) = (network.serve(1, first), network.serve(2, second));
+    one.fake.led_elsewhere(two.hint.clone());
+    (one, two)
+}
 
 fn topic() -> Option<v1::TopicRef> {
     Some(v1::TopicRef { name: "orders".to_owned(), topic_id: Bytes::new() })
@@ -48,9 +56,7 @@ fn append(partition: Option<i32>, keys: &[&str]) -> v1::AppendRequest {
 
 #[tokio::test(start_paused = true)]
 async fn a_commit_at_any_node_reaches_the_coordinator() {
-    let world = TestNetwork::default();
-    let (one, two) = (world.serve(1, &[]), world.serve(2, &[0]));
-    one.fake.led_elsewhere(two.hint.clone());
+    let (one, two) = two_nodes(&[], &[0]);
     let answer = OffsetServiceClient::new(one.channel).commit_offsets(commit()).await;
     let results = answer.expect("the coordinator's answer").into_inner().results;
     assert!(results[0].failure.is_none());
@@ -62,10 +68,8 @@ async fn a_commit_at_any_node_reaches_the_coordinator() {
 
 #[tokio::test(start_paused = true)]
 async fn a_call_hops_once() {
-    let world = TestNetwork::default();
-    let (one, two) = (world.serve(1, &[]), world.serve(2, &[]));
+    let (one, two) = two_nodes(&[], &[]);
     // Each believes that the other coordinates.
-    one.fake.led_elsewhere(two.hint.clone());
     two.fake.led_elsewhere(one.hint.clone());
     let status = OffsetServiceClient::new(one.channel).commit_offsets(commit()).await;
     let status = status.expect_err("nobody coordinates");
@@ -74,8 +78,7 @@ async fn a_call_hops_once() {
 
 #[tokio::test(start_paused = true)]
 async fn a_call_that_was_never_sent_is_answered_with_the_hint() {
-    let world = TestNetwork::default();
-    let one = world.serve(1, &[]);
+    let one = TestNetwork::default().serve(1, &[]);
     let gone = LeaderHint { node: NodeId(9), leader_epoch: 1, address: "n9:7001".to_owned() };
     one.fake.led_elsewhere(gone);
     let status = OffsetServiceClient::new(one.channel).commit_offsets(commit()).await;
@@ -87,9 +90,7 @@ async fn a_call_that_was_never_sent_is_answered_with_the_hint() {
 
 #[tokio::test(start_paused = true)]
 async fn items_of_several_leaders_are_asked_of_each_and_put_back_in_order() {
-    let world = TestNetwork::default();
-    let (one, two) = (world.serve(1, &[0]), world.serve(2, &[1, 2]));
-    one.fake.led_elsewhere(two.hint.clone());
+    let (one, two) = two_nodes(&[0], &[1, 2]);
     one.fake.put(0, &Bytes::from_static(b"a"));
     two.fake.put_many(2, 3, &Bytes::from_static(b"b"));
     let query = |partition| v1::OffsetQuery {
@@ -107,9 +108,7 @@ async fn items_of_several_leaders_are_asked_of_each_and_put_back_in_order() {
 
 #[tokio::test(start_paused = true)]
 async fn plain_records_go_to_the_leaders_of_their_keys_and_read_back_anywhere() {
-    let world = TestNetwork::default();
-    let (one, two) = (world.serve(1, &[0]), world.serve(2, &[1, 2]));
-    one.fake.led_elsewhere(two.hint.clone());
+    let (one, two) = two_nodes(&[0], &[1, 2]);
     two.fake.led_elsewhere(one.hint.clone());
     let mut client = RecordServiceClient::new(one.channel.clone());
     // By murmur2 "a" belongs to partition 1, "ab" to 2, "abc" to 0.
@@ -134,9 +133,7 @@ async fn plain_records_go_to_the_leaders_of_their_keys_and_read_back_anywhere() 
 
 #[tokio::test(start_paused = true)]
 async fn a_tail_is_followed_through_another_node() {
-    let world = TestNetwork::default();
-    let (one, two) = (world.serve(1, &[]), world.serve(2, &[1]));
-    one.fake.led_elsewhere(two.hint.clone());
+    let (one, _two) = two_nodes(&[], &[1]);
     let request = v1::TailRequest { topic: topic(), partition: Some(1), offset: Some(0) };
     let stream = RecordServiceClient::new(one.channel.clone()).tail(request).await;
     let mut stream = stream.expect("a stream").into_inner();
@@ -150,8 +147,7 @@ async fn a_tail_is_followed_through_another_node() {
 
 #[tokio::test(start_paused = true)]
 async fn one_bad_item_of_an_all_or_nothing_commit_stops_the_others() {
-    let world = TestNetwork::default();
-    let one = world.serve(1, &[0]);
+    let one = TestNetwork::default().serve(1, &[0]);
     let mut request = commit();
     let forgotten = v1::OffsetCommit { offset: None, ..request.offsets[0].clone() };
     request.offsets.push(forgotten);
@@ -170,9 +166,7 @@ async fn one_bad_item_of_an_all_or_nothing_commit_stops_the_others() {
 /// Appends through a node that forwards to an isolated leader. Returns the elapsed time and the
 /// failure code.
 async fn answer_of_a_leader_that_is_cut_off() -> (Duration, Option<i32>) {
-    let world = TestNetwork::default();
-    let (one, two) = (world.serve(1, &[]), world.serve(2, &[0]));
-    one.fake.led_elsewhere(two.hint.clone());
+    let (one, two) = two_nodes(&[], &[0]);
     // The leader answers clients, and waits for a quorum that it does not have.
     two.fake.delay_appends(&[60_000]);
     one.fake.isolate();
