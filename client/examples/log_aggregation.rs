@@ -7,8 +7,8 @@
 //! cargo run -p waymark-client --example log_aggregation [FILE…]        # without files: generated lines
 //! ```
 //!
-//! What to see: a key (here the file's name) keeps the lines of one source in order; each group
-//! gets every line once; the members of a group share the work.
+//! The example shows that a key (here the file name) keeps the lines of one source in order, that
+//! each group gets every line once, and that the members of a group share the work.
 
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
@@ -33,7 +33,7 @@ const PARTITIONS: i32 = 3;
 const GENERATED_LINES: usize = 2_000;
 const LEVELS: [&str; 7] = ["debug", "info", "notice", "warn", "error", "crit", "fatal"];
 
-/// A log file: its name, and its lines with their ends.
+/// A log file: its name, and its lines including their line endings.
 struct Source {
     name: String,
     lines: Vec<Bytes>,
@@ -42,7 +42,7 @@ struct Source {
 /// Makes the nth line of a file, in the style of a program's log.
 type Style = fn(usize) -> String;
 
-/// How often each level or host stands in each file.
+/// The number of occurrences of each level or host, per file.
 type Counts = BTreeMap<String, BTreeMap<String, u64>>;
 
 #[tokio::main]
@@ -102,7 +102,7 @@ async fn send(client: &Client, topic: &str, source: &Source) -> Outcome {
     Ok(())
 }
 
-/// A member of the group that counts.
+/// Runs one member of the counting group.
 async fn count(client: Client, topic: String, remaining: Remaining) -> Outcome<Counts> {
     let consumer = member_of(&client, &format!("{topic}-counters"), &topic).await?;
     let mut counts = Counts::new();
@@ -118,15 +118,14 @@ async fn count(client: Client, topic: String, remaining: Remaining) -> Outcome<C
     Ok(counts)
 }
 
-/// A member of the group that archives: one file per source, in the order in which its lines were
-/// sent.
+/// Runs one member of the archiving group. Writes one file per source, in send order.
 async fn store(client: Client, topic: String, folder: PathBuf, remaining: Remaining) -> Outcome {
     let consumer = member_of(&client, &format!("{topic}-archive"), &topic).await?;
     while !remaining.is_nothing() {
         for record in consumer.poll(Duration::from_millis(100)).await? {
             let source = String::from_utf8_lossy(&record.key.unwrap_or_default()).into_owned();
-            // Another member may have written before: a partition that moves is handed over exactly
-            // where it stands.
+            // Append, because another member may have written to the file: a reassigned partition
+            // resumes exactly where its previous owner stopped.
             let file = OpenOptions::new().create(true).append(true).open(folder.join(source));
             file?.write_all(&record.value.unwrap_or_default())?;
             remaining.one_less();
@@ -136,8 +135,8 @@ async fn store(client: Client, topic: String, folder: PathBuf, remaining: Remain
     Ok(())
 }
 
-/// Joins a group. Offsets are committed by themselves: asking for more records says that those
-/// before are finished.
+/// Joins a group. Offsets are committed automatically: each poll marks the records of the previous
+/// poll as processed.
 async fn member_of(client: &Client, group: &str, topic: &str) -> Outcome<Consumer> {
     let config = ConsumerConfig::default().group_id(group).auto_offset_reset(OffsetReset::Earliest);
     let consumer = client.consumer(config)?;
@@ -155,7 +154,7 @@ impl Remaining {
     }
 
     fn one_less(&self) {
-        // A line too many must not make it wrap round: the check at the end finds what is wrong.
+        // A duplicate line must not underflow the counter. The final check reports it.
         let _ =
             self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |lines| lines.checked_sub(1));
     }
@@ -165,7 +164,7 @@ impl Remaining {
     }
 }
 
-/// What a line counts as: its level, else the first host that it names by address.
+/// Classifies a line by its level, or else by the first IPv4 address in it.
 fn mark(line: &[u8]) -> String {
     let line = String::from_utf8_lossy(line);
     let words = || {
@@ -188,7 +187,7 @@ fn report(counts: &Counts) {
     }
 }
 
-/// The counts are those of the files themselves, and the archive is the files.
+/// Checks that the counts and the archive match the source files.
 fn check(sources: &[Source], counts: &Counts, archive: &Path) -> Outcome {
     for source in sources {
         let name = &source.name;
@@ -211,7 +210,7 @@ fn check(sources: &[Source], counts: &Counts, archive: &Path) -> Outcome {
     Ok(())
 }
 
-/// The files named as arguments, or three that are generated.
+/// Reads the files named as arguments, or generates three.
 fn sources() -> Outcome<Vec<Source>> {
     let mut sources: Vec<Source> = Vec::new();
     for path in std::env::args().skip(1).map(PathBuf::from) {
@@ -235,7 +234,7 @@ fn sources() -> Outcome<Vec<Source>> {
     Ok(sources)
 }
 
-/// Lines with their ends, so that together they are the file again.
+/// Splits into lines and keeps the line endings, so that concatenation restores the file.
 fn lines(content: &[u8]) -> Vec<Bytes> {
     content.split_inclusive(|byte| *byte == b'\n').map(Bytes::copy_from_slice).collect()
 }

@@ -6,9 +6,9 @@
 //! cargo run -p waymark-client --example metrics [HOSTS]
 //! ```
 //!
-//! What to see: a record carries the time of its measurement, and a time can be turned into
-//! offsets; a group can be placed there before its members start; lag says how far behind it is;
-//! offsets are committed by themselves, after what is finished.
+//! The example shows that a record carries the time of its measurement, that offsets can be looked
+//! up by time, and that a group can be positioned there before its members start. Lag reports how
+//! far behind the group is. Offsets of processed records are committed automatically.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -29,12 +29,12 @@ use support::{Outcome, ensure};
 const PARTITIONS: i32 = 4;
 const MEMBERS: usize = 2;
 const MINUTE_MS: i64 = 60_000;
-/// There are measurements of two hours; the group wants the last one.
+/// The measurements cover two hours; the group reads only the last hour.
 const MEASURED_MINUTES: i64 = 120;
 const WANTED_MINUTES: i64 = 60;
 const PER_MINUTE: i64 = 6;
 
-/// What was measured on one host in one minute.
+/// The aggregated measurements of one host in one minute.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 struct Window {
     measurements: u64,
@@ -50,7 +50,7 @@ impl Window {
     }
 }
 
-/// By minute (Unix ms of its beginning) and host.
+/// Windows by minute (its start, Unix ms) and host.
 type Windows = BTreeMap<(i64, String), Window>;
 
 #[tokio::main]
@@ -94,8 +94,8 @@ async fn watch_hosts() -> Outcome {
     done.cancel();
     let mut windows = Windows::new();
     for member in members {
-        // A host's measurements are in one partition; a window that moved with it lies with two
-        // members.
+        // A host's measurements are in one partition. If that partition was reassigned, a window
+        // can be split between two members.
         for (of, part) in member.await?? {
             let window = windows.entry(of).or_default();
             window.measurements += part.measurements;
@@ -120,7 +120,7 @@ fn times_of(minute_ms: i64) -> impl Iterator<Item = i64> {
     (0..PER_MINUTE).map(move |nth| minute_ms + nth * MINUTE_MS / PER_MINUTE)
 }
 
-/// Sends what was measured up to now. The producer gathers small records into large batches.
+/// Sends all measurements up to now. The producer gathers small records into large batches.
 async fn measure(client: &Client, topic: &str, hosts: i64, this_minute: i64) -> Outcome<usize> {
     let producer = client.producer(ProducerConfig::default()).await?;
     let mut acknowledgements = Vec::new();
@@ -138,16 +138,16 @@ async fn measure(client: &Client, topic: &str, hosts: i64, this_minute: i64) -> 
     Ok(try_join_all(acknowledgements).await?.len())
 }
 
-/// Commits for a group without members where each partition was at a time.
+/// Commits each partition's offset at `time_ms` for a group that has no members.
 async fn begin_at_time(client: &Client, group: &str, topic: &str, time_ms: i64) -> Outcome {
     let partitions: Vec<TopicPartition> =
         (0..PARTITIONS).map(|partition| (topic, partition).into()).collect();
-    // Asking for offsets needs neither a group nor partitions of one's own.
+    // An offset lookup needs neither a group nor an assignment.
     let asking = client.consumer(ConsumerConfig::default())?;
     let times = partitions.iter().map(|at| (at.clone(), time_ms));
     let found = asking.offsets_for_times(times).await?;
     let ends = asking.end_offsets(partitions).await?;
-    // Where nothing is as young as that, the group begins after the last record.
+    // If a partition has no record that recent, the group starts at its end.
     let offsets = ends.into_iter().map(|(at, end)| {
         let first = found.get(&at).copied().flatten();
         (at, first.map_or(end, |first| first.offset))
@@ -160,7 +160,7 @@ async fn lag_of(admin: &Admin, group: &str) -> Outcome<GroupLag> {
     Ok(answer.ok_or("no answer about the group's lag")??)
 }
 
-/// Adds up measurements until told to stop.
+/// Spawns a member that aggregates measurements until `done` is cancelled.
 fn start_member(
     client: &Client,
     group: &str,
@@ -172,8 +172,7 @@ fn start_member(
     tokio::spawn(async move {
         let config = ConsumerConfig::default()
             .group_id(group)
-            // Each time it asks for more, what it had before is committed, without a wait for the
-            // answer.
+            // Each poll asynchronously commits the records of the previous poll.
             .enable_auto_commit(AutoCommit::After(CommitAfter::Each))
             .auto_offset_reset(OffsetReset::None);
         let consumer = client.consumer(config)?;
@@ -189,7 +188,7 @@ fn start_member(
     })
 }
 
-/// Puts a measurement into the window of its own time, whenever it arrives.
+/// Adds a measurement to the window of its timestamp, regardless of arrival time.
 fn add(windows: &mut Windows, record: &ConsumerRecord) -> Outcome {
     let host = record.key.as_ref().ok_or("a measurement without a host")?;
     let load = record.value.as_ref().ok_or("a measurement without a value")?;
@@ -199,7 +198,7 @@ fn add(windows: &mut Windows, record: &ConsumerRecord) -> Outcome {
     Ok(())
 }
 
-/// Every host has a whole window for each minute since then, and nothing else is there.
+/// Checks that each host has a complete window for each minute from `since_ms`, and no others.
 fn check(windows: &Windows, hosts: i64, since_ms: i64) -> Outcome {
     let mut expected = Windows::new();
     for minute in (0..WANTED_MINUTES).map(|nth| since_ms + nth * MINUTE_MS) {

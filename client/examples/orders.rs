@@ -1,15 +1,15 @@
-//! Orders: every order is created, paid, packed and shipped, in this sequence, whoever handles its
-//! events. Members of the group come and go while orders flow: one joins late, one leaves, one
-//! crashes.
+//! Orders: every order is created, paid, packed and shipped in this sequence, no matter which
+//! member handles its events. The group changes while orders flow: one member joins late, one
+//! leaves, one crashes.
 //!
 //! ```sh
 //! waymark dev                                                      # a cluster to talk to
 //! cargo run -p waymark-client --example orders [EVENTS]            # events between one change and the next
 //! ```
 //!
-//! What to see: the order's id as the key keeps its events in sequence; a planned change repeats
-//! nothing, because a partition is handed over exactly where it stands; a crash loses nothing, and
-//! repeats only what its member had not yet committed.
+//! The example shows that the order id as the key keeps an order's events in sequence. A planned
+//! change repeats nothing, because a partition is handed over at its exact position. A crash loses
+//! nothing, and repeats only the events that the member had not committed.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -30,9 +30,9 @@ use support::{Outcome, ensure, until};
 
 const PARTITIONS: i32 = 6;
 const STEPS: [&str; 4] = ["created", "paid", "packed", "shipped"];
-/// Between one new order and the next.
+/// The interval between new orders.
 const PACE: Duration = Duration::from_millis(5);
-/// After so long without a word from a member, the group goes on without it.
+/// The group expels a member after this long without a heartbeat.
 const SESSION: Duration = Duration::from_secs(6);
 
 #[tokio::main]
@@ -79,8 +79,7 @@ async fn handle_orders() -> Outcome {
     journal.check(orders)
 }
 
-/// Takes a new order at each step of the clock, and moves those before it on by one step, until
-/// closing time.
+/// Creates an order on each tick until closing time, and advances earlier orders by one step.
 async fn take_orders(
     client: Client,
     topic: String,
@@ -107,7 +106,7 @@ async fn take_orders(
     Ok(orders)
 }
 
-/// One process of the group; here a task with a connection of its own.
+/// A group member. A task with its own connection stands in for a process.
 struct OrderConsumer {
     leaving: CancellationToken,
     task: JoinHandle<Outcome>,
@@ -119,8 +118,7 @@ impl OrderConsumer {
         let config = ConsumerConfig::default()
             .group_id(format!("{topic}-handlers"))
             .auto_offset_reset(OffsetReset::Earliest)
-            // What is finished is committed this often: a crash repeats no more than was done
-            // since.
+            // A crash repeats at most the events processed since the last commit.
             .auto_commit_interval(Duration::from_secs(1))
             .session_timeout(SESSION);
         let consumer = client.consumer(config)?;
@@ -133,7 +131,7 @@ impl OrderConsumer {
                     journal.handle(name, &record)?;
                 }
             }
-            // Commits what is finished, hands the partitions over and says goodbye.
+            // Commits the processed records, hands the partitions over and leaves the group.
             consumer.close(Duration::from_secs(10)).await?;
             Ok(())
         });
@@ -145,31 +143,31 @@ impl OrderConsumer {
         self.task.await?
     }
 
-    /// Gone from one moment to the next: no last commit, no goodbye.
+    /// Stops abruptly, without a final commit and without leaving the group.
     async fn crash(self) {
         self.task.abort();
-        // It says only that it was aborted.
+        // The result only reports the abort.
         let _ = self.task.await;
     }
 }
 
-/// What was handled, and by whom.
+/// Records which member handled each event.
 #[derive(Default)]
 struct Journal(Mutex<Entries>);
 
 #[derive(Default)]
 struct Entries {
-    /// Of each order and step: who did it first.
+    /// The member that first handled each order and step.
     done: BTreeMap<(usize, usize), &'static str>,
     by_member: BTreeMap<&'static str, u64>,
-    /// Who had first done what came again.
+    /// Counts of redelivered events, by the member that first handled them.
     repeated: BTreeMap<&'static str, u64>,
     out_of_sequence: Vec<String>,
 }
 
 impl Journal {
-    /// Does the work of one event. It may come again after a crash, so it must do no harm twice: an
-    /// order remembers how far it is.
+    /// Handles one event. A crash can redeliver events, so handling is idempotent: the journal
+    /// records each order's completed steps.
     fn handle(&self, member: &'static str, record: &ConsumerRecord) -> Outcome {
         let word = |bytes: &Option<_>| -> Outcome<String> {
             let bytes: &bytes::Bytes = bytes.as_ref().ok_or("an event without key or value")?;

@@ -1,15 +1,14 @@
-//! Trades: each symbol's trades in their order, each of them once, in a database. The table that
-//! holds the rows also holds where reading stands, and under which fencing epoch; all three change
-//! in one transaction.
+//! Trades: stores each symbol's trades in a database, in order and exactly once. The database holds
+//! the rows, the read position and its fencing epoch, all covered by one transaction.
 //!
 //! ```sh
 //! waymark dev                                                      # a cluster to talk to
 //! cargo run -p waymark-client --example trades [TRADES]            # trades per part of the show
 //! ```
 //!
-//! What to see: a consumer that begins where its database stands needs no committed offsets, and a
-//! crash repeats nothing. An owner that was asleep while its partition went to another cannot write
-//! any more: its epoch is too old.
+//! The example shows that a consumer that starts from the position in its database needs no
+//! committed offsets, and repeats nothing after a crash. An owner that stalled while its partition
+//! was reassigned can no longer write, because its epoch is stale.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -31,9 +30,9 @@ use support::{Outcome, ensure, until};
 
 const PARTITIONS: i32 = 4;
 const SYMBOLS: [&str; 8] = ["AAPL", "AMZN", "ASML", "MSFT", "NESN", "NVDA", "SAP", "TSM"];
-/// Who works longer than this on what it has in hand has its partitions taken away.
+/// A member that takes longer than this between polls loses its partitions.
 const LONGEST_WORK: Duration = Duration::from_secs(2);
-/// After so long without a word from a member, the group goes on without it.
+/// The group expels a member after this long without a heartbeat.
 const SESSION: Duration = Duration::from_secs(6);
 
 #[tokio::main]
@@ -51,7 +50,7 @@ async fn settle() -> Outcome {
     let mut exchange = Exchange::open(&client, &topic).await?;
     exchange.trade(part).await?;
 
-    // The first owner reads some trades, and its machine stands still before it has written them.
+    // The first owner reads some trades, then stalls before it writes them.
     let sleeper = Settler::join("sleeper", &topic, &database).await?;
     let in_hand = sleeper.consumer.poll(Duration::from_secs(30)).await?;
     println!("the first owner has {} trades in hand, and its machine stands still", in_hand.len());
@@ -59,7 +58,7 @@ async fn settle() -> Outcome {
     until("another owner writes all of them", || table.count().ok() == Some(part)).await?;
     println!("its partitions have gone to another member, which has written all {part} trades");
 
-    // Awake again, it does not know what it has missed. The database does.
+    // The first owner resumes, unaware of the reassignment. The database fences its writes.
     for (partition, trades) in by_partition(in_hand) {
         match sleeper.sink.write(partition, &trades)? {
             Written::Refused { epoch, owner } => println!(
@@ -72,7 +71,7 @@ async fn settle() -> Outcome {
     let sleeper = sleeper.at_work();
     until("the first owner has joined again", || !sleeper.consumer.assignment().is_empty()).await?;
 
-    // Both work, until one is gone from one moment to the next, somewhere in its work.
+    // Both members work until one crashes at an arbitrary point.
     exchange.trade(part).await?;
     until("trades are written", || table.count().is_ok_and(|rows| rows > part)).await?;
     heir.crash().await;
@@ -85,7 +84,7 @@ async fn settle() -> Outcome {
     Ok(())
 }
 
-/// Where trades come from: each symbol's are numbered.
+/// Produces trades, numbered per symbol.
 struct Exchange {
     producer: Producer,
     topic: String,
@@ -125,7 +124,7 @@ impl Settler {
         let config = ConsumerConfig::default()
             .group_id(format!("{topic}-settlement"))
             .auto_offset_reset(OffsetReset::Earliest)
-            // The database knows where reading stands.
+            // The database stores the read position.
             .enable_auto_commit(false)
             .session_timeout(SESSION)
             .max_poll_interval(LONGEST_WORK)
@@ -143,7 +142,7 @@ impl Settler {
             loop {
                 let records = consumer.poll(Duration::from_millis(100)).await?;
                 for (partition, trades) in by_partition(records) {
-                    // Refused is what another owner has by now: nothing is left to do about it.
+                    // A refused write needs no handling: the partition has a new owner.
                     sink.write(partition, &trades)?;
                 }
             }
@@ -151,18 +150,17 @@ impl Settler {
         self
     }
 
-    /// Gone from one moment to the next. Here a task; its last reference to the consumer goes with
-    /// it.
+    /// Simulates a crash: aborts the task, which drops its reference to the consumer.
     async fn crash(self) {
         if let Some(task) = self.task {
             task.abort();
-            // It says only that it was aborted.
+            // The result only reports the abort.
             let _ = task.await;
         }
     }
 }
 
-/// Claims partitions in the database as they are assigned, and begins where the database stands.
+/// Claims assigned partitions in the database, and seeks to their stored positions.
 struct Claims(Sink);
 
 #[async_trait]
@@ -174,7 +172,7 @@ impl RebalanceListener for Claims {
                 Err(error) => Err(error),
             };
             if let Err(error) = outcome {
-                // Without a claim nothing is written: the table refuses it.
+                // Without a claim, the sink refuses every write.
                 eprintln!("{} is not claimed: {error}", owned.at);
             }
         }
@@ -185,11 +183,10 @@ impl RebalanceListener for Claims {
 #[derive(Clone)]
 struct Sink(Arc<Mutex<Connection>>);
 
-/// What became of a batch.
+/// The outcome of writing a batch.
 enum Written {
     Stored,
-    /// They came with this epoch, and that of the owner is another; 0: nobody has claimed the
-    /// partition.
+    /// The trades' epoch differs from the owner's. `owner` is 0 if the partition is unclaimed.
     Refused {
         epoch: i64,
         owner: i64,
@@ -200,7 +197,7 @@ impl Sink {
     fn open(path: &Path) -> Outcome<Self> {
         let connection = Connection::open(path)?;
         connection.busy_timeout(Duration::from_secs(10))?;
-        // No constraint keeps a trade from being there twice: it must not happen.
+        // No unique constraint: the example must avoid duplicates without one.
         connection.execute_batch(
             "CREATE TABLE IF NOT EXISTS trades (symbol TEXT NOT NULL, number INTEGER NOT NULL);
              CREATE TABLE IF NOT EXISTS positions (
@@ -209,8 +206,8 @@ impl Sink {
         Ok(Self(Arc::new(Mutex::new(connection))))
     }
 
-    /// Makes this epoch the one that may write, and says where to begin. First claim, then read:
-    /// from here on the owner before cannot move the position any more.
+    /// Claims the partition for this epoch and returns the start offset. The claim precedes the
+    /// read, so that the previous owner can no longer move the position.
     fn claim(&self, owned: &OwnedPartition) -> Outcome<i64> {
         let mut connection = self.0.lock();
         let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
@@ -228,8 +225,8 @@ impl Sink {
         Ok(next_offset)
     }
 
-    /// Stores trades of one partition with the position after them, in one transaction: both or
-    /// neither. Only the epoch that has claimed the partition may.
+    /// Stores one partition's trades and the position after them in one transaction. Only the epoch
+    /// that claimed the partition may write.
     fn write(&self, partition: i32, trades: &[ConsumerRecord]) -> Outcome<Written> {
         let Some(last) = trades.last() else { return Ok(Written::Stored) };
         let epoch = last.fencing_epoch.ok_or("a record without a fencing epoch")?;
@@ -269,8 +266,7 @@ impl Sink {
         self.0.lock().query_row("SELECT count(*) FROM trades", [], |row| row.get(0))
     }
 
-    /// Each symbol's rows, in the order in which they were written, are numbered 1, 2, 3 … up to
-    /// the last trade.
+    /// Checks that each symbol's rows, in write order, are numbered 1, 2, 3 … up to its last trade.
     fn check(&self, traded: &BTreeMap<&'static str, u32>) -> Outcome {
         let connection = self.0.lock();
         let mut query =
@@ -289,7 +285,7 @@ impl Sink {
     }
 }
 
-/// A record's fencing epoch is that of its partition, so each partition is written by itself.
+/// Groups records by partition, because each partition has its own fencing epoch.
 fn by_partition(records: Vec<ConsumerRecord>) -> BTreeMap<i32, Vec<ConsumerRecord>> {
     let mut partitions: BTreeMap<i32, Vec<ConsumerRecord>> = BTreeMap::new();
     for record in records {

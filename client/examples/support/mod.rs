@@ -1,5 +1,5 @@
-//! Owns what every example needs around its subject: the cluster, a topic of its own, waiting, and
-//! a verdict at the end. It never hides a call that an example is there to show.
+//! Helpers shared by the examples: the cluster address, a fresh topic, waiting, and the exit
+//! status. Never hides a call that an example is meant to show.
 
 #![allow(dead_code, reason = "each example is a program of its own and uses a part")]
 
@@ -12,13 +12,13 @@ use waymark_client::{Client, ClientConfig, NewTopic, Result};
 
 pub(crate) type Outcome<T = ()> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
-/// What `waymark dev` listens on.
+/// The address that `waymark dev` listens on.
 const LOCAL: &str = "127.0.0.1:7001";
-/// An example takes seconds; who waits longer waits for something that will not come.
+/// An example takes seconds, so a run this long is stuck.
 const LIMIT: Duration = Duration::from_secs(120);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
-/// Runs an example, and says in one sentence what did not hold.
+/// Runs an example, and reports a failure in one sentence.
 pub(crate) async fn run(example: impl Future<Output = Outcome>) -> ExitCode {
     let outcome = match timeout(LIMIT, Box::pin(example)).await {
         Ok(outcome) => outcome,
@@ -39,7 +39,7 @@ pub(crate) fn cluster() -> ClientConfig {
     ClientConfig::new(addresses.split(',').map(str::to_owned))
 }
 
-/// A number given as the only argument, or this one.
+/// Parses the only argument as a number, or returns `default` if there is none.
 pub(crate) fn size_or(default: u32) -> Outcome<u32> {
     let Some(word) = std::env::args().nth(1) else { return Ok(default) };
     match word.parse() {
@@ -48,7 +48,7 @@ pub(crate) fn size_or(default: u32) -> Outcome<u32> {
     }
 }
 
-/// Creates a topic that only this run uses, so that a second run begins from nothing.
+/// Creates a topic with a unique name, so that every run starts empty.
 pub(crate) async fn fresh_topic(client: &Client, subject: &str, partitions: i32) -> Result<String> {
     let name = format!("{subject}-{}", uuid::Uuid::new_v4().simple());
     client.admin().create_topic(NewTopic::new(&name).partitions(partitions)).await?;
@@ -56,7 +56,7 @@ pub(crate) async fn fresh_topic(client: &Client, subject: &str, partitions: i32)
     Ok(name)
 }
 
-/// Waits until something holds.
+/// Waits until the condition holds.
 pub(crate) async fn until(what: &str, holds: impl Fn() -> bool) -> Outcome {
     let deadline = Instant::now() + LIMIT / 2;
     while !holds() {
@@ -68,7 +68,7 @@ pub(crate) async fn until(what: &str, holds: impl Fn() -> bool) -> Outcome {
     Ok(())
 }
 
-/// Goes on only if this holds.
+/// Returns an error unless the condition holds.
 pub(crate) fn ensure(holds: bool, otherwise: impl FnOnce() -> String) -> Outcome {
     if holds { Ok(()) } else { Err(otherwise().into()) }
 }
