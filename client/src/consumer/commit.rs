@@ -1,6 +1,6 @@
-//! The order of commits: one task sends them one after the other, merging those that wait, each
-//! with a higher `commit_seq`, so that a late one can never undo a newer one. Never decides what is
-//! processed.
+//! Orders commits: one task sends them sequentially and merges queued ones. Each has a higher
+//! `commit_seq`, so that a delayed commit can never undo a newer one. Never decides which records
+//! are processed.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -43,15 +43,15 @@ impl Future for CommitFuture {
     }
 }
 
-/// Why offsets are committed; told to the cluster for its history. Commits that are merged have the
-/// last of these.
+/// The reason for a commit, which the cluster records in its history. A merged commit takes the
+/// greatest variant.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum CommitCause {
     #[default]
     Auto,
     Async,
     Sync,
-    /// Partitions are given up: what is committed before, or instead of, their final offsets.
+    /// A commit of revoked partitions, made before or instead of sending their final offsets.
     Revoke,
 }
 
@@ -63,8 +63,7 @@ struct PendingCommit {
 }
 
 impl PendingCommit {
-    /// The later of two commits of a partition stands, unless it was made under an ownership that
-    /// is over.
+    /// Merges in later offsets. The later offset wins unless its fencing epoch is older.
     fn merge(&mut self, offsets: OffsetsToCommit) {
         for (at, offset) in offsets {
             let newer = self.offsets.get(&at).map(|waiting| waiting.fencing_epoch);
@@ -75,22 +74,22 @@ impl PendingCommit {
     }
 }
 
-/// See the module.
+/// Queues a consumer's commits and sends them in order.
 #[derive(Debug)]
 pub(super) struct Committer {
     group: Option<Arc<str>>,
-    /// Names a consumer with assigned partitions to the cluster, which orders the commits of one
-    /// member by `commit_seq`. Such a consumer is no member of its group: it has no epoch.
+    /// The member id used with manual assignment, because the cluster orders each member's commits
+    /// by `commit_seq`. Such a consumer is not a group member and has no epoch.
     own_id: String,
     standing: Arc<MembershipStatus>,
     shared: Arc<SharedState>,
-    /// The number of the latest commit, or of final offsets given up in a hand-off.
+    /// The sequence number of the latest commit, or of a hand-off's final offsets.
     sequence: AtomicI64,
-    /// Merged commits that wait for the one on the way; bounded by the number of partitions, and of
-    /// callers that wait.
+    /// Merged commits queued behind the commit in flight. Bounded by the number of partitions and
+    /// of waiting callers.
     waiting: Mutex<Option<PendingCommit>>,
     notify: Notify,
-    /// Until then the cluster wants no commits.
+    /// The cluster throttles commits until this time.
     quiet_until: Mutex<Instant>,
 }
 
@@ -119,12 +118,12 @@ impl Committer {
         committer
     }
 
-    /// The number of the next commit.
+    /// Allocates the next commit sequence number.
     pub(super) fn next_sequence(&self) -> i64 {
         self.sequence.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    /// Queues a commit behind the one on the way; nothing to commit still waits for it.
+    /// Queues a commit behind the commit in flight. Even an empty commit waits for that one.
     pub(super) fn submit(&self, offsets: OffsetsToCommit, cause: CommitCause) -> CommitFuture {
         if self.group.is_none() {
             return CommitFuture(Err(Some(Error::NoGroup)));
@@ -134,7 +133,7 @@ impl Committer {
         let merged = waiting.get_or_insert_default();
         merged.merge(offsets);
         merged.cause = merged.cause.max(cause);
-        // Who dropped its future does not wait: with commits after each record they would pile up.
+        // Remove callers that dropped their future, or per-record commits would pile them up.
         merged.callers.retain(|caller| !caller.is_closed());
         merged.callers.push(caller);
         drop(waiting);
@@ -142,7 +141,7 @@ impl Committer {
         CommitFuture(Ok(outcome))
     }
 
-    /// Offsets of the caller's choice, under the ownership that the caller has of them.
+    /// Fills in missing fencing epochs with those under which the caller received its records.
     pub(super) fn owned(&self, mut offsets: OffsetsToCommit) -> Result<OffsetsToCommit> {
         if self.standing.is_subscribed() {
             let mut state = self.shared.lock();
@@ -155,12 +154,12 @@ impl Committer {
 
     async fn run(self: Arc<Self>, client: Client, config: ConsumerConfig, stop: CancellationToken) {
         let by_time = config.auto_commit == AutoCommit::Interval;
-        // One that is not by time may have been given none.
+        // The interval may be zero if commits are not periodic.
         let interval = config.auto_commit_interval.max(Duration::from_millis(1));
         let mut tick = tokio::time::interval(interval);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        // The first one comes at once: on a busy machine it would commit what the interval was to
-        // wait for.
+        // Skip the immediate first tick. On a busy machine it would commit records before the
+        // interval has elapsed.
         tick.tick().await;
         let mut committed = OffsetsToCommit::new();
         loop {
@@ -178,9 +177,9 @@ impl Committer {
                     }
                 }
             }
-            // A hand-over, which has a deadline, waits for no quiet.
+            // A hand-off has a deadline, so its commit ignores the throttle.
             let quiet = Instant::now() < quiet_until;
-            let due = |it: &mut PendingCommit| !quiet || it.cause == CommitCause::Revoke;
+            let due = |commit: &mut PendingCommit| !quiet || commit.cause == CommitCause::Revoke;
             let next = self.waiting.lock().take_if(due);
             let Some(next) = next else { continue };
             let outcome = self.send(&client, next.offsets.clone(), next.cause).await;
@@ -191,14 +190,14 @@ impl Committer {
                 }
             }
             for caller in next.callers {
-                // A caller that dropped its future does not want to know.
+                // The caller may have dropped its future.
                 let _ = caller.send(outcome.clone());
             }
         }
     }
 
-    /// Sends until it is decided. Partitions that are no longer this member's are left out, the
-    /// others are committed.
+    /// Sends a commit and retries until it has an outcome. Omits partitions that this member no
+    /// longer owns, and commits the rest.
     async fn send(
         &self,
         client: &Client,
@@ -210,7 +209,7 @@ impl Committer {
             let (sequence, these) = (self.next_sequence(), &offsets);
             let taken = client
                 .call("committing offsets", Repeat::Harmless, |link, timeout| {
-                    // Made anew for each attempt: a new generation may have been taken on.
+                    // Rebuilt for each attempt, because the generation may have changed.
                     let request = self.request(these, cause, sequence);
                     async move { rpc::commit(&link, request?, timeout).await }
                 })
@@ -233,7 +232,7 @@ impl Committer {
         outcome
     }
 
-    /// A commit of one partition was refused. After a reset that is how it should be.
+    /// Handles a refused commit of one partition. A refusal after a reset is expected.
     fn disowned(&self, at: &TopicPartition, epoch: Option<i64>) -> Result<()> {
         let now = self.shared.lock().slot(at).ok().and_then(|slot| slot.fencing_epoch);
         if now > epoch {
@@ -247,7 +246,7 @@ impl Committer {
         Err(Error::PartitionLost { at: at.clone() })
     }
 
-    /// A refusal of the member as a whole, in words that say what to do.
+    /// Converts a refusal of the whole member into an error that says what to do.
     fn as_member(&self, error: Error) -> Error {
         let group = || self.group.clone().unwrap_or_default();
         if !self.standing.is_subscribed() {
@@ -306,13 +305,13 @@ impl Committer {
     }
 }
 
-/// Where a consumer's sequences begin: a later one of the group begins higher, unless clocks
-/// differ. One whose clock is behind is told what to be above.
+/// Returns a consumer's initial commit sequence, from the clock, so that a later consumer of the
+/// group starts higher. If its clock lags, the cluster responds with the sequence to exceed.
 pub(crate) fn first_sequence(client: &Client) -> i64 {
     client.config().clock.now_ms().max(1).saturating_mul(1 << 20)
 }
 
-/// A random UUID of the client's own stream of random numbers.
+/// Builds a UUID from bytes of the client's random number generator.
 pub(crate) fn member_id(random: [u8; 16]) -> String {
     uuid::Builder::from_random_bytes(random).into_uuid().to_string()
 }

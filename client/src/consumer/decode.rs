@@ -1,6 +1,6 @@
-//! Turning fetched bytes into records, one at a time and only when asked for; keys and values are
-//! slices of what came from the network, unless it was compressed. Never panics on bad bytes and
-//! never skips them silently.
+//! Decodes fetched bytes into records lazily, one at a time. Keys and values are slices of the
+//! network buffer, unless the batch is compressed. Never panics on bad bytes and never skips them
+//! silently.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use waymark_proto::batch::{PlainRecord, take_varint};
 use crate::error::{Error, Result};
 use crate::record::{ConsumerRecord, Header, TopicPartition};
 
-/// The records of one answer: whole batches, back to back.
+/// Decodes the records of one response: whole batches, back to back.
 #[derive(Debug)]
 pub(super) struct Decoder {
     at: TopicPartition,
@@ -24,9 +24,9 @@ pub(super) struct Decoder {
 #[derive(Debug)]
 struct Open {
     batch: ReceivedBatch,
-    /// Encoded, of a batch that is not compressed.
+    /// The encoded records of an uncompressed batch.
     records: Bytes,
-    /// Decoded, of a batch that is.
+    /// The decoded records of a compressed batch.
     unpacked: Option<std::vec::IntoIter<PlainRecord>>,
     cursor: usize,
     left: i32,
@@ -37,10 +37,10 @@ impl Decoder {
         Self { at, rest: batches, check_crcs, open: None }
     }
 
-    /// The next record at or beyond `position`; what is below it in the first batch is dropped.
+    /// Returns the next record at or after `position`, skipping earlier records.
     ///
     /// # Errors
-    /// [`Error::Corrupt`]; reading cannot go on.
+    /// [`Error::Corrupt`], after which decoding cannot continue.
     pub(super) fn next_from(&mut self, position: i64) -> Result<Option<ConsumerRecord>> {
         loop {
             let Some(open) = &mut self.open else {
@@ -101,7 +101,7 @@ impl Open {
         }
         let length = usize::try_from(self.number()?).ok()?;
         let end = self.cursor.checked_add(length).filter(|end| *end <= self.records.len())?;
-        // Attributes of a record: none are defined.
+        // Skip the record's attributes: none are defined.
         self.cursor += 1;
         let time_delta = self.number()?;
         let offset_delta = self.number()?;
@@ -129,7 +129,7 @@ impl Open {
         take_varint(&self.records, &mut self.cursor)
     }
 
-    /// Bytes behind their length; −1 means absent.
+    /// Reads length-prefixed bytes; a length of −1 means absent.
     fn bytes(&mut self) -> Option<Option<Bytes>> {
         let length = self.number()?;
         if length == -1 {
@@ -146,8 +146,7 @@ impl Open {
 
     fn headers(&mut self) -> Option<Vec<Header>> {
         let count = self.number()?;
-        // A header takes two bytes at least: a count beyond that is a lie, and must not become an
-        // allocation.
+        // A header takes at least two bytes. Reject an impossible count before allocating for it.
         let most = i64::try_from(self.records.len() / 2).ok()?;
         if count == 0 {
             return Some(Vec::new());

@@ -31,7 +31,7 @@ struct Cursor {
     paused: bool,
 }
 
-/// A node's stream and what is on it.
+/// A node's fetch stream and its cursors.
 #[derive(Debug)]
 struct NodeStream {
     stream: FetchStream,
@@ -48,14 +48,14 @@ pub(super) struct Driver {
     pub(super) config: ConsumerConfig,
     pub(super) shared: Arc<SharedState>,
     standing: Arc<MembershipStatus>,
-    /// Topics that were deleted while they were read, with the id of the last one of that name.
+    /// Topics that were deleted while being read, each with the id last deleted under that name.
     deleted: BTreeMap<Arc<str>, [u8; 16]>,
     pub(super) stop: CancellationToken,
     pub(super) events: mpsc::Sender<DriverEvent>,
     cursors: BTreeMap<ReadingRun, Cursor>,
     nodes: BTreeMap<i32, NodeStream>,
     backoff: Backoff,
-    /// No cursor is added before: after a failure.
+    /// The end of the back-off after a failure. No cursor is added before it.
     not_before: Instant,
     refreshing: bool,
     refresh_wanted: bool,
@@ -63,11 +63,11 @@ pub(super) struct Driver {
     next_cursor: i32,
 }
 
-/// Nodes send a frame at least every 5 s; two missed and a little more is silence.
+/// Nodes send a frame at least every 5 s. A stream times out shortly after two missed frames.
 const SILENCE: Duration = Duration::from_secs(12);
-/// How often silence is looked for, and leaders that were not there are asked for.
+/// The interval for detecting unresponsive streams and looking up missing leaders.
 const SWEEP: Duration = Duration::from_millis(500);
-/// Frames taken in before cursors and credit are looked at again.
+/// The number of extra frames handled before cursors and credit are updated again.
 const EVENTS_AT_ONCE: usize = 32;
 
 impl Driver {
@@ -154,7 +154,7 @@ impl Driver {
         for data in frame.data {
             let node = self.nodes.get(&stream.node);
             let Some(run) = node.and_then(|node| node.runs.get(&data.cursor).copied()) else {
-                // A cursor that was removed: a seek or a new assignment has overtaken this frame.
+                // A stale frame: a seek or a new assignment has removed its cursor.
                 self.shared.lock().give_back(stream, data.batches.len());
                 continue;
             };
@@ -169,8 +169,8 @@ impl Driver {
             }
         }
         if left_alone {
-            // A leader that is cut off from the others names itself for as long as that lasts: they
-            // know the next one.
+            // A partitioned leader keeps naming itself as leader. The other nodes know its
+            // successor.
             self.client.prefer_another_node();
         }
         if any {
@@ -224,8 +224,7 @@ impl Driver {
         self.refresh_wanted |= self.client.metadata_aged();
     }
 
-    /// Ends streams to nodes that are about to stop, once nothing is read there: they wait for
-    /// that.
+    /// Closes streams to draining nodes once they have no cursors. A draining node waits for that.
     fn leave_draining_nodes(&mut self) {
         let shared = Arc::clone(&self.shared);
         self.nodes.retain(|_, node| {
@@ -237,7 +236,7 @@ impl Driver {
         });
     }
 
-    /// Makes the streams' cursors what the state wants.
+    /// Adds, removes, pauses and resumes cursors to match the consumer's state.
     fn reconcile(&mut self, now: Instant) {
         let wanted = self.shared.lock().wanted();
         let mut controls: BTreeMap<i32, wire::FetchControl> = BTreeMap::new();
@@ -281,8 +280,7 @@ impl Driver {
         let leader = self.client.metadata().leader(&want.at.topic, want.at.partition);
         let node = leader.and_then(|leader| leader.node).filter(|node| self.opened(*node));
         let (Some(node), Some(leader)) = (node, leader) else {
-            // A node that was behind may have said that there is no such topic: it is asked for
-            // again.
+            // A lagging node may have reported the topic as missing, so look it up again.
             self.client.metadata().add_topic(&want.at.topic);
             self.refresh_wanted = true;
             let pause = self.backoff.pause(&self.client.config().random);
@@ -311,7 +309,7 @@ impl Driver {
         }
     }
 
-    /// Whether there is a stream to the node, opened if need be.
+    /// Opens a stream to the node if there is none. Returns whether a stream exists.
     fn opened(&mut self, number: i32) -> bool {
         if self.nodes.contains_key(&number) {
             return true;
@@ -326,13 +324,13 @@ impl Driver {
         true
     }
 
-    /// Each leader may send its share of `fetch.max.bytes` ahead.
+    /// Returns one leader's credit window: its share of `fetch.max.bytes`.
     fn window(&self) -> i64 {
         let leaders = self.client.metadata().addresses().len().max(1);
         i64::try_from(self.config.fetch_bytes / leaders).unwrap_or(i64::MAX).max(1 << 16)
     }
 
-    /// Returns credit in lumps, so that a control message is worth its bytes.
+    /// Grants credit in large increments, to amortize the cost of control messages.
     fn grant(&self) {
         let least = self.window() / 4;
         for node in self.nodes.values() {

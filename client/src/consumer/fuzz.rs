@@ -1,4 +1,4 @@
-//! Fuzz targets: whatever a node answers, it is read or refused in words, and never panics.
+//! Fuzz targets: any response from a node is decoded or rejected with an error, without a panic.
 
 use bolero::check;
 use bytes::Bytes;

@@ -1,13 +1,13 @@
-//! Receiving: [`Consumer`] hands out the records of assigned partitions in the caller's task; one
-//! task of its own fetches ahead, another commits.
+//! Receiving: [`Consumer`] returns the records of assigned partitions in the caller's task. One
+//! background task prefetches, and another commits.
 //!
-//! - `state` is what both sides share: positions, fetched bytes, what is paused.
+//! - `state` is shared by the caller and the tasks: positions, fetched bytes and pauses.
 //! - `driver` keeps a cursor per partition on its leader's `stream`; `decode` turns bytes into
 //!   records when asked for.
 //! - `start_offsets` finds where to begin; `commit` keeps commits in order.
 //! - `membership` joins a group and assigns what its coordinator says; without it
 //!   [`Consumer::assign`] does.
-//! - `notice` is what the application is told although reading goes on.
+//! - `notice` defines events that are reported to the application without stopping it.
 //! - `offsets` and `subscribe` are the rest of [`Consumer`]; `core` is what it shares with a
 //!   rebalance listener.
 
@@ -59,21 +59,22 @@ use state::SharedState;
 /// Reads topics together with the other members of its group ([`Self::subscribe`]), or partitions
 /// of the caller's choice ([`Self::assign`]).
 ///
-/// Records of a partition come in offset order; a position moves only when a record is handed out.
-/// All waiting methods are cancellation-safe: what was not returned is returned by the next call.
-/// Share it by reference or `Arc`; several tasks may receive, each record goes to one of them.
+/// Records of a partition arrive in offset order; a position advances only when a record is
+/// returned. All waiting methods are cancel safe: the next call returns the records that a
+/// cancelled call did not. Share the consumer by reference or `Arc`; several tasks may receive, and
+/// each record goes to one of them.
 ///
-/// With a `group.id`, committed offsets are where reading begins; commit after processing for
-/// at-least-once, before it for at-most-once.
+/// With a `group.id`, reading starts at the committed offsets. Commit after processing for
+/// at-least-once delivery, or before it for at-most-once.
 ///
-/// # What is finished
+/// # Finished records
 ///
-/// Asking for more records, or closing, says that those handed out before are finished: automatic
-/// commits cover them, and a partition that moves to another member is given up there. So a record
-/// is not repeated when members come and go as planned. An application that works on records in
-/// several tasks, or gathers them, sets `enable_auto_commit(false)` and commits what is processed,
-/// at the latest in [`RebalanceListener::revoked`]. One that fails halfway through drops the
-/// consumer instead of closing it.
+/// Polling again, or closing, marks all previously returned records as finished. Automatic commits
+/// cover them, and a reassigned partition is handed over after them, so planned membership changes
+/// repeat no record. An application that processes records in several tasks, or buffers them,
+/// should set `enable_auto_commit(false)` and commit processed records itself, at the latest in
+/// [`RebalanceListener::revoked`]. If processing fails halfway, drop the consumer instead of
+/// closing it.
 ///
 /// ```no_run
 /// # async fn example(client: waymark_client::Client) -> waymark_client::Result<()> {
@@ -93,21 +94,21 @@ pub struct Consumer {
     core: ConsumerCore,
     /// Held while the application joins or leaves; `None`: not subscribed.
     membership: tokio::sync::Mutex<Option<Handle>>,
-    /// Records finished since the last commit after records.
+    /// Records finished since the last commit triggered by `CommitAfter::EveryN`.
     uncommitted: AtomicU64,
     stop: CancellationToken,
     _stop: DropGuard,
 }
 
-/// Frames between the streams and the driver; credit bounds their bytes.
+/// The capacity of the channel from the streams to the driver. Credit bounds the bytes in it.
 const EVENTS: usize = 256;
 
 impl Client {
-    /// A consumer on this cluster; it reads nothing until partitions are assigned. Must be called
-    /// within a tokio runtime.
+    /// Creates a consumer, which reads nothing until partitions are assigned. Must be called within
+    /// a tokio runtime.
     ///
     /// # Errors
-    /// For a configuration that cannot be used.
+    /// When the configuration is invalid.
     pub fn consumer(&self, config: ConsumerConfig) -> Result<Consumer> {
         Consumer::start(self.clone(), config)
     }
@@ -137,13 +138,13 @@ impl Consumer {
         Ok(Self { core, membership, uncommitted, stop, _stop: guard })
     }
 
-    /// Reads exactly these partitions from now on. One that is assigned already goes on where it
-    /// is; another begins at the group's committed offset, or as `auto.offset.reset` says.
+    /// Replaces the assignment. A partition that is already assigned keeps its position; a new one
+    /// starts at the group's committed offset, or according to `auto.offset.reset`.
     ///
     /// # Errors
-    /// When a partition does not exist, when its start cannot be found out in time,
-    /// [`Error::NoOffset`] where the reset policy is `none`, and [`Error::SubscriptionConflict`]
-    /// while subscribed. The assignment is then as before.
+    /// When a partition does not exist or the lookup of its start offset times out;
+    /// [`Error::NoOffset`] if the reset policy is `none`; [`Error::SubscriptionConflict`] while
+    /// subscribed. On error, the assignment is unchanged.
     pub async fn assign<P>(&self, partitions: impl IntoIterator<Item = P>) -> Result<()>
     where
         P: Into<TopicPartition>,
@@ -151,7 +152,7 @@ impl Consumer {
         self.assign_from(partitions, StartAt::Committed).await
     }
 
-    /// As [`Self::assign`], but partitions that are new begin where `start` says.
+    /// As [`Self::assign`], but new partitions begin at `start`.
     ///
     /// # Errors
     /// As [`Self::assign`].
@@ -222,26 +223,28 @@ impl Consumer {
         if subscribed { Err(Error::SubscriptionConflict(words)) } else { Ok(()) }
     }
 
-    /// The partitions that are read.
+    /// Returns the assigned partitions.
     #[must_use]
     pub fn assignment(&self) -> Vec<TopicPartition> {
         self.core.assignment()
     }
 
-    /// The next record.
+    /// Waits for the next record.
     ///
     /// # Errors
-    /// When a partition cannot be read on ([`Error::NoOffset`], damage); the others go on, and this
-    /// one after a seek. When the last topic was deleted; as long as others are left, a [`Notice`]
-    /// tells. [`Error::InstanceFenced`], and whatever else ends the membership of a subscribed
-    /// consumer, at every call. [`Error::Closed`] once closed.
+    /// When a partition cannot be read further ([`Error::NoOffset`], corruption); other partitions
+    /// continue, and this one resumes after a seek. When the last topic was deleted; while other
+    /// topics remain, a [`Notice`] reports the deletion instead. Every call returns
+    /// [`Error::InstanceFenced`], or any other error that has ended the membership.
+    /// [`Error::Closed`] once closed.
     pub async fn recv(&self) -> Result<ConsumerRecord> {
         let mut one = Vec::with_capacity(1);
         self.receive(1, &mut one).await?;
         one.pop().ok_or(Error::Closed("the consumer"))
     }
 
-    /// Up to `max.poll.records` records as soon as there is one, or none after `timeout`.
+    /// Returns up to `max.poll.records` records as soon as any is available, or none after
+    /// `timeout`.
     ///
     /// # Errors
     /// As [`Self::recv`].
@@ -255,7 +258,7 @@ impl Consumer {
         }
     }
 
-    /// Records as an endless stream; dropping it loses nothing.
+    /// Returns an endless stream of records. Dropping the stream loses no record.
     pub fn stream(&self) -> impl Stream<Item = Result<ConsumerRecord>> + '_ {
         futures::stream::unfold(
             self,
@@ -263,7 +266,7 @@ impl Consumer {
         )
     }
 
-    /// Nothing is awaited once a record has been taken out: cancelling never loses one.
+    /// Waits for records. Cancel safe: never awaits after it has taken a record.
     async fn receive(&self, most: usize, into: &mut Vec<ConsumerRecord>) -> Result<()> {
         let shared = &self.core.shared;
         let _waiting = self.begin_poll();
@@ -291,7 +294,7 @@ impl Consumer {
         }
     }
 
-    /// The application asks for more: what it was given before is finished.
+    /// Starts a poll, which marks all previously returned records as finished.
     fn begin_poll(&self) -> RecordWait<'_> {
         let shared = &self.core.shared;
         let (finished, watched) = {
@@ -316,7 +319,7 @@ impl Consumer {
         RecordWait(shared)
     }
 
-    /// Commits what is finished, without waiting, if that is when commits are wanted.
+    /// Commits finished records asynchronously, if `occasion` is the configured trigger.
     fn commit_after(&self, occasion: CommitAfter) {
         let core = &self.core;
         if core.config.auto_commit == AutoCommit::After(occasion) && core.config.group_id.is_some()
@@ -328,14 +331,15 @@ impl Consumer {
         }
     }
 
-    /// Everything handed out is finished (see [`Consumer`]). Commits it (with automatic commits),
-    /// gives a subscription's partitions up and leaves the group, all within `deadline`, and stops.
-    /// A member with a `group.instance.id` keeps its partitions for its return, until its session
-    /// ends. Dropping a consumer instead never waits, and leaves nothing.
+    /// Closes the consumer and marks all returned records as finished (see [`Consumer`]). Commits
+    /// them if commits are automatic, releases a subscription's partitions and leaves the group,
+    /// all within `deadline`. A member with a `group.instance.id` keeps its partitions until its
+    /// session expires, so that it can return. Dropping a consumer instead neither waits nor leaves
+    /// the group.
     ///
     /// # Errors
-    /// When the last commit failed or took too long, and when the coordinator was not told in time:
-    /// it then goes on without this member when its session ends.
+    /// When the final commit fails or times out, or the coordinator is not notified in time. The
+    /// coordinator then removes this member when its session expires.
     pub async fn close(&self, deadline: Duration) -> Result<()> {
         let within = Instant::now().checked_add(deadline).unwrap_or_else(far_away);
         drop(self.begin_poll());
@@ -366,12 +370,12 @@ fn late(deadline: Duration) -> Error {
     Error::Timeout { what: "closing the consumer", after: deadline, last: None, ambiguous: true }
 }
 
-/// As good as never.
+/// Returns a deadline that in effect never expires.
 fn far_away() -> Instant {
     Instant::now() + Duration::from_secs(86_400 * 365)
 }
 
-/// Somebody waits for records; ends when dropped, which a cancelled wait does too.
+/// Counts a receiver as waiting until dropped, which also covers cancellation.
 struct RecordWait<'a>(&'a SharedState);
 
 impl Drop for RecordWait<'_> {

@@ -1,4 +1,4 @@
-//! Notices to an application whose reading goes on. Never decides what happens.
+//! Non-fatal events that a consumer reports to the application. Never decides how to handle them.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,46 +6,45 @@ use std::time::Duration;
 
 use crate::record::TopicPartition;
 
-/// Something that befell a consumer and did not end its reading. Its text says what happened and
-/// what may be done about it.
+/// An event that affected a consumer without stopping it. Its message describes the event and
+/// possible remedies.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Notice {
-    /// The application was at work for longer than the group waits, so the group went on without
-    /// it. It joins again when it asks for records, and begins at what was committed.
+    /// The group expelled this member because the application took too long between polls. The
+    /// member rejoins on the next poll and resumes at the committed offsets.
     TooSlow {
         /// The group.
         group: Arc<str>,
         /// `max.poll.interval.ms`.
         limit: Duration,
     },
-    /// The group went on without this member because its coordinator did not hear it, or an
-    /// operator has expelled it. It joins again when the application asks for records.
+    /// The group expelled this member because its heartbeats did not reach the coordinator, or an
+    /// operator removed it. The member rejoins on the next poll.
     Expelled {
         /// The group.
         group: Arc<str>,
     },
-    /// Another process is the member that this one wants to be. This one waits until that one is
-    /// gone.
+    /// Another process uses this `group.instance.id`. This member waits until that process is gone.
     InstanceInUse {
         /// The group.
         group: Arc<str>,
-        /// Which process it is, as the coordinator says.
+        /// The coordinator's description of the other process.
         by: Arc<str>,
     },
-    /// A topic was deleted; the others are read on.
+    /// A topic was deleted; reading continues with the other topics.
     TopicDeleted {
-        /// Its name.
+        /// The topic's name.
         topic: Arc<str>,
     },
-    /// The log does not have the next offset any more, or not yet.
+    /// The next offset is before the start of the log or beyond its end.
     OutOfRange {
         /// The partition.
         at: TopicPartition,
         /// The next offset to read.
         offset: i64,
-        /// The first one that the log has.
+        /// The log's first offset.
         log_start: i64,
-        /// Where reading goes on.
+        /// The offset at which reading resumes.
         resumes_at: i64,
     },
 }

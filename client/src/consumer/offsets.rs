@@ -1,5 +1,4 @@
-//! The consumer's questions and orders about offsets: positions, seeks, pauses, commits, ends and
-//! times.
+//! The consumer's offset methods: positions, seeks, pauses, commits and offset lookups.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +9,7 @@ use crate::error::Result;
 use crate::record::{OffsetAndMetadata, OffsetAndTimestamp, OffsetSpec, TopicPartition};
 
 impl Consumer {
-    /// The next offset that will be handed out.
+    /// Returns the offset of the next record to be delivered.
     ///
     /// # Errors
     /// When the partition is not assigned.
@@ -18,8 +17,8 @@ impl Consumer {
         self.core.position(&at.into())
     }
 
-    /// How many records of a partition were not handed out yet, by the newest watermark seen;
-    /// `None` before the first answer of its leader.
+    /// Returns the number of undelivered records in a partition, based on the latest high watermark
+    /// seen. `None` before the leader's first response.
     ///
     /// # Errors
     /// When the partition is not assigned.
@@ -29,8 +28,8 @@ impl Consumer {
         Ok(slot.high_watermark.map(|watermark| (watermark - slot.position).max(0)))
     }
 
-    /// Goes on from an offset. One outside the log is answered by `auto.offset.reset` when it is
-    /// read.
+    /// Seeks to an offset. If the offset is out of range, `auto.offset.reset` applies at the next
+    /// fetch.
     ///
     /// # Errors
     /// When the partition is not assigned.
@@ -38,27 +37,27 @@ impl Consumer {
         self.core.seek(&at.into(), offset)
     }
 
-    /// Goes on from the first record the log still has.
+    /// Seeks to the first record that the log still has.
     ///
     /// # Errors
-    /// When the partition is not assigned or the offset cannot be found out in time.
+    /// When the partition is not assigned or the offset lookup times out.
     pub async fn seek_to_beginning(&self, at: impl Into<TopicPartition>) -> Result<i64> {
         self.seek_to(at.into(), StartAt::Beginning).await
     }
 
-    /// Goes on after the last record.
+    /// Seeks past the last record.
     ///
     /// # Errors
-    /// When the partition is not assigned or the offset cannot be found out in time.
+    /// When the partition is not assigned or the offset lookup times out.
     pub async fn seek_to_end(&self, at: impl Into<TopicPartition>) -> Result<i64> {
         self.seek_to(at.into(), StartAt::End).await
     }
 
-    /// Goes on from the first record, in offset order, whose timestamp is at or after a time (Unix
-    /// ms), or from the end if there is none.
+    /// Seeks to the first record, in offset order, whose timestamp is at or after `time_ms` (Unix
+    /// ms), or to the end if there is none.
     ///
     /// # Errors
-    /// When the partition is not assigned or the offset cannot be found out in time.
+    /// When the partition is not assigned or the offset lookup times out.
     pub async fn seek_to_time(&self, at: impl Into<TopicPartition>, time_ms: i64) -> Result<i64> {
         self.seek_to(at.into(), StartAt::Time(time_ms)).await
     }
@@ -73,7 +72,7 @@ impl Consumer {
         Ok(offset)
     }
 
-    /// Hands out nothing of a partition until it is resumed.
+    /// Stops returning a partition's records until it is resumed.
     ///
     /// # Errors
     /// When the partition is not assigned.
@@ -81,7 +80,7 @@ impl Consumer {
         self.core.set_paused(&at.into(), true)
     }
 
-    /// Goes on with a paused partition.
+    /// Resumes a paused partition.
     ///
     /// # Errors
     /// When the partition is not assigned.
@@ -89,7 +88,7 @@ impl Consumer {
         self.core.set_paused(&at.into(), false)
     }
 
-    /// The partitions that are paused.
+    /// Returns the paused partitions.
     #[must_use]
     pub fn paused(&self) -> Vec<TopicPartition> {
         let state = self.core.shared.lock();
@@ -100,21 +99,21 @@ impl Consumer {
     /// processed.
     ///
     /// # Errors
-    /// Without a group, and when the commit was refused or not confirmed in time;
-    /// [`crate::Error::PartitionLost`] for a partition that is another member's by now (all others
-    /// are committed), [`crate::Error::MemberFenced`] for all.
+    /// When there is no group, or the commit was refused or not confirmed in time.
+    /// [`crate::Error::PartitionLost`] if another member now owns a partition (all others are
+    /// committed); [`crate::Error::MemberFenced`] if all partitions are lost.
     pub async fn commit_sync(&self) -> Result<()> {
         self.core.commit_positions(CommitCause::Sync).await
     }
 
-    /// As [`Self::commit_sync`], without waiting: the future may be dropped. Commits are sent one
-    /// after the other; those that wait are merged.
+    /// As [`Self::commit_sync`], without waiting: the future may be dropped. Commits are sent
+    /// sequentially, and queued commits are merged.
     pub fn commit_async(&self) -> CommitFuture {
         self.core.commit_positions(CommitCause::Async)
     }
 
-    /// Commits offsets of the caller's choice: each is the next to read.
-    /// [`ConsumerRecord::next_position`] gives the exact one.
+    /// Commits the given offsets. Each is the next offset to read, as returned by
+    /// [`ConsumerRecord::next_position`].
     ///
     /// [`ConsumerRecord::next_position`]: crate::ConsumerRecord::next_position
     ///
@@ -132,10 +131,10 @@ impl Consumer {
         self.core.commit_offsets(offsets, CommitCause::Sync).await
     }
 
-    /// The group's committed offsets of these partitions; one that was never committed is left out.
+    /// Returns the group's committed offsets for these partitions, omitting those without a commit.
     ///
     /// # Errors
-    /// Without a group, and when they cannot be read in time.
+    /// When there is no group, or the offsets cannot be read in time.
     pub async fn committed<P>(
         &self,
         partitions: impl IntoIterator<Item = P>,
@@ -146,11 +145,11 @@ impl Consumer {
         self.core.committed(partitions.into_iter().map(Into::into).collect()).await
     }
 
-    /// Of each partition the first record, in offset order, whose timestamp is at or after a time
-    /// (Unix ms); `None` where there is none. The partitions need not be assigned.
+    /// Looks up each partition's first record, in offset order, whose timestamp is at or after the
+    /// given time (Unix ms); `None` if there is none. The partitions need not be assigned.
     ///
     /// # Errors
-    /// When they cannot be found out in time.
+    /// When the lookup times out.
     pub async fn offsets_for_times<P>(
         &self,
         times: impl IntoIterator<Item = (P, i64)>,
@@ -162,11 +161,10 @@ impl Consumer {
         start_offsets::at_times(&self.core.client, &times).await
     }
 
-    /// The first offset that the log of each partition still has. The partitions need not be
-    /// assigned.
+    /// Returns each partition's log start offset. The partitions need not be assigned.
     ///
     /// # Errors
-    /// When they cannot be found out in time.
+    /// When the lookup times out.
     pub async fn beginning_offsets<P>(
         &self,
         partitions: impl IntoIterator<Item = P>,
@@ -178,10 +176,10 @@ impl Consumer {
         start_offsets::list(&self.core.client, &partitions, OffsetSpec::Earliest).await
     }
 
-    /// The offset after the last record of each partition. The partitions need not be assigned.
+    /// Returns the offset after each partition's last record. The partitions need not be assigned.
     ///
     /// # Errors
-    /// When they cannot be found out in time.
+    /// When the lookup times out.
     pub async fn end_offsets<P>(
         &self,
         partitions: impl IntoIterator<Item = P>,

@@ -1,4 +1,4 @@
-//! Finds out where to begin: committed offsets first, then the reset policy, in one call each for
+//! Resolves start offsets: committed offsets first, then the reset policy, with one call each for
 //! all partitions.
 
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use crate::record::{OffsetAndMetadata, OffsetAndTimestamp, OffsetSpec, TopicPart
 use crate::retry::Repeat;
 use crate::rpc;
 
-/// Where newly assigned partitions begin.
+/// The start position of newly assigned partitions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StartAt {
     /// At the group's committed offset; without one, as `auto.offset.reset` says.
@@ -27,7 +27,7 @@ pub enum StartAt {
     Time(i64),
 }
 
-/// The id of a partition's topic, if the partition exists.
+/// Returns the id of a partition's topic, or an error if the partition does not exist.
 pub(super) async fn topic_id(client: &Client, at: &TopicPartition) -> Result<[u8; 16]> {
     let allowed = client.config().api_timeout;
     let topic = client.topic(&at.topic, allowed).await.map_err(|e| e.about_topic(&at.topic))?;
@@ -38,7 +38,7 @@ pub(super) async fn topic_id(client: &Client, at: &TopicPartition) -> Result<[u8
     Ok(topic.id)
 }
 
-/// The offset of each partition.
+/// Resolves `start` to an offset for each partition.
 pub(super) async fn resolve(
     client: &Client,
     config: &ConsumerConfig,
@@ -75,8 +75,8 @@ async fn from_committed(
     Ok(starts)
 }
 
-/// Where partitions without a committed offset begin; under the policy `none`, each says so for
-/// itself.
+/// Returns start offsets according to `auto.offset.reset`. Under the policy `none`, each partition
+/// gets its own error.
 pub(super) async fn by_policy(
     client: &Client,
     config: &ConsumerConfig,
@@ -141,8 +141,8 @@ async fn first_append_times(
     let lag = client.admin().group_lag([group]).await?.pop();
     let lag = lag.ok_or_else(|| Error::protocol("a group that was asked for has no answer"))??;
     let mut times = BTreeMap::new();
-    let uncommitted = lag.partitions.into_iter().filter(|it| it.committed.is_none());
-    for partition in uncommitted.filter(|it| partitions.contains(&it.at)) {
+    let uncommitted = lag.partitions.into_iter().filter(|row| row.committed.is_none());
+    for partition in uncommitted.filter(|row| partitions.contains(&row.at)) {
         let Some(records) = partition.records else {
             // A guess could skip records, so the caller has to ask again.
             let (code, subject) = (ErrorCode::NoLeader, partition.at.to_string());
@@ -159,7 +159,7 @@ async fn first_append_times(
     Ok(times)
 }
 
-/// Each partition's first record, in offset order, at or after a time; `None` where there is none.
+/// Looks up each partition's first record, in offset order, at or after a time, if there is one.
 pub(super) async fn at_times(
     client: &Client,
     times: &BTreeMap<TopicPartition, i64>,
@@ -184,7 +184,7 @@ pub(super) async fn at_times(
     Ok(found)
 }
 
-/// The end stands in where no record is as young as the time asked for.
+/// Looks up offsets. Falls back to the end offset if no record is as recent as the given time.
 pub(super) async fn list(
     client: &Client,
     partitions: &[TopicPartition],
@@ -217,7 +217,7 @@ async fn list_offsets(
     Ok(answers.into_iter().map(|found| (found.at, found.offset)).collect())
 }
 
-/// What the group has committed; what it has not is left out.
+/// Returns the group's committed offsets, omitting partitions without a commit.
 pub(super) async fn committed(
     client: &Client,
     group: &str,

@@ -1,5 +1,5 @@
 //! Positions, fetched bytes and pauses of a consumer's partitions. The application and the driver
-//! both change it, under one lock that is held for moments. A position moves only when a record is
+//! both change this state, under one briefly held lock. A position advances only when a record is
 //! handed out. Never performs a call.
 
 mod credit;
@@ -19,30 +19,30 @@ use crate::connections::StreamId;
 use crate::error::{Error, Result};
 use crate::record::{OffsetAndMetadata, TopicPartition};
 
-/// One uninterrupted reading of a partition; a seek begins another. Never used again: what was
-/// fetched before is told apart.
+/// Identifies one uninterrupted read of a partition; a seek starts a new run. Ids are never reused,
+/// so that stale fetches can be recognized.
 pub(super) type ReadingRun = u64;
 
 /// Fetched bytes that wait for the application.
 #[derive(Debug)]
 pub(super) struct Chunk {
     pub(super) batches: Bytes,
-    /// Where reading goes on after it.
+    /// The next offset to read after this chunk.
     pub(super) next_offset: i64,
-    /// The stream to which its bytes are credit.
+    /// The stream that gets this chunk's credit back.
     pub(super) stream: StreamId,
-    /// Bytes of credit that it still holds.
+    /// Bytes of credit that the chunk still holds.
     pub(super) credit: usize,
 }
 
-/// Whether records of a partition may be fetched and handed out, as the group has it. Open for
-/// manual assignment.
+/// Whether group membership allows a partition's records to be fetched and handed out. Always open
+/// for manual assignment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FlowState {
-    /// The application has not been told of the partition yet.
+    /// The application has not been notified of the assignment yet.
     Held,
     Open,
-    /// Being given up: nothing more is handed out.
+    /// The partition is being released: no more records are handed out.
     Draining,
 }
 
@@ -54,39 +54,39 @@ pub(super) struct Assigned {
     pub(super) run: ReadingRun,
     /// The next offset to hand out.
     pub(super) position: i64,
-    /// Leader epoch of the record before it.
+    /// Leader epoch of the record before `position`.
     pub(super) epoch: Option<i32>,
-    /// What was handed out before the application's latest call for more.
+    /// The position and leader epoch at the start of the latest poll.
     finished: (i64, Option<i32>),
     /// The next offset to fetch; at or beyond the position.
     pub(super) fetch_from: i64,
-    /// Leader epoch of the record before that one: newer than the position's, where a new leader's
-    /// records wait.
+    /// Leader epoch of the record before `fetch_from`. Newer than `epoch` if a new leader's records
+    /// are buffered.
     fetch_epoch: Option<i32>,
     pub(super) paused: bool,
-    /// Reading has failed; the application knows, and must seek.
+    /// Reading has failed. The application is notified and must seek.
     pub(super) stopped: bool,
-    /// The offset that the application has chosen to begin at. One that it has reached by reading,
-    /// or that was committed, is not chosen.
+    /// The offset of the application's explicit seek. Never an offset reached by reading or taken
+    /// from a commit.
     chosen: Option<i64>,
     /// The highest watermark seen.
     pub(super) high_watermark: Option<i64>,
-    /// The group's ownership under which it is read; `None` for manual assignment.
+    /// The fencing epoch of the current ownership; `None` for manual assignment.
     pub(super) fencing_epoch: Option<i64>,
-    /// The ownership that what the application has in hand came with: older than the above after a
-    /// reset, until the application asks for more.
+    /// The fencing epoch of the records that the application is processing. After a reset, it is
+    /// older than `fencing_epoch` until the next poll.
     hand_epoch: Option<i64>,
     pub(super) gate: FlowState,
-    /// Nobody knows where it begins: there is nothing to commit until the application seeks.
+    /// The start offset is unknown, so there is nothing to commit until the application seeks.
     without_position: bool,
-    /// What was finished when it was last given to a commit after records.
+    /// The finished offset that `take_finished` last returned.
     saved: i64,
     chunks: VecDeque<Chunk>,
     open: Option<(Decoder, Chunk)>,
 }
 
 impl Assigned {
-    /// Whether the next offset is one that the application has chosen, and has not read beyond.
+    /// Returns whether the position is still at the application's explicit seek.
     pub(super) fn is_chosen(&self) -> bool {
         self.chosen == Some(self.position)
     }
@@ -100,7 +100,7 @@ impl Assigned {
     }
 }
 
-/// What the driver has to fetch.
+/// A partition and offset for the driver to fetch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct FetchTarget {
     pub(super) run: ReadingRun,
@@ -111,7 +111,7 @@ pub(super) struct FetchTarget {
     pub(super) paused: bool,
 }
 
-/// See the module.
+/// The state shared by the application and the consumer's tasks.
 #[derive(Debug, Default)]
 pub(super) struct ConsumerState {
     slots: Vec<Assigned>,
@@ -121,23 +121,22 @@ pub(super) struct ConsumerState {
     current: usize,
     /// Slots whose `finished` lags behind the position.
     handed: Vec<usize>,
-    /// Partitions that were let go while the application had records of them in hand, which it may
-    /// have still.
+    /// Removed partitions whose records the application may still be processing.
     left_in_hand: BTreeSet<TopicPartition>,
     failures: VecDeque<Error>,
-    /// For the listener of a subscription, or else for `Consumer::take_notices`.
+    /// Notices for the subscription's listener, or else for `Consumer::take_notices`.
     notices: Vec<Notice>,
-    /// Why nothing will ever come again; told at every call.
+    /// The error that ended the membership. Every poll returns it.
     ended: Option<Error>,
-    /// Receivers that wait for records now.
+    /// The number of receivers that are waiting for records.
     waiting: usize,
-    /// How often the application has come back for more.
+    /// The number of polls so far.
     asks: i64,
-    /// Records handed out since it last came back.
+    /// Records handed out since the latest poll began.
     in_hand: u64,
-    /// The end of a fetched piece was handed out since a commit was last considered.
+    /// A chunk was exhausted since a commit was last considered.
     piece_ended: bool,
-    /// Membership wants to know when the application comes back.
+    /// The next poll must wake the membership task.
     watched: bool,
     /// Credit to give back, by stream; the driver takes it.
     returned: BTreeMap<StreamId, i64>,
@@ -149,7 +148,7 @@ impl ConsumerState {
         Self { check_crcs, ..Self::default() }
     }
 
-    /// Replaces the assignment; partitions that stay go on undisturbed.
+    /// Replaces the assignment. Retained partitions keep their state.
     pub(super) fn assign(&mut self, partitions: Vec<(TopicPartition, [u8; 16], Option<i64>)>) {
         let mut old = std::mem::take(&mut self.slots);
         self.acknowledge(&mut old);
@@ -182,7 +181,7 @@ impl ConsumerState {
         self.next_run
     }
 
-    /// Drops what was fetched and gives its credit back.
+    /// Drops a slot's buffered chunks and returns their credit.
     fn discard(&mut self, slot: &mut Assigned) {
         let open = slot.open.take().map(|(_, chunk)| chunk);
         for chunk in slot.chunks.drain(..).chain(open) {
@@ -199,13 +198,13 @@ impl ConsumerState {
         &self.slots
     }
 
-    /// Goes on from an offset that the application has chosen; what was fetched is dropped.
+    /// Seeks to an offset that the application chose, and drops buffered chunks.
     pub(super) fn seek(&mut self, at: &TopicPartition, offset: i64) -> Result<()> {
         self.resume_at(at, offset)?;
         self.slot(at).map(|slot| slot.chosen = Some(offset))
     }
 
-    /// Goes on from another offset; what was fetched is dropped.
+    /// Restarts reading at `offset`, and drops buffered chunks.
     pub(super) fn resume_at(&mut self, at: &TopicPartition, offset: i64) -> Result<()> {
         let run = self.begin_run();
         let index = self.slots.iter().position(|slot| slot.at == *at);
@@ -214,15 +213,15 @@ impl ConsumerState {
         let mut sought = fresh(at.clone(), slot.topic_id, run, offset);
         (sought.paused, sought.gate) = (slot.paused, slot.gate);
         (sought.fencing_epoch, sought.hand_epoch) = (slot.fencing_epoch, slot.hand_epoch);
-        // What was wrong with the place before is mended by this one.
+        // The new position resolves any pending `NoOffset` error of this partition.
         self.failures.retain(|error| !matches!(error, Error::NoOffset { at: of, .. } if of == at));
         let mut old = std::mem::replace(&mut self.slots[index], sought);
         self.discard(&mut old);
         Ok(())
     }
 
-    /// Stops or resumes handing out. What a paused partition holds gives its credit back, or it
-    /// would starve the others.
+    /// Pauses or resumes a partition. Pausing returns the credit of its buffered chunks, which
+    /// would otherwise starve the other partitions.
     pub(super) fn set_paused(&mut self, at: &TopicPartition, paused: bool) -> Result<()> {
         let slot = self.slot(at)?;
         slot.paused = paused;
@@ -237,7 +236,7 @@ impl ConsumerState {
         Ok(())
     }
 
-    /// What the driver should be fetching now.
+    /// Returns the partitions that the driver should be fetching.
     pub(super) fn wanted(&self) -> Vec<FetchTarget> {
         let active = self.slots.iter().filter(|slot| !slot.stopped && slot.gate == FlowState::Open);
         active
@@ -252,7 +251,7 @@ impl ConsumerState {
             .collect()
     }
 
-    /// Takes in fetched bytes; returns `false` if the run is over.
+    /// Buffers a fetched chunk. Returns `false` if the run has ended.
     pub(super) fn fetched(&mut self, run: ReadingRun, chunk: Chunk, high_watermark: i64) -> bool {
         let Some(slot) = self.slots.iter_mut().find(|slot| slot.run == run) else {
             self.give_back(chunk.stream, chunk.credit);
@@ -269,7 +268,7 @@ impl ConsumerState {
         true
     }
 
-    /// Reading a partition has failed for good; the application is told in its turn.
+    /// Stops a partition after a permanent failure, and queues the error for the application.
     pub(super) fn failed(&mut self, run: ReadingRun, error: Error) {
         if let Some(slot) = self.slots.iter_mut().find(|slot| slot.run == run) {
             slot.stopped = true;
@@ -277,13 +276,12 @@ impl ConsumerState {
         }
     }
 
-    /// The run's partition and offset, if it still is read.
+    /// Returns the run's slot, unless the run has ended.
     pub(super) fn run(&self, run: ReadingRun) -> Option<&Assigned> {
         self.slots.iter().find(|slot| slot.run == run)
     }
 
-    /// What was handed out so far is finished: the application asks for more. Returns how many
-    /// records that were.
+    /// Marks all records handed out so far as finished, and returns their number.
     pub(super) fn finish_handed(&mut self) -> u64 {
         let mut slots = std::mem::take(&mut self.slots);
         self.acknowledge(&mut slots);
@@ -291,14 +289,14 @@ impl ConsumerState {
         std::mem::take(&mut self.in_hand)
     }
 
-    /// Positions to commit: `finished` only what the application is done with, else all that it was
-    /// given.
+    /// Returns the positions to commit: after the finished records if `finished` is set, otherwise
+    /// after all records handed out.
     pub(super) fn positions(&self, finished: bool) -> BTreeMap<TopicPartition, OffsetAndMetadata> {
         let placed = self.slots.iter().filter(|slot| slot.has_position());
         placed.map(|slot| slot.to_commit(finished)).collect()
     }
 
-    /// Finished positions that this has not returned before.
+    /// Returns the finished positions that have changed since the previous call.
     pub(super) fn take_finished(&mut self) -> BTreeMap<TopicPartition, OffsetAndMetadata> {
         let changed = self.slots.iter_mut().filter(|s| s.has_position() && s.saved != s.finished.0);
         changed
@@ -309,7 +307,7 @@ impl ConsumerState {
             .collect()
     }
 
-    /// Whether the end of a fetched piece was passed since this was last asked.
+    /// Returns whether a chunk was exhausted since the previous call.
     pub(super) fn take_piece_ended(&mut self) -> bool {
         std::mem::take(&mut self.piece_ended)
     }

@@ -1,5 +1,5 @@
-//! One fetch stream from one node: controls go out merged in order, frames come back as events.
-//! Never decides what is fetched.
+//! One fetch stream from one node: sends control messages, merged in order, and forwards frames as
+//! events. Never decides what is fetched.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::config::{ClientConfig, ConsumerConfig};
 use crate::connections::{NodeLink, StreamId};
 use crate::error::{Error, Result};
 
-/// What comes back to the driver.
+/// An event for the driver.
 #[derive(Debug)]
 pub(super) enum DriverEvent {
     Frame { stream: StreamId, frame: wire::FetchFrame },
@@ -25,7 +25,7 @@ pub(super) enum DriverEvent {
 /// The soft size of a frame: large enough to cost little, small enough to interleave partitions.
 const FRAME_BYTES: i32 = 1 << 20;
 
-/// The first control message, which says what holds for the whole stream.
+/// Builds the first control message, which carries the settings for the whole stream.
 pub(super) fn first_control(
     config: &ConsumerConfig,
     client: &ClientConfig,
@@ -50,7 +50,7 @@ pub(super) fn first_control(
     }
 }
 
-/// Controls that wait for the transport: merged into one, hence bounded by the number of cursors.
+/// Unsent control messages, merged into one and so bounded by the number of cursors.
 #[derive(Debug)]
 struct Outbox {
     /// The driver merges into it, the stream takes it.
@@ -58,7 +58,7 @@ struct Outbox {
     notify: Notify,
 }
 
-/// A stream as the driver sees it; dropping it ends the stream.
+/// The driver's handle to a stream. Dropping it ends the stream.
 #[derive(Debug)]
 pub(super) struct FetchStream {
     outbox: Arc<Outbox>,
@@ -84,13 +84,13 @@ impl FetchStream {
         let reader = tokio::spawn(async move {
             let outcome = read(&link, controls, stream, &events).await;
             let error = link.end_of_stream(outcome, "the node ended the stream");
-            // The driver is gone only when the consumer is.
+            // The send fails only if the consumer has stopped.
             let _ = events.send(DriverEvent::Broken { stream, error }).await;
         });
         Self { outbox, reader: reader.abort_handle() }
     }
 
-    /// Sends a control message; it may travel merged with others, in effect the same.
+    /// Queues a control message. It may be merged with others, which does not change its effect.
     pub(super) fn control(&self, control: wire::FetchControl) {
         let mut next = self.outbox.next.lock();
         match next.as_mut() {
@@ -102,9 +102,8 @@ impl FetchStream {
     }
 }
 
-/// Cursor ids are never used again, so a removal and an addition of one message never mean the same
-/// cursor, except for a cursor that is added and removed before it was sent: that one is left out
-/// altogether.
+/// Merges `control` into `waiting`. Cursor ids are never reused, so a message can add and remove
+/// the same id only if the addition is still unsent. Such a cursor is omitted entirely.
 fn merge(waiting: &mut wire::FetchControl, control: wire::FetchControl) {
     let mut removed = control.remove;
     removed.retain(|id| {

@@ -1,4 +1,4 @@
-//! Subscribing and its end, as the application sees it. The work is membership's.
+//! The consumer's methods to subscribe and unsubscribe. `membership` does the work.
 
 use std::sync::Arc;
 
@@ -12,13 +12,12 @@ use super::{Consumer, far_away};
 use crate::error::{Error, Result};
 
 impl Consumer {
-    /// Reads these topics together with the other members of the group, which shares their
-    /// partitions out. Replaces an earlier subscription, and its listener. Returns before anything
-    /// is assigned; a topic that does not exist is read once it does.
+    /// Subscribes to topics, whose partitions the group divides among its members. Replaces an
+    /// earlier subscription and its listener. Returns before any partition is assigned; a missing
+    /// topic is read once it is created.
     ///
     /// # Errors
-    /// Without a `group.id`, for a subscription that names nothing, and while partitions are
-    /// assigned by hand.
+    /// When `group.id` is not set, the subscription is empty, or partitions are assigned manually.
     pub async fn subscribe<S: Into<String>>(
         &self,
         topics: impl IntoIterator<Item = S>,
@@ -26,17 +25,17 @@ impl Consumer {
         self.subscribe_to(Subscription::topics(topics), None).await
     }
 
-    /// As [`Self::subscribe`], to all topics whose whole name matches (RE2 syntax), those made
-    /// later among them.
+    /// As [`Self::subscribe`], to all topics whose whole name matches (RE2 syntax), including
+    /// topics created later.
     ///
     /// # Errors
-    /// As [`Self::subscribe`]. A pattern that the coordinator does not understand ends the
-    /// membership: receiving says so.
+    /// As [`Self::subscribe`]. If the coordinator rejects the pattern, the membership ends and
+    /// polls return the error.
     pub async fn subscribe_pattern(&self, pattern: impl Into<String>) -> Result<()> {
         self.subscribe_to(Subscription::pattern(pattern), None).await
     }
 
-    /// As [`Self::subscribe`], with a listener that is told of partitions that come and go.
+    /// As [`Self::subscribe`], with a listener for assignment changes.
     ///
     /// # Errors
     /// As [`Self::subscribe`].
@@ -76,9 +75,9 @@ impl Consumer {
         Ok(())
     }
 
-    /// Everything handed out is finished; leaves the group as [`Self::close`] does, and reads
-    /// nothing from then on. Takes as long as the listener and the last commits, at most
-    /// `drain.timeout.ms` and `request.timeout.ms`.
+    /// Marks all returned records as finished, leaves the group as [`Self::close`] does, and stops
+    /// reading. Waits for the listener and the final commits, for at most `drain.timeout.ms` plus
+    /// `request.timeout.ms`.
     ///
     /// # Errors
     /// As [`Self::close`]. The subscription has ended in any case.
@@ -87,7 +86,8 @@ impl Consumer {
         let deadline = Instant::now().checked_add(allowed).unwrap_or_else(far_away);
         drop(self.begin_poll());
         let mut membership = self.membership.lock().await;
-        // Taken out only when it has left: a cancelled wait leaves it to the next call.
+        // Keep the handle until the leave completes, so that the next call can finish a cancelled
+        // one.
         let Some(member) = &*membership else { return Ok(()) };
         let outcome = member.leave(deadline).await;
         *membership = None;
@@ -96,14 +96,15 @@ impl Consumer {
         outcome
     }
 
-    /// What is subscribed. `None`: nothing.
+    /// Returns the current subscription, if any.
     #[must_use]
     pub fn subscription(&self) -> Option<Subscription> {
         self.core.standing.subscription()
     }
 
-    /// Whether it is still being found out where some of this member's partitions begin: those are
-    /// not in [`Self::assignment`] yet. Who reads to the end has to wait for them.
+    /// Returns whether start offsets of some assigned partitions are still being looked up. Those
+    /// partitions are not in [`Self::assignment`] yet, so a caller that reads to the end must wait
+    /// for them.
     #[must_use]
     pub fn is_starting(&self) -> bool {
         self.core.standing.is_starting()
@@ -119,7 +120,7 @@ impl Consumer {
         self.core.shared.lock().take_notices()
     }
 
-    /// Who this consumer is in its group. `None` without a subscription.
+    /// Returns this consumer's identity in its group, or `None` without a subscription.
     #[must_use]
     pub fn group_metadata(&self) -> Option<GroupMetadata> {
         self.core.standing.metadata()

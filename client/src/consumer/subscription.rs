@@ -1,12 +1,11 @@
-//! Topics and patterns that a consumer wants to read with its group. Matching patterns is the
-//! coordinator's.
+//! The topics and pattern that a consumer subscribes to. The coordinator matches the pattern.
 
 use waymark_proto::v1 as wire;
 
 use crate::error::{Error, Result};
 
-/// Topics by name and by pattern; both add up. A topic that does not exist is no error: it is read
-/// once it does.
+/// The union of named topics and topics that match a pattern. A missing topic is not an error: it
+/// is read once it is created.
 ///
 /// ```
 /// use waymark_client::Subscription;
@@ -20,7 +19,7 @@ pub struct Subscription {
 }
 
 impl Subscription {
-    /// These topics.
+    /// Creates a subscription to these topics.
     pub fn topics<S: Into<String>>(topics: impl IntoIterator<Item = S>) -> Self {
         let mut topics: Vec<String> = topics.into_iter().map(Into::into).collect();
         topics.sort_unstable();
@@ -28,25 +27,26 @@ impl Subscription {
         Self { topics, pattern: None }
     }
 
-    /// All topics whose whole name matches, now and later. RE2 syntax; the coordinator matches.
+    /// Creates a subscription to all current and future topics whose whole name matches. The
+    /// coordinator evaluates the pattern, in RE2 syntax.
     pub fn pattern(pattern: impl Into<String>) -> Self {
         Self::default().and_pattern(pattern)
     }
 
-    /// These topics and all whose whole name matches.
+    /// Sets the pattern: topics whose whole name matches are read as well as the named ones.
     #[must_use]
     pub fn and_pattern(mut self, pattern: impl Into<String>) -> Self {
         self.pattern = Some(pattern.into());
         self
     }
 
-    /// The topics named.
+    /// Returns the named topics.
     #[must_use]
     pub fn names(&self) -> &[String] {
         &self.topics
     }
 
-    /// The pattern, if there is one.
+    /// Returns the pattern, if there is one.
     #[must_use]
     pub fn regex(&self) -> Option<&str> {
         self.pattern.as_deref()

@@ -1,4 +1,4 @@
-//! Decides how a partition whose cursor has failed is read on, and what the application hears.
+//! Handles failed cursors: decides how to resume the partition and how to inform the application.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::error::{Error, ServerError};
 use crate::retry::{LEADER_PAUSE, Repeat, RetryDecision, decide};
 
 impl Driver {
-    /// The cursor is gone; whether the partition is read on is decided by the failure's class.
+    /// Removes a failed cursor. The failure's class decides whether the partition is retried.
     pub(super) fn cursor_failed(&mut self, run: ReadingRun, refusal: ServerError) {
         self.forget(run);
         let Some((at, topic_id)) = self.shared.lock().run(run).map(|s| (s.at.clone(), s.topic_id))
@@ -47,14 +47,15 @@ impl Driver {
 
     fn topic_deleted(&mut self, run: ReadingRun, topic: &Arc<str>, id: [u8; 16], error: Error) {
         let first = self.deleted.insert(Arc::clone(topic), id) != Some(id);
-        // One that was made anew under the name is another topic.
+        // A topic recreated under the same name is a different topic.
         let made_anew =
-            |name: &str, id| self.client.metadata().topic(name).is_some_and(|it| it.id != id);
+            |name: &str, id| self.client.metadata().topic(name).is_some_and(|view| view.id != id);
         let is_read = |name: &str| self.deleted.get(name).is_none_or(|id| made_anew(name, *id));
         let left = match self.standing.subscription() {
-            // A topic that is made later may match.
+            // A pattern may match a topic that is created later.
             Some(subscription) => {
-                subscription.regex().is_some() || subscription.names().iter().any(|it| is_read(it))
+                subscription.regex().is_some()
+                    || subscription.names().iter().any(|name| is_read(name))
             }
             None => self.shared.lock().slots().iter().any(|slot| is_read(&slot.at.topic)),
         };
@@ -64,7 +65,7 @@ impl Driver {
         }
     }
 
-    /// Reading goes on; a person should know what happened.
+    /// Logs and queues a notice about an event that does not stop reading.
     fn note(&self, notice: Notice) {
         tracing::warn!("{notice}");
         self.shared.lock().push_notice(notice);
@@ -75,7 +76,7 @@ impl Driver {
         let mut state = self.shared.lock();
         let Some(slot) = state.run(run) else { return };
         let (at, offset, log_start) = (slot.at.clone(), slot.position, refusal.log_start_offset);
-        // What was removed before it was read is no reason to skip what is left.
+        // If unread records were removed, do not skip the remaining records too.
         let overtaken = !slot.is_chosen() && log_start.is_some_and(|start| offset < start);
         let target = match self.config.auto_offset_reset {
             OffsetReset::None => None,

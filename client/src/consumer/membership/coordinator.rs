@@ -1,6 +1,6 @@
-//! The two calls that membership makes outside of its session: who coordinates the group, and
-//! goodbye. The goodbye is a unary call, so that its answer cannot be mistaken for another. Each
-//! makes one attempt.
+//! The two calls that membership makes outside its session: finding the coordinator and leaving the
+//! group. The leave is a unary call, so that its response cannot be mistaken for another. Neither
+//! function retries.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::metadata::grpc_address;
 use crate::rpc::cluster_service;
 use crate::server_error::check;
 
-/// The address of the group's coordinator.
+/// Looks up the address of the group's coordinator.
 pub(super) async fn find(link: &NodeLink, group: &str, timeout: Duration) -> Result<Arc<str>> {
     let request = wire::FindCoordinatorsRequest {
         kind: wire::CoordinatorKind::Group.into(),
@@ -29,7 +29,7 @@ pub(super) async fn find(link: &NodeLink, group: &str, timeout: Duration) -> Res
     address.ok_or_else(|| Error::protocol("a coordinator without an address"))
 }
 
-/// Leaves the group. Who is no member any more has left.
+/// Leaves the group. Also succeeds if the member has already been removed.
 pub(super) async fn leave(
     link: &NodeLink,
     goodbye: wire::MemberUpdate,

@@ -1,4 +1,4 @@
-//! Commands of the consumer to its membership task. Never decides what becomes of them.
+//! Sends the consumer's commands to its membership task. Never executes them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,17 +10,17 @@ use super::listener::RebalanceListener;
 use crate::consumer::subscription::Subscription;
 use crate::error::Result;
 
-/// What the application asks of its membership.
+/// A request from the application to the membership task.
 pub(super) enum MembershipCommand {
     Subscribe { subscription: Subscription, listener: Option<Arc<dyn RebalanceListener>> },
     Leave { deadline: Instant, reply: oneshot::Sender<Result<()>> },
 }
 
-/// The membership task as the consumer sees it.
+/// The consumer's handle to the membership task.
 #[derive(Debug)]
 pub(in crate::consumer) struct Handle {
     commands: mpsc::Sender<MembershipCommand>,
-    /// Set for good by whoever asks to leave.
+    /// Set by the first leave request and never cleared.
     leaving: AtomicBool,
 }
 
@@ -29,7 +29,8 @@ impl Handle {
         Self { commands, leaving: AtomicBool::new(false) }
     }
 
-    /// `false`: the task has ended, after it has left if it was about to.
+    /// Replaces the subscription. Returns `false` if the task has ended, and first waits for a
+    /// pending leave to end it.
     pub(in crate::consumer) async fn subscribe(
         &self,
         subscription: Subscription,
@@ -41,7 +42,7 @@ impl Handle {
         self.commands.send(MembershipCommand::Subscribe { subscription, listener }).await.is_ok()
     }
 
-    /// Gives everything up and leaves. Cancelling the wait does not take that back.
+    /// Releases all partitions and leaves the group. Dropping the future does not undo the request.
     pub(in crate::consumer) async fn leave(&self, deadline: Instant) -> Result<()> {
         self.leaving.store(true, Ordering::Relaxed);
         let (reply, outcome) = oneshot::channel();

@@ -1,5 +1,5 @@
-//! Takes partitions on and gives them up: where they begin, when records flow, how they are
-//! drained, and what is lost. One partition's steps never touch another one. Never talks to the
+//! Acquires and releases partitions: resolves start offsets, starts fetching, drains revoked
+//! partitions and drops lost ones. One partition's steps never affect another. Never talks to the
 //! coordinator.
 
 use std::collections::BTreeMap;
@@ -19,11 +19,11 @@ use crate::consumer::start_offsets;
 use crate::error::{ErrorClass, Result};
 use crate::record::TopicPartition;
 
-/// Where partitions begin, with the ownership under which they were asked for.
+/// Start offsets, each with the fencing epoch under which it was requested.
 type Starts = Vec<(Key, i64, Result<i64>)>;
 
 impl Membership {
-    /// New partitions, and those that were reset.
+    /// Starts new and reset partitions, and looks up a start offset if none is committed.
     pub(super) fn begin(&mut self, beginnings: Vec<Beginning>) {
         if beginnings.is_empty() || self.refuse_while_leaving(&beginnings) {
             return;
@@ -37,7 +37,7 @@ impl Membership {
             if let Some(hint) = &begin.leader {
                 metadata.apply_hint(&begin.key.0, begin.at.partition, hint);
             }
-            // Of a reset partition, nothing more of before.
+            // If the partition was reset, drop its prefetched records.
             self.core.shared.lock().drain(&begin.at);
             match begin.committed {
                 Some(offset) => known.push((begin.key, begin.fencing_epoch, Ok(offset))),
@@ -53,8 +53,8 @@ impl Membership {
         }
     }
 
-    /// They are this member's and it is known where they begin: the application is told, then they
-    /// flow.
+    /// Adds owned partitions whose start offsets are resolved. Fetching starts after the listener
+    /// has been notified.
     pub(super) fn start(&mut self, starts: Starts) {
         let mut news = Vec::new();
         for (key, fencing_epoch, start) in starts {
@@ -79,18 +79,17 @@ impl Membership {
 
     fn note_starting(&self) {
         let mut holdings = self.member.holdings.values();
-        let is_starting = holdings.any(|it| it.phase == HoldingPhase::Starting);
+        let is_starting = holdings.any(|holding| holding.phase == HoldingPhase::Starting);
         self.core.standing.note_starting(is_starting);
     }
 
-    /// The application has been told.
+    /// Continues a hand-off after a listener call has finished.
     pub(super) fn reported(&mut self, call: ListenerCall) {
         match &call.hook {
             Hook::Lost | Hook::Noticed(_) => {}
             Hook::Assigned => self.start_fetching(&call.partitions),
             Hook::Revoked => {
-                // Commits on the way, the listener's own among them, come before the place that is
-                // given up.
+                // Commits in flight, including the listener's, must precede the final offsets.
                 let last = self.core.committer.submit(OffsetsToCommit::new(), CommitCause::Revoke);
                 self.work.push(Box::pin(async move {
                     let _ = last.await;
@@ -112,19 +111,21 @@ impl Membership {
             holding.phase = HoldingPhase::Flowing;
             let mut state = self.core.shared.lock();
             state.release(&owned.at, owned.fencing_epoch);
-            let slot =
-                state.slot(&owned.at).ok().filter(|it| holding.uncommitted && it.has_position());
+            let slot = state
+                .slot(&owned.at)
+                .ok()
+                .filter(|slot| holding.uncommitted && slot.has_position());
             begun.extend(slot.map(|slot| slot.to_commit(true)));
         }
         self.notify_fetcher();
-        // As in Kafka, the position is committed before its first record: a member that comes back
-        // looks for no offset anew, where a later end or another policy would skip records.
+        // As in Kafka, commit the start position before the first record. Otherwise a restarted
+        // member would look it up again, and a later end or another policy would skip records.
         if self.core.config.auto_commit != AutoCommit::Disabled && !begun.is_empty() {
             drop(self.core.committer.submit(begun, CommitCause::Auto));
         }
     }
 
-    /// Nothing more of these is handed out.
+    /// Stops fetching and returning records of the revoked partitions.
     pub(super) fn stop_fetching(&mut self, revoked: &[Key]) {
         for key in revoked {
             if let Some(holding) = self.member.holdings.get(key) {
@@ -134,8 +135,8 @@ impl Membership {
         self.notify_fetcher();
     }
 
-    /// Goes on with partitions that are to be given up: the application is told when it has nothing
-    /// of them in hand. Past the deadline they are lost.
+    /// Advances revoked partitions: notifies the listener once the application has finished their
+    /// records. Partitions past their deadline are lost.
     pub(super) fn drain(&mut self, now: Instant) {
         let (mut parting, mut overdue, mut untold) = (Vec::new(), Vec::new(), Vec::new());
         let mut state = self.core.shared.lock();
@@ -173,7 +174,7 @@ impl Membership {
         }
     }
 
-    /// Deadlines of what is being given up.
+    /// Returns the deadlines of the partitions being revoked.
     pub(super) fn deadlines(&self) -> impl Iterator<Item = Instant> + '_ {
         self.member.held().filter_map(|(_, holding)| match holding.phase {
             HoldingPhase::Draining { deadline } | HoldingPhase::Parting { deadline } => {
@@ -183,8 +184,8 @@ impl Membership {
         })
     }
 
-    /// The application knows, and its commits are decided: the coordinator gets the partitions
-    /// back.
+    /// Releases partitions to the coordinator, once the listener has run and its commits have
+    /// completed.
     pub(super) fn give_up(&mut self, partitions: &[(Key, OwnedPartition)]) {
         for (key, owned) in partitions {
             let parting = self.member.holdings.get(key).is_some_and(|holding| {
@@ -200,7 +201,7 @@ impl Membership {
     fn give_up_partition(&mut self, key: &Key, with_place: bool) {
         let Some(holding) = self.member.holdings.get(key) else { return };
         let location = self.core.shared.lock().remove_partition(&holding.at);
-        // Of an ownership that never came to flow there is no place.
+        // An ownership that never started fetching has no final offset.
         let same = |epoch: Option<i64>| epoch == Some(holding.fencing_epoch);
         let location = location.filter(|location| with_place && same(location.fencing_epoch));
         self.member.give_up(key, location, self.core.committer.next_sequence());
@@ -208,7 +209,7 @@ impl Membership {
         self.notify_fetcher();
     }
 
-    /// The coordinator has taken these away.
+    /// Drops partitions that the coordinator has removed from the assignment.
     pub(super) fn taken_away(&mut self, keys: &[Key]) {
         self.lose(keys);
         for key in keys {
@@ -229,7 +230,7 @@ impl Membership {
         }
     }
 
-    /// Nothing more of these, neither records nor commits.
+    /// Stops records and commits of lost partitions, and notifies the listener.
     pub(super) fn lost(&mut self, gone: Vec<Holding>) {
         let mut news = Vec::new();
         for holding in gone {
@@ -242,7 +243,7 @@ impl Membership {
         self.notify_fetcher();
     }
 
-    /// Partitions for which a commit was refused.
+    /// Treats partitions whose commit was refused as lost.
     pub(super) fn drop_disowned(&mut self) {
         let refused = self.core.standing.take_disowned();
         let matches = |holding: &Holding| {
@@ -258,8 +259,8 @@ impl Membership {
     }
 }
 
-/// Where partitions of one topic begin that have nothing committed. Tried until it is known or
-/// known to be impossible.
+/// Looks up start offsets for one topic's partitions that have no committed offset. Retries until
+/// the lookup succeeds or fails permanently.
 async fn locate(client: &Client, config: &ConsumerConfig, begins: Vec<Beginning>) -> Starts {
     let all: Vec<TopicPartition> = begins.iter().map(|begin| begin.at.clone()).collect();
     let found = loop {

@@ -1,5 +1,5 @@
-//! The end of a membership: everything is drained as in a revoke, then the coordinator is told,
-//! within one deadline.
+//! Leaves the group: drains all partitions as in a revoke, then notifies the coordinator, within
+//! one deadline.
 
 use std::time::Duration;
 
@@ -34,7 +34,8 @@ impl Membership {
         self.leaving = Some(Leaving { deadline, expelled, began, said, reply, over });
     }
 
-    /// What comes while leaving is given back at once.
+    /// Immediately drains partitions assigned during a leave. Returns whether the member is
+    /// leaving.
     pub(super) fn refuse_while_leaving(&mut self, beginnings: &[Beginning]) -> bool {
         let Some(leaving) = &self.leaving else { return false };
         for begin in beginnings {
@@ -46,7 +47,7 @@ impl Membership {
         true
     }
 
-    /// Goes on with a leave; `true` when it is over.
+    /// Advances a pending leave. Returns `true` once it has finished.
     pub(super) fn leave(&mut self, now: Instant) -> bool {
         let idle = self.member.held().next().is_none() && self.hooks.are_idle();
         let Some(leaving) = &mut self.leaving else { return false };
@@ -102,7 +103,7 @@ impl Membership {
         let Some(leaving) = &mut self.leaving else { return };
         leaving.over = true;
         if let Some(reply) = leaving.reply.take() {
-            // Who does not wait does not want to know.
+            // The caller may have stopped waiting.
             let _ = reply.send(outcome);
         }
     }

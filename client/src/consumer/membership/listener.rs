@@ -1,4 +1,4 @@
-//! The application's listener: it hears of partitions that come and go, and may act at that moment.
+//! The application's callbacks for assigned, revoked and lost partitions.
 
 use std::sync::Arc;
 
@@ -7,37 +7,37 @@ use async_trait::async_trait;
 use super::rebalance_context::{OwnedPartition, RebalanceContext};
 use crate::consumer::notice::Notice;
 
-/// Told of partitions that come and go, one call at a time, in order.
+/// Receives assignment changes, one call at a time, in order.
 ///
-/// The calls run in a task of their own: heartbeats and all other partitions go on meanwhile, and a
-/// listener may wait for the task that receives, or share a lock with it, without a deadlock. A
-/// call that takes longer than `max.poll.interval.ms` is given up. A listener that keeps its
-/// [`crate::Consumer`] alive keeps it from being dropped: give it a weak reference.
+/// Each call runs in its own task while heartbeats and all other partitions continue. A listener
+/// may therefore wait for the receiving task, or share a lock with it, without a deadlock. A call
+/// that exceeds `max.poll.interval.ms` is cancelled. A listener that holds its [`crate::Consumer`]
+/// prevents it from being dropped: use a weak reference.
 #[async_trait]
 pub trait RebalanceListener: Send + Sync + 'static {
-    /// They are this member's now; their records come once this returns, from where it has sought.
-    /// A partition that is this member's already and comes again under a greater epoch was reset:
-    /// what is left of it in hand is void.
+    /// Called when partitions are assigned to this member. Their records are delivered after this
+    /// call returns, and respect any seek made in it. If an owned partition is assigned again with
+    /// a greater epoch, it was reset: discard its unprocessed records.
     async fn assigned(&self, context: &RebalanceContext, partitions: &[OwnedPartition]) {
         let _ = (context, partitions);
     }
 
-    /// They go to another member, or this one leaves. They still are this member's, nothing of them
-    /// is in the application's hands any more, and offsets may be committed. Without automatic
-    /// commits the next owner begins at what is committed when this returns.
+    /// Called before partitions move to another member, or this member leaves. The member still
+    /// owns them, the application has finished their records, and offsets may be committed. Without
+    /// automatic commits, the next owner starts at the offsets committed when this call returns.
     async fn revoked(&self, context: &RebalanceContext, partitions: &[OwnedPartition]) {
         let _ = (context, partitions);
     }
 
-    /// They are another's already, without a hand-over: this member was silent, too slow or
-    /// expelled. Nothing can be committed; what is left of them in hand is read again by the new
-    /// owner.
+    /// Called when partitions were reassigned without a hand-off, because this member timed out,
+    /// was too slow or was expelled. Their offsets can no longer be committed; the new owner reads
+    /// their unfinished records again.
     async fn lost(&self, context: &RebalanceContext, partitions: &[OwnedPartition]) {
         let _ = (context, partitions);
     }
 
-    /// Something happened that a person should know of, and reading goes on. The log has it too, as
-    /// a warning.
+    /// Called for a notable event that does not stop reading. The event is also logged as a
+    /// warning.
     async fn noticed(&self, notice: &Notice) {
         let _ = notice;
     }

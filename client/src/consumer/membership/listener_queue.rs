@@ -1,6 +1,5 @@
-//! The order of what the application is told: one call of its listener at a time, each in a task of
-//! its own, so that a slow or broken listener costs no heartbeat. Never decides what there is to
-//! tell.
+//! Queues listener calls and runs them one at a time, each in its own task, so that a slow or
+//! panicking listener never delays a heartbeat. Never decides which calls to make.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -15,10 +14,10 @@ use super::rebalance_context::{OwnedPartition, RebalanceContext};
 use crate::consumer::core::ConsumerCore;
 use crate::consumer::notice::Notice;
 
-/// Notices that wait for a listener that takes its time; the log has them all.
+/// The most notices queued for a slow listener. Further notices are only logged.
 const MOST_NOTICES: usize = 100;
 
-/// What the application is told.
+/// The listener method to call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Hook {
     Assigned,
@@ -34,7 +33,7 @@ pub(super) struct ListenerCall {
     pub(super) partitions: Vec<(Key, OwnedPartition)>,
 }
 
-/// Calls that wait; at most three per partition and ownership, and some notices.
+/// Queued listener calls: at most three per partition and ownership, plus some notices.
 #[derive(Default)]
 pub(super) struct Hooks {
     listener: Option<Arc<dyn RebalanceListener>>,
@@ -51,11 +50,11 @@ impl fmt::Debug for Hooks {
     }
 }
 
-/// What to do next.
+/// The membership task's next action on the queue.
 pub(super) enum NextCall {
-    /// There is no listener: told already.
+    /// There is no listener, so the call is already complete.
     Done(ListenerCall),
-    /// To be driven; [`Hooks::done`] is called when it has ended.
+    /// The caller must poll this future to completion, then call [`Hooks::done`].
     Run(std::pin::Pin<Box<dyn Future<Output = ListenerCall> + Send>>),
     Nothing,
 }
@@ -94,7 +93,7 @@ impl Hooks {
         self.running = false;
     }
 
-    /// Whether everything has been told.
+    /// Returns whether no call is running or queued.
     pub(super) fn are_idle(&self) -> bool {
         !self.running && self.waiting.is_empty()
     }

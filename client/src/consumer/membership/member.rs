@@ -1,6 +1,6 @@
-//! A member's own state: its id, the generation it has taken on, and every partition it holds.
-//! Takes in the coordinator's updates and makes the member's messages, which say everything each
-//! time. Pure: no call, no clock, and it never touches records.
+//! A member's own state: its id, its generation, and every partition it holds. Applies the
+//! coordinator's updates and builds the member's messages, each of which carries the full state.
+//! Pure: makes no calls, reads no clock, and never touches records.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,43 +15,43 @@ use crate::config::ConsumerConfig;
 use crate::consumer::subscription::Subscription;
 use crate::record::{OffsetAndMetadata, TopicPartition};
 
-/// A partition by the id of its topic: a topic that is made again is another one.
+/// Identifies a partition by topic id, because a recreated topic is a different topic.
 pub(super) type Key = ([u8; 16], i32);
 
-/// How far a partition has come with this member.
+/// The lifecycle phase of a partition held by this member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum HoldingPhase {
-    /// Where it begins is being found out.
+    /// The start offset is being looked up.
     Starting,
-    /// The application is being told; records come after that.
+    /// The listener is being notified; records follow.
     Announcing,
     Flowing,
-    /// To be given up: the application finishes what it has in hand.
+    /// Revoked: the application is finishing the records that it has received.
     Draining {
         deadline: Instant,
     },
-    /// As before; the application is being told, then commits on the way are waited for.
+    /// Revoked and drained: waiting for the listener, then for commits in flight.
     Parting {
         deadline: Instant,
     },
-    /// No longer this member's, but the coordinator has not said that it knows; with where it was
-    /// left, and the number of the first message that says so.
+    /// Released, but not yet confirmed by the coordinator. Holds the final offset and the number of
+    /// the first message that reports the release.
     GivenUp {
         last: Option<OffsetAndMetadata>,
         said_in: i64,
     },
 }
 
-/// One partition.
+/// A partition held by this member.
 #[derive(Debug, Clone)]
 pub(super) struct Holding {
     pub(super) key: Key,
     pub(super) at: TopicPartition,
     pub(super) fencing_epoch: i64,
     pub(super) phase: HoldingPhase,
-    /// The application has been, or is being, told that it has it.
+    /// The listener's `assigned` call has been queued or has run.
     pub(super) reported: bool,
-    /// The group has committed nothing of it yet.
+    /// The group has no committed offset for the partition yet.
     pub(super) uncommitted: bool,
 }
 
@@ -64,13 +64,13 @@ impl Holding {
         !matches!(self.phase, HoldingPhase::GivenUp { .. })
     }
 
-    /// Where it was left was said in a message after the one that is answered, if any is.
+    /// Returns whether the final offset was first sent after message number `answers`.
     fn waits_for_verdict(&self, answers: i64) -> bool {
         matches!(self.phase, HoldingPhase::GivenUp { last: Some(_), said_in } if answers < said_in)
     }
 }
 
-/// A partition to begin, or to begin again.
+/// A partition to start, or to restart after a reset.
 #[derive(Debug, Clone)]
 pub(super) struct Beginning {
     pub(super) key: Key,
@@ -80,18 +80,18 @@ pub(super) struct Beginning {
     pub(super) leader: Option<wire::LeaderHint>,
 }
 
-/// What an update changes.
+/// The changes caused by a coordinator update.
 #[derive(Debug, Default)]
 pub(super) struct Changes {
     pub(super) begin: Vec<Beginning>,
-    /// Taken away without having been given up.
+    /// Partitions removed from the assignment before the member released them.
     pub(super) lost: Vec<Key>,
     pub(super) revoked: Vec<Key>,
     /// The coordinator waits for an answer.
     pub(super) answer: bool,
 }
 
-/// See the module.
+/// A member's identity, generation and partitions.
 #[derive(Debug)]
 pub(super) struct Member {
     group: Arc<str>,
@@ -102,15 +102,16 @@ pub(super) struct Member {
     timeouts: [i32; 3],
     pub(super) subscription: Subscription,
     pub(super) id: Arc<str>,
-    /// The generation taken on; `None` until the join is answered.
+    /// The member's generation; `None` until the join is answered.
     pub(super) epoch: Option<i32>,
     pub(super) holdings: BTreeMap<Key, Holding>,
-    /// Of the final offsets.
+    /// The commit sequence number of the final offsets.
     sequence: i64,
-    /// It leaves: it claims what it has given up until it says goodbye, or the coordinator would
-    /// give it back to this very member, and to others what waits for the return of an instance.
+    /// The member is leaving, and keeps claiming released partitions until its leave request.
+    /// Otherwise the coordinator would assign them back to it, or give other members the partitions
+    /// reserved for a static member's return.
     pub(super) leaves: bool,
-    /// Messages made so far: the number of the latest.
+    /// The number of the latest message.
     said: i64,
 }
 
@@ -142,19 +143,18 @@ impl Member {
         }
     }
 
-    /// Forgets everything and is another member from now on; returns what the application knew it
-    /// had.
+    /// Resets the state under a new member id. Returns the partitions that were still owned.
     pub(super) fn begin_anew(&mut self, id: Arc<str>) -> Vec<Holding> {
         (self.id, self.epoch, self.leaves) = (id, None, false);
         let all = std::mem::take(&mut self.holdings).into_values();
         all.filter(Holding::is_owned).collect()
     }
 
-    /// Takes in an update of the coordinator that carries no failure.
+    /// Applies a coordinator update that carries no failure.
     pub(super) fn apply(&mut self, update: &wire::CoordinatorUpdate, now: Instant) -> Changes {
         let mut changes = Changes::default();
         if self.epoch.is_some_and(|known| update.member_epoch < known) {
-            // From a coordinator that is behind the one before it: its successor will say it again.
+            // A stale update from a lagging coordinator. Its successor will resend the state.
             return changes;
         }
         changes.answer = self.epoch != Some(update.member_epoch);
@@ -185,7 +185,7 @@ impl Member {
                 self.holdings.insert(key, held.clone());
                 continue;
             }
-            // New, or reset: the application hears of it in either case.
+            // The partition is new or reset. The listener is notified in both cases.
             let at = TopicPartition::new(assigned.topic.as_str(), key.1);
             let reported = held.is_some_and(|held| held.reported && held.is_owned());
             changes.begin.push(Beginning {
@@ -230,13 +230,12 @@ impl Member {
         }
     }
 
-    /// Final offsets that were decided need not be told again. Each outcome names its partition:
-    /// the answer may be to an earlier message than the last, and then says nothing of what was
-    /// given up after that one.
+    /// Stops resending final offsets that have an outcome. Each outcome names its partition,
+    /// because the response may be to an earlier message and then does not cover later releases.
     fn apply_final_offsets(&mut self, answers: i64, outcomes: &[wire::OffsetResult]) {
         for outcome in outcomes {
             let named = outcome.topic.as_ref();
-            let Some(key) = named.and_then(|it| key(&it.topic_id, outcome.partition)) else {
+            let Some(key) = named.and_then(|topic| key(&topic.topic_id, outcome.partition)) else {
                 continue;
             };
             let failure = outcome.failure.as_ref();
@@ -256,7 +255,7 @@ impl Member {
         }
     }
 
-    /// The partition is left where it stands.
+    /// Marks the partition as released, with `last` as its final offset.
     pub(super) fn give_up(&mut self, key: &Key, last: Option<OffsetAndMetadata>, sequence: i64) {
         if let Some(holding) = self.holdings.get_mut(key) {
             holding.phase = HoldingPhase::GivenUp { last, said_in: self.said + 1 };
@@ -264,7 +263,7 @@ impl Member {
         }
     }
 
-    /// All that there is to say, under the next number.
+    /// Builds the next numbered message, which carries the member's full state.
     pub(super) fn message(&mut self, working_on: Option<i64>) -> wire::MemberUpdate {
         let [session_timeout_ms, processing_timeout_ms, drain_timeout_ms] = self.timeouts;
         let finals: Vec<(Key, wire::OffsetCommit)> = self.final_offsets().collect();
@@ -314,8 +313,8 @@ impl Member {
         })
     }
 
-    /// The last message: for good, with where everything was left, or to return under the same
-    /// `group.instance.id`.
+    /// Builds the leave request: permanent, with the final offsets, or temporary if the member has
+    /// a `group.instance.id`.
     pub(super) fn leave_message(&mut self) -> wire::MemberUpdate {
         let mut message = self.message(None);
         if self.instance.is_some() {
@@ -327,7 +326,7 @@ impl Member {
         message
     }
 
-    /// Where everything was left that was given up.
+    /// Returns the final offsets of released partitions.
     pub(super) fn left_at(&self) -> BTreeMap<TopicPartition, OffsetAndMetadata> {
         let left = self.holdings.values().filter_map(|holding| match &holding.phase {
             HoldingPhase::GivenUp { last: Some(last), .. } => {
@@ -346,7 +345,7 @@ impl Member {
         Arc::clone(&self.group)
     }
 
-    /// Partitions that are this member's, with their phases.
+    /// Returns the partitions that this member owns.
     pub(super) fn held(&self) -> impl Iterator<Item = (&Key, &Holding)> {
         self.holdings.iter().filter(|(_, holding)| holding.is_owned())
     }

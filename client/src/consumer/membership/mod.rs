@@ -1,24 +1,23 @@
-//! Membership in a group: one task per subscribed consumer joins, reports, takes partitions on and
-//! gives them up, so that [`crate::Consumer`] reads what the coordinator assigns. Never hands out a
-//! record and never fetches one.
+//! Group membership: one task per subscribed consumer joins, sends heartbeats, and acquires and
+//! releases partitions, so that [`crate::Consumer`] reads the coordinator's assignment. Never
+//! fetches or returns a record.
 //!
-//! - `member` is the member's own state and its messages, pure.
-//! - `task` drives it, on orders from its `handle`: `session` and `coordinator` talk,
-//!   `session_clock` knows what was answered, `updates` takes in what was heard, `handoff` begins
-//!   partitions and gives them up, `leave` says goodbye. `pending_work` is what runs beside it.
-//! - `listener_queue` tells the application's `listener`, with a `rebalance_context`.
+//! - `member` holds the member's state and builds its messages, without I/O.
+//! - `task` drives it, on commands from its `handle`. `session` and `coordinator` do the I/O,
+//!   `session_clock` tracks acknowledgements, `updates` applies responses, `handoff` acquires and
+//!   releases partitions, and `leave` leaves the group. `pending_work` defines background work.
+//! - `listener_queue` calls the application's `listener`, with a `rebalance_context`.
 //!
 //! # Rules
 //!
-//! - A partition is handed out only under the fencing epoch that the coordinator gave it, and after
-//!   the listener knows.
-//! - A revoke stops one partition at once and no other; it is given up when the application has
-//!   come back from what it has in hand, and the coordinator gets its place together with the
-//!   giving up.
-//! - What the coordinator sends on its own is no answer: it changes what is held, and settles
-//!   nothing that was said.
-//! - A session timeout after the last message that was answered was sent, everything is lost,
-//!   whatever the coordinator thinks.
+//! - A partition's records are delivered only under the fencing epoch that the coordinator
+//!   assigned, and only after the listener has been notified.
+//! - A revoke stops that partition immediately, and no other. The partition is released once the
+//!   application has finished its records, and the release carries the final offset.
+//! - An unsolicited update from the coordinator is not a response: it can change the assignment,
+//!   but acknowledges no message.
+//! - All partitions are lost one session timeout after the last acknowledged message was sent,
+//!   regardless of the coordinator's view.
 
 mod coordinator;
 mod handle;

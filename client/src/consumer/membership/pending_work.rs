@@ -1,5 +1,5 @@
-//! Work of a membership that outlasts one round of its loop: what runs beside the loop, and a leave
-//! under way. Holds it only; `task` and `leave` do it.
+//! Membership work that outlasts one loop iteration: background futures and a pending leave. Only
+//! defines the types; `task` and `leave` do the work.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use super::member::Key;
 use super::rebalance_context::OwnedPartition;
 use crate::error::Result;
 
-/// Work beside the loop that has ended.
+/// The result of a background future.
 pub(super) enum FinishedWork {
     Found(Result<Arc<str>>),
-    /// Where partitions begin that had nothing committed.
+    /// Start offsets of partitions that had no committed offset.
     Located(Vec<(Key, i64, Result<i64>)>),
     Told(ListenerCall),
     Flushed(Vec<(Key, OwnedPartition)>),
@@ -25,11 +25,11 @@ pub(super) enum FinishedWork {
 
 pub(super) type BackgroundWork = Pin<Box<dyn Future<Output = FinishedWork> + Send>>;
 
-/// A leave under way.
+/// A leave in progress.
 #[derive(Debug)]
 pub(super) struct Leaving {
     pub(super) deadline: Instant,
-    /// The group has gone on without this member before everything was given up.
+    /// The group expelled this member before it had released all partitions.
     pub(super) expelled: bool,
     pub(super) began: Instant,
     pub(super) said: bool,

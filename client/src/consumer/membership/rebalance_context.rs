@@ -1,5 +1,5 @@
-//! The arguments of a rebalance listener: the partitions concerned, and the consumer as far as a
-//! listener may use it. Never calls the listener.
+//! The arguments of a rebalance listener: the affected partitions and a restricted view of the
+//! consumer. Never calls the listener.
 
 use std::collections::BTreeMap;
 
@@ -11,24 +11,24 @@ use crate::record::{OffsetAndMetadata, TopicPartition};
 /// A partition that the group has given to this member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OwnedPartition {
-    /// Which.
+    /// The partition.
     pub at: TopicPartition,
-    /// Rises with every new owner and every reset, for ever; all records handed out under it carry
-    /// it.
+    /// Increases with every new owner and every reset, and never restarts. Every record delivered
+    /// under this ownership carries it.
     pub fencing_epoch: i64,
 }
 
-/// What a listener may do with the consumer whose partitions come and go.
+/// The consumer operations available to a rebalance listener.
 #[derive(Debug, Clone)]
 pub struct RebalanceContext {
     core: ConsumerCore,
-    /// Given to [`crate::RebalanceListener::revoked`]: what is committed is where the next owner
-    /// begins.
+    /// Set for [`crate::RebalanceListener::revoked`], whose commits set the next owner's start
+    /// offsets.
     revoked: bool,
 }
 
 impl RebalanceContext {
-    /// `revoked`: for the call that gives partitions up.
+    /// Creates a context. `revoked` is set for the listener's `revoked` call.
     pub(super) fn new(core: ConsumerCore, revoked: bool) -> Self {
         Self { core, revoked }
     }
@@ -51,8 +51,8 @@ impl RebalanceContext {
         self.core.position(&at.into())
     }
 
-    /// As [`crate::Consumer::seek`]; in [`crate::RebalanceListener::assigned`] no record is handed
-    /// out before.
+    /// As [`crate::Consumer::seek`]. In [`crate::RebalanceListener::assigned`], the seek takes
+    /// effect before the first record is delivered.
     ///
     /// # Errors
     /// When the partition is not assigned.
@@ -103,7 +103,7 @@ impl RebalanceContext {
     /// As [`crate::Consumer::committed`].
     ///
     /// # Errors
-    /// When they cannot be read in time.
+    /// When the offsets cannot be read in time.
     pub async fn committed<P>(
         &self,
         partitions: impl IntoIterator<Item = P>,

@@ -1,6 +1,6 @@
-//! One session stream to the coordinator: the member's latest message goes out, updates come back
-//! as events. Messages say all that the member holds, so that a later one replaces one that has not
-//! left yet. Never decides what is said.
+//! One session stream to the coordinator: sends the member's latest message and forwards updates as
+//! events. Each message carries the full state, so a newer message replaces an unsent one. Never
+//! decides a message's content.
 
 use std::sync::Arc;
 
@@ -15,14 +15,14 @@ use waymark_proto::v1::group_service_client::GroupServiceClient;
 use crate::connections::NodeLink;
 use crate::error::Error;
 
-/// What a session says.
+/// An event from a session stream.
 #[derive(Debug)]
 pub(super) enum CoordinatorEvent {
     Update(Box<wire::CoordinatorUpdate>),
     Broken(Error),
 }
 
-/// The way to the coordinator.
+/// The state of the connection to the coordinator.
 #[derive(Debug)]
 pub(super) enum CoordinatorLink {
     Down {
@@ -31,12 +31,12 @@ pub(super) enum CoordinatorLink {
     },
     Finding,
     Up(SessionStream),
-    /// Membership has ended, or never begins until the application acts.
+    /// Membership has ended, and does not restart until the application acts.
     Closed,
 }
 
 impl CoordinatorLink {
-    /// The coordinator is looked for then.
+    /// Returns a disconnected state that looks up the coordinator at `not_before`.
     pub(super) fn retry_at(not_before: Instant) -> Self {
         Self::Down { not_before, hint: None }
     }
@@ -44,19 +44,18 @@ impl CoordinatorLink {
 
 #[derive(Debug)]
 struct Outbox {
-    /// Membership replaces it, the stream takes it.
+    /// Replaced by the membership task, taken by the stream.
     next: Mutex<NextUpdate>,
     notify: Notify,
 }
 
-/// What leaves next.
+/// The next item for the outgoing stream.
 #[derive(Debug)]
 enum NextUpdate {
-    /// Nothing yet.
+    /// No message is queued.
     Wait,
     Message(Box<wire::MemberUpdate>),
-    /// Nothing any more: the transport keeps a stream open for as long as somebody may still speak
-    /// on it.
+    /// Ends the stream. The transport keeps a stream open until its sending half ends.
     End,
 }
 
@@ -72,7 +71,7 @@ impl Outbox {
     }
 }
 
-/// A stream as membership sees it; dropping it ends the stream, which is no leave.
+/// A handle to a session stream. Dropping it ends the stream but does not leave the group.
 #[derive(Debug)]
 pub(super) struct SessionStream {
     pub(super) address: Arc<str>,
@@ -88,8 +87,8 @@ impl Drop for SessionStream {
 }
 
 impl SessionStream {
-    /// Opens a stream; events carry its number, so that what an earlier stream still says can be
-    /// told apart.
+    /// Opens a stream. Events carry `number`, so that late events of earlier streams can be
+    /// ignored.
     pub(super) fn open(
         link: NodeLink,
         number: u64,
@@ -105,7 +104,7 @@ impl SessionStream {
         let reader = tokio::spawn(async move {
             let outcome = read(&link, messages, number, &events).await;
             let error = link.end_of_stream(outcome, "the coordinator ended the session's stream");
-            // Membership is gone only when the consumer is.
+            // The send fails only if the membership task has ended.
             let _ = events.send((number, CoordinatorEvent::Broken(error))).await;
         });
         Self { address, outbox, reader: reader.abort_handle() }

@@ -1,19 +1,19 @@
-//! Tells which messages the coordinator has answered, and since when this member may not have been
-//! heard: only the answer to a message proves that the coordinator heard it. What it sends on its
-//! own proves nothing. Pure: never talks, and never looks at a clock.
+//! Tracks which messages the coordinator has answered, and from when the session timeout counts.
+//! Only a response proves that the coordinator received a message; an unsolicited update proves
+//! nothing. Pure: does no I/O and reads no clock.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// See the module.
+/// The acknowledgement state of a member's messages.
 #[derive(Debug)]
 pub(super) struct Exchange {
-    /// Messages of the present stream without an answer, by number, with when each was sent.
+    /// Send times of the current stream's unanswered messages, by message number.
     unanswered: BTreeMap<i64, Instant>,
     heard: Instant,
-    /// The present stream has brought an answer.
+    /// The current stream has delivered a response.
     works: bool,
 }
 
@@ -22,7 +22,7 @@ impl Exchange {
         Self { unanswered: BTreeMap::new(), heard: now, works: false }
     }
 
-    /// Another stream: what was said on the one before is not answered any more.
+    /// Resets for a new stream. Messages sent on the previous stream get no response.
     pub(super) fn begin(&mut self) {
         self.unanswered.clear();
         self.works = false;
@@ -32,8 +32,8 @@ impl Exchange {
         self.unanswered.insert(number, now);
     }
 
-    /// The coordinator has taken a message, and counts this member's silence from no earlier than
-    /// when that was sent. `false`: it answers nothing that waits.
+    /// Records that the coordinator accepted a message, so the session timeout counts from its send
+    /// time at the earliest. Returns `false` if no such message is pending.
     pub(super) fn answered(&mut self, number: i64) -> bool {
         let sent = self.unanswered.get(&number).copied();
         self.refused(number);
@@ -42,28 +42,27 @@ impl Exchange {
         sent.is_some()
     }
 
-    /// The coordinator has refused a message: it need not be waited for, and this member counts as
-    /// unheard. Answers come in order, and messages that a later one replaced before they left get
-    /// none.
+    /// Stops waiting for a refused message, without extending the session. Also drops earlier
+    /// messages: responses arrive in order, and messages replaced before sending get none.
     pub(super) fn refused(&mut self, number: i64) {
         if self.unanswered.contains_key(&number) {
             self.unanswered.retain(|waits, _| *waits > number);
         }
     }
 
-    /// When the newest message was sent that the coordinator is known to have taken.
+    /// Returns the send time of the newest message that the coordinator has acknowledged.
     pub(super) fn last_acknowledged(&self) -> Instant {
         self.heard
     }
 
-    /// How long an answer may take. One that fails to come on a stream that worked has most likely
-    /// lost its node: what is left of the session must do for an election and a new stream. That
-    /// one is given more time, so that a slow coordinator is heard all the same.
+    /// Returns the response timeout. It is halved on a stream that has worked: there a missing
+    /// response most likely means a failed node, and the rest of the session must cover an election
+    /// and a new stream. A new stream gets the full timeout, to tolerate a slow coordinator.
     pub(super) fn answer_timeout(&self, longest: Duration) -> Duration {
         if self.works { longest / 2 } else { longest }
     }
 
-    /// When the oldest message was sent that waits for its answer.
+    /// Returns the send time of the oldest unanswered message.
     pub(super) fn oldest_unanswered(&self) -> Option<Instant> {
         self.unanswered.first_key_value().map(|(_, sent)| *sent)
     }

@@ -1,7 +1,6 @@
-//! The membership task: its loop, its connection to the coordinator, and when a message is due.
-//! Everything that takes time (finding the coordinator, start offsets, the listener, commits) runs
-//! beside the loop and reports to it, so that nothing delays a heartbeat. Never decides what an
-//! update means: that is `updates`.
+//! The membership task: its loop, its connection to the coordinator, and its heartbeat schedule.
+//! Slow work (coordinator lookup, start offsets, the listener, commits) runs in the background, so
+//! that nothing delays a heartbeat. Never interprets an update: `updates` does.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +27,7 @@ use crate::consumer::subscription::Subscription;
 use crate::error::{Error, Result};
 use crate::retry::{Backoff, LEADER_PAUSE};
 
-/// See the module.
+/// The state of the membership task.
 pub(super) struct Membership {
     pub(super) core: ConsumerCore,
     pub(super) member: Member,
@@ -40,32 +39,31 @@ pub(super) struct Membership {
     pub(super) exchange: Exchange,
     /// When the next message is due.
     pub(super) next_heartbeat: Instant,
-    /// How often the coordinator wants to hear, and after which silence it goes on without this
-    /// member.
+    /// The heartbeat interval. The coordinator sets both this and the session timeout.
     pub(super) interval: Duration,
     pub(super) session_timeout: Duration,
-    /// Expelled: joins again when the application comes for more than this many times.
+    /// The poll count at expulsion. The member rejoins when the application polls again.
     pub(super) parked: Option<i64>,
-    /// How often the application had asked for records when it was first seen at work since, and
-    /// when that was.
+    /// While the application is processing: its poll count, and the time at which it was first seen
+    /// busy after that poll.
     pub(super) at_work: Option<(i64, Instant)>,
-    /// The application knows that another process has its `group.instance.id`.
+    /// The application has been warned that another process uses its `group.instance.id`.
     pub(super) warned_in_use: bool,
     /// The coordinator may know of this member id.
     pub(super) introduced: bool,
     events: mpsc::Sender<(u64, CoordinatorEvent)>,
-    /// Of the latest session.
+    /// The number of the latest session stream.
     number: u64,
 }
 
-/// Commands that wait, updates that wait: both are answered at once.
+/// The capacity of the command and update channels. The loop drains both promptly.
 const QUEUE: usize = 16;
-/// Until the coordinator says how often it wants to hear.
+/// The heartbeat interval until the coordinator sets one.
 const FIRST_INTERVAL: Duration = Duration::from_secs(3);
-/// The shortest patience with a coordinator that does not answer.
+/// The lower bound of the response timeout on a new stream.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// Starts the task; it ends with `stop`, and after it has left the group.
+/// Spawns the task, which ends when `stop` is cancelled or the member has left the group.
 pub(in crate::consumer) fn start(
     core: ConsumerCore,
     subscription: Subscription,
@@ -104,7 +102,7 @@ pub(in crate::consumer) fn start(
     Handle::new(commands)
 }
 
-/// A random UUID of the client's own stream of random numbers.
+/// Generates a member id from the client's random number generator.
 fn new_id(core: &ConsumerCore) -> Arc<str> {
     member_id(core.client.config().random.next_id()).into()
 }
@@ -169,7 +167,7 @@ impl Membership {
         }
     }
 
-    /// Does all that is due; `true` when the group is left.
+    /// Runs all due work. Returns `true` once the member has left the group.
     fn step(&mut self, now: Instant) -> bool {
         self.drop_disowned();
         if self.member.epoch.is_some()
@@ -200,7 +198,7 @@ impl Membership {
         false
     }
 
-    /// When something is due of its own.
+    /// Returns the time at which the next timer expires.
     fn wake(&self) -> Instant {
         let far = Instant::now() + Duration::from_secs(3600);
         let mut wake = far;
@@ -226,7 +224,7 @@ impl Membership {
         self.exchange.answer_timeout(self.interval.max(PATIENCE).min(self.session_timeout / 3))
     }
 
-    /// Runs the listener's next call, or passes over it where there is no listener.
+    /// Starts the listener's next call, or skips the call if there is no listener.
     fn call_listener(&mut self) {
         loop {
             match self.hooks.next(&self.core, self.core.config.max_poll_interval) {
@@ -239,7 +237,7 @@ impl Membership {
         }
     }
 
-    /// An expelled member joins again when the application comes for records.
+    /// Lets an expelled member rejoin once the application polls.
     fn unpark(&mut self) {
         let Some(asks_then) = self.parked else { return };
         let mut state = self.core.shared.lock();
@@ -251,7 +249,7 @@ impl Membership {
         }
     }
 
-    /// Neither while the application is away, nor to join only to leave.
+    /// Returns `false` while the member is parked, or if it would join only to leave.
     fn may_connect(&self) -> bool {
         let joins = self.member.epoch.is_none();
         self.parked.is_none() && !(joins && self.leaving.is_some())
@@ -302,7 +300,7 @@ impl Membership {
         self.link = CoordinatorLink::Up(session);
     }
 
-    /// Sends all that there is to say, when it is time.
+    /// Sends the member's state if a heartbeat is due.
     fn send_heartbeat(&mut self, now: Instant) {
         if now < self.next_heartbeat || !matches!(self.link, CoordinatorLink::Up(_)) {
             return;
@@ -313,7 +311,7 @@ impl Membership {
         }
     }
 
-    /// The next message, to be sent at once.
+    /// Builds the next message and records it as sent, so the caller must send it immediately.
     fn message(&mut self, now: Instant) -> wire::MemberUpdate {
         let (asks, waits) = self.core.shared.lock().progress();
         let since = self.at_work.filter(|(asked, _)| *asked == asks).unwrap_or((asks, now));
@@ -324,8 +322,7 @@ impl Membership {
         message
     }
 
-    /// The connection or the stream failed: tried again, unless the failure says that this is no
-    /// use.
+    /// Handles a failed connection or stream. Schedules a retry unless the failure is permanent.
     pub(super) fn session_failed(&mut self, error: Error) {
         let pause = self.backoff.pause(&self.core.client.config().random);
         self.link = CoordinatorLink::retry_at(Instant::now() + pause.min(LEADER_PAUSE));
@@ -337,7 +334,7 @@ impl Membership {
         }
     }
 
-    /// Another member from now on: all partitions are gone without a hand-over.
+    /// Takes a new member id and drops all partitions without a hand-off.
     pub(super) fn lose_everything(&mut self) {
         let id = new_id(&self.core);
         let gone = self.member.begin_anew(id);
@@ -355,7 +352,7 @@ impl Membership {
         });
     }
 
-    /// Says once which topics are not there (yet).
+    /// Logs one warning for each subscribed topic that does not exist yet.
     fn warn_of_missing_topics(&self) {
         let client = self.core.client.clone();
         let names = self.member.subscription.names().to_vec();

@@ -1,5 +1,5 @@
-//! Applies the coordinator's answers to the membership: an update changes what is held; a failure
-//! is waited out, followed to another node, or ends something. Never talks.
+//! Applies the coordinator's responses to the membership. An update changes the held partitions; a
+//! failure causes a retry, a redirect, or the end of the membership. Never sends a message.
 
 use std::sync::Arc;
 
@@ -34,7 +34,8 @@ impl Membership {
         if self.exchange.answered(update.answers) {
             self.backoff.reset();
         } else if self.member.epoch.is_none() {
-            // A member is who has been answered: its time runs from what it said.
+            // Only a response completes a join: the session timeout counts from the answered
+            // message.
             return;
         }
         let millis = |reported: i32| u64::try_from(reported).ok().filter(|reported| *reported > 0);
@@ -58,7 +59,7 @@ impl Membership {
         self.begin(changes.begin);
     }
 
-    /// A failure of the member's message, or of the whole session.
+    /// Handles a refusal of one message or of the whole session.
     pub(super) fn refused(&mut self, refusal: &ServerError) {
         let pause = self.backoff.pause(&self.core.client.config().random).max(refusal.retry_after);
         let group = self.member.group();
@@ -81,13 +82,13 @@ impl Membership {
                 let not_before = Instant::now() + pause.min(LEADER_PAUSE);
                 self.link = CoordinatorLink::Down { not_before, hint };
             }
-            // A node that is cut off from the others takes itself for the coordinator still, and
-            // may do so for as long as that lasts: another one is asked who it is.
+            // A partitioned node may consider itself the coordinator until the network heals, so
+            // ask another node for the coordinator.
             (Code::NoQuorum, _) => {
                 self.core.client.prefer_another_node();
                 self.link = CoordinatorLink::retry_at(Instant::now() + pause);
             }
-            // Said again on the same stream, or on the next one where this one has ended.
+            // Resend on the same stream, or on the next stream if this one has ended.
             (_, RetryClass::Retry | RetryClass::Done) => match &mut self.link {
                 CoordinatorLink::Down { not_before, .. } => *not_before = Instant::now() + pause,
                 _ => self.next_heartbeat = Instant::now() + pause,
@@ -107,11 +108,10 @@ impl Membership {
         reported.or_else(|| self.core.client.metadata().address(hint.node_id))
     }
 
-    /// The group goes on without this member. It joins again when the application comes for
-    /// records.
+    /// Handles expulsion from the group. The member rejoins when the application polls.
     pub(super) fn expelled(&mut self) {
         let (group, limit) = (self.member.group(), self.core.config.max_poll_interval);
-        // It was seen at work an interval after it had begun, at the latest.
+        // `since` is at most one heartbeat interval after processing began.
         let slow = self.at_work.is_some_and(|(_, since)| since.elapsed() + self.interval >= limit);
         let notice =
             if slow { Notice::TooSlow { group, limit } } else { Notice::Expelled { group } };
@@ -124,13 +124,13 @@ impl Membership {
         self.link = CoordinatorLink::retry_at(Instant::now());
     }
 
-    /// Tells the listener, where there is one, and the log.
+    /// Logs a notice and queues it for the listener, if there is one.
     fn note(&mut self, notice: Notice) {
         tracing::warn!(member = %self.member.id, "{notice}");
         self.hooks.push_notice(notice);
     }
 
-    /// Membership is over until the application acts; it is told why at every call for records.
+    /// Ends the membership until the application acts. Every poll returns `error` meanwhile.
     fn end(&mut self, error: Error) {
         tracing::error!(group = %self.member.group(), %error, "membership ended");
         self.lose_everything();

@@ -1,5 +1,5 @@
-//! Handing records out: partition by partition in turn, a fetched piece as a whole, and failures
-//! once all before them is handed out.
+//! Hands records to the application: partitions take turns, a fetched chunk is never interleaved,
+//! and a failure follows the records that precede it.
 
 use super::ConsumerState;
 use crate::consumer::decode::Decoder;
@@ -7,7 +7,7 @@ use crate::error::Result;
 use crate::record::ConsumerRecord;
 
 impl ConsumerState {
-    /// Hands out up to `most` records, or the next failure if there is nothing before it.
+    /// Hands out up to `most` records, or returns the next failure if no record is available.
     pub(in crate::consumer) fn hand_out(
         &mut self,
         most: usize,
@@ -37,7 +37,7 @@ impl ConsumerState {
         }
     }
 
-    /// The slot to go on with: the current one while it has data, then the next in turn.
+    /// Returns the slot to read from: the current slot while it has data, then the next in turn.
     fn next_slot(&self) -> Option<usize> {
         let count = self.slots.len();
         (0..count).map(|step| (self.current + step) % count).find(|i| self.slots[*i].has_data())

@@ -1,6 +1,5 @@
-//! Effects of a group on the state: partitions come under a fencing epoch, stop flowing while they
-//! are drained, and go. All other partitions go on undisturbed by every one of these steps. Never
-//! knows the coordinator.
+//! Applies group assignments to the state: adds partitions under a fencing epoch, drains them and
+//! removes them. None of these steps affects other partitions. Never knows the coordinator.
 
 use super::{Assigned, ConsumerState, FlowState, ReadingRun, fresh};
 use crate::consumer::notice::Notice;
@@ -11,18 +10,18 @@ use crate::record::{OffsetAndMetadata, TopicPartition};
 const MOST_NOTICES: usize = 100;
 
 impl Assigned {
-    /// Whether its position means something: it is known, and the application has been told of the
-    /// partition.
+    /// Returns whether the position is valid: it is known, and the application has been notified of
+    /// the assignment.
     pub(in crate::consumer) fn has_position(&self) -> bool {
         !self.without_position && self.gate != FlowState::Held
     }
 
-    /// What is committed of it, with the ownership under which the application has reached it.
+    /// Returns the offset to commit, with the fencing epoch under which the application reached it.
     pub(in crate::consumer) fn to_commit(
         &self,
         finished: bool,
     ) -> (TopicPartition, OffsetAndMetadata) {
-        // What is finished is always of the present ownership: a reset starts it anew.
+        // A reset reinitializes `finished`, so it always belongs to the current ownership.
         let (offset, leader_epoch) =
             if finished { self.finished } else { (self.position, self.epoch) };
         let fencing_epoch = if finished { self.fencing_epoch } else { self.hand_epoch };
@@ -31,8 +30,8 @@ impl Assigned {
 }
 
 impl ConsumerState {
-    /// Begins a partition under a new ownership, held until it is released. One that is there
-    /// already is a reset: what was fetched of it is dropped, and whether it is paused stays.
+    /// Adds a partition under a new ownership, held until `release`. Adding an existing partition
+    /// resets it: buffered chunks are dropped, and the pause state is kept.
     pub(in crate::consumer) fn add_partition(
         &mut self,
         at: TopicPartition,
@@ -56,7 +55,7 @@ impl ConsumerState {
         self.discard(&mut old);
     }
 
-    /// Lets a partition flow that was held.
+    /// Opens a held partition for fetching.
     pub(in crate::consumer) fn release(&mut self, at: &TopicPartition, fencing_epoch: i64) {
         let held = |slot: &&mut Assigned| {
             slot.gate == FlowState::Held && slot.fencing_epoch == Some(fencing_epoch)
@@ -66,13 +65,13 @@ impl ConsumerState {
         }
     }
 
-    /// Hands out nothing more of a partition; what was fetched ahead is dropped.
+    /// Stops handing out a partition's records, and drops its prefetched chunks.
     pub(in crate::consumer) fn drain(&mut self, at: &TopicPartition) {
         let run = self.begin_run();
         let Some(index) = self.slots.iter().position(|slot| slot.at == *at) else { return };
         let slot = &mut self.slots[index];
-        // A frame still on its way is of the old run: it must not move the position past what is
-        // dropped here.
+        // Start a new run, so that a frame in flight cannot move the position past the dropped
+        // records.
         (slot.gate, slot.run) = (FlowState::Draining, run);
         (slot.fetch_from, slot.fetch_epoch) = (slot.position, slot.epoch);
         let mut slots = std::mem::take(&mut self.slots);
@@ -80,14 +79,14 @@ impl ConsumerState {
         self.slots = slots;
     }
 
-    /// Whether the application may still be at work on records of the partition, also on those of
-    /// an ownership before.
+    /// Returns whether the application may still be processing records of the partition, including
+    /// those of an earlier ownership.
     pub(in crate::consumer) fn has_in_hand(&self, at: &TopicPartition) -> bool {
         let index = self.slots.iter().position(|slot| slot.at == *at);
         index.is_some_and(|index| self.handed.contains(&index)) || self.left_in_hand.contains(at)
     }
 
-    /// Forgets a partition; returns where it stood.
+    /// Removes a partition and returns its position.
     pub(in crate::consumer) fn remove_partition(
         &mut self,
         at: &TopicPartition,
@@ -108,13 +107,13 @@ impl ConsumerState {
         gone.has_position().then_some(position)
     }
 
-    /// Nothing will come any more; the application is told why at every call.
+    /// Sets or clears the terminal error that every poll returns.
     pub(in crate::consumer) fn end(&mut self, why: Option<Error>) {
         self.ended = why;
     }
 
-    /// The topic of a partition is gone. The application is told that reading has failed only where
-    /// nothing is `left` to read.
+    /// Stops a partition whose topic was deleted. Reports the error only if no other topic is
+    /// `left` to read.
     pub(in crate::consumer) fn topic_deleted(&mut self, run: ReadingRun, error: Error, left: bool) {
         if !left {
             return self.failed(run, error);
@@ -135,7 +134,7 @@ impl ConsumerState {
         std::mem::take(&mut self.notices)
     }
 
-    /// A partition cannot be started; the application is told, and may seek.
+    /// Reports that a partition has no start offset. The application may seek to recover.
     pub(in crate::consumer) fn cannot_start(&mut self, at: &TopicPartition, error: Error) {
         if let Ok(slot) = self.slot(at) {
             (slot.stopped, slot.without_position) = (true, true);
@@ -143,7 +142,7 @@ impl ConsumerState {
         self.failures.push_back(error);
     }
 
-    /// The ownership for a commit of the caller's own choice.
+    /// Returns the fencing epoch for a commit of explicit offsets.
     pub(in crate::consumer) fn epoch_in_hand(
         &mut self,
         at: &TopicPartition,
@@ -151,7 +150,7 @@ impl ConsumerState {
         self.slot(at).map(|slot| slot.hand_epoch)
     }
 
-    /// A receiver has come for records. `true`: membership wants to know.
+    /// Registers a poll. Returns whether the membership task must be woken.
     pub(in crate::consumer) fn begin_waiting(&mut self) -> bool {
         self.asks += 1;
         self.waiting += 1;
@@ -162,12 +161,12 @@ impl ConsumerState {
         self.waiting = self.waiting.saturating_sub(1);
     }
 
-    /// Asks to be rung for when the application comes back for more.
+    /// Makes the next poll wake the membership task.
     pub(in crate::consumer) fn notify_on_poll(&mut self) {
         self.watched = true;
     }
 
-    /// How often the application has come back, and whether it waits for records now.
+    /// Returns the number of polls so far, and whether a receiver is waiting now.
     pub(in crate::consumer) fn progress(&self) -> (i64, bool) {
         (self.asks, self.waiting > 0)
     }

@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use super::ConsumerState;
 
-/// The state and its bells.
+/// The consumer's state and its notifications.
 #[derive(Debug)]
 pub(in crate::consumer) struct SharedState {
     state: parking_lot::Mutex<ConsumerState>,
-    /// Rung by the driver when there is something to hand out.
+    /// Notified by the driver when there is a record or an error to hand out.
     pub(in crate::consumer) data: tokio::sync::Notify,
-    /// Rung by the application when the driver has something to do.
+    /// Notified by the application when the driver has work.
     pub(in crate::consumer) changed: tokio::sync::Notify,
-    /// Rung by the application when membership waits for it, see [`ConsumerState::notify_on_poll`].
+    /// Notified by a poll that membership waits for, see [`ConsumerState::notify_on_poll`].
     pub(in crate::consumer) returned: tokio::sync::Notify,
 }
 

@@ -1,4 +1,4 @@
-//! Kafka's own segment files, read by this decoder, against what Kafka's own reader says of them.
+//! Decodes Kafka's own segment files and compares the records with the output of Kafka's reader.
 
 use bytes::BytesMut;
 use serde_json::Value;
@@ -99,7 +99,7 @@ fn a_batch_cut_short_is_corrupt_not_silently_skipped() {
     assert!(matches!(outcome, Err(Error::Corrupt { .. })));
 }
 
-/// It was found by the fuzz target: one less than the least number is none.
+/// Found by fuzzing: decrementing a count of `i32::MIN` overflows.
 #[test]
 fn a_batch_that_counts_below_zero_is_corrupt() {
     let mut bad = BytesMut::from(FILES[0].0);

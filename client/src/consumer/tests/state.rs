@@ -1,4 +1,4 @@
-//! Tests of what the driver is told to fetch, with one partition each.
+//! Tests of the driver's fetch targets, with one partition each.
 
 use bytes::{BufMut as _, BytesMut};
 
@@ -7,7 +7,7 @@ use waymark_proto::batch::header::HEADER_LEN as HEADER;
 
 const STREAM: StreamId = StreamId { node: 1, incarnation: 1 };
 
-/// One batch of one record, as far as fetching looks at it.
+/// Builds a batch header with only the fields that fetching reads.
 fn batch(leader_epoch: i32) -> Bytes {
     let mut batch = BytesMut::zeroed(HEADER);
     let length = i32::try_from(HEADER - 12).unwrap();
@@ -32,7 +32,7 @@ fn fetching_goes_on_under_the_epoch_of_what_was_fetched_last_not_of_what_was_han
     assert_eq!(wanted(&state), (0, None));
     fetched(&mut state, &[0, 0], 2);
     assert_eq!(wanted(&state), (2, Some(0)));
-    // A new leader's batch comes while the application is still at work on the old one's.
+    // A new leader's batch arrives before the application has consumed the old leader's.
     fetched(&mut state, &[0, 3], 4);
     assert_eq!(wanted(&state), (4, Some(3)));
     assert_eq!(state.slots[0].epoch, None, "nothing was handed out");

@@ -1,4 +1,4 @@
-//! The member's own state: what updates change, and that messages say everything.
+//! Tests of a member's state: the effects of updates, and that messages carry the full state.
 
 use super::*;
 
@@ -83,7 +83,7 @@ async fn what_was_given_up_is_told_until_it_is_known_and_then_is_no_loss() {
         let last = &message.final_offsets[0];
         assert_eq!((last.offset, last.fencing_epoch, message.commit_seq), (Some(42), Some(10), 7));
     }
-    // An update that crossed the message still lists it.
+    // An update sent before the message arrived still lists the partition.
     assert!(begun(&member.apply(&update(4, &[(0, 10)]), now)).is_empty());
     let topic_id = Bytes::copy_from_slice(&TOPIC);
     let topic = wire::TopicRef { name: String::new(), topic_id };
@@ -109,7 +109,7 @@ async fn an_answer_decides_nothing_that_was_given_up_after_its_message() {
     member.apply(&update(3, &[(0, 10)]), now);
     member.give_up(&(TOPIC, 0), Some(42.into()), 7);
     let first = member.message(None).message_number;
-    // A reset has crossed the message: the partition begins again, and is given up again.
+    // A reset raced with the message: the partition restarts and is released again.
     member.apply(&update(4, &[(0, 11)]), now);
     member.give_up(&(TOPIC, 0), Some(5.into()), 8);
     let topic = wire::TopicRef { topic_id: Bytes::copy_from_slice(&TOPIC), ..Default::default() };
@@ -132,7 +132,7 @@ async fn a_push_that_crosses_final_offsets_does_not_silence_them() {
     member.apply(&update(3, &[(0, 10)]), now);
     member.give_up(&(TOPIC, 0), Some(42.into()), 7);
     let said = member.message(None).message_number;
-    // Taken away before the message came: the verdict on it is still to be heard.
+    // The partition was unassigned before the message arrived; its final offset is still pending.
     assert!(member.apply(&update(4, &[]), now).lost.is_empty());
     assert_eq!(member.message(None).final_offsets.len(), 1);
     let answer = wire::CoordinatorUpdate { answers: said, ..update(4, &[]) };

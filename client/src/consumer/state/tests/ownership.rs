@@ -1,4 +1,4 @@
-//! Tests of partitions that a group gives and takes, on real batches.
+//! Tests of assigning and revoking partitions, on real batches.
 
 use bytes::Bytes;
 
@@ -13,7 +13,7 @@ fn at(partition: i32) -> TopicPartition {
     TopicPartition::new("t", partition)
 }
 
-/// Partitions 0 to 2, flowing under epoch 10.
+/// Returns a state with partitions 0 to 2 open under epoch 10.
 fn state() -> ConsumerState {
     let mut state = ConsumerState::new(true);
     for partition in 0..3 {
