@@ -1,5 +1,5 @@
-//! One leader as the producer sees it: its stream, the partitions that have something to send to
-//! it, and when it was last heard of.
+//! The producer's state for one leader: its stream, the partitions with batches for it, and the
+//! time of its last response.
 
 use std::collections::VecDeque;
 
@@ -10,19 +10,19 @@ use super::stream::ProduceStream;
 use crate::connections::StreamId;
 use crate::retry::throttle;
 
-/// One leader, as the producer sees it.
+/// The producer's state for one leader.
 #[derive(Debug)]
 pub(super) struct BrokerSender {
     pub(super) stream: Option<ProduceStream>,
-    /// Tells this stream from earlier ones to the same node.
+    /// Distinguishes this stream from earlier streams to the same node.
     pub(super) incarnation: u64,
-    /// Partitions that have something to send, in turn.
+    /// Partitions with batches to send, served round-robin.
     pub(super) line: VecDeque<u32>,
-    /// When it last answered, or began to owe an answer.
+    /// The time of the node's last response, or of the first request after an idle period.
     pub(super) heard: Instant,
-    /// It asked to be sent nothing before.
+    /// The node throttles requests until this time.
     pub(super) quiet_until: Instant,
-    /// It is about to stop: its partitions' new leaders are looked for.
+    /// The node is about to stop, so the producer looks up its partitions' new leaders.
     pub(super) draining: bool,
 }
 
@@ -40,7 +40,7 @@ impl Default for BrokerSender {
     }
 }
 
-/// A leader that answers nothing for so long may be cut off.
+/// A leader that does not respond for this long may be partitioned.
 pub(super) const SILENCE: Duration = Duration::from_secs(2);
 
 impl BrokerSender {
@@ -48,7 +48,7 @@ impl BrokerSender {
         StreamId { node, incarnation: self.incarnation }
     }
 
-    /// What an answer says of the node itself.
+    /// Records a response's arrival time, throttle and draining notice.
     pub(super) fn reported(&mut self, answer: &wire::ProduceResponse, now: Instant) {
         self.heard = now;
         self.quiet_until = self.quiet_until.max(now + throttle(answer.throttle_ms));

@@ -15,16 +15,16 @@ use crate::record::{BatchReceipt, RecordReceipt, TopicPartition};
 /// Called with a record's receipt, or with the reason why it has none.
 pub(crate) type Callback = Box<dyn FnOnce(Result<RecordReceipt>) + Send>;
 
-/// One batch's verdict, shared by its records.
+/// One batch's outcome, shared by its records.
 #[derive(Debug)]
 pub(crate) struct Completion {
     at: TopicPartition,
     /// Set once, by the driver.
     verdict: OnceLock<Result<Arc<BatchReceipt>>>,
-    /// Set once instead of the verdict, when the cluster took the batch only in two parts: the
-    /// second part's first record.
+    /// Set once, instead of `verdict`, if the batch is split: the index of the second part's first
+    /// record, and both parts.
     parts: OnceLock<(u32, Arc<Completion>, Arc<Completion>)>,
-    /// Futures that wait, by slot; taken all at once when the verdict is there.
+    /// Wakers of waiting futures, by slot. All are taken when the outcome is set.
     wakers: Mutex<Vec<Option<Waker>>>,
 }
 
@@ -38,7 +38,7 @@ impl Completion {
         })
     }
 
-    /// Gives the verdict; a second one changes nothing.
+    /// Sets the outcome and wakes the futures. Later calls have no effect.
     pub(crate) fn complete(&self, verdict: Result<Arc<BatchReceipt>>) {
         if self.verdict.set(verdict).is_ok() {
             let waiting = std::mem::take(&mut *self.wakers.lock());
@@ -46,17 +46,17 @@ impl Completion {
         }
     }
 
-    /// Two parts, each with a verdict of its own; records look into theirs from now on.
+    /// Splits into two parts with separate outcomes. Each record then waits on its own part.
     pub(crate) fn split(&self, second_from: u32) -> (Arc<Self>, Arc<Self>) {
         let fresh = || (second_from, Self::new(self.at.clone()), Self::new(self.at.clone()));
         let (_, first, second) = self.parts.get_or_init(fresh);
         let waiting = std::mem::take(&mut *self.wakers.lock());
-        // They come back and wait at their part.
+        // The woken futures register again with their part.
         waiting.into_iter().flatten().for_each(Waker::wake);
         (Arc::clone(first), Arc::clone(second))
     }
 
-    /// Where a record's verdict will be, and its index there.
+    /// Returns the part that holds a record, and its index there, if the batch was split.
     fn part(&self, index: u32) -> Option<(Arc<Self>, u32)> {
         let (second_from, first, second) = self.parts.get()?;
         Some(match index.checked_sub(*second_from) {
@@ -65,7 +65,7 @@ impl Completion {
         })
     }
 
-    /// The receipt of the record at `index` of the batch, if there is a verdict.
+    /// Returns the receipt of the record at `index`, if the batch has completed.
     pub(crate) fn receipt(&self, index: u32, timestamp_ms: i64) -> Option<Result<RecordReceipt>> {
         let verdict = self.verdict.get()?;
         Some(verdict.clone().map(|batch| RecordReceipt {
@@ -77,8 +77,8 @@ impl Completion {
     }
 }
 
-/// The acknowledgement of one record, to be awaited or dropped: dropping it does not take the
-/// record back. Owns what it needs, so it may outlive the producer.
+/// The acknowledgement of one record. Dropping this future does not cancel the send. It borrows
+/// nothing, so it may outlive the producer.
 #[must_use = "a record's failure is told here only"]
 pub struct SendFuture {
     completion: Arc<Completion>,
@@ -92,7 +92,7 @@ impl SendFuture {
         Self { completion, index, timestamp_ms, slot: None }
     }
 
-    /// The partition the record was put into.
+    /// Returns the partition chosen for the record.
     #[must_use]
     pub fn topic_partition(&self) -> &TopicPartition {
         &self.completion.at
@@ -119,7 +119,7 @@ impl Future for SendFuture {
             }
             let completion = Arc::clone(&self.completion);
             let mut wakers = completion.wakers.lock();
-            // Either may have come before the lock: then nobody would wake us.
+            // Check again under the lock, or a concurrent completion or split would never wake us.
             if completion.verdict.get().is_some() || completion.parts.get().is_some() {
                 continue;
             }

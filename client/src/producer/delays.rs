@@ -1,23 +1,23 @@
-//! Delayed partitions, which have taken no records for seconds although some wait. Never gives a
-//! record up.
+//! Tracks partitions that have pending records but have accepted none for seconds. Never fails a
+//! record.
 
 use tokio::time::Duration;
 
 use crate::error::Error;
 use crate::record::TopicPartition;
 
-/// A leader is replaced in less.
+/// Longer than a leader failover takes.
 pub(super) const LASTING: Duration = Duration::from_secs(3);
 
-/// A partition that has taken no records for seconds, although some wait. The producer offers them
-/// again until `delivery.timeout.ms`.
+/// A partition that has pending records but has accepted none for seconds. The producer retries
+/// them until `delivery.timeout.ms`.
 #[derive(Debug, Clone)]
 pub struct Delay {
-    /// Which partition.
+    /// The partition.
     pub at: TopicPartition,
-    /// For how long it has taken none.
+    /// The duration of the delay so far.
     pub lasts: Duration,
-    /// Why the last attempt failed; `None` while no node leads the partition.
+    /// The error of the last attempt; `None` while the partition has no leader.
     pub last: Option<Error>,
 }
 
@@ -30,8 +30,8 @@ impl Delays {
         self.0.clone()
     }
 
-    /// Takes in how it is now. One line in the log says that delays begin, however many partitions
-    /// have them.
+    /// Replaces the current delays. Logs one warning when delays begin, however many partitions are
+    /// affected.
     pub(super) fn replace(&mut self, delays: Vec<Delay>) {
         if let Some(Delay { at, last, .. }) = delays.first().filter(|_| self.0.is_empty()) {
             let error = last.as_ref().map(tracing::field::display);

@@ -1,7 +1,7 @@
-//! The producer's one task: it gathers batches that are due, sends them to their leaders, takes in
-//! answers, and finds new leaders. All sequencing is in [`PartitionSequencer`], all waiting records
-//! in [`Queue`]; this file moves batches between them and the streams. Never touches a record and
-//! never waits for the network: whatever takes time comes back as an event.
+//! The producer's background task: collects due batches, sends them to their leaders, handles
+//! responses, and finds new leaders. [`PartitionSequencer`] does all sequencing and [`Queue`] holds
+//! all unsent records; this file moves batches between them and the streams. Never touches a record
+//! and never waits for the network: slow operations report back as events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,30 +23,30 @@ use crate::record::BatchReceipt;
 use crate::retry::{Backoff, LEADER_PAUSE};
 use crate::rpc;
 
-/// One partition in the driver.
+/// The driver's state for one partition.
 #[derive(Debug)]
 pub(super) struct PartitionSender {
     pub(super) queue: Arc<Queue>,
     pub(super) sequencer: PartitionSequencer,
-    /// Waits in a node's line, or for a leader; never in two places.
+    /// The partition is in a node's `line` or in `leaderless`; never in two places.
     pub(super) queued: bool,
-    /// The node whose stream carries what is on the wire.
+    /// The node whose stream carries the batches in flight.
     pub(super) carried_by: Option<i32>,
     renewing: bool,
-    /// It has taken no records since then, although some wait.
+    /// The partition has had pending records, but has accepted none, since this time.
     delayed_since: Option<Instant>,
 }
 
-/// The task's state; nobody else sees it.
+/// The task's private state.
 #[derive(Debug)]
 pub(super) struct Driver {
     pub(super) shared: Arc<ProducerShared>,
-    /// By index, which tags and timers name.
+    /// Indexed by the partition index that tags and timers use.
     pub(super) partitions: Vec<PartitionSender>,
     pub(super) nodes: BTreeMap<i32, BrokerSender>,
     /// Partitions without a known leader.
     pub(super) leaderless: BTreeSet<u32>,
-    /// When partitions want to be looked at again: linger and back-off.
+    /// Linger and back-off deadlines, each with the partition to enqueue.
     pub(super) timers: BTreeSet<(Instant, u32)>,
     pub(super) next_sweep: Instant,
     pub(super) refresh: Refresh,
@@ -55,7 +55,7 @@ pub(super) struct Driver {
     pub(super) next_incarnation: u64,
 }
 
-/// Whether metadata is being read again.
+/// The state of the metadata refresh.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Refresh {
     Idle,
@@ -63,10 +63,10 @@ pub(super) enum Refresh {
     Running,
 }
 
-/// How often everything is looked at for deadlines: coarse, because no deadline is shorter than a
-/// second in practice.
+/// The interval between deadline checks. Coarse, because in practice no deadline is shorter than a
+/// second.
 const SWEEP: Duration = Duration::from_millis(250);
-/// Answers taken in before batches are sent again: bounds how long sending waits behind receiving.
+/// Extra events handled before sending resumes. Bounds how long receiving can delay sending.
 const EVENTS_AT_ONCE: usize = 64;
 
 impl Driver {
@@ -106,7 +106,7 @@ impl Driver {
         self.give_up();
     }
 
-    /// One round: new work, timers, deadlines, then everything that can be sent.
+    /// Runs one iteration: handles new work, timers and deadlines, then sends all due batches.
     fn run_once(&mut self, now: Instant) {
         self.take_work(now);
         while let Some((at, index)) = self.timers.first().copied().filter(|(at, _)| *at <= now) {
@@ -151,7 +151,7 @@ impl Driver {
         }
     }
 
-    /// Puts a partition where it will be served: its leader's line, or among those that need one.
+    /// Queues a partition for its leader, or in `leaderless` if the leader is unknown.
     pub(super) fn enqueue(&mut self, number: u32) {
         let Some(partition) = self.partitions.get_mut(number as usize) else { return };
         if partition.queued || (partition.sequencer.is_idle() && partition.queue.is_empty()) {
@@ -195,23 +195,24 @@ impl Driver {
         let node = self.nodes.get_mut(&stream.node);
         match node.filter(|known| known.incarnation == stream.incarnation) {
             Some(known) => known.reported(&answer, now),
-            // A stream that was given up: what it carried is being repeated elsewhere under the
-            // same sequence.
+            // A response on an abandoned stream. Its batches are being retried elsewhere with the
+            // same sequences.
             None => return,
         }
         let mut without_quorum = false;
-        // One answer is one failure, however many batches it speaks of.
+        // Back off once per response, however many of its batches failed.
         let mut drawn = None;
         for receipt in answer.receipts {
             let (index, serial) = untag(receipt.tag);
             let Some(partition) = self.partitions.get_mut(index as usize) else { continue };
             let verdict = rpc::receipt(&receipt);
             let moved = moves_leader(&verdict);
-            without_quorum |= verdict.as_ref().is_err_and(|it| it.is(wire::FailureCode::NoQuorum));
+            without_quorum |=
+                verdict.as_ref().is_err_and(|error| error.is(wire::FailureCode::NoQuorum));
             let pause = match &verdict {
                 Err(error) if !error.is(wire::FailureCode::PrecedingFailed) => *drawn
                     .get_or_insert_with(|| self.backoff.pause(&self.shared.client.config().random)),
-                // It goes again with the one before it, and does not wait for longer.
+                // A batch behind a failed one is retried with it, without an extra delay.
                 _ => Duration::ZERO,
             };
             let pause = if moved { pause.min(LEADER_PAUSE) } else { pause };
@@ -243,15 +244,15 @@ impl Driver {
             }
         }
         if without_quorum {
-            // A leader that is cut off from the others takes itself for one as long as that lasts:
-            // they know the next one.
+            // A partitioned leader keeps considering itself the leader. The other nodes know its
+            // successor.
             self.shared.client.prefer_another_node();
             self.want_refresh_soon(now);
         }
     }
 
-    /// Every partition with batches on this stream repeats them, after a pause and wherever the
-    /// leader is then.
+    /// Handles a broken stream: its partitions back off, then resend their batches to the current
+    /// leader.
     pub(super) fn stream_failed(&mut self, stream: StreamId, error: &Error) {
         let StreamId { node, incarnation } = stream;
         let Some(known) = self.nodes.get_mut(&node).filter(|n| n.incarnation == incarnation) else {
@@ -323,7 +324,7 @@ impl Driver {
         }
     }
 
-    /// The producer is closed or dropped: whatever is left gets its verdict now.
+    /// Fails all remaining batches after the producer is closed or dropped.
     fn give_up(mut self) {
         self.take_work(Instant::now());
         let error = Error::Closed("the producer");
@@ -340,8 +341,9 @@ impl Driver {
         let mut delays = Vec::new();
         for partition in &mut self.partitions {
             let (at, last) = (&partition.queue.at, partition.sequencer.refusal());
-            let has_leader =
-                || metadata.leader(&at.topic, at.partition).is_some_and(|it| it.node.is_some());
+            let has_leader = || {
+                metadata.leader(&at.topic, at.partition).is_some_and(|leader| leader.node.is_some())
+            };
             let nothing_waits = partition.sequencer.is_idle() && partition.queue.is_empty();
             if nothing_waits || (last.is_none() && has_leader()) {
                 partition.delayed_since = None;
@@ -363,12 +365,12 @@ impl Driver {
     }
 }
 
-/// Partitions are numbered by `u32`; more than that cannot be in memory.
+/// Converts to a partition index. More than `u32::MAX` partitions would not fit in memory.
 pub(super) fn partition_index(number: u64) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)
 }
 
-/// A tag names the partition and the batch's serial within it.
+/// Packs a partition index and a batch serial into a request tag.
 pub(super) fn tag(index: u32, serial: u32) -> i64 {
     (i64::from(index & 0x7fff_ffff) << 32) | i64::from(serial)
 }
@@ -378,9 +380,10 @@ fn untag(tag: i64) -> (u32, u32) {
     (index, u32::try_from(tag & 0xffff_ffff).unwrap_or(u32::MAX))
 }
 
-/// What a node has told of the largest batch that the topic takes.
+/// Returns the topic's batch size limit, if the error reports it.
 fn batch_limit(error: &Error) -> Option<usize> {
-    let refusal = error.server_error().filter(|it| it.code == wire::FailureCode::BatchTooLarge)?;
+    let refusal =
+        error.server_error().filter(|refusal| refusal.code == wire::FailureCode::BatchTooLarge)?;
     refusal.limit.and_then(|limit| usize::try_from(limit).ok()).filter(|limit| *limit > 0)
 }
 

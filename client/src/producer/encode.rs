@@ -1,5 +1,5 @@
-//! The bytes of a batch on its way out: records are appended straight into their encoded form, the
-//! header is written when the batch goes. Never decides when that is, or which numbers it gets.
+//! Encodes outgoing batches: records are encoded as they are appended, and the header is written at
+//! send time. Never decides when a batch is sent, or with which sequence.
 
 use bytes::{Bytes, BytesMut};
 
@@ -12,7 +12,7 @@ use super::identity::{ProducerIdentity, next_sequence};
 use crate::config::Compression;
 use crate::record::ProducerRecord;
 
-/// A batch that takes records.
+/// A batch that is open for appends.
 #[derive(Debug)]
 pub(crate) struct OpenRecords {
     /// Room for the header, then the records.
@@ -22,25 +22,25 @@ pub(crate) struct OpenRecords {
     max_timestamp: i64,
 }
 
-/// Least room of a buffer at first; most batches of a slow partition never need more.
+/// The minimum initial buffer capacity. Most batches of a slow partition never need more.
 const FIRST_ALLOCATION: usize = 16 << 10;
 
 impl OpenRecords {
-    /// An empty batch that is expected to grow to about so many bytes.
+    /// Creates an empty batch sized for about `expected` bytes.
     pub(crate) fn with_capacity(expected: usize) -> Self {
-        // A little more, so that a batch just above the last one is not copied for its last record.
+        // Add headroom, so that a batch slightly larger than the previous one does not reallocate.
         let room = expected.saturating_add(expected / 16).max(FIRST_ALLOCATION);
         let mut buffer = BytesMut::with_capacity(room + HEADER_LEN);
         buffer.resize(HEADER_LEN, 0);
         Self { buffer, count: 0, base_timestamp: 0, max_timestamp: i64::MIN }
     }
 
-    /// Bytes so far, uncompressed.
+    /// Returns the uncompressed size in bytes.
     pub(crate) fn len(&self) -> usize {
         self.buffer.len()
     }
 
-    /// Records so far.
+    /// Returns the number of records.
     pub(crate) fn count(&self) -> i32 {
         self.count
     }
@@ -77,10 +77,10 @@ impl OpenRecords {
         index.unsigned_abs()
     }
 
-    /// The batch as it is sent.
+    /// Compresses the records, writes the header, and returns the batch.
     ///
     /// # Errors
-    /// When the codec fails, in its words.
+    /// Returns the codec's message if compression fails.
     pub(crate) fn finish(
         mut self,
         compression: Compression,
@@ -107,17 +107,17 @@ impl OpenRecords {
     }
 }
 
-/// The same batch under other numbers: only the header changes, and the checksum over it.
+/// Copies a batch with a new identity and sequence. Only the header and its checksum change.
 pub(crate) fn renumbered(batch: &Bytes, identity: ProducerIdentity, first_sequence: i32) -> Bytes {
     let mut bytes = BytesMut::from(&batch[..]);
     renumber(&mut bytes, identity.id, identity.epoch, first_sequence);
     bytes.freeze()
 }
 
-/// The same records in two batches; together they take the sequences that the one had.
+/// Splits a batch into two that together cover the same sequences.
 ///
 /// # Errors
-/// In words, when it is not a batch of at least two records.
+/// Fails unless `batch` is a valid batch of at least two records.
 pub(crate) fn halves(
     batch: &Bytes,
     identity: ProducerIdentity,
@@ -140,7 +140,7 @@ pub(crate) fn halves(
     ])
 }
 
-/// The codec that a setting names.
+/// Maps the compression setting to its codec.
 fn codec(compression: Compression) -> Codec {
     match compression {
         Compression::None => Codec::None,
@@ -151,7 +151,7 @@ fn codec(compression: Compression) -> Codec {
     }
 }
 
-/// How the records of a batch of ours are packed.
+/// Returns the codec of a batch that this producer encoded.
 fn codec_of(batch: &Bytes) -> Codec {
     let bits = batch.get(field::ATTRIBUTES.end - 1).map_or(0, |low| i16::from(*low) & CODEC_BITS);
     Codec::from_bits(bits).unwrap_or_default()

@@ -1,4 +1,4 @@
-//! The producer id and epoch under which batches are numbered, and how sequences count.
+//! The producer id and epoch under which batches are numbered, and sequence arithmetic.
 
 use std::time::Duration;
 
@@ -8,8 +8,8 @@ use crate::client::Client;
 use crate::error::Result;
 use crate::rpc;
 
-/// Who writes: under which id and epoch a partition's sequence counts. Each partition raises its
-/// epoch by itself.
+/// The producer id and epoch that scope a partition's sequence. Each partition bumps its epoch
+/// independently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ProducerIdentity {
     pub(crate) id: i64,
@@ -17,10 +17,10 @@ pub(crate) struct ProducerIdentity {
 }
 
 impl ProducerIdentity {
-    /// Not idempotent.
+    /// The identity of a producer without idempotence.
     pub(crate) const NONE: Self = Self { id: -1, epoch: -1 };
 
-    /// A new one, from any node.
+    /// Requests a new identity from any node.
     pub(crate) async fn request(client: &Client, allowed: Duration) -> Result<Self> {
         let started = Instant::now();
         let (id, epoch) = client

@@ -1,5 +1,5 @@
-//! Finding leaders: when metadata is read again, and which nodes are given up because another leads
-//! in their place. Never sends a batch.
+//! Leader discovery: schedules metadata refreshes, and abandons streams to deposed leaders. Never
+//! sends a batch.
 
 use std::collections::BTreeSet;
 
@@ -28,8 +28,8 @@ impl Driver {
         }
     }
 
-    /// Records for a topic that is gone can arrive nowhere. One that was made anew under its name
-    /// is another one: its consumers were not promised these records.
+    /// Fails the records of deleted topics. A topic recreated under the same name is a different
+    /// topic, so it must not receive them.
     fn leave_lost_topics(&mut self) {
         for number in 0..self.partitions.len() {
             let partition = &mut self.partitions[number];
@@ -44,8 +44,8 @@ impl Driver {
         }
     }
 
-    /// A node that is silent while metadata names another leader is given up before its connection
-    /// is.
+    /// Abandons the stream to an unresponsive node as soon as metadata names another leader,
+    /// without waiting for the connection to time out.
     fn leave_deposed_leaders(&mut self) {
         let metadata = self.shared.client.metadata();
         let now = Instant::now();
@@ -75,11 +75,12 @@ impl Driver {
         if self.refresh == Refresh::Idle && self.leaderless.is_empty() {
             self.refresh = Refresh::Due(now);
         }
-        // A leader that is not there yet is asked for with growing pauses.
+        // Look up a missing leader with exponential back-off.
         self.want_refresh_soon(now);
     }
 
-    /// What is known may be as new as it can be: a shard without a quorum has no other leader.
+    /// Schedules a refresh after a back-off, because the cache may already be current: a shard
+    /// without a quorum has no other leader.
     pub(super) fn want_refresh_soon(&mut self, now: Instant) {
         if self.refresh == Refresh::Idle {
             let pause = self.backoff.pause(&self.shared.client.config().random).min(LEADER_PAUSE);

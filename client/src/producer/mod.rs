@@ -1,14 +1,11 @@
-//! Sending: [`Producer`] puts records into per-partition batches in the caller's task; one task of
-//! its own sends them.
+//! Sending: [`Producer`] appends records to per-partition batches in the caller's task; one
+//! background task sends them.
 //!
-//! - `queue` holds batches that gather records, `encode` their bytes.
-//! - `identity` is the producer id; `sequencer` one partition's sequence: what must be repeated and
-//!   when the epoch rises.
-//! - `driver` moves batches from queues to streams, `requests` gathers those of one leader,
-//!   `leaders` finds it; `broker_sender` is one leader as the producer sees it, `stream` one stream
-//!   to it.
-//! - `completion` is the way back to each record's future; `delays` says which records wait, and
-//!   why.
+//! - `queue` holds unsent batches; `encode` builds their bytes.
+//! - `identity` is the producer id; `sequencer` tracks one partition's sequence, retries and epoch.
+//! - `driver` moves batches from queues to streams, `requests` groups them by leader, and `leaders`
+//!   finds leaders. `broker_sender` holds the state for one leader, and `stream` its stream.
+//! - `completion` delivers outcomes to the records' futures; `delays` reports stalled partitions.
 
 mod broker_sender;
 mod completion;
@@ -45,12 +42,12 @@ use shared::ProducerShared;
 
 /// Sends records. Cheap to clone; clones share buffer, batches and order.
 ///
-/// With idempotence (the default) a record is appended once, in the order of `send` within its
-/// partition, whatever fails in between. An error of class [`crate::ErrorClass::Ambiguous`] says
-/// that it may have been appended or not.
+/// With idempotence (the default), a record is appended once, in `send` order within its partition,
+/// despite failures and retries. After an error of class [`crate::ErrorClass::Ambiguous`], the
+/// record may or may not have been appended.
 ///
-/// Dropping the last clone never blocks: records without a verdict then fail with
-/// [`Error::Closed`]. Call [`Producer::close`] to wait for them.
+/// Dropping the last clone never blocks: pending records then fail with [`Error::Closed`]. Call
+/// [`Producer::close`] to wait for them.
 ///
 /// ```no_run
 /// # async fn example(client: waymark_client::Client) -> waymark_client::Result<()> {
@@ -70,22 +67,22 @@ use shared::ProducerShared;
 #[derive(Debug, Clone)]
 pub struct Producer {
     shared: Arc<ProducerShared>,
-    /// Stops the driver when the last clone goes.
+    /// Stops the driver when the last clone is dropped.
     _stop: Arc<DropGuard>,
 }
 
-/// Events between the streams and the driver: a few answers per stream; a reader that is faster
-/// waits.
+/// The capacity of the channel from the streams to the driver: a few responses per stream. A
+/// stream's reader waits while it is full.
 const EVENTS: usize = 256;
-/// The driver tells records that are given up within milliseconds, unless a callback blocks.
+/// The time that `close` allows the driver to fail the remaining records. That takes milliseconds
+/// unless a callback blocks.
 const LAST_VERDICTS: Duration = Duration::from_secs(1);
 
 impl Client {
-    /// A producer on this cluster.
+    /// Creates a producer.
     ///
     /// # Errors
-    /// For a configuration that cannot be used, and when no producer id is given out within
-    /// `max.block.ms`.
+    /// When the configuration is invalid, or no producer id is obtained within `max.block.ms`.
     pub async fn producer(&self, config: ProducerConfig) -> Result<Producer> {
         Producer::start(self.clone(), config).await
     }
@@ -106,20 +103,20 @@ impl Producer {
         Ok(Self { shared, _stop: stop })
     }
 
-    /// Puts a record into its partition's batch and returns the future of its acknowledgement.
-    /// Waits, up to `max.block.ms`, while the topic is unknown or the buffer is full; when it
-    /// returns, the record has its place in the order. Cancelled before that, the record is not
+    /// Appends a record to its partition's batch and returns a future for its acknowledgement.
+    /// Waits up to `max.block.ms` while the topic is unknown or the buffer is full. The record's
+    /// order is fixed once this call returns; if the call is cancelled earlier, the record is not
     /// sent.
     ///
     /// # Errors
-    /// For a record that can never be sent (too large, no such topic or partition), after
-    /// `max.block.ms`, and once closed.
+    /// When the record can never be sent (too large, no such topic or partition), `max.block.ms`
+    /// elapses, or the producer is closed.
     pub async fn send(&self, record: ProducerRecord) -> Result<SendFuture> {
         self.enqueue(record, None).await
     }
 
-    /// As [`Self::send`], and tells a callback instead of a future. The callback runs in the
-    /// producer's own task: it must not block.
+    /// As [`Self::send`], but reports the outcome to a callback. The callback runs in the
+    /// producer's own task and must not block.
     ///
     /// # Errors
     /// As [`Self::send`]; then the callback is not called.
@@ -153,8 +150,8 @@ impl Producer {
         self.shared.append(&topic, record, cost, None)
     }
 
-    /// Sends a record and waits for its acknowledgement. One at a time this is as slow as the
-    /// network and the disks; use [`Self::send`] to have many on the way.
+    /// Sends a record and waits for its acknowledgement. Each call pays the full network and disk
+    /// latency; use [`Self::send`] to keep many records in flight.
     ///
     /// # Errors
     /// As [`Self::send`], or the reason why the record was not acknowledged.
@@ -179,10 +176,11 @@ impl Producer {
         self.shared.append(&topic, record, cost, callback).map_err(|refused| refused.error)
     }
 
-    /// Waits until every record sent before has its verdict; batches go at once, without lingering.
+    /// Sends all batches without lingering, and waits until every earlier record is acknowledged or
+    /// has failed.
     ///
     /// # Errors
-    /// Never a record's own: those are told by its future. [`Error::Closed`] once closed.
+    /// [`Error::Closed`] once closed. A record's own error is reported only by its future.
     pub async fn flush(&self) -> Result<()> {
         let _flushing = self.shared.begin_flush();
         tokio::select! {
@@ -191,17 +189,18 @@ impl Producer {
         }
     }
 
-    /// Refuses further records, waits up to `deadline` for those on the way, and stops. What is
-    /// left then fails with [`Error::Closed`]: it may have been appended or not.
+    /// Refuses new records, waits up to `deadline` for pending ones, and stops. Records still
+    /// pending then fail with [`Error::Closed`]; they may or may not have been appended.
     ///
     /// # Errors
-    /// [`Error::Timeout`] if some records had no verdict in time.
+    /// [`Error::Timeout`] if some records were still pending at the deadline.
     pub async fn close(&self, deadline: Duration) -> Result<()> {
         self.shared.refuse_records();
         let outcome = tokio::time::timeout(deadline, self.flush()).await;
         let left = self.shared.opening.unfinished.count();
         self.shared.stop.cancel();
-        // Callbacks have been called when this returns. The driver only tells them what is over.
+        // Wait for the driver to fail the remaining records, so that all callbacks have run on
+        // return.
         let _ = tokio::time::timeout(LAST_VERDICTS, self.shared.opening.unfinished.flushed()).await;
         match outcome {
             Ok(_) if left == 0 => Ok(()),
@@ -214,7 +213,7 @@ impl Producer {
         }
     }
 
-    /// The partitions of a topic, looked up if need be within `max.block.ms`.
+    /// Returns a topic's number of partitions. Looks the topic up within `max.block.ms` if needed.
     ///
     /// # Errors
     /// When the topic does not exist or cannot be looked up.
@@ -225,15 +224,15 @@ impl Producer {
         Ok(i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX))
     }
 
-    /// Partitions that have taken no records for longer than it takes to replace a leader, although
-    /// some wait: because disks are full, for example, or too many nodes are down. Empty when all
-    /// is well.
+    /// Returns the partitions that have pending records but have accepted none for longer than a
+    /// leader failover, for example because disks are full or too many nodes are down. Empty in a
+    /// healthy cluster.
     #[must_use]
     pub fn delays(&self) -> Vec<Delay> {
         self.shared.delays.lock().all()
     }
 
-    /// Bytes of buffer memory that are free now.
+    /// Returns the free buffer memory in bytes.
     #[must_use]
     pub fn buffer_available(&self) -> usize {
         self.shared.memory.available_permits()

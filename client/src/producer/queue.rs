@@ -1,6 +1,6 @@
-//! The records that wait to be sent: per partition one open batch, into whose encoded form records
-//! are appended at once, and batches that are full. Senders append under the partition's lock; the
-//! driver takes batches out and encodes them outside it. Never knows sequences or nodes.
+//! Unsent records: each partition has one open batch, which encodes records on append, and a queue
+//! of full batches. Senders append under the partition's lock; the driver takes batches out and
+//! finishes encoding them outside it. Never knows sequences or nodes.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
@@ -17,13 +17,13 @@ use super::encode::OpenRecords;
 use crate::error::{Error, Result};
 use crate::record::{BatchReceipt, ProducerRecord, TopicPartition};
 
-/// What a batch owes: answers to its records, bytes to the buffer, a deadline.
+/// A batch's bookkeeping: its records' futures and callbacks, reserved memory, and deadline.
 pub(crate) struct BatchPromise {
     completion: Arc<Completion>,
     callbacks: Vec<(u32, i64, Callback)>,
     /// Bytes of buffer memory to give back.
     pub(crate) reserved: usize,
-    /// Shared by the parts of a batch that was split: flushed when the last of them is.
+    /// Shared by the parts of a split batch, which counts as flushed when the last part completes.
     pub(crate) serial: Arc<u64>,
     pub(crate) opened: Instant,
     pub(crate) expires: Instant,
@@ -36,7 +36,7 @@ impl fmt::Debug for BatchPromise {
 }
 
 impl BatchPromise {
-    /// One ticket for the first `records` of `all`, one for the rest.
+    /// Splits into one ticket for the first `records` of `all` records, and one for the rest.
     pub(crate) fn split(self, records: u32, all: u32) -> (Self, Self) {
         let (first, second) = self.completion.split(records);
         let share = self.reserved / all.max(1) as usize * records as usize;
@@ -54,8 +54,8 @@ impl BatchPromise {
         (part(first, early, share), part(second, late.collect(), self.reserved - share))
     }
 
-    /// Tells every record. A callback that panics is the application's bug; it must not take the
-    /// other records with it.
+    /// Delivers the outcome to every record. Catches panics in callbacks, so that an application
+    /// bug cannot affect the other records.
     pub(crate) fn complete(self, verdict: Result<Arc<BatchReceipt>>) {
         self.completion.complete(verdict);
         for (index, timestamp_ms, callback) in self.callbacks {
@@ -68,21 +68,21 @@ impl BatchPromise {
     }
 }
 
-/// A batch that is not numbered yet.
+/// A batch that has no sequence yet.
 #[derive(Debug)]
 pub(crate) struct QueuedBatch {
     pub(crate) records: OpenRecords,
     pub(crate) ticket: BatchPromise,
 }
 
-/// What an append means for the driver.
+/// The effect of an append that the driver must act on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Signal {
-    /// Nothing new.
+    /// No action is needed.
     None,
-    /// A batch was opened: its linger time runs.
+    /// A batch was opened, which starts its linger timer.
     Opened,
-    /// A batch is full: it may go.
+    /// A batch is full and can be sent.
     Full,
 }
 
@@ -90,12 +90,12 @@ pub(crate) enum Signal {
 struct Batches {
     open: Option<QueuedBatch>,
     full: VecDeque<QueuedBatch>,
-    /// Bytes of the last batch: the next one will be about as large.
+    /// The size of the previous batch in bytes, as an estimate for the next.
     usual: usize,
 }
 
 impl Batches {
-    /// Nothing more is appended to the open batch.
+    /// Closes the open batch and returns it.
     fn close(&mut self) -> Option<QueuedBatch> {
         let closed = self.open.take()?;
         self.usual = closed.records.len();
@@ -108,16 +108,16 @@ impl Batches {
 pub(crate) struct Queue {
     pub(crate) at: TopicPartition,
     pub(crate) topic_id: [u8; 16],
-    /// The driver's number for it.
+    /// The partition's index in the driver.
     pub(crate) index: u32,
-    /// Bytes of a batch that the topic takes, as far as a node has told; shared by the topic's
+    /// The topic's batch size limit in bytes, once a node has reported it. Shared by the topic's
     /// partitions.
     largest: Arc<AtomicUsize>,
     /// Senders append, the driver takes; never held across an await or while compressing.
     batches: Mutex<Batches>,
 }
 
-/// What every queue of a producer needs to open a batch.
+/// Settings and state that all of a producer's queues need to open a batch.
 #[derive(Debug)]
 pub(crate) struct Opening {
     pub(crate) batch_bytes: usize,
@@ -135,12 +135,12 @@ impl Queue {
         Self { at, topic_id, index, largest, batches: Mutex::default() }
     }
 
-    /// A batch with more bytes would be refused.
+    /// Returns the topic's batch size limit in bytes.
     pub(crate) fn largest(&self) -> usize {
         self.largest.load(Ordering::Relaxed)
     }
 
-    /// A node has refused a batch and told the limit: the next ones keep to it.
+    /// Stores the size limit from a node's refusal, for later batches.
     pub(crate) fn limit_batch_size(&self, largest: usize) {
         self.largest.store(largest, Ordering::Relaxed);
     }
@@ -196,7 +196,7 @@ impl Queue {
         QueuedBatch { records: OpenRecords::with_capacity(usual.min(opening.batch_bytes)), ticket }
     }
 
-    /// The next batch that may go: a full one, or the open one if `due(when it was opened)`.
+    /// Takes the next batch to send: a full one, or the open one if `due` accepts its opening time.
     pub(crate) fn take(&self, due: impl Fn(Instant) -> bool) -> Option<QueuedBatch> {
         let mut batches = self.batches.lock();
         if let Some(full) = batches.full.pop_front() {
@@ -206,7 +206,7 @@ impl Queue {
         if due { batches.close() } else { None }
     }
 
-    /// When the open batch was opened.
+    /// Returns the time at which the open batch was opened.
     pub(crate) fn open_since(&self) -> Option<Instant> {
         self.batches.lock().open.as_ref().map(|open| open.ticket.opened)
     }
@@ -216,7 +216,7 @@ impl Queue {
         batches.open.is_none() && batches.full.is_empty()
     }
 
-    /// Takes out what has waited longer than it may.
+    /// Removes and returns the batches whose delivery timeout has expired.
     pub(crate) fn expired(&self, now: Instant) -> Vec<BatchPromise> {
         let mut batches = self.batches.lock();
         let mut expired = Vec::new();
@@ -230,11 +230,11 @@ impl Queue {
     }
 }
 
-/// The batches that have no verdict yet, for `flush`.
+/// Tracks incomplete batches for `flush`.
 #[derive(Debug, Default)]
 pub(crate) struct Unfinished {
     next: AtomicU64,
-    /// Touched once when a batch opens and once when it is settled.
+    /// Locked once when a batch opens and once when it completes.
     serials: Mutex<BTreeSet<u64>>,
     changed: Notify,
 }
@@ -256,7 +256,7 @@ impl Unfinished {
         self.serials.lock().len()
     }
 
-    /// Waits until every batch opened before this call has its verdict.
+    /// Waits until every batch opened before this call has completed.
     pub(crate) async fn flushed(&self) {
         let end = self.next.load(Ordering::Relaxed);
         loop {
@@ -271,8 +271,8 @@ impl Unfinished {
     }
 }
 
-/// The error of records that waited longer than `delivery.timeout.ms`, with why the last attempt
-/// was refused.
+/// Builds the error for records that exceeded `delivery.timeout.ms`, including the last attempt's
+/// error.
 pub(crate) fn too_late(after: Duration, maybe_done: bool, last: Option<&Error>) -> Error {
     let last = last.cloned().map(Box::new);
     Error::Timeout { what: "delivering a record", after, last, ambiguous: maybe_done }

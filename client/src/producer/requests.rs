@@ -1,6 +1,6 @@
 //! Gathers the due batches of one leader's partitions into requests. A request carries many
-//! partitions; a partition's batches go in order. Never decides what is repeated: that is
-//! [`super::sequencer`].
+//! partitions; a partition's batches are sent in order. Never decides which batches to retry:
+//! [`super::sequencer`] does.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -15,14 +15,14 @@ use super::stream::ProduceStream;
 use crate::config::Acks;
 use crate::error::Error;
 
-/// Bytes at which a request is closed: large enough to carry many batches, small enough to be on
-/// its way soon.
+/// The size at which a request is closed: large enough to carry many batches, small enough to be
+/// sent promptly.
 const REQUEST_BYTES: usize = 1 << 20;
-/// Batches that a request has room for from the start, at most.
+/// The largest initial capacity of a request, in batches.
 const FIRST_ROOM: usize = 64;
 
 impl Driver {
-    /// Sends everything that may go, as far as the transport takes it.
+    /// Sends due batches until none remain or the transport applies back-pressure.
     pub(super) fn send_due(&mut self, now: Instant) {
         let nodes: Vec<i32> = self.nodes.keys().copied().collect();
         for node in nodes {
@@ -56,10 +56,10 @@ impl Driver {
         sent
     }
 
-    /// Gives up connections on which batches had no answer for `request.timeout.ms`, and sends them
-    /// again on new ones: one side may have forgotten the connection without the other knowing.
+    /// Abandons connections whose batches got no response within `request.timeout.ms`, and resends
+    /// the batches on new ones. Such a connection may be half-open.
     pub(super) fn leave_silent_nodes(&mut self, now: Instant) {
-        // What was sent last may have been so shortly before the silence counted.
+        // A request may have been sent up to `SILENCE` after `heard` was last set.
         let longest = self.shared.client.config().request_timeout + SILENCE;
         let silent = self.nodes.iter().filter(|(node, known)| {
             known.stream.is_some() && known.is_silent_for(longest, now) && self.waits_for(**node)
@@ -77,8 +77,7 @@ impl Driver {
         }
     }
 
-    /// Ends streams to nodes that are about to stop, once nothing is on the way there: they wait
-    /// for that.
+    /// Closes streams to draining nodes once nothing is in flight. A draining node waits for that.
     pub(super) fn leave_draining_nodes(&mut self) {
         let idle = self.nodes.iter().filter(|(node, known)| {
             known.draining
@@ -96,13 +95,13 @@ impl Driver {
         self.partitions.iter().any(|p| p.carried_by == Some(node) && p.sequencer.on_wire() > 0)
     }
 
-    /// Whether there is a stream to the node, opened if need be.
+    /// Opens a stream to the node if there is none. Returns whether a stream exists.
     fn opened(&mut self, node: i32, known: &mut BrokerSender) -> bool {
         if known.stream.is_some() {
             return true;
         }
         let Some(Ok(link)) = self.shared.client.bulk_link(node) else {
-            // No address, or one that cannot be dialled: ask again who leads.
+            // The address is unknown or cannot be dialled, so look the leaders up again.
             self.shared.client.metadata().forget_leaderships_of(node);
             for index in std::mem::take(&mut known.line) {
                 self.partitions[index as usize].queued = false;
@@ -148,7 +147,7 @@ impl Driver {
         }
     }
 
-    /// Adds what a partition may send: repetitions first, else one new batch. `true`: it has more.
+    /// Adds a partition's retries, or else one new batch. Returns whether it may have more to send.
     fn gather(
         &mut self,
         index: u32,
@@ -165,8 +164,8 @@ impl Driver {
             self.shared.client.metadata().leader(&at.topic, at.partition).unwrap_or_default()
         };
         if leader.node.is_some_and(|leader| leader != node) {
-            // The leader moved while the partition stood in this node's line. What is on the wire
-            // is answered by the old one; what is new waits for that and goes to the new one.
+            // The leader changed while the partition was queued for this node. New batches wait
+            // until the old leader has answered those in flight, then go to the new leader.
             if partition.sequencer.on_wire() == 0 {
                 self.enqueue(index);
             }
@@ -233,7 +232,8 @@ impl Driver {
         let too_large = bytes.len() > largest;
         let serial = partition.sequencer.sent(first, records, bytes.clone(), waiting.ticket);
         if too_large && partition.sequencer.divide(serial, largest) {
-            // Gathered before the limit was known. Its parts go as what is repeated does, in order.
+            // The batch was filled before the limit was known. Its parts are sent as retries, in
+            // order.
             return true;
         }
         partition.carried_by = Some(node);

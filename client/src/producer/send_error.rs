@@ -9,7 +9,7 @@ use crate::record::ProducerRecord;
 pub struct TrySendError {
     /// The record, to be sent again.
     pub record: ProducerRecord,
-    /// Why.
+    /// The reason for the refusal.
     #[source]
     pub error: Error,
 }

@@ -1,11 +1,11 @@
-//! One partition's batches that have a sequence: which are on the wire, which must be repeated, and
-//! when the producer's epoch must rise. A pure state machine: the driver brings answers and time
-//! and carries out what it says.
+//! Tracks one partition's sequenced batches: which are on the wire, which must be retried, and when
+//! the producer epoch must be bumped. A pure state machine: the driver supplies responses and the
+//! time, and acts on the results.
 //!
-//! The rules (docs/protocol.md, "Idempotence"): a batch whose outcome is unknown is repeated under
-//! its own epoch and sequence with the same bytes; only batches that are known not to be in the log
-//! are numbered anew, and then under a higher epoch. After a refusal nothing new is sent until
-//! every batch on the wire has been answered; then all go again in order.
+//! The rules (docs/protocol.md, "Idempotence"): a batch with an unknown outcome is retried with the
+//! same epoch, sequence and bytes. Only batches known not to be in the log are renumbered, and then
+//! under a higher epoch. After a refusal, nothing new is sent until every batch on the wire has a
+//! response; then all are resent in order.
 
 mod dividing;
 
@@ -26,45 +26,45 @@ use crate::retry::{Repeat, RetryDecision, decide};
 /// A batch that has left the queue.
 #[derive(Debug)]
 pub(crate) struct Sent {
-    /// Counts a partition's batches; never used again.
+    /// Identifies the batch within its partition; never reused.
     serial: u32,
-    /// Its place among the partition's batches; the parts of a split batch share it.
+    /// The batch's position in send order. The parts of a split batch share it.
     order: u64,
     first_sequence: i32,
     records: i32,
     bytes: Bytes,
     ticket: BatchPromise,
-    /// Sent on the present stream and not answered.
+    /// Sent on the current stream and awaiting a response.
     on_wire: bool,
-    /// Some attempt may have been executed, and nothing since has said that it was not.
+    /// An attempt may have been applied, and no later response has ruled that out.
     unknown: bool,
 }
 
-/// A batch with its verdict.
+/// A batch with its outcome.
 #[derive(Debug)]
 pub(crate) struct CompletedBatch {
     pub(crate) ticket: BatchPromise,
     pub(crate) verdict: Result<Arc<BatchReceipt>>,
 }
 
-/// See the module.
+/// The sequence and retry state of one partition.
 #[derive(Debug)]
 pub(crate) struct PartitionSequencer {
     identity: ProducerIdentity,
     next_sequence: i32,
     next_serial: u32,
     next_order: u64,
-    /// In sequence order.
+    /// Incomplete batches, in sequence order.
     inflight: VecDeque<Sent>,
-    /// Everything in flight must go again, once nothing is on the wire.
+    /// All of `inflight` must be resent once nothing is on the wire.
     resend: bool,
-    /// The batch of this order is known or feared to be missing from the log, so that what follows
-    /// it is refused until the epoch rises. An acknowledgement of a later batch proves the fear
-    /// wrong.
+    /// The `order` of a batch that is or may be missing from the log, in which case later batches
+    /// are refused until the epoch is bumped. An acknowledgement of a later batch proves that there
+    /// is no gap.
     hole: Option<u64>,
-    /// Nothing is sent before.
+    /// The end of the back-off. Nothing is sent before it.
     not_before: Option<Instant>,
-    /// Why the last attempt must be repeated; nothing once one succeeded.
+    /// The error that caused the latest retry. Cleared by an acknowledgement.
     refusal: Option<Error>,
     /// A newer producer has taken over; nothing is sent any more.
     fenced: Option<Error>,
@@ -90,7 +90,7 @@ impl PartitionSequencer {
         self.fenced.as_ref()
     }
 
-    /// Why the last attempt was refused, if it was.
+    /// Returns the error of the last attempt, if it failed.
     pub(crate) fn refusal(&self) -> Option<&Error> {
         self.refusal.as_ref()
     }
@@ -103,29 +103,29 @@ impl PartitionSequencer {
         self.inflight.iter().filter(|sent| sent.on_wire).count()
     }
 
-    /// When batches that must be repeated may go.
+    /// Returns the earliest time for a retry.
     pub(crate) fn not_before(&self) -> Option<Instant> {
         self.not_before
     }
 
-    /// Whether a new batch may be sent.
+    /// Returns whether a new batch may be sent.
     pub(crate) fn has_room(&self, window: usize, now: Instant) -> bool {
         !self.resend && self.inflight.len() < window && self.not_before.is_none_or(|at| at <= now)
     }
 
-    /// Whether the epoch must rise before the next batch, and may.
+    /// Returns whether an epoch bump before the next batch is both needed and safe.
     fn must_bump_epoch(&self) -> bool {
         self.hole.is_some()
             && self.identity.id >= 0
             && !self.inflight.iter().any(|sent| sent.unknown)
     }
 
-    /// Whether only a new producer id helps: the epoch cannot rise further.
+    /// Returns whether a new producer id is needed because the epoch is exhausted.
     pub(crate) fn needs_new_id(&self) -> bool {
         self.must_bump_epoch() && self.identity.epoch == i16::MAX && self.on_wire() == 0
     }
 
-    /// Takes a new id; the sequence starts again when the hole is closed by it.
+    /// Sets a new id, one epoch low: the pending bump restores the epoch and restarts the sequence.
     pub(crate) fn set_producer_id(&mut self, identity: ProducerIdentity) {
         self.identity = ProducerIdentity { epoch: identity.epoch.saturating_sub(1), ..identity };
     }
@@ -142,12 +142,12 @@ impl PartitionSequencer {
         (self.identity, if self.identity.id >= 0 { first } else { -1 })
     }
 
-    /// Takes back a number that was not used.
+    /// Rolls back a sequence that was assigned but not sent.
     pub(crate) fn take_back_sequence(&mut self, first_sequence: i32) {
         self.next_sequence = first_sequence.max(0);
     }
 
-    /// Takes in a numbered batch as sent; returns its serial.
+    /// Records a sequenced batch as sent, and returns its serial.
     pub(crate) fn sent(
         &mut self,
         first_sequence: i32,
@@ -169,8 +169,7 @@ impl PartitionSequencer {
         serial
     }
 
-    /// What must go again, in order and at most `window` at once, if the time has come; it counts
-    /// as sent from now on.
+    /// Returns up to `window` batches that are due for a retry, in order, and marks them as sent.
     pub(crate) fn repeat(&mut self, window: usize, now: Instant) -> Vec<(u32, Bytes)> {
         let waits = self.not_before.is_some_and(|at| at > now);
         if !self.resend || waits || self.on_wire() > 0 || self.needs_new_id() {
@@ -179,8 +178,8 @@ impl PartitionSequencer {
         if self.must_bump_epoch() {
             self.bump_epoch();
         }
-        // Splitting may have made more batches than the window holds: the rest goes when these are
-        // answered.
+        // Splitting may have made more batches than the window holds. The rest are sent once these
+        // have responses.
         (self.resend, self.not_before) = (self.inflight.len() > window, None);
         let again = self.inflight.iter_mut().take(window).map(|sent| {
             sent.on_wire = true;
@@ -201,7 +200,7 @@ impl PartitionSequencer {
         tracing::info!(producer, epoch, batches = self.inflight.len(), "producer epoch raised");
     }
 
-    /// The answer to a batch on the wire.
+    /// Handles the response to a batch on the wire.
     pub(crate) fn answered(
         &mut self,
         serial: u32,
@@ -267,8 +266,9 @@ impl PartitionSequencer {
         }
     }
 
-    /// The node misses what came before. Held by us: it goes again. Given up by us: the epoch
-    /// rises. Neither: the log has lost acknowledged records, which is reported with this batch.
+    /// Handles a sequence gap. If the missing batch is still pending, it is resent. If the producer
+    /// gave up on it, the epoch is bumped. Otherwise the log has lost acknowledged records, and
+    /// this batch fails to report that.
     fn out_of_order(&mut self, at: usize, error: Error) -> Vec<CompletedBatch> {
         let expected = error.server_error().and_then(|refusal| refusal.expected);
         let held =
@@ -288,7 +288,7 @@ impl PartitionSequencer {
             self.hole = Some(self.hole.map_or(sent.order, |hole| hole.max(sent.order)));
         }
         self.resend |= self.inflight.iter().any(|sent| !sent.on_wire);
-        // A refusal speaks of its own attempt alone.
+        // A refusal covers only its own attempt; an earlier one may have been applied.
         let error = match error.class() {
             ErrorClass::Ambiguous => error,
             _ if sent.unknown => Error::RefusedAfterUnknown(Box::new(error)),
@@ -297,7 +297,7 @@ impl PartitionSequencer {
         vec![CompletedBatch { ticket: sent.ticket, verdict: Err(error) }]
     }
 
-    /// Fails everything.
+    /// Fails all incomplete batches.
     pub(crate) fn fail_all(&mut self, error: &Error) -> Vec<CompletedBatch> {
         let all = std::mem::take(&mut self.inflight);
         all.into_iter()
@@ -305,7 +305,7 @@ impl PartitionSequencer {
             .collect()
     }
 
-    /// Fails everything that nobody will take any more; what may have been taken is told so.
+    /// Fails all batches as undeliverable, with an ambiguous error if they may have been appended.
     pub(crate) fn fail_lost(&mut self, error: &Error) -> Vec<CompletedBatch> {
         let all = std::mem::take(&mut self.inflight);
         let lost = all.into_iter().map(|sent| {
@@ -317,8 +317,8 @@ impl PartitionSequencer {
         lost.collect()
     }
 
-    /// The stream broke: what was on the wire goes again. Unless there never was a connection, its
-    /// outcome is unknown.
+    /// Schedules the batches of a broken stream for a retry. Their outcome is unknown, unless the
+    /// connection was never established.
     pub(crate) fn stream_failed(&mut self, not_before: Instant, error: &Error) {
         let connected = !matches!(error, Error::Transport { sent: false, .. });
         self.refusal = Some(error.clone());
@@ -329,7 +329,8 @@ impl PartitionSequencer {
         }
     }
 
-    /// Batches whose delivery time is over, with `verdict(whether it may have been executed)`.
+    /// Fails batches whose delivery timeout has expired. `verdict` builds the error, given whether
+    /// the batch may have been appended.
     pub(crate) fn expire(
         &mut self,
         now: Instant,

@@ -25,14 +25,14 @@ use crate::record::{BatchReceipt, ProducerRecord, TopicPartition};
 /// A topic that records are sent to.
 #[derive(Debug)]
 pub(super) struct Topic {
-    /// Stays when partitions are added.
+    /// Kept when partitions are added.
     spread: Arc<Spread>,
     queues: Vec<Arc<Queue>>,
     /// See [`Queue::largest`].
     largest: Arc<AtomicUsize>,
 }
 
-/// Partitions that the driver has to look at.
+/// Partitions with new work for the driver.
 #[derive(Debug, Default)]
 pub(super) struct DuePartitions {
     pub(super) new_queues: Vec<Arc<Queue>>,
@@ -45,7 +45,7 @@ pub(super) struct DuePartitions {
 pub(super) struct ProducerShared {
     pub(super) client: Client,
     pub(super) config: ProducerConfig,
-    /// What every partition starts with.
+    /// The initial identity of every partition.
     pub(super) identity: ProducerIdentity,
     pub(super) opening: Opening,
     /// Free bytes of `buffer.memory`; taken per record, given back per batch.
@@ -63,7 +63,7 @@ pub(super) struct ProducerShared {
     flushes: AtomicUsize,
 }
 
-/// While it lives, batches do not linger.
+/// Disables lingering until dropped.
 pub(super) struct Flush<'a>(&'a ProducerShared);
 
 impl Drop for Flush<'_> {
@@ -127,12 +127,11 @@ impl ProducerShared {
         Ok(topic)
     }
 
-    /// Partitions that were added since a topic was looked up take records from now on. A topic
-    /// that is gone, and one that has become another one under its name, is looked up anew by the
-    /// next record.
+    /// Applies refreshed metadata: adds queues for new partitions, and evicts deleted or recreated
+    /// topics, which the next record looks up again.
     pub(super) fn follow_topics(&self) {
         let mut topics = self.topics.write();
-        // In the order of names: partitions get their index here.
+        // Sort by name, so that partition indexes are assigned deterministically.
         let mut names: Vec<Arc<str>> = topics.keys().cloned().collect();
         names.sort();
         for name in names {
@@ -151,7 +150,7 @@ impl ProducerShared {
         }
     }
 
-    /// A topic as metadata shows it, with queues for the partitions that have none yet.
+    /// Returns `known` extended with queues for the new partitions in `view`.
     fn topic_of(&self, view: &TopicView, known: &Topic) -> Topic {
         let (mut queues, largest) = (known.queues.clone(), Arc::clone(&known.largest));
         let mut pending = self.pending.lock();
@@ -171,7 +170,7 @@ impl ProducerShared {
 
     pub(super) fn try_reserve(&self, bytes: usize) -> bool {
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-        // Given back by the driver, when the record's batch has its verdict.
+        // The driver releases the permits when the record's batch completes.
         self.memory.try_acquire_many(bytes).map(tokio::sync::SemaphorePermit::forget).is_ok()
     }
 
@@ -223,8 +222,8 @@ impl ProducerShared {
             Signal::Full => self.notify_driver(|work| work.full.push(queue.index)),
         }
         if signal != Signal::None && self.stop.is_cancelled() {
-            // The driver empties every queue when it stops; whoever opens a batch after that
-            // settles it.
+            // The driver empties every queue when it stops. A sender that opens a batch after that
+            // must fail it itself.
             while let Some(waiting) = queue.take(|_| true) {
                 self.finish(waiting.ticket, Err(Error::Closed("the producer")));
             }
@@ -232,7 +231,7 @@ impl ProducerShared {
         Ok(future)
     }
 
-    /// Tells a batch's records their verdict and gives back what it held.
+    /// Delivers a batch's outcome to its records and releases its buffer memory.
     pub(super) fn finish(&self, ticket: BatchPromise, verdict: Result<Arc<BatchReceipt>>) {
         let (reserved, serial) = (ticket.reserved, Arc::clone(&ticket.serial));
         ticket.complete(verdict);
@@ -247,7 +246,7 @@ impl ProducerShared {
         self.work.notify_one();
     }
 
-    /// Batches of one partition that may be on the way at once.
+    /// Returns the most batches that one partition may have in flight.
     pub(super) fn window(&self) -> usize {
         if self.config.idempotence {
             self.config.max_in_flight.min(self.client.limits().window).max(1)
@@ -261,7 +260,7 @@ impl ProducerShared {
         leader.map_or(0, |leader| leader.epoch)
     }
 
-    /// A batch of this partition goes: records without a key may stick to another one now.
+    /// Reports a sent batch to the partitioner, which may pick another sticky partition.
     pub(super) fn on_batch_sent(&self, at: &TopicPartition) {
         if let Some(topic) = self.topic(&at.topic) {
             let partitions = i32::try_from(topic.queues.len()).unwrap_or(i32::MAX);

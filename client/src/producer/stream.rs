@@ -1,5 +1,5 @@
-//! One produce stream to one node: a bounded way in, and a task that turns everything that comes
-//! back, and the end, into events for the driver. Never retries and never looks into a batch.
+//! One produce stream to one node: a bounded request channel, and a task that forwards responses
+//! and the stream's end to the driver as events. Never retries and never inspects a batch.
 
 use std::sync::Arc;
 
@@ -15,23 +15,23 @@ use super::identity::ProducerIdentity;
 use crate::connections::{NodeLink, StreamId};
 use crate::error::{Error, Result};
 
-/// What comes back to the driver.
+/// An event for the driver.
 #[derive(Debug)]
 pub(crate) enum SenderEvent {
-    /// Receipts.
+    /// A response with receipts.
     Answer { stream: StreamId, answer: wire::ProduceResponse },
-    /// A stream has ended; what it carried is unknown.
+    /// A stream has ended; the outcome of its batches in flight is unknown.
     Broken { stream: StreamId, error: Error },
-    /// Metadata was read, or could not be.
+    /// The result of a metadata refresh.
     Refreshed(Result<()>),
-    /// A new producer id for a partition whose epoch cannot rise.
+    /// A new producer id for a partition whose epoch is exhausted.
     Renewed { index: u32, identity: Result<ProducerIdentity> },
 }
 
-/// Requests that wait for the transport. More would only be batches that no longer grow.
+/// Requests queued for the transport. A longer queue would only close batches earlier.
 const REQUESTS_AHEAD: usize = 2;
 
-/// A stream as the driver sees it; dropping it ends the stream.
+/// The driver's handle to a stream. Dropping it ends the stream.
 #[derive(Debug)]
 pub(crate) struct ProduceStream {
     requests: mpsc::Sender<wire::ProduceRequest>,
@@ -61,13 +61,13 @@ impl ProduceStream {
         let reader = tokio::spawn(async move {
             let outcome = read(&link, outgoing, stream, &events).await;
             let error = link.end_of_stream(outcome, "the node ended the stream");
-            // The driver is gone only when the producer is.
+            // The send fails only if the producer has stopped.
             let _ = events.send(SenderEvent::Broken { stream, error }).await;
         });
         Self { requests, reader: reader.abort_handle() }
     }
 
-    /// A place for one request, if the transport keeps up.
+    /// Reserves room for one request, or returns `None` under back-pressure.
     pub(crate) fn reserve(&self) -> Option<mpsc::Permit<'_, wire::ProduceRequest>> {
         self.requests.try_reserve().ok()
     }

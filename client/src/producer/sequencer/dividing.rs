@@ -1,4 +1,4 @@
-//! Divides a batch that is larger than a node takes, without a gap in its sequence.
+//! Splits a batch that exceeds a node's size limit, without a gap in its sequence.
 
 use super::{CompletedBatch, PartitionSequencer, Sent};
 use crate::error::Error;
@@ -6,8 +6,8 @@ use crate::producer::encode;
 use crate::producer::queue::BatchPromise;
 
 impl PartitionSequencer {
-    /// The same records go again in several batches, under the same sequences, if it is certain
-    /// that they are not in the log.
+    /// Retries the records in smaller batches with the same sequences, provided that they are
+    /// certainly not in the log.
     pub(super) fn too_large(&mut self, at: usize, error: Error) -> Vec<CompletedBatch> {
         let limit = error.server_error().and_then(|refusal| refusal.limit);
         let limit = limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
@@ -18,8 +18,7 @@ impl PartitionSequencer {
         Vec::new()
     }
 
-    /// Takes back a new batch that is larger than a node takes, to be sent in parts. `false`: it is
-    /// one record.
+    /// Splits an oversized batch before its first send. Returns `false` if it has only one record.
     pub(crate) fn divide(&mut self, serial: u32, limit: usize) -> bool {
         let at = self.inflight.iter().position(|sent| sent.serial == serial);
         let divided = at.is_some_and(|at| self.halve(at, limit));
@@ -27,7 +26,7 @@ impl PartitionSequencer {
         divided
     }
 
-    /// Makes two batches of one, and more where these still are larger than the limit.
+    /// Halves a batch, and recursively any half that still exceeds the limit.
     fn halve(&mut self, at: usize, limit: usize) -> bool {
         let Some(sent) = self.inflight.get(at).filter(|sent| sent.records >= 2) else {
             return false;
@@ -46,7 +45,7 @@ impl PartitionSequencer {
                 Sent { serial, order, first_sequence, records, bytes, ticket, on_wire, unknown };
             self.inflight.insert(at + nth, part);
         }
-        // The later one first: it moves when the earlier one becomes two.
+        // Split the second half first, because splitting the first half would shift its index.
         for at in [at + 1, at] {
             if self.inflight[at].bytes.len() > limit {
                 self.halve(at, limit);

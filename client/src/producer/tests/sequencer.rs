@@ -33,7 +33,7 @@ fn refused(code: FailureCode, retry: RetryClass, expected: Option<i64>) -> Resul
     Err(Error::Refused(Arc::new(refusal)))
 }
 
-/// The answer comes now, and asks for no pause.
+/// Delivers a response now, with no back-off.
 fn answered(
     sequencer: &mut PartitionSequencer,
     serial: u32,
