@@ -1,6 +1,6 @@
-//! The handle to a cluster: finds it by any address, calls any node or a partition's leader, and
-//! keeps metadata fresh. Producer, consumer and admin are made from it and share its channels.
-//! Never holds a lock across an await but the one that coalesces refreshes.
+//! The handle to a cluster: bootstraps from any address, calls any node or a partition's leader,
+//! and keeps metadata fresh. Producers, consumers and admin clients share its channels. Never holds
+//! a lock across an await, except the lock that coalesces refreshes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,7 +17,7 @@ use crate::rpc::{self, NodeLimits};
 use crate::server_error::from_failure;
 use crate::unreachable::Dead;
 
-/// A cluster, to talk to. Cheap to clone; all clones share connections and metadata.
+/// A handle to a cluster. Cheap to clone; all clones share connections and metadata.
 ///
 /// ```no_run
 /// use waymark_client::{Client, ClientConfig, ProducerConfig, ProducerRecord};
@@ -40,28 +40,28 @@ struct ClientShared {
     bootstrap: Vec<Arc<str>>,
     connections: Connections,
     metadata: Metadata,
-    /// What nodes allow, read when connecting.
+    /// The nodes' limits, read when connecting.
     limits: NodeLimits,
-    /// Which address answered last: the first to try next time. Any task sets it.
+    /// Index of the address that responded last, which is tried first. Any task may set it.
     preferred: AtomicUsize,
-    /// Held by the one task that reads metadata; others wait for it and use its answer.
+    /// Held by the task that refreshes metadata; other tasks wait and reuse its result.
     refreshing: tokio::sync::Mutex<()>,
 }
 
-/// How a call on any node is tried.
+/// The retry policy of a call that any node can serve.
 #[derive(Debug, Clone, Copy)]
 struct Operation {
     what: &'static str,
-    /// For all attempts.
+    /// The total timeout for all attempts.
     allowed: Duration,
     repeat: Repeat,
-    /// For one attempt, while other nodes have not been tried.
+    /// The timeout of one attempt while untried nodes remain.
     patience: Duration,
 }
 
 impl Operation {
-    /// What any node answers at once or not at all: a node that is cut off must not cost more than
-    /// this.
+    /// Returns the policy for calls that a healthy node answers immediately. Attempts are short, so
+    /// that a partitioned node costs little time.
     fn quick(what: &'static str, allowed: Duration) -> Self {
         let patience = Duration::from_secs(1).min(allowed / 3);
         Self { what, allowed, repeat: Repeat::Harmless, patience }
@@ -72,13 +72,12 @@ impl Client {
     /// Connects to the first address that answers, and learns the cluster's limits.
     ///
     /// # Errors
-    /// For a configuration that cannot be used, and when no address answers within
+    /// Fails if the configuration is invalid, or no address responds within
     /// `default.api.timeout.ms`.
     pub async fn connect(config: ClientConfig) -> Result<Self> {
         config.validate()?;
         let bootstrap: Vec<Arc<str>> = config.bootstrap.iter().map(|a| a.as_str().into()).collect();
-        // Clients begin at different addresses, so that the first of the list does not carry them
-        // all.
+        // Start at a random address, so that the first node in the list does not get every client.
         let first = config.random.below(bootstrap.len() as u64);
         let mut shared = ClientShared {
             connections: Connections::new(&config),
@@ -98,15 +97,15 @@ impl Client {
         Ok(Self { shared: Arc::new(shared) })
     }
 
-    /// The configuration it was made with.
+    /// Returns the client's configuration.
     #[must_use]
     pub fn config(&self) -> &ClientConfig {
         &self.shared.config
     }
 
-    /// Addresses of nodes that records should pass through and that nothing can connect to for
-    /// seconds, each as a sentence that says who has told the address. Empty when all is well, and
-    /// while leaders are replaced.
+    /// Returns a message for each address that is needed to send or receive records and has been
+    /// unreachable for seconds. Each message names the node that advertised the address. Empty in a
+    /// healthy cluster and during leader changes.
     #[must_use]
     pub fn unreachable_addresses(&self) -> Vec<String> {
         let all = self.shared.connections.unreachable().lasting(Instant::now());
@@ -129,36 +128,36 @@ impl Client {
         &self.shared.metadata
     }
 
-    /// A link to a node for bulk streams, if its address is known.
+    /// Returns a link to a node for bulk streams, if its address is known.
     pub(crate) fn bulk_link(&self, node: i32) -> Option<Result<NodeLink>> {
         let address = self.shared.metadata.address(node)?;
         Some(self.shared.connections.link(&address, Carries::Bulk))
     }
 
-    /// A node is silent: its next bulk streams get a new connection.
+    /// Evicts an unresponsive node's bulk connection, so that the next stream reconnects.
     pub(crate) fn abandon_bulk(&self, node: i32) {
         if let Some(address) = self.shared.metadata.address(node) {
             self.shared.connections.abandon(&address, Carries::Bulk);
         }
     }
 
-    /// A link for a group session.
+    /// Returns a link for a group session.
     pub(crate) fn session_link(&self, address: &Arc<str>) -> Result<NodeLink> {
         self.shared.connections.link(address, Carries::Session)
     }
 
-    /// A coordinator is silent: its next session gets a new connection.
+    /// Evicts an unresponsive coordinator's connection, so that the next session reconnects.
     pub(crate) fn abandon_session(&self, address: &Arc<str>) {
         self.shared.connections.abandon(address, Carries::Session);
     }
 
-    /// A node answers, and knows less than others may: the next call that any node can answer goes
-    /// to another one.
+    /// Directs the next call that any node can serve to another node. Used when the current node
+    /// responds but may be stale.
     pub(crate) fn prefer_another_node(&self) {
         self.shared.preferred.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Calls any node, elsewhere after each failure, until the deadline of the operation.
+    /// Calls any node, and retries on other nodes until the operation's deadline.
     pub(crate) async fn call<T, F>(
         &self,
         what: &'static str,
@@ -174,8 +173,8 @@ impl Client {
         self.shared.any_node(operation, attempt).await
     }
 
-    /// As [`Self::call`], for what any node answers at once or not at all, within a deadline of its
-    /// own.
+    /// Like [`Self::call`], but with its own deadline, for calls that a healthy node answers
+    /// immediately.
     pub(crate) async fn quick_call<T, F>(
         &self,
         what: &'static str,
@@ -188,7 +187,7 @@ impl Client {
         self.shared.any_node(Operation::quick(what, allowed), attempt).await
     }
 
-    /// The topic from the cache, or from the cluster within `allowed`.
+    /// Returns the cached topic, or looks it up within `allowed`.
     pub(crate) async fn topic(&self, name: &Arc<str>, allowed: Duration) -> Result<TopicView> {
         if let Some(topic) = self.shared.metadata.topic(name) {
             return Ok(topic);
@@ -240,7 +239,7 @@ impl ClientShared {
         let mut untried = self.addresses().len();
         loop {
             let link = self.preferred_node()?;
-            // While other addresses are left, a silent one may not take the whole deadline.
+            // While untried addresses remain, an unresponsive node must not use up the deadline.
             let longest = if untried > 1 { patience } else { self.config.request_timeout };
             let timeout = retry.attempt_timeout(longest);
             let outcome = tokio::time::timeout(timeout, attempt(link, timeout)).await;
@@ -294,7 +293,7 @@ impl ClientShared {
             return Ok(());
         }
         let snapshot = rpc::metadata(link, self.metadata.topics_in_use(), timeout).await?;
-        // Without a topic in mind all are: of which one nothing is told, another node may tell.
+        // If `needed` is `None`, any unavailable topic is an error: another node may know it.
         let mut failed = snapshot.missing.iter().filter(|(name, _)| Some(name) == needed);
         let unavailable = || {
             snapshot.unavailable.iter().find(|(name, _)| needed.is_none_or(|needed| needed == name))

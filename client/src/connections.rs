@@ -1,6 +1,6 @@
 //! The channels: one per node for calls, another for bulk streams and a third for group sessions,
-//! so that neither a short call nor a heartbeat queues behind megabytes. Connected when first used,
-//! again after a break. Never chooses a node.
+//! so that neither a short call nor a heartbeat queues behind megabytes. Channels connect lazily
+//! and reconnect after a failure. Never chooses a node.
 
 use std::collections::HashMap;
 use std::error::Error as StdError;
@@ -20,7 +20,7 @@ use crate::server_error::{self, CallAnswer};
 use crate::unreachable::Unreachable;
 use waymark_proto::environment::Random;
 
-/// What a channel carries.
+/// The kind of traffic on a channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Carries {
     /// Unary calls.
@@ -47,29 +47,28 @@ pub(crate) struct Connections {
     dial: Arc<dyn Dial>,
     random: Arc<Random>,
     client_id: String,
-    /// Any task; held only to look up or insert. Bounded by the nodes of the cluster and the
+    /// Locked by any task, only to look up or insert. Bounded by the nodes of the cluster and the
     /// bootstrap list.
     channels: Mutex<HashMap<(Arc<str>, Carries), Channel>>,
-    /// Where streams that reading and writing wait for cannot connect to.
+    /// Addresses to which bulk streams and group sessions cannot connect.
     unreachable: Arc<Unreachable>,
 }
 
-/// A stream to a node. The incarnation tells it from earlier ones to the same node, so that what
-/// those still say can be told apart.
+/// Identifies a stream to a node. The incarnation distinguishes it from earlier streams to the same
+/// node, so that their late events can be recognized.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct StreamId {
     pub(crate) node: i32,
     pub(crate) incarnation: u64,
 }
 
-/// A way to one node.
+/// A channel to one node, with the request headers.
 #[derive(Debug, Clone)]
 pub(crate) struct NodeLink {
     pub(crate) address: Arc<str>,
     pub(crate) channel: Channel,
     headers: MetadataMap,
-    /// Where it is told that no connection can be made; not for calls, which any other node
-    /// answers.
+    /// Records failures to connect. `None` for unary calls, which any other node can serve.
     unreachable: Option<Arc<Unreachable>>,
 }
 
@@ -109,8 +108,8 @@ impl Connections {
         Ok(NodeLink { address: Arc::clone(address), channel, headers: self.headers(), unreachable })
     }
 
-    /// The next link of this kind is a connection of its own: this one is silent, and may be half
-    /// open for as long as nobody pings. Who still uses it goes on with it.
+    /// Evicts an unresponsive channel, which may stay half-open until it is pinged. The next link
+    /// of this kind opens a new connection; existing links keep the old one.
     pub(crate) fn abandon(&self, address: &Arc<str>, carries: Carries) {
         let mut channels = self.channels.lock();
         channels.remove(&(Arc::clone(address), carries));
@@ -134,28 +133,28 @@ impl Connections {
 }
 
 impl NodeLink {
-    /// A call that ends after `timeout` at the latest, at both ends.
+    /// Builds a unary request whose `timeout` both client and server enforce.
     pub(crate) fn call<M>(&self, message: M, timeout: Duration) -> Request<M> {
         let mut request = self.stream(message);
         request.set_timeout(timeout);
         request
     }
 
-    /// A stream: without a deadline, its messages carry their own.
+    /// Builds a streaming request. The stream has no deadline; its messages carry their own.
     pub(crate) fn stream<M>(&self, message: M) -> Request<M> {
         let mut request = Request::new(message);
         *request.metadata_mut() = self.headers.clone();
         request
     }
 
-    /// What a node has answered, unless the call failed as a whole.
+    /// Returns the response message, or an error if the call failed as a whole.
     pub(crate) fn answer<A: CallAnswer>(&self, answer: Result<Response<A>, Status>) -> Result<A> {
         let answer = answer.map_err(|status| self.failure(&status))?.into_inner();
         server_error::check(answer.failure())?;
         Ok(answer)
     }
 
-    /// Why a stream is over, of which nothing more will come.
+    /// Returns the error that explains why a stream ended.
     pub(crate) fn end_of_stream(&self, outcome: Result<(), Status>, in_words: &str) -> Error {
         match outcome {
             Ok(()) => Error::Transport {
@@ -167,7 +166,7 @@ impl NodeLink {
         }
     }
 
-    /// What a failed call means.
+    /// Converts a gRPC status into a client error.
     pub(crate) fn failure(&self, status: &Status) -> Error {
         if let Some(refusal) = server_error::from_status(status) {
             return Error::Refused(Arc::new(refusal));
@@ -185,7 +184,7 @@ impl NodeLink {
     }
 }
 
-/// What the transport says, or what its code means where it says nothing.
+/// Returns the status message, or the description of the code if the message is empty.
 fn message_of(status: &Status) -> String {
     match status.message() {
         "" => status.code().to_string(),
@@ -193,7 +192,7 @@ fn message_of(status: &Status) -> String {
     }
 }
 
-/// True only where the connection itself could not be made.
+/// Returns `true` only if the connection could not be established.
 fn never_sent(status: &Status) -> bool {
     let mut cause = status.source();
     while let Some(error) = cause {

@@ -1,5 +1,5 @@
-//! The client's errors and the one question a caller has about them: what may be done next. Never
-//! decides a retry: that is `retry`.
+//! The client's errors, classified by how a caller can recover. Never decides a retry: `retry`
+//! does.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,61 +14,63 @@ pub use waymark_proto::v1::{FailureCode as ErrorCode, RetryClass};
 /// The result of most calls.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// What may be done about an error.
+/// The category of an error, which determines how a caller can recover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ErrorClass {
-    /// It was not done. The client has retried until its deadline; the same call may succeed later.
+    /// The operation was not applied. The client retried until its deadline; the same call may
+    /// succeed later.
     Retryable,
-    /// It may have been done or not. Repeat only what is idempotent; the producer and the admin
-    /// calls are by default.
+    /// The operation may or may not have been applied. Retry only idempotent operations; the
+    /// producer and the admin calls are idempotent by default.
     Ambiguous,
-    /// The identity used is stale: a newer producer or owner has taken over. Stop, or begin anew.
+    /// The identity is stale: a newer producer or owner has taken over. Stop, or start afresh.
     Fenced,
     /// The caller must change something first.
     Rejected,
-    /// The cluster has lost something, or has a bug, or this client is closed for good.
+    /// The cluster has lost data or has a bug, or this client is closed.
     Fatal,
 }
 
-/// What a node said when it refused.
+/// An error returned by a node.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ServerError {
-    /// From the closed list.
+    /// The error code.
     pub code: ErrorCode,
-    /// Its class, as the node told it.
+    /// The retry class that the node reported.
     pub retry: RetryClass,
-    /// For people.
+    /// A human-readable description.
     pub message: String,
-    /// What it is about: a partition, a key, a group.
+    /// The affected resource, such as a partition, a key or a group.
     pub subject: String,
-    /// The first offset the log still has, where that is the point.
+    /// The first offset that the log still has, if relevant.
     pub log_start_offset: Option<i64>,
-    /// The first offset not yet committed, where that is the point.
+    /// The first offset not yet committed, if relevant.
     pub high_watermark: Option<i64>,
-    /// What would have been accepted: a sequence, a version.
+    /// The value that the node would have accepted, such as a sequence or a version.
     pub expected: Option<i64>,
-    /// What was found instead.
+    /// The value that the node found instead.
     pub actual: Option<i64>,
-    /// The limit exceeded, or what is needed.
+    /// The exceeded limit, or the required amount.
     pub limit: Option<i64>,
-    /// The pause the node asks for.
+    /// The delay that the node requests before a retry.
     pub retry_after: Duration,
-    /// The leader, where the node knows it.
+    /// The leader, if the node knows it.
     pub(crate) leader: Option<wire::LeaderHint>,
 }
 
-/// Everything that can go wrong. Cheap to clone: every record of a failed batch gets one.
+/// A client error. Cheap to clone, because every record of a failed batch gets a copy.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
-    /// A node refused.
+    /// A node refused the request.
     #[error("{}: {}{}", .0.code.as_str_name(), .0.message, about(&.0.subject))]
     Refused(Arc<ServerError>),
-    /// A connection could not be made or broke, and what it carried may have been done.
+    /// A connection could not be established, or broke. If it broke, the request may have been
+    /// applied.
     #[error("connection to {address}: {message}")]
     Transport {
-        /// Whom we talked to.
+        /// The node's address.
         address: Arc<str>,
-        /// What happened.
+        /// The transport's error message.
         message: Arc<str>,
         /// Whether the request may have reached the node.
         sent: bool,
@@ -76,17 +78,17 @@ pub enum Error {
     /// The deadline passed.
     #[error("{what} took longer than {after:?}{}", because(last.as_deref()))]
     Timeout {
-        /// What was attempted.
+        /// The operation that timed out.
         what: &'static str,
-        /// The deadline.
+        /// The timeout.
         after: Duration,
-        /// Why the last attempt failed.
+        /// The error of the last attempt.
         last: Option<Box<Error>>,
-        /// Whether it may have been done all the same.
+        /// Whether the operation may have been applied anyway.
         ambiguous: bool,
     },
-    /// An attempt whose outcome nobody knows was repeated, and refused: the first one may have been
-    /// done all the same.
+    /// A retry was refused after an attempt with an unknown outcome. That earlier attempt may have
+    /// been applied.
     #[error("an earlier attempt may have succeeded, and the last one was refused: {0}")]
     RefusedAfterUnknown(Box<Error>),
     /// The configuration cannot be used.
@@ -95,15 +97,15 @@ pub enum Error {
     /// The topic has no such partition.
     #[error("{at} does not exist: the topic has {partitions} partitions")]
     UnknownPartition {
-        /// As asked for.
+        /// The requested partition.
         at: TopicPartition,
-        /// How many there are.
+        /// The topic's number of partitions.
         partitions: i32,
     },
-    /// The record can never be sent.
+    /// The record exceeds a size limit and can never be sent.
     #[error("a record of {bytes} bytes exceeds {limit} ({key})")]
     RecordTooLarge {
-        /// Its size in a batch, at most.
+        /// An upper bound of the record's size in a batch.
         bytes: usize,
         /// The limit.
         limit: usize,
@@ -119,9 +121,9 @@ pub enum Error {
     /// No offset was committed, or it is not in the log, and `auto.offset.reset` is `none`.
     #[error("{at} has no offset to start from (auto.offset.reset=none): {reason}; seek to one")]
     NoOffset {
-        /// Which partition.
+        /// The partition.
         at: TopicPartition,
-        /// Why.
+        /// The reason.
         reason: Arc<str>,
     },
     /// The partition is not assigned to this consumer.
@@ -130,31 +132,31 @@ pub enum Error {
     /// The call needs a consumer group.
     #[error("committing and subscribing need a consumer group: set group.id")]
     NoGroup,
-    /// The topic of a partition does not exist, or was deleted (and perhaps made again).
+    /// The topic of a partition does not exist, or was deleted (and perhaps recreated).
     #[error("topic {topic:?} does not exist or was deleted ({}): create it, or read another one", .refusal.message)]
     UnknownTopic {
-        /// By the name it was asked for.
+        /// The requested topic name.
         topic: Arc<str>,
-        /// What the node said.
+        /// The node's error.
         refusal: Arc<ServerError>,
     },
     /// Either the group assigns partitions or the application does, never both.
     #[error("{0}")]
     SubscriptionConflict(&'static str),
-    /// The subscription names nothing.
+    /// The subscription has neither a topic nor a pattern.
     #[error(
         "a subscription names at least one topic or a pattern; to stop reading, call unsubscribe"
     )]
     EmptySubscription,
-    /// The partition is another member's by now, or its offset was reset: the commit was refused.
+    /// A commit was refused because another member now owns the partition, or its offset was reset.
     #[error(
         "{at} was reset, or belongs to another member now; drop its records in hand and call recv again: its owner reads on from the committed offset"
     )]
     PartitionLost {
-        /// Which partition.
+        /// The partition.
         at: TopicPartition,
     },
-    /// The group goes on without this member.
+    /// The group has expelled this member.
     #[error(
         "group {group:?} has expelled this member, and its partitions are lost; drop their records in hand and call recv, which joins again (the usual causes: a handler slower than max.poll.interval.ms, or no heartbeat for session.timeout.ms)"
     )]
@@ -162,7 +164,7 @@ pub enum Error {
         /// `group.id`.
         group: Arc<str>,
     },
-    /// Another process has taken over the `group.instance.id` of this one.
+    /// Another process has taken over this consumer's `group.instance.id`.
     #[error(
         "another process has taken over group.instance.id {instance:?} in group {group:?}: stop this one, or give it a group.instance.id of its own"
     )]
@@ -172,17 +174,17 @@ pub enum Error {
         /// `group.instance.id`.
         instance: Arc<str>,
     },
-    /// Bytes from a node that are no valid batch.
+    /// A node sent bytes that are not a valid batch.
     #[error("{at} at offset {offset}: {message}")]
     Corrupt {
-        /// Which partition.
+        /// The partition.
         at: TopicPartition,
-        /// Where.
+        /// The offset at which decoding failed.
         offset: i64,
-        /// What is wrong.
+        /// A description of the corruption.
         message: Arc<str>,
     },
-    /// A node's answer breaks the contract.
+    /// A node's response violates the protocol.
     #[error("a node broke the protocol: {0}")]
     Protocol(Arc<str>),
     /// The client, producer or consumer is closed.
@@ -191,7 +193,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// What may be done about it.
+    /// Returns the error's class, which determines how a caller can recover.
     #[must_use]
     pub fn class(&self) -> ErrorClass {
         match self {
@@ -219,13 +221,14 @@ impl Error {
         }
     }
 
-    /// The code from the closed list, if a node refused (for a timeout: at the last attempt).
+    /// Returns the error code if a node refused the request. For a timeout, uses the last attempt.
     #[must_use]
     pub fn code(&self) -> Option<ErrorCode> {
         self.server_error().map(|refusal| refusal.code)
     }
 
-    /// What the node said, if one refused (for a timeout: at the last attempt).
+    /// Returns the node's error if a node refused the request. For a timeout, uses the last
+    /// attempt.
     #[must_use]
     pub fn server_error(&self) -> Option<&ServerError> {
         match self {
@@ -237,20 +240,20 @@ impl Error {
         }
     }
 
-    /// As [`Error::server_error`], by its former name.
+    /// The former name of [`Error::server_error`].
     #[doc(hidden)]
     #[must_use]
     pub fn refusal(&self) -> Option<&ServerError> {
         self.server_error()
     }
 
-    /// Whether a node refused with this code.
+    /// Returns whether a node refused the request with this code.
     #[must_use]
     pub fn is(&self, code: ErrorCode) -> bool {
         self.code() == Some(code)
     }
 
-    /// The last word of an operation of which an earlier attempt may have been done.
+    /// Marks a final error as ambiguous, because an earlier attempt may have been applied.
     pub(crate) fn after_unknown(self) -> Self {
         match self.class() {
             ErrorClass::Ambiguous => self,
@@ -258,7 +261,8 @@ impl Error {
         }
     }
 
-    /// As it is, or in words about a topic that is not there.
+    /// Converts a refusal for a missing topic into `UnknownTopic`, and leaves other errors
+    /// unchanged.
     pub(crate) fn about_topic(self, topic: &Arc<str>) -> Self {
         match self {
             Self::Refused(refusal)

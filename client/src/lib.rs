@@ -31,9 +31,9 @@
 //!
 //! # Guarantees
 //!
-//! What a method promises when something fails is said by [`Error::class`]: not done, perhaps done,
-//! fenced, or to be changed by the caller. Nothing waits without a deadline, and dropping never
-//! blocks.
+//! After a failure, [`Error::class`] reports whether the operation was not applied, may have been
+//! applied, was fenced, or needs a change by the caller. Nothing waits without a deadline, and
+//! dropping never blocks.
 
 #[cfg(feature = "cli")]
 pub mod cli;
@@ -84,7 +84,7 @@ pub use waymark_proto::environment::{Clock, Random, SystemClock};
 pub use waymark_proto::ids::{ClusterId, TopicId};
 pub use waymark_proto::transport::Dial;
 
-// Names of earlier releases: programs that use them go on working.
+// Names from earlier releases, kept for compatibility.
 #[doc(hidden)]
 pub use admin::{
     DeleteRecordsBefore as RecordsBefore, GroupResetResult as OffsetMoves,
@@ -94,7 +94,7 @@ pub use admin::{
 #[doc(hidden)]
 pub use error::{ErrorCode as FailureCode, ServerError as Refusal};
 
-/// Why a group did what it did: see [`Explanation`](explain::Explanation).
+/// Explains a group's behaviour: see [`Explanation`](explain::Explanation).
 pub mod explain {
     pub use crate::admin::{
         Cause, Explanation, Facts, Finding, Moved, Pending, Phase, PhaseName, Round, Severity,

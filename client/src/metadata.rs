@@ -1,4 +1,4 @@
-//! The client's view of the cluster: nodes, topics, partitions and their leaders. Takes in answers
+//! The client's view of the cluster: nodes, topics, partitions and their leaders. Merges responses
 //! and hints in any order and keeps the newest; never performs a call and never waits.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,12 +8,12 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use waymark_proto::v1 as wire;
 
-/// The leader of a partition, as far as known.
+/// The last known leader of a partition.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Leadership {
     /// `None` during an election.
     pub(crate) node: Option<i32>,
-    /// Rises with every change of leader; what is older is ignored.
+    /// Increases with every leader change. Updates with an older epoch are ignored.
     pub(crate) epoch: i32,
 }
 
@@ -22,11 +22,11 @@ pub(crate) struct Leadership {
 pub(crate) struct TopicView {
     pub(crate) name: Arc<str>,
     pub(crate) id: [u8; 16],
-    /// By partition number.
+    /// Leaders, indexed by partition number.
     pub(crate) partitions: Vec<Leadership>,
 }
 
-/// One answer, in our terms.
+/// A metadata response, converted to the client's types.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct MetadataAnswer {
     /// The address of the node that answered.
@@ -35,15 +35,15 @@ pub(crate) struct MetadataAnswer {
     pub(crate) cluster_id: Vec<u8>,
     pub(crate) nodes: BTreeMap<i32, Arc<str>>,
     pub(crate) topics: Vec<TopicView>,
-    /// Topics that do not exist, in the words of the node.
+    /// Topics that do not exist, each with the node's failure.
     pub(crate) missing: Vec<(Arc<str>, wire::Failure)>,
-    /// Topics of which the node cannot tell anything now, and why: what is known of them stays.
+    /// Topics that the node cannot currently describe, with the reason. Their cache entries stay.
     pub(crate) unavailable: Vec<(Arc<str>, wire::Failure)>,
 }
 
 #[derive(Debug, Default)]
 struct KnownTopics {
-    /// Who has told where the nodes are.
+    /// The address of the node that reported `nodes`.
     answered_by: Arc<str>,
     version: i64,
     cluster_id: Vec<u8>,
@@ -51,20 +51,20 @@ struct KnownTopics {
     topics: BTreeMap<Arc<str>, TopicView>,
     names: BTreeMap<[u8; 16], Arc<str>>,
     wanted: BTreeSet<Arc<str>>,
-    /// How many answers were taken in, to coalesce refreshes: who asked before the last one need
-    /// not ask again.
+    /// The number of merged responses. Coalesces refreshes: a refresh requested before the latest
+    /// response is skipped.
     answers: u64,
     read_at: Option<Instant>,
 }
 
-/// The cache. Every method is short and takes the one lock inside.
+/// The metadata cache. Every method holds its single lock briefly.
 #[derive(Debug, Default)]
 pub(crate) struct Metadata {
     known: Mutex<KnownTopics>,
 }
 
 impl Metadata {
-    /// Takes in an answer. Returns `false`, and changes nothing, if a newer one is known already.
+    /// Merges a response. Returns `false`, and changes nothing, if the cache is newer.
     pub(crate) fn merge(&self, snapshot: MetadataAnswer) -> bool {
         let mut known = self.known.lock();
         if snapshot.version < known.version {
@@ -95,7 +95,7 @@ impl Metadata {
         true
     }
 
-    /// Takes in a hint from a refusal. Older than what is known: ignored.
+    /// Applies a leader hint from a refusal, unless its epoch is stale.
     pub(crate) fn apply_hint(&self, topic: &[u8], partition: i32, hint: &wire::LeaderHint) {
         let mut known = self.known.lock();
         let node = hint.node_id;
@@ -111,7 +111,7 @@ impl Metadata {
         }
     }
 
-    /// A node did not answer: partitions that it led are looked up again before it is tried again.
+    /// Clears an unresponsive node's leaderships, which forces a lookup before the next attempt.
     pub(crate) fn forget_leaderships_of(&self, node: i32) {
         let mut known = self.known.lock();
         for topic in known.topics.values_mut() {
@@ -125,7 +125,7 @@ impl Metadata {
         self.known.lock().topics.get(name).cloned()
     }
 
-    /// Whether a topic of this name exists, and is still the one with this id.
+    /// Returns whether the cache has a topic with this name and id.
     pub(crate) fn is_known_as(&self, topic: &str, id: &[u8; 16]) -> bool {
         self.known.lock().topics.get(topic).is_some_and(|view| view.id == *id)
     }
@@ -165,7 +165,7 @@ impl Metadata {
     }
 }
 
-/// The address at which a node speaks this protocol.
+/// Returns a node's gRPC address.
 pub(crate) fn grpc_address(endpoints: &[wire::Endpoint]) -> Option<Arc<str>> {
     let grpc =
         endpoints.iter().find(|e| e.protocol.is_empty() || e.protocol.eq_ignore_ascii_case("grpc"));

@@ -1,5 +1,5 @@
-//! The choice of a partition for a record that does not name one. Never knows batches: the producer
-//! says when a sticky choice has been used up.
+//! Chooses a partition for a record that does not name one. Never knows batches: the producer
+//! reports when the sticky partition's batch is sent.
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use waymark_proto::environment::Random;
 /// A closure that maps a record and a topic's number of partitions (at least 1) to a partition.
 pub type CustomPartitioner = Arc<dyn Fn(&ProducerRecord, i32) -> i32 + Send + Sync>;
 
-/// How a record without an explicit partition finds its own.
+/// The strategy for records without an explicit partition.
 #[derive(Clone, Default)]
 pub enum Partitioner {
     /// murmur2 of the key, exactly as Kafka's default; without a key, one random partition until
@@ -20,7 +20,7 @@ pub enum Partitioner {
     Keyed,
     /// Each partition in turn, whatever the key.
     RoundRobin,
-    /// The application's own.
+    /// A function supplied by the application.
     Custom(CustomPartitioner),
 }
 
@@ -41,13 +41,13 @@ impl fmt::Debug for Partitioner {
     }
 }
 
-/// One topic's share of the choice.
+/// The partitioner's state for one topic.
 #[derive(Debug)]
 pub(crate) struct Spread {
-    /// Where records without a key go now; −1: not chosen yet. Any sender may set it, the last
-    /// wins.
+    /// The current partition for records without a key; −1 until chosen. Any sender may set it, and
+    /// the last write wins.
     sticky: AtomicI32,
-    /// Round robin's turn.
+    /// The round-robin counter.
     turn: AtomicU32,
 }
 
@@ -56,7 +56,8 @@ impl Spread {
         Self { sticky: AtomicI32::new(-1), turn: AtomicU32::new(0) }
     }
 
-    /// The partition for a record; outside `0..partitions` only if a custom partitioner says so.
+    /// Chooses a record's partition. Only an explicit partition or a custom partitioner can yield a
+    /// result outside `0..partitions`.
     pub(crate) fn choose(
         &self,
         partitioner: &Partitioner,
@@ -94,8 +95,7 @@ impl Spread {
         drawn
     }
 
-    /// A batch of this partition was sent: if records stick to it, they stick to another from now
-    /// on.
+    /// Picks another sticky partition if the sent batch belonged to the current one.
     pub(crate) fn on_batch_sent(&self, partition: i32, partitions: i32, random: &Random) {
         if partitions > 1 && self.sticky.load(Ordering::Relaxed) == partition {
             let step = 1 + draw(partitions - 1, random);

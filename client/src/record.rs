@@ -1,4 +1,4 @@
-//! The vocabulary of records: what is sent, what is received, and where. Never encodes or decodes.
+//! Types for sent and received records, partitions and offsets. Never encodes or decodes.
 
 use std::fmt;
 use std::sync::Arc;
@@ -33,8 +33,8 @@ impl<T: Into<Arc<str>>> From<(T, i32)> for TopicPartition {
     }
 }
 
-/// A named value beside a record; keys may repeat, order is kept, an absent value differs from an
-/// empty one.
+/// A key-value pair attached to a record. Keys may repeat, order is preserved, and an absent value
+/// differs from an empty one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Header {
     /// The name.
@@ -44,7 +44,7 @@ pub struct Header {
 }
 
 impl Header {
-    /// A header with a value.
+    /// Creates a header with a value.
     pub fn new(key: impl Into<Bytes>, value: impl Into<Bytes>) -> Self {
         Self { key: key.into(), value: Some(value.into()) }
     }
@@ -68,7 +68,7 @@ pub struct ProducerRecord {
 }
 
 impl ProducerRecord {
-    /// A record for this topic, without key and value.
+    /// Creates a record for this topic, with no key and no value.
     pub fn new(topic: impl Into<Arc<str>>) -> Self {
         Self {
             topic: topic.into(),
@@ -94,7 +94,7 @@ impl ProducerRecord {
         self
     }
 
-    /// Sets the partition, past every partitioner.
+    /// Sets the partition, bypassing the partitioner.
     #[must_use]
     pub fn partition(mut self, partition: i32) -> Self {
         self.partition = Some(partition);
@@ -108,20 +108,20 @@ impl ProducerRecord {
         self
     }
 
-    /// Sets the time of the record, Unix ms; otherwise the clock at `send`.
+    /// Sets the record's timestamp, Unix ms. Defaults to the time of `send`.
     #[must_use]
     pub fn timestamp_ms(mut self, timestamp: i64) -> Self {
         self.timestamp_ms = Some(timestamp);
         self
     }
 
-    /// The topic's name.
+    /// Returns the topic's name.
     #[must_use]
     pub fn topic(&self) -> &str {
         &self.topic
     }
 
-    /// An upper bound of its size in a batch, bytes: what it costs in buffer memory.
+    /// Returns an upper bound of the record's encoded size, which is its cost in buffer memory.
     pub(crate) fn cost(&self) -> usize {
         let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
         let headers: usize = self.headers.iter().map(|h| 10 + h.key.len() + len(&h.value)).sum();
@@ -132,21 +132,21 @@ impl ProducerRecord {
 /// Five varints of at most 5 bytes, one of 10 and the attributes.
 const RECORD_OVERHEAD: usize = 36;
 
-/// What an acknowledged record got.
+/// The receipt of an acknowledged record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordReceipt {
-    /// Where it is.
+    /// The record's partition.
     pub at: TopicPartition,
-    /// Its offset. `None`: an earlier attempt was appended so long ago that the cluster has
-    /// forgotten where.
+    /// The record's offset. `None`: an earlier attempt was appended so long ago that the cluster no
+    /// longer knows the offset.
     pub offset: Option<i64>,
-    /// Its timestamp, Unix ms: its own, or the leader's where the topic says so.
+    /// The record's timestamp, Unix ms: its own, or the append time if the topic uses that.
     pub timestamp_ms: i64,
-    /// How safe it is, for its whole batch.
+    /// The receipt of the record's batch, including the durability reached.
     pub batch: Arc<BatchReceipt>,
 }
 
-/// What the cluster says of an acknowledged batch.
+/// The cluster's receipt for an acknowledged batch.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BatchReceipt {
     /// Offset of the first record; see [`RecordReceipt::offset`].
@@ -157,50 +157,50 @@ pub struct BatchReceipt {
     pub log_append_time: bool,
     /// The partition's leader epoch.
     pub leader_epoch: i32,
-    /// The durability reached, in the contract's words, for example `QUORUM_FSYNC`.
+    /// The protocol's name for the durability reached, for example `QUORUM_FSYNC`.
     pub achieved: &'static str,
-    /// Replicas known to have it on disk at the time of the acknowledgement: a lower bound.
+    /// A lower bound of the replicas that had the batch on disk when it was acknowledged.
     pub durable_replicas: i32,
-    /// Replicas of the partition.
+    /// The partition's number of replicas.
     pub replicas: i32,
     /// An earlier attempt had been appended; this is its receipt.
     pub duplicate: bool,
 }
 
-/// A record received.
+/// A received record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsumerRecord {
     /// The topic's name.
     pub topic: Arc<str>,
     /// The partition.
     pub partition: i32,
-    /// Its offset.
+    /// The record's offset.
     pub offset: i64,
-    /// Unix ms.
+    /// The record's timestamp, Unix ms.
     pub timestamp_ms: i64,
     /// The key; absent differs from empty.
     pub key: Option<Bytes>,
     /// The value; absent (a tombstone) differs from empty.
     pub value: Option<Bytes>,
-    /// In the order in which they were sent.
+    /// The headers, in the order in which they were sent.
     pub headers: Vec<Header>,
-    /// Leader epoch under which it was appended; `None` where the batch does not say.
+    /// The leader epoch under which the record was appended; `None` if the batch has none.
     pub leader_epoch: Option<i32>,
-    /// Under which ownership of the partition it was handed out: it rises with every new owner and
-    /// every reset, for ever. A sink that stores it can reject what an earlier owner still sends.
-    /// `None` without a subscription.
+    /// The fencing epoch under which the record was delivered. It increases with every new owner
+    /// and every reset, and never restarts, so a sink that stores it can reject writes from an
+    /// earlier owner. `None` without a subscription.
     pub fencing_epoch: Option<i64>,
 }
 
 impl ConsumerRecord {
-    /// Where it came from.
+    /// Returns the record's topic and partition.
     #[must_use]
     pub fn topic_partition(&self) -> TopicPartition {
         TopicPartition { topic: Arc::clone(&self.topic), partition: self.partition }
     }
 
-    /// What to commit once this record is processed: the offset after it, under the ownership it
-    /// came with.
+    /// Returns the position to commit once this record is processed: the next offset, with the
+    /// record's fencing epoch.
     #[must_use]
     pub fn next_position(&self) -> OffsetAndMetadata {
         OffsetAndMetadata {
@@ -217,13 +217,13 @@ impl ConsumerRecord {
 pub struct OffsetAndMetadata {
     /// The next offset to read.
     pub offset: i64,
-    /// Leader epoch of the record before it.
+    /// Leader epoch of the record before `offset`.
     pub leader_epoch: Option<i32>,
-    /// The application's own words; absent differs from empty.
+    /// Application-defined text; absent differs from empty.
     pub metadata: Option<String>,
-    /// Ownership under which it was reached (see [`ConsumerRecord::fencing_epoch`]): the commit is
-    /// refused once the partition has moved on or was reset. `None` in a commit: what the records
-    /// in hand came with.
+    /// The fencing epoch under which the offset was reached (see
+    /// [`ConsumerRecord::fencing_epoch`]). The commit is refused once the partition is reassigned
+    /// or reset. In a commit, `None` means the epoch of the records being processed.
     pub fencing_epoch: Option<i64>,
 }
 
@@ -233,48 +233,48 @@ impl From<i64> for OffsetAndMetadata {
     }
 }
 
-/// Where a time is in a partition.
+/// The result of an offset lookup by time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OffsetAndTimestamp {
-    /// Of the first record, in offset order, at or after the time.
+    /// The offset of the first record, in offset order, at or after the time.
     pub offset: i64,
-    /// That record's own, Unix ms.
+    /// That record's timestamp, Unix ms.
     pub timestamp_ms: Option<i64>,
-    /// Leader epoch under which it was appended.
+    /// The leader epoch under which that record was appended.
     pub leader_epoch: Option<i32>,
 }
 
-/// Which offset to look up.
+/// The offset to look up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OffsetSpec {
-    /// Of the first record that the log still has.
+    /// The offset of the first record that the log still has.
     Earliest,
-    /// One beyond the last record.
+    /// The offset after the last record.
     Latest,
-    /// Of the first record whose timestamp is at or after this time, Unix ms.
+    /// The offset of the first record whose timestamp is at or after this time, Unix ms.
     AtTime(i64),
 }
 
 /// An offset that was looked up.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListedOffset {
-    /// Which partition.
+    /// The partition.
     pub at: TopicPartition,
-    /// `None`: no record is as young as the time asked for.
+    /// The offset; `None` if no record is at or after the requested time.
     pub offset: Option<i64>,
-    /// Timestamp of that record, where it was asked for by time.
+    /// The record's timestamp, for a lookup by time.
     pub timestamp_ms: Option<i64>,
-    /// The leader epoch there.
+    /// The leader epoch at that offset.
     pub leader_epoch: Option<i32>,
 }
 
 /// An offset that a group has committed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupOffset {
-    /// Which partition.
+    /// The partition.
     pub at: TopicPartition,
-    /// The next offset to read, and what was said with it.
+    /// The next offset to read, with its metadata.
     pub position: OffsetAndMetadata,
-    /// When, Unix ms.
+    /// The time of the commit, Unix ms.
     pub commit_time_ms: i64,
 }

@@ -1,5 +1,5 @@
-//! The only retry decision of the client: from an error's class and one deadline to "again, after
-//! this pause" or "give up". Never performs a call.
+//! The client's only retry policy: decides from an error's class and one deadline whether to retry,
+//! and after which delay. Never performs a call.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::config::ClientConfig;
 use crate::error::{Error, ErrorClass};
 use waymark_proto::environment::Random;
 
-/// Pauses that double from the first to the longest, each between half and the whole of its step.
+/// Exponential back-off from `first` to `longest`. Each pause is 50 to 100% of its step.
 #[derive(Debug, Clone)]
 pub(crate) struct Backoff {
     first: Duration,
@@ -23,7 +23,7 @@ impl Backoff {
         Self { first: config.retry_backoff, longest: config.retry_backoff_max, attempts: 0 }
     }
 
-    /// The next pause. Jitter keeps the clients of a failed node from coming back all at once.
+    /// Returns the next pause. Jitter keeps the clients of a failed node from retrying all at once.
     pub(crate) fn pause(&mut self, random: &Random) -> Duration {
         let step = self.first.saturating_mul(1 << self.attempts.min(16)).min(self.longest);
         self.attempts = self.attempts.saturating_add(1);
@@ -37,14 +37,14 @@ impl Backoff {
     }
 }
 
-/// The longest pause where only a leader has to be found: elections take about a second, and what
-/// is waited for is not a node's mercy but its answer.
+/// The longest back-off while looking for a leader. Elections take about a second, and the client
+/// is waiting for their result, not relieving an overloaded node.
 pub(crate) const LEADER_PAUSE: Duration = Duration::from_millis(150);
 
-/// No answer, however wrong, makes a client silent for longer.
+/// Caps the throttle, so that a faulty response cannot stall the client for longer.
 const LONGEST_THROTTLE: Duration = Duration::from_secs(30);
 
-/// For how long an answer asks to send nothing more of its kind.
+/// Returns how long a response throttles further requests of its kind.
 pub(crate) fn throttle(throttle_ms: i32) -> Duration {
     let asked = Duration::from_millis(u64::try_from(throttle_ms).unwrap_or(0));
     asked.min(LONGEST_THROTTLE)
@@ -53,35 +53,34 @@ pub(crate) fn throttle(throttle_ms: i32) -> Duration {
 /// Whether repeating a call whose outcome is unknown can do harm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Repeat {
-    /// Reads, and writes that carry what makes a repetition harmless: a sequence, an id, an
-    /// expected value.
+    /// Reads, and writes that a sequence, an id or an expected value makes idempotent.
     Harmless,
-    /// Writes that are refused where somebody was faster, an earlier attempt of their own included.
-    /// What such an attempt did stays unknown when the next one is refused.
+    /// Writes that are refused if another write came first, including their own earlier attempt. If
+    /// a retry is refused, the earlier attempt's outcome stays unknown.
     Conditional,
-    /// Anything else: an unknown outcome is the caller's to judge.
+    /// All other calls. An unknown outcome is returned to the caller.
     Harmful,
 }
 
-/// What to do after a failed attempt.
+/// The action to take after a failed attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RetryDecision {
-    /// Again after a pause of at least this; `elsewhere`: not blindly at the same node, look at
-    /// hint and metadata first.
+    /// Retry after at least `pause`. If `elsewhere` is set, consult the leader hint and metadata
+    /// before choosing a node.
     Again { pause: Duration, elsewhere: bool },
     /// Count as success.
     Done,
-    /// Not again.
+    /// Do not retry.
     GiveUp,
 }
 
-/// The decision for one failure, before any deadline.
+/// Decides whether to retry after one failure, ignoring deadlines.
 pub(crate) fn decide(error: &Error, repeat: Repeat) -> RetryDecision {
     let harmful = repeat == Repeat::Harmful;
     let (pause, elsewhere) = match error {
         Error::Refused(refusal) => match refusal.retry {
-            // A leader that is cut off from the others takes itself for one as long as that lasts:
-            // they know the next one.
+            // A partitioned leader keeps considering itself the leader. The other nodes know its
+            // successor.
             wire::RetryClass::Retry => {
                 (refusal.retry_after, refusal.code == wire::FailureCode::NoQuorum)
             }
@@ -126,7 +125,7 @@ impl Retry {
         Self { what, allowed, deadline, backoff, repeat, perhaps_done: false }
     }
 
-    /// The most that the next attempt may take.
+    /// Returns the timeout for the next attempt.
     pub(crate) fn attempt_timeout(&self, longest: Duration) -> Duration {
         longest.min(self.deadline.saturating_duration_since(Instant::now()))
     }
@@ -135,7 +134,7 @@ impl Retry {
         self.deadline
     }
 
-    /// After a failed attempt: waits and returns `Ok(elsewhere)` for another one.
+    /// Backs off after a failed attempt, then returns whether the retry should go to another node.
     ///
     /// # Errors
     /// The final error: the failure itself, or a timeout that carries it.

@@ -1,5 +1,5 @@
-//! The calls that producer, consumer and metadata need, from generated messages to our own terms
-//! and back. Each makes one attempt; retries are the caller's. Never keeps anything.
+//! The calls that producer, consumer and metadata need, converted between generated messages and
+//! client types. Each makes one attempt; the caller retries. Keeps no state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,10 +21,10 @@ use crate::record::{
 use crate::retry::throttle;
 use crate::server_error::check;
 
-/// Limits that nodes tell and clients obey.
+/// Limits that nodes advertise and clients obey.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct NodeLimits {
-    /// Batches of one producer and partition on the way at once.
+    /// Batches in flight per producer and partition.
     pub(crate) window: usize,
     /// Bytes of one produce request.
     pub(crate) request_bytes: usize,
@@ -47,7 +47,7 @@ pub(crate) fn partition_ref(at: &TopicPartition) -> wire::PartitionRef {
     wire::PartitionRef { topic: Some(topic_ref(&at.topic)), partition: Some(at.partition) }
 }
 
-/// Takes answers as large as nodes give, as every client of a service must.
+/// Returns a client that accepts a node's largest response, as every service client must.
 pub(crate) fn cluster_service(link: &NodeLink) -> ClusterServiceClient<Channel> {
     ClusterServiceClient::new(link.channel.clone())
         .max_decoding_message_size(waymark_proto::transport::MAX_MESSAGE)
@@ -81,7 +81,7 @@ pub(crate) async fn metadata(
     timeout: Duration,
 ) -> Result<MetadataAnswer> {
     let topics = topics.iter().map(|name| topic_ref(name)).collect();
-    // For finding leaders what a node knows is enough: a wrong one says so.
+    // Stale metadata is good enough to find leaders: a node that does not lead refuses the request.
     let any = wire::ConsistencyLevel::Any.into();
     let consistency = Some(wire::Consistency { level: any, ..Default::default() });
     let asked = wire::GetMetadataRequest { topics, consistency, ..Default::default() };
@@ -100,7 +100,7 @@ pub(crate) async fn metadata(
     for topic in answer.topics {
         match &topic.failure {
             Some(failure) => {
-                // Whatever else is wrong is wrong with the node, and says nothing of the topic.
+                // Any other failure concerns the node, and does not mean that the topic is gone.
                 let is_gone = failure.retry() == RetryClass::Fix;
                 let list = if is_gone { &mut snapshot.missing } else { &mut snapshot.unavailable };
                 list.push((topic.name.as_str().into(), failure.clone()));
@@ -125,14 +125,14 @@ fn topic_view(topic: wire::TopicMetadata) -> Result<TopicView> {
     Ok(TopicView { name: topic.name.into(), id, partitions })
 }
 
-/// The topic that records were meant for is no more.
+/// Builds the error for records whose topic was deleted.
 pub(crate) fn lost_topic(name: &Arc<str>) -> Error {
     let (code, message) = (ErrorCode::TopicNotFound, "deleted since the producer looked it up");
     let refusal = ServerError::new(code, RetryClass::Fix, message, name);
     Error::Refused(Arc::new(refusal)).about_topic(name)
 }
 
-/// No node knows the topic as recent as what this client has seen already.
+/// Builds the error for a node whose metadata is older than the client's.
 pub(crate) fn stale_metadata(name: &str) -> Error {
     let message = "the node's metadata is older than what is known";
     let (code, retry) = (ErrorCode::ReplicaBehind, RetryClass::Reroute);
@@ -152,7 +152,8 @@ pub(crate) async fn init_producer(link: &NodeLink, timeout: Duration) -> Result<
     Ok((id, epoch))
 }
 
-/// One batch's verdict. Done without a receipt: appended earlier, offset forgotten.
+/// Converts one batch's receipt. A failure of class `Done` means that the batch was appended
+/// earlier and its offset is no longer known.
 pub(crate) fn receipt(receipt: &wire::BatchReceipt) -> Result<BatchReceipt> {
     check(receipt.failure.as_ref())?;
     Ok(BatchReceipt {
@@ -227,19 +228,19 @@ pub(crate) fn offset_commit(
     }
 }
 
-/// What became of a commit.
+/// The outcome of a commit.
 #[derive(Debug)]
 pub(crate) struct CommitOutcome {
-    /// The sequence that a commit in line has to be above; nothing is committed.
+    /// The sequence that a `commit_seq_in_line` commit must exceed. If set, nothing was committed.
     pub(crate) behind: Option<i64>,
-    /// Places in the request of partitions that are no longer the member's; where there are any,
-    /// nothing is committed.
+    /// Request indexes of partitions that the member no longer owns. If there are any, nothing was
+    /// committed.
     pub(crate) disowned: Vec<usize>,
-    /// For so long the cluster wants no other one.
+    /// The delay that the cluster requests before the next commit.
     pub(crate) throttle: Duration,
 }
 
-/// Commits; the first item that failed for a reason of its own stands for all.
+/// Commits offsets. The first item that failed for its own reason determines the error.
 pub(crate) async fn commit(
     link: &NodeLink,
     request: wire::CommitOffsetsRequest,
@@ -263,7 +264,7 @@ pub(crate) async fn commit(
 
 fn verdict_of_all(answer: &wire::CommitOffsetsResponse) -> Result<()> {
     let failures = || answer.results.iter().filter_map(|result| result.failure.as_ref());
-    // What was superseded or not attempted must not hide the item that failed by itself.
+    // Superseded or unattempted items must not hide the item that caused the failure.
     let real = |failure: &&wire::Failure| {
         failure.code() != wire::FailureCode::NotAttempted && failure.retry() != RetryClass::Done
     };
@@ -272,7 +273,7 @@ fn verdict_of_all(answer: &wire::CommitOffsetsResponse) -> Result<()> {
     check(cause.or_else(|| failures().next()))
 }
 
-/// What a group has committed: of these partitions, or of all if none is named.
+/// Fetches a group's committed offsets for these partitions, or for all if the list is empty.
 pub(crate) async fn committed(
     link: &NodeLink,
     group: &str,

@@ -10,8 +10,8 @@ use wire::{FailureCode, RetryClass};
 
 use crate::error::{Error, Result, ServerError};
 
-/// A failure of the body in our terms. A code this client does not know keeps its class; that is
-/// why the class is sent.
+/// Converts a failure from a message body. Nodes send the retry class too, so that a client can
+/// handle codes that it does not know.
 pub(crate) fn refusal(failure: &wire::Failure) -> ServerError {
     ServerError {
         code: failure.code(),
@@ -28,12 +28,12 @@ pub(crate) fn refusal(failure: &wire::Failure) -> ServerError {
     }
 }
 
-/// As [`refusal`], as an error.
+/// Wraps the result of [`refusal`] in a client error.
 pub(crate) fn from_failure(failure: &wire::Failure) -> Error {
     Error::Refused(Arc::new(refusal(failure)))
 }
 
-/// The failure of an item or a whole answer, if there is one. What counts as done is no error.
+/// Returns an item's or a response's failure as an error. The class `Done` counts as success.
 pub(crate) fn check(failure: Option<&wire::Failure>) -> Result<()> {
     match failure {
         Some(failure) if failure.retry() == RetryClass::Done => {
@@ -49,7 +49,7 @@ pub(crate) fn check(failure: Option<&wire::Failure>) -> Result<()> {
     }
 }
 
-/// The answer to a call, which may say why nothing of it was done.
+/// A response that can carry a failure of the whole call.
 pub(crate) trait CallAnswer {
     fn failure(&self) -> Option<&wire::Failure>;
 }
@@ -75,8 +75,7 @@ call_answers! {
     ResetOffsetsResponse TransferLeadersResponse VerifyReplicasResponse VerifyStateResponse
 }
 
-/// What the trailers of a failed call say; `None` where they come from the transport and say
-/// nothing.
+/// Reads a node's error from a failed call's trailers. Returns `None` for a transport error.
 pub(crate) fn from_status(status: &Status) -> Option<ServerError> {
     let number = |name| status.metadata().get(name)?.to_str().ok()?.parse::<i32>().ok();
     let code = number("waymark-code")?;
@@ -93,7 +92,7 @@ pub(crate) fn from_status(status: &Status) -> Option<ServerError> {
 }
 
 impl ServerError {
-    /// One that this client makes itself, as a node would say it.
+    /// Creates an error on the client side, in the form that a node would send.
     pub(crate) fn new(code: FailureCode, retry: RetryClass, message: &str, subject: &str) -> Self {
         let (message, subject) = (message.to_owned(), subject.to_owned());
         let mut failure = wire::Failure { message, subject, ..wire::Failure::default() };

@@ -1,5 +1,5 @@
-//! Addresses that have refused or ignored all recent attempts to connect, for as long as something
-//! needs them. Never connects.
+//! Tracks addresses that refused or ignored all recent connection attempts, for as long as the
+//! client keeps trying them. Never connects.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,16 +7,16 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Duration, Instant};
 
-/// Attempts come at least this often while something needs the address.
+/// The client retries a needed address at least this often.
 const RECENT: Duration = Duration::from_secs(5);
-/// A node that has just died is replaced as a leader in less.
+/// Longer than a leader failover takes.
 const LASTING: Duration = Duration::from_secs(3);
 
-/// An address that records cannot pass through.
+/// An unreachable address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Dead {
     pub(crate) address: Arc<str>,
-    /// What the last attempt ended with.
+    /// The error of the last attempt.
     pub(crate) error: String,
 }
 
@@ -27,7 +27,7 @@ struct Attempts {
     error: String,
 }
 
-/// See the module.
+/// Recent connection failures, by address.
 #[derive(Debug, Default)]
 pub(crate) struct Unreachable(Mutex<BTreeMap<Arc<str>, Attempts>>);
 
@@ -38,7 +38,7 @@ impl Unreachable {
         all
     }
 
-    /// An attempt to connect has failed.
+    /// Records a failed connection attempt.
     pub(crate) fn record_failure(&self, address: &Arc<str>, error: &str, now: Instant) {
         let fresh = || Attempts { first: now, last: now, error: String::new() };
         let mut all = self.recent(now);
@@ -46,11 +46,11 @@ impl Unreachable {
         (attempts.last, attempts.error) = (now, error.to_owned());
     }
 
-    /// Addresses that have failed for longer than it takes to replace a leader.
+    /// Returns the addresses that have been failing for longer than a leader failover.
     pub(crate) fn lasting(&self, now: Instant) -> Vec<Dead> {
         let all = self.recent(now);
         let lasting =
-            all.iter().filter(|(_, it)| now.saturating_duration_since(it.first) >= LASTING);
+            all.iter().filter(|(_, tries)| now.saturating_duration_since(tries.first) >= LASTING);
         let dead = |(address, attempts): (&Arc<str>, &Attempts)| Dead {
             address: Arc::clone(address),
             error: attempts.error.clone(),

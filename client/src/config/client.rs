@@ -12,7 +12,7 @@ use waymark_proto::environment::{Clock, Random, SystemClock};
 const I32: i64 = i32::MAX as i64;
 const DAY_MS: i64 = 86_400_000;
 
-/// How to reach a cluster, and how patient to be.
+/// Connection, timeout and retry settings of a client.
 ///
 /// ```
 /// use waymark_client::ClientConfig;
@@ -21,14 +21,14 @@ const DAY_MS: i64 = 86_400_000;
 /// ```
 #[derive(Debug, Clone)]
 pub struct ClientConfig {
-    /// `bootstrap.servers`: addresses `host:port` to find the cluster by; any one that answers is
-    /// enough.
+    /// `bootstrap.servers`: `host:port` addresses used to discover the cluster. One reachable
+    /// address is enough.
     pub bootstrap: Vec<String>,
-    /// `client.id`: a name for logs and audit, told to the node with every call.
+    /// `client.id`: a name for logs and audit, sent with every request.
     pub client_id: String,
     /// `client.rack`: the rack that this client runs in; sent with fetches.
     pub rack: Option<String>,
-    /// `request.timeout.ms`: the most that one attempt of one call may take.
+    /// `request.timeout.ms`: the timeout of a single attempt.
     pub request_timeout: Duration,
     /// `default.api.timeout.ms`: the deadline of a whole operation, retries included.
     pub api_timeout: Duration,
@@ -38,7 +38,7 @@ pub struct ClientConfig {
     pub retry_backoff_max: Duration,
     /// `metadata.max.age.ms`: the age at which metadata is read again even though nothing failed.
     pub metadata_max_age: Duration,
-    /// How addresses are dialled: TCP, or a simulated network.
+    /// The dialler: TCP, or a simulated network.
     pub dial: Arc<dyn Dial>,
     /// The wall clock.
     pub clock: Arc<dyn Clock>,
@@ -47,7 +47,7 @@ pub struct ClientConfig {
 }
 
 impl ClientConfig {
-    /// The defaults, for a cluster at these addresses.
+    /// Returns the default configuration for a cluster at these addresses.
     pub fn new<I, S>(bootstrap: I) -> Self
     where
         I: IntoIterator<Item = S>,
@@ -96,7 +96,7 @@ impl ClientConfig {
         self
     }
 
-    /// As [`Self::default_api_timeout`], by its former name.
+    /// The former name of [`Self::default_api_timeout`].
     #[doc(hidden)]
     #[must_use]
     pub fn api_timeout(self, timeout: Duration) -> Self {
@@ -111,14 +111,14 @@ impl ClientConfig {
         self
     }
 
-    /// Dials by other means than TCP.
+    /// Replaces the TCP dialler.
     #[must_use]
     pub fn dial(mut self, dial: Arc<dyn Dial>) -> Self {
         self.dial = dial;
         self
     }
 
-    /// Reads the wall clock elsewhere.
+    /// Replaces the system clock.
     #[must_use]
     pub fn clock(mut self, clock: Arc<dyn Clock>) -> Self {
         self.clock = clock;
@@ -135,8 +135,7 @@ impl ClientConfig {
     /// Reads Kafka's key names; these are the keys of an admin client.
     ///
     /// # Errors
-    /// For a key that is unknown or not supported, an illegal value, or a missing
-    /// `bootstrap.servers`.
+    /// Fails on an unknown or unsupported key, an illegal value, or a missing `bootstrap.servers`.
     pub fn from_map<K, V>(pairs: impl IntoIterator<Item = (K, V)>) -> Result<Self, ConfigError>
     where
         K: AsRef<str>,

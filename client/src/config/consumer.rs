@@ -4,23 +4,22 @@ use std::time::Duration;
 
 use super::key::ConfigError;
 
-/// Where to begin without a committed offset, and after an offset that the log no longer (or not
-/// yet) has.
+/// The position to start from if there is no committed offset, or the offset is out of range.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum OffsetReset {
     /// At the first record the log still has.
     Earliest,
-    /// After the last record; what is there already is skipped. When the committed offset is below
-    /// the log's start, reading goes on at the oldest record instead.
+    /// After the last record, skipping existing records. If the committed offset is below the log
+    /// start, reading resumes at the oldest record instead.
     #[default]
     Latest,
-    /// Nowhere: the application gets [`crate::Error::NoOffset`] and decides.
+    /// No reset: the application gets [`crate::Error::NoOffset`] and decides.
     None,
 }
 
-/// When offsets are committed without the application doing it. What is committed is always what it
-/// has finished: what it was given before its latest call for more. At-least-once, if it processes
-/// records before it asks for the next.
+/// The schedule of automatic commits. They cover only finished records, which are those returned
+/// before the latest poll. Delivery is at-least-once if the application processes records before it
+/// polls again.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum AutoCommit {
     /// Never.
@@ -38,30 +37,30 @@ impl From<bool> for AutoCommit {
     }
 }
 
-/// How much must be finished for a commit.
+/// The amount of finished work that triggers a commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CommitAfter {
-    /// Whatever was handed out, each time the application comes back for more.
+    /// Every poll commits the records returned before it.
     Each,
-    /// At least so many records since the commit before.
+    /// At least this many records since the previous commit.
     EveryN(u32),
-    /// All that a node sent of a partition in one piece.
+    /// All of a partition's records from one fetch response.
     Batch,
 }
 
-/// How partitions are shared out among the members of a group.
+/// The strategy that assigns partitions to the members of a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Assignor {
     /// Neighbouring partitions of each topic go to one member.
     Range,
-    /// One by one in turn.
+    /// Partitions go to the members in turn.
     RoundRobin,
-    /// Evenly, moving as few as possible.
+    /// Balances partitions evenly, and moves as few as possible.
     Sticky,
 }
 
 impl Assignor {
-    /// Its name on the wire.
+    /// Returns the assignor's name on the wire.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -71,7 +70,7 @@ impl Assignor {
         }
     }
 
-    /// By its own name, or by the class of Kafka's that does the same.
+    /// Parses an assignor's name, or the name of the equivalent Kafka class.
     pub(super) fn named(name: &str) -> Self {
         match name.strip_prefix(KAFKA_CLASSES).unwrap_or(name) {
             "range" | "RangeAssignor" => Self::Range,
@@ -92,24 +91,23 @@ const KAFKA_CLASSES: &str = "org.apache.kafka.clients.consumer.";
 /// ```
 #[derive(Debug, Clone)]
 pub struct ConsumerConfig {
-    /// `group.id`: whose offsets are committed and started from. `None`: offsets are not kept.
+    /// `group.id`: the group that stores the committed offsets. `None`: offsets are not stored.
     pub group_id: Option<String>,
     /// `auto.offset.reset`.
     pub auto_offset_reset: OffsetReset,
-    /// `enable.auto.commit`: by time, or not; the builder knows more. Needs a group.
+    /// `enable.auto.commit`: periodic or off; the builder offers more modes. Needs a group.
     pub auto_commit: AutoCommit,
     /// `auto.commit.interval.ms`.
     pub auto_commit_interval: Duration,
-    /// `fetch.max.bytes`: bytes fetched ahead of the application, over all partitions; one batch
-    /// more may come.
+    /// `fetch.max.bytes`: bytes prefetched across all partitions. May be exceeded by one batch.
     pub fetch_bytes: usize,
-    /// `max.partition.fetch.bytes`: bytes of one partition in one answer.
+    /// `max.partition.fetch.bytes`: bytes of one partition in one response.
     pub partition_fetch_bytes: usize,
-    /// `fetch.min.bytes`: how much a node gathers before it answers.
+    /// `fetch.min.bytes`: bytes that a node accumulates before it responds.
     pub fetch_min_bytes: usize,
-    /// `fetch.max.wait.ms`: how long it gathers at most.
+    /// `fetch.max.wait.ms`: the longest time that a node waits for `fetch.min.bytes`.
     pub fetch_max_wait: Duration,
-    /// `max.poll.records`: the most that one [`crate::Consumer::poll`] returns.
+    /// `max.poll.records`: the most records that one [`crate::Consumer::poll`] returns.
     pub max_poll_records: usize,
     /// `check.crcs`: check every batch's checksum before its records are handed out.
     pub check_crcs: bool,
@@ -126,7 +124,7 @@ pub struct ConsumerConfig {
     /// `drain.timeout.ms`: how long the application may take to finish its records of a revoked
     /// partition.
     pub drain_timeout: Duration,
-    /// `partition.assignment.strategy`. `None`: the group's.
+    /// `partition.assignment.strategy`. `None`: use the group's strategy.
     pub assignor: Option<Assignor>,
 }
 
@@ -168,7 +166,7 @@ impl ConsumerConfig {
         self
     }
 
-    /// Sets when offsets are committed by themselves; `true` and `false` are those of
+    /// Sets when offsets are committed automatically. `true` and `false` mean the same as for
     /// `enable.auto.commit`.
     #[must_use]
     pub fn enable_auto_commit(mut self, when: impl Into<AutoCommit>) -> Self {
@@ -176,7 +174,7 @@ impl ConsumerConfig {
         self
     }
 
-    /// As [`Self::enable_auto_commit`], by its former name.
+    /// The former name of [`Self::enable_auto_commit`].
     #[doc(hidden)]
     #[must_use]
     pub fn auto_commit(self, when: impl Into<AutoCommit>) -> Self {
@@ -190,7 +188,7 @@ impl ConsumerConfig {
         self
     }
 
-    /// As [`Self::group_instance_id`], by its former name.
+    /// The former name of [`Self::group_instance_id`].
     #[doc(hidden)]
     #[must_use]
     pub fn instance_id(self, instance: impl Into<String>) -> Self {
@@ -239,7 +237,7 @@ impl ConsumerConfig {
         self
     }
 
-    /// As [`Self::fetch_max_bytes`], by its former name.
+    /// The former name of [`Self::fetch_max_bytes`].
     #[doc(hidden)]
     #[must_use]
     pub fn fetch_bytes(self, bytes: usize) -> Self {

@@ -149,8 +149,7 @@ impl ConsumerConfig {
     /// Reads Kafka's key names: those of the consumer, and those every client shares.
     ///
     /// # Errors
-    /// For a key that is unknown or not supported, an illegal value, or a missing
-    /// `bootstrap.servers`.
+    /// Fails on an unknown or unsupported key, an illegal value, or a missing `bootstrap.servers`.
     pub fn from_map<K, V>(
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<(ClientConfig, Self), ConfigError>

@@ -1,27 +1,27 @@
-//! A configuration key: name, type, default, legal values and meaning; parses one value and names
-//! what is legal when it is not. Never knows which keys exist.
+//! A configuration key: name, type, default, legal values and meaning. Parses one value, and lists
+//! the legal values on error. Never knows which keys exist.
 
 use std::time::Duration;
 
-/// A configuration that cannot be used, said so that the reader knows what to write instead.
+/// An invalid configuration. The message says how to fix it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     /// No such key in Kafka or here.
     #[error("unknown key {key:?}; the nearest legal keys are {}", nearest.join(", "))]
     UnknownKey {
-        /// As given.
+        /// The key as given.
         key: String,
-        /// What may have been meant, nearest first.
+        /// Similar legal keys, closest first.
         nearest: Vec<&'static str>,
     },
-    /// A key of Kafka's that has no meaning here yet.
+    /// A Kafka key that is not supported.
     #[error("key {key:?} is not supported: {why}; {instead}")]
     Unsupported {
-        /// As given.
+        /// The key as given.
         key: String,
-        /// Why.
+        /// The reason.
         why: &'static str,
-        /// What to do.
+        /// The suggested alternative.
         instead: &'static str,
     },
     /// The value is not legal for the key.
@@ -29,25 +29,25 @@ pub enum ConfigError {
     IllegalValue {
         /// The key.
         key: String,
-        /// As given.
+        /// The value as given.
         value: String,
-        /// What is legal.
+        /// A description of the legal values.
         legal: String,
     },
-    /// Two keys that cannot both hold.
+    /// The values of two keys conflict.
     #[error("{key:?} {rule}")]
     Conflict {
         /// The key to change.
         key: &'static str,
-        /// The relation that does not hold.
+        /// The violated constraint.
         rule: String,
     },
-    /// A key without which nothing works.
+    /// A required key is missing.
     #[error("key {key:?} is required: {doc}")]
     Missing {
         /// The key.
         key: &'static str,
-        /// Its meaning.
+        /// The key's description.
         doc: &'static str,
     },
 }
@@ -59,7 +59,7 @@ pub enum ValueType {
     Text,
     /// `true` or `false`.
     Bool,
-    /// A whole number from the first to the second, in the named unit.
+    /// An integer: minimum, maximum (both inclusive) and unit.
     Number(i64, i64, &'static str),
     /// Texts separated by commas, at least one.
     List,
@@ -70,7 +70,7 @@ pub enum ValueType {
 }
 
 impl ValueType {
-    /// What is legal, in words.
+    /// Describes the legal values.
     #[must_use]
     pub fn legal(&self) -> String {
         match self {
@@ -114,7 +114,7 @@ fn items(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 
-/// The word as the list spells it.
+/// Looks up a word ignoring case, and returns the list's spelling.
 fn spelled(words: &'static [&'static str], text: &str) -> Option<&'static str> {
     words.iter().find(|word| word.eq_ignore_ascii_case(text)).copied()
 }
@@ -134,10 +134,10 @@ pub enum Value {
     Word(&'static str),
 }
 
-/// The typed getters give the type's zero for another variant: [`Key::set`] is only called with
-/// what [`Key::value_type`] parsed, and a test sets every key of every table.
+/// The typed getters return the type's default for any other variant. [`Key::set`] only receives
+/// values that [`Key::value_type`] parsed, and a test sets every key of every table.
 impl Value {
-    /// The text.
+    /// Returns the text.
     #[must_use]
     pub fn text(&self) -> String {
         match self {
@@ -147,31 +147,31 @@ impl Value {
         }
     }
 
-    /// The truth value.
+    /// Returns the boolean.
     #[must_use]
     pub fn flag(&self) -> bool {
         matches!(self, Self::Bool(true))
     }
 
-    /// The number.
+    /// Returns the number.
     #[must_use]
     pub fn number(&self) -> i64 {
         if let Self::Number(number) = self { *number } else { 0 }
     }
 
-    /// The number as a size in bytes or records.
+    /// Returns the number as a size in bytes or records.
     #[must_use]
     pub fn size(&self) -> usize {
         usize::try_from(self.number()).unwrap_or(0)
     }
 
-    /// The number as milliseconds.
+    /// Returns the number as a duration in milliseconds.
     #[must_use]
     pub fn millis(&self) -> Duration {
         Duration::from_millis(u64::try_from(self.number()).unwrap_or(0))
     }
 
-    /// The texts.
+    /// Returns the list's items.
     #[must_use]
     pub fn list(&self) -> Vec<String> {
         if let Self::List(items) = self { items.clone() } else { Vec::new() }
@@ -185,20 +185,19 @@ pub struct Key<C> {
     pub name: &'static str,
     /// Type and legal range.
     pub value_type: ValueType,
-    /// What holds when the key is not given, in the form in which it would be given; empty:
-    /// nothing.
+    /// The default value as text. Empty if there is none.
     pub default: &'static str,
-    /// Meaning.
+    /// The key's description.
     pub doc: &'static str,
-    /// Puts a checked value in its place.
+    /// Stores a validated value in the configuration.
     pub set: fn(&mut C, &Value),
 }
 
 impl<C> Key<C> {
-    /// Parses the text and puts it in its place.
+    /// Parses the text and stores the value in `config`.
     ///
     /// # Errors
-    /// When the text is not legal for this key; the error says what is.
+    /// Fails if the text is not legal for this key. The error describes the legal values.
     pub fn apply(&self, config: &mut C, text: &str) -> Result<(), ConfigError> {
         let value = self.value_type.parse(text).ok_or_else(|| ConfigError::IllegalValue {
             key: self.name.to_owned(),
@@ -210,7 +209,7 @@ impl<C> Key<C> {
     }
 }
 
-/// The three candidates nearest to what was written, by edit distance.
+/// Returns the three candidates closest to `key` by edit distance.
 pub(super) fn nearest(
     key: &str,
     candidates: impl Iterator<Item = &'static str>,

@@ -16,8 +16,8 @@ pub use key::{ConfigError, Key, Value, ValueType};
 pub use producer::{Acks, Compression, PRODUCER_KEYS, ProducerConfig};
 use unsupported::Unsupported;
 
-/// Reads Kafka's key names, those that every client shares and those of a table, or says what is
-/// wrong with the first pair that cannot be used.
+/// Applies key-value pairs with Kafka's names, from the shared client keys or from `keys`. Fails on
+/// the first invalid pair.
 fn read_pairs<C, K, V>(
     pairs: impl IntoIterator<Item = (K, V)>,
     keys: &[Key<C>],

@@ -8,25 +8,25 @@ use crate::partitioner::Partitioner;
 
 const I32: i64 = i32::MAX as i64;
 
-/// How safe a record must be before it is acknowledged. A topic's floor raises what is below it;
-/// the receipt says what was achieved.
+/// The durability that a record must reach before it is acknowledged. A level below the topic's
+/// minimum is raised to it; the receipt reports the level reached.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Acks {
-    /// `all`, `-1`: what the topic asks for; by default fsynced on a quorum.
+    /// `all`, `-1`: the topic's durability; by default fsynced on a quorum.
     #[default]
     All,
-    /// `1`: the leader has it. The cluster may raise this to what the topic asks for.
+    /// `1`: the leader has the record. The cluster may raise this to the topic's durability.
     Leader,
-    /// At least: in the memory of a quorum.
+    /// At least in the memory of a quorum.
     QuorumMemory,
-    /// At least: fsynced on a quorum.
+    /// At least fsynced on a quorum.
     QuorumFsync,
 }
 
 /// The codec of a batch's records.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Compression {
-    /// As they are.
+    /// No compression.
     #[default]
     None,
     /// RFC 1952.
@@ -55,8 +55,7 @@ pub struct ProducerConfig {
     pub linger: Duration,
     /// `batch.size`: bytes of records at which a batch is full.
     pub batch_bytes: usize,
-    /// `buffer.memory`: bytes of records that may wait for their acknowledgement; then sending
-    /// waits.
+    /// `buffer.memory`: the limit on bytes of unacknowledged records. Sending waits at the limit.
     pub buffer_bytes: usize,
     /// `max.block.ms`: how long sending may wait for metadata and for buffer memory.
     pub max_block: Duration,
@@ -66,10 +65,10 @@ pub struct ProducerConfig {
     pub compression: Compression,
     /// `enable.idempotence`: retries never duplicate or reorder.
     pub idempotence: bool,
-    /// `max.in.flight.requests.per.connection`: batches of one partition on the way at once; the
-    /// cluster may allow fewer. Without idempotence it is 1, so that retries keep the order.
+    /// `max.in.flight.requests.per.connection`: batches in flight per partition; the cluster may
+    /// allow fewer. Without idempotence it is 1, so that retries keep the order.
     pub max_in_flight: usize,
-    /// `delivery.timeout.ms`: from `send` to the verdict, retries included.
+    /// `delivery.timeout.ms`: the time from `send` to acknowledgement or failure, retries included.
     pub delivery_timeout: Duration,
     /// `partitioner.class`.
     pub partitioner: Partitioner,
@@ -118,7 +117,7 @@ impl ProducerConfig {
         self
     }
 
-    /// As [`Self::batch_size`], by its former name.
+    /// The former name of [`Self::batch_size`].
     #[doc(hidden)]
     #[must_use]
     pub fn batch_bytes(self, bytes: usize) -> Self {
@@ -132,7 +131,7 @@ impl ProducerConfig {
         self
     }
 
-    /// As [`Self::buffer_memory`], by its former name.
+    /// The former name of [`Self::buffer_memory`].
     #[doc(hidden)]
     #[must_use]
     pub fn buffer_bytes(self, bytes: usize) -> Self {
@@ -160,7 +159,7 @@ impl ProducerConfig {
         self
     }
 
-    /// As [`Self::enable_idempotence`], by its former name.
+    /// The former name of [`Self::enable_idempotence`].
     #[doc(hidden)]
     #[must_use]
     pub fn idempotence(self, on: bool) -> Self {
@@ -181,7 +180,7 @@ impl ProducerConfig {
         self
     }
 
-    /// Sets how records without an explicit partition find theirs.
+    /// Sets the partitioner for records without an explicit partition.
     #[must_use]
     pub fn partitioner(mut self, partitioner: Partitioner) -> Self {
         self.partitioner = partitioner;
@@ -191,8 +190,8 @@ impl ProducerConfig {
     /// Reads Kafka's key names: those of the producer, and those every client shares.
     ///
     /// # Errors
-    /// For a key that is unknown or not supported, an illegal value, values that contradict each
-    /// other, or a missing `bootstrap.servers`.
+    /// Fails on an unknown or unsupported key, an illegal value, conflicting values, or a missing
+    /// `bootstrap.servers`.
     pub fn from_map<K, V>(
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<(ClientConfig, Self), ConfigError>

@@ -10,7 +10,7 @@ pub(super) struct Unsupported {
     pub(super) instead: &'static str,
 }
 
-/// The entry of a key, if it is one of Kafka's that is not supported.
+/// Returns the entry for `key`, if it is an unsupported Kafka key.
 pub(super) fn find(key: &str) -> Option<&'static Unsupported> {
     UNSUPPORTED.iter().find(|entry| entry.names.contains(&key))
 }
