@@ -1,4 +1,4 @@
-//! Commands from their words to their output, against a node in a box.
+//! Tests of commands, from arguments to output, against a fake node.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ async fn waymark(fake: &Fake, words: &[&str]) -> (Exit, String, String) {
     run(&[words, &options].concat(), fake.config().dial).await
 }
 
-/// How the command ended, what it printed, and its error.
+/// Runs a command and returns its exit status, output and error message.
 pub(crate) async fn run(words: &[&str], dial: Arc<dyn Dial>) -> (Exit, String, String) {
     let words = ["waymark"].iter().chain(words);
     let CommandLine { call: Call { command, mut global } } =
@@ -38,7 +38,7 @@ pub(crate) async fn run(words: &[&str], dial: Arc<dyn Dial>) -> (Exit, String, S
     (exit, captured.text(), error)
 }
 
-/// A file with these bytes that goes away with the test.
+/// A temporary file that is removed on drop.
 struct Lines(std::path::PathBuf);
 
 impl Lines {
@@ -55,7 +55,7 @@ impl Lines {
 
 impl Drop for Lines {
     fn drop(&mut self) {
-        // A file that is left in the temporary folder is no failure.
+        // A leftover temporary file does not fail the test.
         let _ = std::fs::remove_file(&self.0);
     }
 }

@@ -159,7 +159,7 @@ async fn automatic_commits_cover_only_what_is_finished() {
     consumer.assign([(TOPIC, 0)]).await.unwrap();
     values(&consumer, 5).await;
     tokio::time::sleep(Duration::from_millis(100)).await;
-    // The fifth may still be in the works: the application has not asked for the sixth.
+    // The fifth record is not finished until the application polls for the sixth.
     assert_eq!(fake.lock().committed[&("g".to_owned(), 0)], 4);
     values(&consumer, 1).await;
     fake.until(|inner| inner.committed[&("g".to_owned(), 0)] == 5).await;

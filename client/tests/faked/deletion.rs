@@ -1,4 +1,4 @@
-//! Topics that are deleted while others make them anew under their names.
+//! Tests of topic deletions that race with a recreation under the same name.
 
 use waymark_client::ErrorCode;
 

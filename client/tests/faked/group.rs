@@ -64,7 +64,7 @@ async fn locations(consumer: &Consumer, count: usize) -> Vec<(i32, i64)> {
     all
 }
 
-/// Comes back for more: what was received is finished.
+/// Polls and expects no records. This marks the earlier records as finished.
 async fn nothing(consumer: &Consumer) {
     assert_eq!(consumer.poll(BRIEF).await.unwrap(), []);
 }
@@ -85,7 +85,7 @@ fn committed(fake: &Fake, partition: i32) -> Option<i64> {
     fake.lock().committed.get(&(GROUP.to_owned(), partition)).copied()
 }
 
-/// Writes down what it is told; `holds` stops a call until it is let go.
+/// A listener that records its calls. `hold_revoked` blocks `revoked` until it gets a permit.
 #[derive(Debug, Default)]
 struct Diary {
     lines: Mutex<Vec<String>>,
@@ -137,7 +137,7 @@ impl RebalanceListener for Diary {
     }
 }
 
-/// A subscribed consumer, and what its listener writes down.
+/// Returns a subscribed consumer and its listener.
 async fn with_diary(fake: &Fake, config: ConsumerConfig, diary: Diary) -> (Consumer, Arc<Diary>) {
     let (consumer, diary) = (consumer(fake, 1, config).await, Arc::new(diary));
     consumer.subscribe_with(Subscription::topics([TOPIC]), Arc::clone(&diary)).await.unwrap();
@@ -185,7 +185,7 @@ async fn a_revoke_waits_for_what_is_in_hand_and_the_next_owner_starts_exactly_th
     let second = subscribed(&fake, 2, config()).await;
     fake.until(|inner| inner.group.owners.get(&1).is_some_and(|owner| owner.revoking)).await;
     assert!(second.poll(BRIEF * 4).await.unwrap().is_empty(), "the record is still in hand");
-    // The first comes back for more, and gets of the other partition at most.
+    // The first member polls again, and gets records only from the partition that it keeps.
     let after = first.poll(BRIEF).await.unwrap();
     assert!(after.iter().all(|record| record.partition == 0));
     settled(&fake, 2).await;
@@ -198,8 +198,8 @@ async fn a_revoke_waits_for_what_is_in_hand_and_the_next_owner_starts_exactly_th
     assert_eq!(positions, [100, 100]);
 }
 
-/// Two members, of which the first has a record in hand of the partition that the second is to
-/// have.
+/// Returns two members. The first is still processing a record of the partition that is moving to
+/// the second.
 async fn asked_back_at_work(fake: &Fake, meanwhile: impl AsyncFnOnce(&Consumer)) -> [Consumer; 2] {
     let first = subscribed(fake, 1, config().enable_auto_commit(false)).await;
     while next(&first).await.partition != 1 {}
@@ -247,7 +247,7 @@ async fn partitions_that_stay_go_on_while_another_one_is_drained() {
     let second = subscribed(&fake, 2, config()).await;
     fake.until(|inner| inner.group.owners.get(&1).is_some_and(|owner| owner.revoking)).await;
     next(&first).await;
-    // The listener is busy with the revoke; all the while the other partition flows, on the same
+    // While the listener is blocked in the revoke, the other partition keeps delivering on the same
     // cursor.
     let cursors = |inner: &crate::fake_node::Inner| {
         let removed: usize = inner.controls.iter().map(|control| control.remove.len()).sum();
@@ -438,8 +438,8 @@ async fn a_late_commit_of_before_a_reset_does_not_undo_it_and_is_no_error() {
     fake.reset(0, 70);
     fake.until(|_| diary.read().len() == 2).await;
     let at = old.topic_partition();
-    // The record's own position, and a bare offset while that record is in hand: both are of
-    // before.
+    // Commit the record's own position, then a bare offset while that record is unfinished. Both
+    // carry the epoch from before the reset.
     consumer.commit_offsets([(at.clone(), old.next_position())]).await.unwrap();
     consumer.commit_offsets([(at, old.offset + 1)]).await.unwrap();
     assert_eq!(committed(&fake, 0), Some(70));
@@ -454,7 +454,7 @@ async fn a_refused_commit_loses_that_partition_only_and_commits_the_others() {
     let (consumer, diary) =
         with_diary(&fake, config().enable_auto_commit(false), Diary::default()).await;
     locations(&consumer, 150).await;
-    // The coordinator has given it to somebody else, and the member has not heard of it yet.
+    // The coordinator has reassigned the partition, but has not notified the member yet.
     fake.lock().group.owners.get_mut(&1).unwrap().fencing_epoch += 1;
     let lost = consumer.commit_sync().await.unwrap_err();
     assert!(matches!(&lost, Error::PartitionLost { at } if at.partition == 1), "{lost}");
@@ -549,7 +549,7 @@ async fn an_instance_in_use_is_waited_for_and_a_fenced_one_stops_for_good() {
     let second = subscribed(&fake, 2, config()).await;
     assert!(second.poll(BRIEF).await.unwrap().is_empty());
     {
-        // At once: what the first one hears next is that its instance was taken over.
+        // Under one lock, so that the first member's next response reports the takeover.
         let mut inner = fake.lock();
         inner.group.fenced.insert(id(&first), ErrorCode::InstanceFenced);
         inner.group.members[0].1.away = true;

@@ -1,5 +1,5 @@
-//! The group commands from their words to their output, against a coordinator that answers what a
-//! test has put in it.
+//! Tests of the group commands, from arguments to output, against a coordinator with canned
+//! responses.
 
 #![allow(clippy::disallowed_methods, reason = "a test fixture")]
 
@@ -18,7 +18,7 @@ use wire::{FailureCode as Code, RetryClass as Class};
 use crate::commands::run;
 use crate::fake_node::failure;
 
-/// What the coordinator answers, and what it was asked.
+/// The coordinator's canned responses, and the requests that it has received.
 #[derive(Debug, Clone, Default)]
 struct GroupServiceState {
     groups: Vec<wire::GroupDescription>,
@@ -30,23 +30,23 @@ struct GroupServiceState {
     loading: u32,
     resets: Vec<wire::ResetOffsetsRequest>,
     undos: Vec<wire::UndoOffsetsRequest>,
-    /// What becomes of the next resets and undos; those beyond are answered.
+    /// Faults for the next resets and undos; later ones succeed.
     turns: VecDeque<Turn>,
     pages: Vec<String>,
 }
 
-/// How a move goes wrong.
+/// A fault in a reset or an undo.
 #[derive(Debug, Clone, Copy)]
 enum Turn {
-    /// The group was moved between the look at it and the move: by somebody else, or by a move
-    /// whose answer was lost.
+    /// The group changed between the lookup and the request, through another client or through an
+    /// attempt whose response was lost.
     MovedSince,
-    /// Nobody hears what became of it.
+    /// The response is lost.
     AnswerLost,
 }
 
 impl GroupServiceState {
-    /// The answer to a move.
+    /// Returns the response to a reset or an undo.
     fn moved(&mut self) -> RpcResult<wire::ResetOffsetsResponse> {
         match self.turns.pop_front() {
             None => Ok(Response::new(self.moves.clone())),
@@ -94,7 +94,7 @@ impl FakeGroupService {
         fake
     }
 
-    /// How the command ended, what it printed, and its error.
+    /// Runs a group command and returns its exit status, output and error message.
     async fn waymark(&self, line: &str) -> (Exit, String, String) {
         let mut words = vec!["group"];
         words.extend(line.split(' '));
@@ -120,7 +120,7 @@ impl wire::group_service_server::GroupService for FakeGroupService {
         Err(Status::unimplemented("not in the box"))
     }
 
-    /// One group a page.
+    /// Returns one group per page.
     async fn list_groups(
         &self,
         request: Request<wire::ListGroupsRequest>,
@@ -274,7 +274,7 @@ impl wire::cluster_service_server::ClusterService for FakeGroupService {
     }
 }
 
-/// Two groups; of `g` partition 0 is known and partition 1 is not.
+/// Returns two groups. The lag of `g` is known for partition 0 and unknown for partition 1.
 fn service() -> GroupServiceState {
     let group = |name: &str| {
         let mut group = wire::GroupDescription { group_id: name.to_owned(), ..Default::default() };
@@ -381,7 +381,7 @@ async fn a_reset_says_in_which_generation_the_group_was_seen() {
     assert_eq!((exit, error.as_str()), (Exit::Done, ""));
     let asked = |fake: &FakeGroupService| -> Vec<Option<i32>> {
         let resets = std::mem::take(&mut fake.service.lock().resets);
-        resets.iter().map(|it| it.seen_generation).collect()
+        resets.iter().map(|reset| reset.seen_generation).collect()
     };
     assert_eq!(asked(&fake), [Some(0), Some(1), Some(2)]);
     let (exit, _, _) = fake.waymark("reset new --to 4").await;
@@ -399,7 +399,7 @@ async fn an_undo_that_others_are_always_faster_than_is_refused() {
     let (exit, _, error) = fake.waymark("undo g --to 1h").await;
     assert_eq!(exit, Exit::Refused, "{error}");
     let undos = std::mem::take(&mut fake.service.lock().undos);
-    let seen: Vec<Option<i32>> = undos.iter().map(|it| it.seen_generation).collect();
+    let seen: Vec<Option<i32>> = undos.iter().map(|undo| undo.seen_generation).collect();
     assert_eq!(seen, [Some(0), Some(1), Some(2)]);
 }
 

@@ -1,9 +1,9 @@
-//! The client against nodes and coordinators that are fakes in this process: one program for all of
-//! it, which builds faster.
+//! Tests of the client against in-process fake nodes and coordinators. They share one binary, which
+//! builds faster.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 
-/// Calls that no test needs, in the form that `async_trait` gives a method.
+/// Defines unimplemented RPCs that no test needs, with the signature that `async_trait` generates.
 macro_rules! not_in_the_box {
     ($($name:ident($request:ident) -> $response:ident;)*) => {$(
         fn $name<'a, 'async_trait>(

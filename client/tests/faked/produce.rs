@@ -307,8 +307,7 @@ async fn dropping_the_producer_fails_what_is_left_without_blocking() {
 #[tokio::test]
 async fn a_topic_of_which_a_node_can_tell_nothing_now_is_not_forgotten() {
     let (fake, producer) = started(1, at_once()).await;
-    // The connection breaks, and whoever is asked for the leader has just lost sight of the
-    // catalog.
+    // The connection breaks, and the next leader lookups find the catalog unavailable.
     fake.lock().untold = 3;
     fake.faults([Fault::Break]);
     let answered =
@@ -323,7 +322,7 @@ async fn a_topic_that_was_made_anew_under_its_name_takes_the_records_after() {
     assert_eq!(send_each(&producer, 0..3).await, [0, 1, 2]);
     fake.lock().made_anew = Some([8; 16]);
     fake.lock().logs.clear();
-    // Meant for the topic before: nobody has it, and it is not put into another one.
+    // This record targets the deleted topic, so it must fail instead of reaching the new one.
     let meant_for_the_old = producer.send(record("old")).await.unwrap();
     let reported = tokio::time::timeout(Duration::from_secs(10), meant_for_the_old).await.unwrap();
     assert_eq!(reported.unwrap_err().code(), Some(Code::TopicNotFound));

@@ -1,5 +1,5 @@
-//! How fast one producer and one consumer go with nothing behind them. Not run by default: numbers
-//! need a quiet machine and a release build:
+//! Measures the throughput of one producer and one consumer against a fake node. Not run by
+//! default, because it needs a quiet machine and a release build:
 //! `cargo test --release -p waymark-client --test faked throughput -- --ignored --nocapture`.
 
 #![allow(clippy::print_stdout, reason = "it prints what it measured")]

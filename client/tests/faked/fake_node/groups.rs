@@ -1,6 +1,6 @@
-//! The fake's coordinator: members in the order in which they joined, partitions dealt out in turn,
-//! one owner each under a rising fencing epoch, hand-off by revoke, commits fenced per partition.
-//! Faults on demand. Only [`super::TOPIC`] exists.
+//! The fake's coordinator: assigns partitions round-robin to members in join order, each to one
+//! owner under an increasing fencing epoch. Hands off by revoking, fences commits per partition,
+//! and injects faults on demand. Only [`super::TOPIC`] exists.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
@@ -15,12 +15,12 @@ use wire::{FailureCode as Code, RetryClass as Class};
 use super::{Fake, Inner, TOPIC, TOPIC_ID, failure};
 
 pub const GROUP: &str = "g";
-/// How often members are to report.
+/// The members' heartbeat interval.
 pub const HEARTBEAT_MS: i32 = 500;
 
 type Updates = mpsc::Sender<Result<wire::CoordinatorUpdate, Status>>;
 
-/// Who holds a partition.
+/// The owner of a partition.
 #[derive(Debug, Clone)]
 pub struct Owner {
     pub member: String,
@@ -40,26 +40,26 @@ pub struct FakeMember {
 #[derive(Debug, Default)]
 pub struct FakeGroup {
     pub generation: i32,
-    /// In the order in which they joined.
+    /// The members, in join order.
     pub members: Vec<(String, FakeMember)>,
     pub owners: BTreeMap<i32, Owner>,
-    /// The highest given out, by partition.
+    /// The highest fencing epoch issued, by partition.
     pub fencing: BTreeMap<i32, i64>,
     /// Every message that arrived.
     pub heard: Vec<wire::MemberUpdate>,
-    /// The next messages meet these.
+    /// Failures to return for the next messages.
     pub faults: VecDeque<wire::Failure>,
-    /// Says nothing, and hears nothing.
+    /// While set, the coordinator ignores messages and sends no updates.
     pub silent: bool,
-    /// Hears nothing, and says on its own what there is to say.
+    /// While set, the coordinator ignores messages but still pushes updates.
     pub deaf: bool,
-    /// Final offsets that were taken: partition, offset.
+    /// Accepted final offsets: partition, offset.
     pub finals: Vec<(i32, i64)>,
-    /// How often the coordinator was looked for.
+    /// The number of coordinator lookups.
     pub finds: usize,
-    /// Members that were told to be fenced, by this failure.
+    /// Fenced members, each with the failure code that its messages get.
     pub fenced: BTreeMap<String, Code>,
-    /// Partitions are dealt out only while set.
+    /// Partitions are assigned only while set.
     pub dealing: bool,
 }
 
@@ -84,7 +84,7 @@ impl FakeGroup {
 }
 
 impl Fake {
-    /// Takes a member out of the group, and tells it so.
+    /// Removes a member from the group, and fences its later messages.
     pub fn expel(&self, member: &str) {
         self.lock().remove(member);
         self.lock().group.fenced.insert(member.to_owned(), Code::MemberFenced);
@@ -103,7 +103,7 @@ impl Fake {
         inner.push(&member);
     }
 
-    /// Gives a partition to somebody who is not there, as after a drain deadline.
+    /// Takes a partition from its owner and leaves it unassigned, as after a drain deadline.
     pub fn take_away(&self, partition: i32) {
         let mut inner = self.lock();
         inner.group.generation += 1;
@@ -112,7 +112,7 @@ impl Fake {
         inner.push(&owner.member);
     }
 
-    /// Tells a member what it may hold, unasked.
+    /// Pushes a member's assignment to it, unsolicited.
     pub fn remind(&self, member: &str) {
         self.lock().push(member);
     }
@@ -132,7 +132,7 @@ impl Inner {
         *last
     }
 
-    /// Moves every partition towards the member whose turn it is.
+    /// Moves every partition one step towards its round-robin owner.
     pub fn deal(&mut self) {
         let members = self.group.member_ids();
         if members.is_empty() || !self.group.dealing {
@@ -204,7 +204,7 @@ impl Inner {
         }
     }
 
-    /// `None`: silence.
+    /// Handles a member's message. Returns `None` to send no response.
     fn answer(
         &mut self,
         message: &wire::MemberUpdate,
@@ -338,7 +338,7 @@ impl Inner {
         request.offsets.iter().map(result).collect()
     }
 
-    /// The verdict on each offset of a commit; empty: all are taken.
+    /// Returns the result for each offset of a refused commit, or nothing if all are accepted.
     pub fn judge_commit(&self, request: &wire::CommitOffsetsRequest) -> Vec<wire::OffsetResult> {
         let member = request.member.clone().unwrap_or_default();
         if member.member_epoch.is_none() {
@@ -408,7 +408,7 @@ impl Fake {
     ) -> Pin<Box<dyn Stream<Item = Result<wire::CoordinatorUpdate, Status>> + Send>> {
         let (updates, receiver) = mpsc::channel(64);
         let (fake, weak) = (self.clone(), updates.downgrade());
-        // Held by the group's member alone once it is known, so that a test can end the stream.
+        // After the first response only the member holds the sender, so a test can end the stream.
         let mut first = Some(updates);
         tokio::spawn(async move {
             while let Ok(Some(message)) = messages.message().await {

@@ -1,6 +1,6 @@
-//! A node in a box: the services that producer and consumer speak, on in-memory connections, with
-//! one partition log per topic partition, real sequence checks, and faults on demand. Nothing here
-//! is durable or replicated.
+//! A fake node: the services that producers and consumers use, on in-memory connections, with one
+//! log per partition, real sequence checks, and faults on demand. Nothing here is durable or
+//! replicated.
 
 #![allow(
     unreachable_pub,
@@ -33,7 +33,7 @@ use waymark_proto::v1 as wire;
 pub const TOPIC_ID: [u8; 16] = [7; 16];
 pub const TOPIC: &str = "t";
 
-/// What happens to the next batch.
+/// A fault to inject for the next batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fault {
     /// Refused, not appended.
@@ -44,7 +44,7 @@ pub enum Fault {
     Break,
     /// Neither appended nor answered.
     Swallow,
-    /// Forgets the producer before it looks.
+    /// The node forgets the producer before it checks the batch.
     ForgetProducer,
 }
 
@@ -69,9 +69,9 @@ pub struct Inner {
     pub held: bool,
     pub committed: BTreeMap<(String, i32), i64>,
     pub commit_seqs: Vec<i64>,
-    /// What commits in line have to be above.
+    /// The sequence that `commit_seq_in_line` commits must exceed.
     pub highest_seq: i64,
-    /// Why each was made.
+    /// The cause of each accepted commit.
     pub commit_causes: Vec<wire::CommitCause>,
     /// Members that commits named; empty for a commit without one.
     pub committers: BTreeSet<String>,
@@ -79,24 +79,25 @@ pub struct Inner {
     pub sent_bytes: i64,
     pub next_producer: i64,
     pub partitions: i32,
-    /// Told with every receipt, and with every commit that was taken.
+    /// Sent with every receipt and every accepted commit.
     pub throttle_ms: i32,
     /// Stale frames to send after a removal, to prove that they are ignored.
     pub stale_after_remove: bool,
     pub group: groups::FakeGroup,
-    /// What commits are refused, in order, for the whole request.
+    /// Failures to return for the next commits, in order, each for the whole request.
     pub commit_faults: VecDeque<wire::Failure>,
     /// While set, commits wait unanswered.
     pub commits_held: bool,
-    /// While set, questions where logs begin and end wait unanswered.
+    /// While set, offset lookups wait unanswered.
     pub offsets_held: bool,
-    /// The topic was deleted, and made anew under its name with this id.
+    /// The topic was deleted and recreated with this id.
     pub made_anew: Option<[u8; 16]>,
-    /// The next deletion is done and its answer lost, and the topic made anew with this id.
+    /// The next deletion succeeds but its response is lost, and the topic is recreated with this
+    /// id.
     pub made_anew_unheard: Option<[u8; 16]>,
-    /// Deletions that were asked for: by which id, and whether the topic went.
+    /// Requested deletions: the topic id, and whether the topic was deleted.
     pub deletions: Vec<(Vec<u8>, bool)>,
-    /// So often metadata says that nothing is known of any topic at the moment.
+    /// The number of upcoming metadata responses that report every topic as unavailable.
     pub untold: u32,
 }
 
@@ -171,12 +172,12 @@ impl Fake {
         Client::connect(self.config()).await.unwrap()
     }
 
-    /// The next batches meet these, in order.
+    /// Injects these faults for the next batches, in order.
     pub fn faults(&self, faults: impl IntoIterator<Item = Fault>) {
         self.lock().faults.extend(faults);
     }
 
-    /// Waits until something holds.
+    /// Waits until the condition holds.
     pub async fn until(&self, holds: impl Fn(&Inner) -> bool) {
         let patience = std::time::Duration::from_secs(20);
         let waiting = async {

@@ -118,7 +118,7 @@ impl Inner {
         }))
     }
 
-    /// Base offset and whether it was there already.
+    /// Appends a batch. Returns its base offset and whether it was a duplicate.
     pub fn append(&mut self, partition: i32, batch: &Bytes) -> Result<(i64, bool), wire::Failure> {
         let log = self.logs.entry(partition).or_default();
         let (sequence, count, who) = (base_sequence(batch), record_count(batch), producer(batch));

@@ -1,4 +1,4 @@
-//! The fake's topics: there is one, and all that can be done to it is to delete it.
+//! The fake's topic service: it has one topic and supports only deletion.
 
 use tonic::{Request, Response, Status};
 use waymark_proto::v1 as wire;
@@ -7,7 +7,7 @@ use wire::{FailureCode as Code, RetryClass as Class};
 use super::{Fake, Inner, TOPIC_ID, failure};
 
 impl Inner {
-    /// What the one topic's name means now.
+    /// Returns the topic's current id.
     pub fn topic_id(&self) -> [u8; 16] {
         self.made_anew.unwrap_or(TOPIC_ID)
     }
