@@ -1,15 +1,15 @@
-//! Reads the fields of a batch header that the state needs, and stamps an appended batch. Never
-//! looks at records and never checks the CRC: `broker/batch_validation.rs` did, and the CRC covers
-//! neither field that is stamped.
+//! Reads the batch header fields that the state needs, and stamps appended batches. Never parses
+//! records or checks the CRC: `broker/batch_validation.rs` has done so, and the CRC covers neither
+//! stamped field.
 
 use std::ops::Range;
 
 use waymark_proto::batch::header::{HEADER_LEN, LENGTH_EXCLUDES, MAGIC, field};
 
-/// Bytes from the start through the CRC: what is written anew when a batch gets its place.
+/// Length of the header prefix, through the CRC, that is rewritten when a batch gets its offset.
 pub const STAMP_LEN: usize = field::CRC.end;
 
-/// What the state needs of a batch header.
+/// The batch header fields that the state needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BatchHeader {
     /// Records in the batch, at least 1.
@@ -20,7 +20,7 @@ pub struct BatchHeader {
     pub sequence: Option<BatchSequence>,
 }
 
-/// Who sent a batch, and its place in that producer's order.
+/// The producer of a batch and the batch's sequence numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BatchSequence {
     /// The producer.
@@ -29,12 +29,12 @@ pub struct BatchSequence {
     pub epoch: i16,
     /// Sequence of the first record.
     pub first: i32,
-    /// Records.
+    /// Number of records.
     pub count: i32,
 }
 
 impl BatchHeader {
-    /// Reads the header of exactly one whole batch; `None` when these bytes are none.
+    /// Parses the header. Returns `None` unless the bytes are exactly one complete batch.
     #[must_use]
     pub fn read(batch: &[u8]) -> Option<Self> {
         let header: &[u8; HEADER_LEN] = batch.first_chunk()?;
@@ -51,8 +51,7 @@ impl BatchHeader {
     }
 }
 
-/// The outer `None` is a header that breaks the rules; the inner one a producer without
-/// idempotence.
+/// Returns `None` for an invalid header and `Some(None)` for a non-idempotent producer.
 #[allow(clippy::option_option, reason = "the two absences differ: a bad header, and no producer")]
 fn read_sequence(header: &[u8; HEADER_LEN], count: i32) -> Option<Option<BatchSequence>> {
     let producer_id = int64(header, field::PRODUCER_ID);
@@ -67,7 +66,7 @@ fn read_sequence(header: &[u8; HEADER_LEN], count: i32) -> Option<Option<BatchSe
     Some(Some(BatchSequence { producer_id, epoch, first, count }))
 }
 
-/// The first bytes of a batch as stored: with its base offset and leader epoch, all else as sent.
+/// Returns the stored prefix of a batch: base offset and leader epoch are set, the rest is as sent.
 #[must_use]
 pub fn stamp(batch: &[u8], base_offset: i64, leader_epoch: i32) -> [u8; STAMP_LEN] {
     let mut stamp = [0; STAMP_LEN];

@@ -1,5 +1,5 @@
-//! Commands that a Raft entry may hold. Time, ids and settings come as data: the state that applies
-//! a command has nothing else to ask (S16, S18). Never applies anything.
+//! The commands that a Raft entry may hold. Commands carry time, ids and settings as data, because
+//! the state has no other input (S16, S18). Never applies a command.
 
 use bytes::Bytes;
 use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ShardId, TopicId, TopicPartition};
@@ -8,19 +8,18 @@ use super::feature::Features;
 use super::groups::{Actor, GroupEntry};
 use super::retention_holds::Hold;
 
-/// What a Raft entry asks a shard's state to do.
+/// A change to a shard's state, carried by a Raft entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Command {
     /// Append batches, each with a verdict of its own.
     Produce(Produce),
-    /// Partitions of a topic begin to live in this shard. Repeating it changes nothing, nor does it
-    /// for a deleted topic.
+    /// Open partitions of a topic in this shard. Idempotent, and ignored for a deleted topic.
     OpenPartitions {
         /// The topic.
         topic: TopicId,
-        /// What the partitions need of its configuration.
+        /// The partition-level part of the topic's configuration.
         settings: PartitionSettings,
-        /// Which partitions.
+        /// The partitions to open.
         partitions: Vec<i32>,
     },
     /// New settings for all partitions of a topic in this shard; an older version changes nothing.
@@ -30,7 +29,7 @@ pub enum Command {
         /// The new settings.
         settings: PartitionSettings,
     },
-    /// All partitions of a topic leave this shard and give their space back.
+    /// Remove all partitions of a topic from this shard and free their space.
     ClosePartitions {
         /// The topic.
         topic: TopicId,
@@ -38,36 +37,36 @@ pub enum Command {
     /// Raise log starts: retention, or an operator's request. A lower offset than now changes
     /// nothing.
     AdvanceLogStart {
-        /// Which, and how far.
+        /// The partitions and their new log starts.
         items: Vec<LogStartRise>,
     },
-    /// Raise floors of groups, or lower them before a reset (S20). The reply tells each partition's
-    /// log start.
+    /// Raise the retention floors of groups, or lower them before a reset (S20). The reply contains
+    /// each partition's log start.
     SetHolds {
         /// The floors.
         items: Vec<Hold>,
-        /// Floors only fall; otherwise they only rise.
+        /// If set, floors can only fall; otherwise they can only rise.
         lower: bool,
     },
-    /// Forget producers that were last heard before a time.
+    /// Evict producers whose last append was before the given time.
     ExpireProducers {
         /// Unix ms.
         last_append_before_ms: i64,
     },
-    /// A group's progress.
+    /// Commit offsets of a group.
     CommitOffsets(CommitOffsets),
-    /// Forget committed offsets of a group; none named means all.
+    /// Delete committed offsets of a group.
     DeleteOffsets {
         /// The group.
         group: String,
-        /// Which partitions.
+        /// The partitions; empty means all.
         partitions: Vec<TopicPartition>,
         /// The leader's clock, Unix ms.
         time_ms: i64,
-        /// Who asked for it.
+        /// The caller.
         actor: Actor,
     },
-    /// Members, partitions and positions of a group.
+    /// Change the members, assignment or offsets of a group.
     Group(GroupEntry),
     /// A topic was deleted: forget every group's committed offsets of it.
     ForgetTopic {
@@ -85,8 +84,8 @@ pub struct LogStartRise {
     pub at: TopicPartition,
     /// Its new first offset.
     pub to: i64,
-    /// Only while no group's floor is below this: what retention saw when it decided. `None`:
-    /// whatever is held.
+    /// The floor on which retention based its decision. The log start rises only if no group's
+    /// floor is below it. `None` ignores holds.
     pub floor_seen: Option<i64>,
 }
 
@@ -102,7 +101,7 @@ pub struct Produce {
 /// One batch to append.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProduceItem {
-    /// Where to.
+    /// The target partition.
     pub at: TopicPartition,
     /// Append only if this is the base offset that it would get.
     pub expected_base_offset: Option<i64>,
@@ -111,22 +110,22 @@ pub struct ProduceItem {
     pub batch: Bytes,
 }
 
-/// What a partition needs to know of its topic's configuration.
+/// The part of a topic's configuration that a partition needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionSettings {
     /// A segment rolls before it would exceed this many bytes.
     pub segment_bytes: i64,
     /// A segment rolls at the first append this many ms after its first.
     pub segment_ms: i64,
-    /// Oldest segments go while a partition holds more; `None`: never.
+    /// The oldest segments are deleted while a partition exceeds this size; `None`: no limit.
     pub retention_bytes: Option<i64>,
-    /// Segments go when their newest record is older; `None`: never.
+    /// A segment is deleted once its newest record is older than this; `None`: never.
     pub retention_ms: Option<i64>,
     /// Largest batch.
     pub max_message_bytes: i32,
     /// The leader stamps its own time into batches.
     pub log_append_time: bool,
-    /// Groups whose floors hold retention up, sorted.
+    /// Groups whose floors hold back retention, sorted.
     pub hold_groups: Vec<String>,
     /// Bytes that holds may keep beyond what retention would; `None`: no limit.
     pub hold_max_bytes: Option<i64>,
@@ -134,48 +133,48 @@ pub struct PartitionSettings {
     pub version: u64,
 }
 
-/// A group's progress to record.
+/// An offset commit of a group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CommitOffsets {
     /// The group.
     pub group: String,
-    /// By what right.
+    /// The identity that authorizes the commit.
     pub committer: Committer,
-    /// Positions.
+    /// The offsets to commit.
     pub items: Vec<OffsetCommit>,
-    /// One bad item refuses all.
+    /// If set, one refused item fails all items.
     pub all_or_nothing: bool,
-    /// Above 0: ordered per member; a lower one than stored is superseded. 0: the last arrival
-    /// wins.
+    /// Orders a member's commits: a sequence below the stored one is superseded. With 0, the last
+    /// commit to arrive wins.
     pub commit_seq: i64,
     /// The leader's clock, Unix ms.
     pub commit_time_ms: i64,
-    /// What made the caller commit, as on the wire: kept in the ledger.
+    /// The wire value of the commit's cause, recorded in the ledger.
     pub cause: i32,
-    /// The caller's words, kept in the ledger.
+    /// The caller's note, recorded in the ledger.
     pub note: String,
-    /// Who committed, as the node knows: kept in the ledger unless a member did, which the group
-    /// knows.
+    /// The caller as the node sees it, recorded in the ledger. A member's commit uses the actor
+    /// stored in the group instead.
     pub actor: Actor,
 }
 
-/// By what right offsets are committed.
+/// The identity under which offsets are committed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Committer {
-    /// From outside the group, while it has no members. A name orders the commits of one process.
+    /// A non-member, which may commit only while the group is empty.
     Outside {
-        /// May be empty: the last arrival wins.
+        /// Identifies the process whose commits are ordered. If empty, the last arrival wins.
         name: String,
-        /// Its sequences have to be above everybody's.
+        /// If set, the sequence must exceed those of all other in-line committers.
         in_line: bool,
     },
-    /// A member, of partitions that it holds (docs/protocol.md, "Commits").
+    /// A member, which may commit for the partitions that it holds (docs/protocol.md, "Commits").
     Member {
         /// Its id.
         id: String,
-        /// The generation that it has taken on.
+        /// The generation that the member has adopted.
         epoch: i32,
-        /// The seat that it believes to sit on: tells one whose seat was taken from a stranger.
+        /// Its instance id, which distinguishes a fenced static member from an unknown member.
         instance: Option<String>,
     },
 }
@@ -187,7 +186,7 @@ impl Default for Committer {
 }
 
 impl Committer {
-    /// Whose commits are ordered by their sequence; empty: nobody's.
+    /// Returns the name under which commits are ordered by sequence; empty if they are unordered.
     #[must_use]
     pub fn name(&self) -> &str {
         match self {
@@ -197,7 +196,7 @@ impl Committer {
     }
 }
 
-/// One position to record.
+/// One offset to commit.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct OffsetCommit {
     /// The partition.
@@ -206,9 +205,9 @@ pub struct OffsetCommit {
     pub offset: i64,
     /// Leader epoch of the record before it.
     pub leader_epoch: Option<i32>,
-    /// The application's own words; `None` differs from empty.
+    /// Application metadata; `None` differs from empty.
     pub metadata: Option<String>,
-    /// Record only if this is what is stored now.
+    /// Commit only if the stored offset equals this value.
     pub expected_offset: Option<i64>,
     /// The assignment's fencing epoch.
     pub fencing_epoch: Option<i64>,
@@ -221,9 +220,9 @@ pub struct NodeEntry {
     pub node: NodeId,
     /// Its rack, may be empty.
     pub rack: String,
-    /// Where clients reach it, `host:port`.
+    /// Its client address, `host:port`.
     pub client_address: String,
-    /// Where peers reach it, `host:port`.
+    /// Its peer address, `host:port`.
     pub peer_address: String,
 }
 
@@ -232,7 +231,7 @@ pub struct NodeEntry {
 pub struct ShardEntry {
     /// Its id.
     pub shard: ShardId,
-    /// Its replicas, voters all.
+    /// Its replicas, all of which are voters.
     pub replicas: Vec<ReplicaId>,
     /// The one node that may initialize it, and later its preferred leader, which may change.
     pub initializer: NodeId,
@@ -247,15 +246,15 @@ pub struct ShardEntry {
 pub enum CatalogCommand {
     /// The first entry of a cluster. A second one changes nothing.
     BootstrapCluster {
-        /// Drawn by the bootstrap node.
+        /// Generated randomly by the bootstrap node.
         cluster: ClusterId,
         /// 23 bits, the high part of every producer id.
         producer_salt: i64,
         /// The configured nodes.
         nodes: Vec<NodeEntry>,
     },
-    /// The shards for topics of one replication factor. A second one for the same factor changes
-    /// nothing. The pool of the first call also receives the 4,096 group slots.
+    /// Create the shards for topics of one replication factor, unless that pool exists. The first
+    /// pool also receives the 4,096 group slots.
     CreatePool {
         /// The factor.
         replication: u32,
@@ -265,10 +264,10 @@ pub enum CatalogCommand {
     },
     /// A shard has committed its first entry.
     ShardInitialized {
-        /// Which.
+        /// The shard.
         shard: ShardId,
     },
-    /// A topic begins, in phase creating. The same id and spec again is fine.
+    /// Create a topic in the `Creating` phase. A retry with the same id and spec succeeds.
     CreateTopic {
         /// Its id, made by the client or the node.
         topic: TopicId,
@@ -283,11 +282,11 @@ pub enum CatalogCommand {
         /// Unix ms.
         time_ms: i64,
     },
-    /// All shards have taken a topic's step: creating or altering → ready, deleting → gone.
+    /// All shards have applied a topic's step: creating or altering → ready, deleting → removed.
     TopicStep {
         /// The topic.
         topic: TopicId,
-        /// The version that was spread.
+        /// The version that was propagated.
         version: u64,
     },
     /// Change a topic's configuration: value, or `None` for the default.
@@ -299,11 +298,11 @@ pub enum CatalogCommand {
         /// Only if the topic has this version.
         expected_version: Option<u64>,
     },
-    /// Give a topic more partitions; the new total.
+    /// Add partitions to a topic.
     AddPartitions {
         /// The topic.
         topic: TopicId,
-        /// The total.
+        /// The new number of partitions.
         total: i32,
     },
     /// Delete a topic.
@@ -315,11 +314,11 @@ pub enum CatalogCommand {
     PreferLeader {
         /// The shard.
         shard: ShardId,
-        /// The node that prefers to lead it.
+        /// The node of the preferred leader.
         node: NodeId,
     },
-    /// A node has an empty disk, and what it held before is lost: all its replicas are replaced
-    /// under a new incarnation (S10, S12). The same disk may ask again.
+    /// A node has lost its data and has an empty disk: replace all its replicas under a new
+    /// incarnation (S10, S12). Idempotent for the same disk.
     AdmitDisk {
         /// The node.
         node: NodeId,
@@ -329,31 +328,32 @@ pub enum CatalogCommand {
     /// A replica must not run under its id any more (S11): it is replaced under a new incarnation.
     /// May be repeated.
     ReplaceReplica {
-        /// Of which shard.
+        /// The shard.
         shard: ShardId,
-        /// Which.
+        /// The replica to replace.
         old: ReplicaId,
-        /// Whether it votes until then: it is refused while its shard has no majority without it.
+        /// Whether the replica still votes. If so, the command is refused while the shard needs the
+        /// replica for a majority.
         votes: bool,
     },
-    /// A shard's members have the new replica of a node and none before it. May be repeated.
+    /// A node's new replica has replaced its earlier ones in the shard's membership. Idempotent.
     ReplicaReplaced {
         /// Which shard.
         shard: ShardId,
         /// The new replica.
         replica: ReplicaId,
     },
-    /// From now on nodes may write the entries of these features: every disk of the cluster says
-    /// that it needs a program which knows them. Repeating it changes nothing.
+    /// Allow nodes to write the entries of these features. Every disk in the cluster already
+    /// records that it requires a program which supports them. Idempotent.
     ActivateFeatures {
-        /// Which.
+        /// The features to activate.
         features: Features,
     },
-    /// Give a node a run of producer ids.
+    /// Allocate a range of producer ids to a node.
     AllocateProducerIds {
-        /// To whom.
+        /// The requesting node.
         node: NodeId,
-        /// How many.
+        /// The number of ids.
         count: i32,
     },
 }

@@ -1,6 +1,6 @@
-//! Remembers topics that were deleted lately: a command of an earlier step that arrives after the
-//! deletion must not bring partitions back that nobody would ever close again. Bounded: a command
-//! is late by seconds, not by thousands of deletions.
+//! Tombstones of recently deleted topics. A delayed command from an earlier step must not reopen
+//! partitions, because nothing would close them again. The set is bounded: a command is late by
+//! seconds, not by thousands of deletions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,12 +9,12 @@ use waymark_proto::ids::TopicId;
 /// Deletions that a shard remembers.
 const MOST: usize = 10_000;
 
-/// Topics that were deleted, the latest of them.
+/// The most recently deleted topics.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Deleted {
-    /// With the Raft index of the deletion.
+    /// The Raft index of each topic's deletion.
     pub(super) topics: BTreeMap<TopicId, u64>,
-    /// Follows from `topics`: an entry deletes one topic.
+    /// The inverse of `topics`; an entry deletes at most one topic.
     order: BTreeMap<u64, TopicId>,
     /// Topics whose row changed since the last drain.
     pub(super) dirty: BTreeSet<TopicId>,
@@ -25,7 +25,7 @@ impl Deleted {
         self.topics.contains_key(&topic)
     }
 
-    /// A repeat keeps its first place.
+    /// Records a deletion. A repeated deletion keeps its original index.
     pub(super) fn note(&mut self, topic: TopicId, index: u64) {
         if self.contains(topic) {
             return;
@@ -40,7 +40,7 @@ impl Deleted {
         }
     }
 
-    /// A deletion that a row tells of.
+    /// Restores a deletion from its row.
     pub(super) fn load(&mut self, topic: TopicId, index: u64) {
         self.topics.insert(topic, index);
         self.order.insert(index, topic);

@@ -1,19 +1,18 @@
-//! The features of a cluster: kinds of entries, and formats on disk, that came after the first
-//! release. An entry keeps its effect for ever, so new behaviour is a new kind of entry, and no
-//! node writes one before every node of the cluster knows it. Never says which features are active:
-//! the catalog does.
+//! Cluster features: entry kinds and disk formats added after the first release. The effect of an
+//! entry must never change, so new behaviour needs a new entry kind, which no node writes until all
+//! nodes support it. Never tracks which features are active: the catalog does.
 
 use std::fmt;
 
 use super::command::{CatalogCommand, Command};
 use super::groups::{GroupChange, GroupEntry};
 
-/// A kind of entry, or several that come together. Its name stands on disks and in catalogs, and is
-/// never used again.
+/// One or more entry kinds that were introduced together. The name is stored on disks and in
+/// catalogs, and is never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Feature {
-    /// Moving the offsets of a group leaves the hand-off of a partition as it is: its new owner
-    /// begins only once the old one has given it up.
+    /// Resetting a group's offsets does not cut a hand-off short: the new owner starts only after
+    /// the old owner has released the partition.
     ResetKeepsHandOff,
     /// Segments refer to batches that stay in the journal files in which they were synced (S8).
     JournalReferences,
@@ -23,7 +22,7 @@ impl Feature {
     /// Every feature that this program knows, in the order of their bits.
     pub const ALL: [Self; 2] = [Self::ResetKeepsHandOff, Self::JournalReferences];
 
-    /// As it stands on disks and in catalogs.
+    /// Returns the name that is stored on disks and in catalogs.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -32,7 +31,7 @@ impl Feature {
         }
     }
 
-    /// What it brings, for an operator who asks before activating it.
+    /// Returns a description for an operator who considers activating the feature.
     #[must_use]
     pub const fn summary(self) -> &'static str {
         match self {
@@ -65,19 +64,19 @@ impl fmt::Display for Feature {
 pub struct Features(u64);
 
 impl Features {
-    /// What the first release knows.
+    /// The empty set, which matches the first release.
     pub const NONE: Self = Self(0);
 
-    /// Everything that this program knows.
+    /// Returns all features that this program supports.
     #[must_use]
     pub fn all() -> Self {
         Feature::ALL.into_iter().collect()
     }
 
-    /// Reads names from where every one of them matters.
+    /// Parses feature names, all of which must be known.
     ///
     /// # Errors
-    /// When this program does not know one.
+    /// When a name is unknown to this program.
     pub fn from_names<S: AsRef<str>>(
         names: impl IntoIterator<Item = S>,
     ) -> Result<Self, UnknownFeature> {
@@ -87,12 +86,12 @@ impl Features {
         names.into_iter().map(known).collect()
     }
 
-    /// Reads the names of a program that may know more than this one.
+    /// Parses feature names and skips unknown ones, which a newer program may report.
     pub fn known_of<S: AsRef<str>>(names: impl IntoIterator<Item = S>) -> Self {
         names.into_iter().filter_map(|name| Feature::named(name.as_ref())).collect()
     }
 
-    /// In the order of the list.
+    /// Iterates over the features in the order of `Feature::ALL`.
     pub fn iter(self) -> impl Iterator<Item = Feature> {
         Feature::ALL.into_iter().filter(move |feature| self.contains(*feature))
     }
@@ -103,31 +102,31 @@ impl Features {
         self.iter().map(|feature| feature.name().to_owned()).collect()
     }
 
-    /// Whether a feature is one of them.
+    /// Returns whether the set contains `feature`.
     #[must_use]
     pub const fn contains(self, feature: Feature) -> bool {
         self.0 & feature.bit() != 0
     }
 
-    /// Whether there is none.
+    /// Returns whether the set is empty.
     #[must_use]
     pub const fn is_empty(self) -> bool {
         self.0 == 0
     }
 
-    /// Those of either.
+    /// Returns the features in either set.
     #[must_use]
     pub const fn union(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }
 
-    /// Those of both.
+    /// Returns the features in both sets.
     #[must_use]
     pub const fn intersection(self, other: Self) -> Self {
         Self(self.0 & other.0)
     }
 
-    /// Those that the other one lacks.
+    /// Returns the features that are not in `other`.
     #[must_use]
     pub const fn without(self, other: Self) -> Self {
         Self(self.0 & !other.0)
@@ -140,7 +139,7 @@ impl FromIterator<Feature> for Features {
     }
 }
 
-/// Names with commas between them.
+/// Formats the names as a comma-separated list.
 impl fmt::Display for Features {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.names().join(", "))
@@ -153,7 +152,7 @@ impl fmt::Debug for Features {
     }
 }
 
-/// A feature of a later program.
+/// A feature from a newer release.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the feature {0:?} is not known to this program ({version})", version = env!("CARGO_PKG_VERSION"))]
 pub struct UnknownFeature(pub String);
@@ -166,7 +165,7 @@ pub struct UnknownFeature(pub String);
 pub struct InactiveFeature(pub Feature);
 
 impl Command {
-    /// What has to be active before a node writes this; `None`: every program knows it.
+    /// Returns the feature that must be active before a node writes this command, if any.
     #[must_use]
     pub const fn feature(&self) -> Option<Feature> {
         match self {
@@ -177,7 +176,7 @@ impl Command {
         }
     }
 
-    /// What a program has to know to apply this.
+    /// Returns the features that a program must support to apply this command.
     #[must_use]
     pub fn needs(&self) -> Features {
         match self {

@@ -1,5 +1,5 @@
-//! Fuzz targets: whatever stands in a committed entry or in a checkpoint's rows, it is refused or
-//! read, and never panics: every replica would fall over at the same entry.
+//! Fuzz targets: any bytes in a committed entry or a checkpoint row are parsed or refused without a
+//! panic. A panic would crash every replica at the same entry.
 
 use bolero::check;
 use bytes::Bytes;
@@ -10,7 +10,7 @@ use super::command::Command;
 use super::feature::Features;
 use super::shard::ShardState;
 
-/// The first byte of a command, one that is known and one that is not yet.
+/// The current format version and a future one.
 const VERSIONS: [u8; 2] = [1, 2];
 
 #[test]

@@ -1,5 +1,5 @@
-//! The step from a group's name to its slot: fixed for ever, because slots, not names, are placed
-//! on shards (S16). Never says which shard has a slot: the catalog does.
+//! Maps a group name to its slot. The mapping must never change, because shards are assigned slots,
+//! not names (S16). The catalog maps slots to shards.
 
 /// Slots of a cluster.
 pub const GROUP_SLOTS: u16 = 4_096;

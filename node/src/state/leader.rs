@@ -1,9 +1,9 @@
-//! Leaders of a shard as its log names them: the last one, and how many led before, which is the
-//! base of leader epochs (docs/protocol.md, "Leader epoch"). Never elects anybody.
+//! Tracks the leaders in a shard's log: the latest leader and the number of leaders, from which
+//! leader epochs derive (docs/protocol.md, "Leader epoch"). Takes no part in elections.
 
 use waymark_proto::ids::ReplicaId;
 
-/// A leadership: openraft may elect several leaders in one term, so it takes both to name one.
+/// Identifies a leader by term and replica, because openraft may elect several leaders in one term.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaderId {
     /// The Raft term.
@@ -15,7 +15,7 @@ pub struct LeaderId {
 /// The leaders that a shard has seen.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Leaders {
-    /// Of the last applied entry.
+    /// The leader of the last applied entry.
     pub(super) last: Option<LeaderId>,
     pub(super) seen: i64,
     pub(super) dirty: bool,

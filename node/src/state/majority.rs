@@ -1,10 +1,10 @@
-//! Majorities: more than half, so that any two have a member in common. Whoever counts nodes,
-//! replicas, disks or clocks asks here: of odd numbers a wrong rule is as good as the right one,
-//! and only of four does it lose something. Never knows who is counted.
+//! Majorities: more than half, so that any two intersect. All counts of nodes, replicas, disks or
+//! clocks use this module, because a wrong rule is easy to miss: it works for odd sizes and only
+//! fails for even ones, such as four. Never knows what is being counted.
 
 use crate::mutants;
 
-/// The fewest that are a majority.
+/// Returns the size of the smallest majority.
 #[must_use]
 pub fn least(of: usize) -> usize {
     if mutants::planted!("half-is-a-majority") {
@@ -13,14 +13,14 @@ pub fn least(of: usize) -> usize {
     of / 2 + 1
 }
 
-/// Whether so many are a majority.
+/// Returns whether `some` is a majority of `of`.
 #[must_use]
 pub fn is_majority(some: usize, of: usize) -> bool {
     some >= least(of)
 }
 
-/// Whether those that fit are a majority of each set: of voters there are two while a membership
-/// changes.
+/// Returns whether a majority of every set satisfies `fits`. There are two voter sets during a
+/// membership change.
 pub fn in_each<'a, S, T>(sets: &'a [S], fits: impl Fn(&T) -> bool) -> bool
 where
     &'a S: IntoIterator<Item = &'a T>,
@@ -36,8 +36,8 @@ where
     })
 }
 
-/// Asserts that a rule asks for a majority, whatever the number, and that it would be noticed if
-/// half were enough for it.
+/// Asserts that `rule` requires a majority at every size, and that the planted bug which accepts
+/// half is detected through it.
 #[cfg(test)]
 pub(crate) fn judge(rule: impl Fn(usize, usize) -> bool) {
     let sizes = || (1..=7).flat_map(|of| (0..=of).map(move |some| (some, of)));

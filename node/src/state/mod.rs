@@ -5,16 +5,16 @@
 //!
 //! | file | owns |
 //! |---|---|
-//! | `command`, `reply` | what goes in, what comes out |
+//! | `command`, `reply` | inputs and outputs |
 //! | `codec` | commands as bytes of a Raft entry |
 //! | `feature` | kinds of entries that not every program knows |
 //! | `shard` | the whole state, one line per command |
-//! | `leader` | who leads, and how many led before |
+//! | `leader` | the latest leader and the leader count |
 //! | `partition_table`, `partition`, `batch`, `producer` | offsets, stamps, segments, idempotence |
 //! | `groups`, `offsets` | consumer groups: members, hand-off, committed offsets and their history |
-//! | `retention_holds` | how far groups hold retention up |
+//! | `retention_holds` | the floors at which groups hold back retention |
 //! | `deleted` | topics that are gone, so that a late command does not bring them back |
-//! | `majority` | what a majority is, for all who count |
+//! | `majority` | the one definition of a majority |
 //! | `catalog`, `topic_config` | nodes, pools, topics and their configuration |
 //! | `group_slot` | group → slot |
 //! | `rows` | the state as rows of the tables, and back |

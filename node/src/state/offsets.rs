@@ -2,8 +2,7 @@
 //! offset against a partition: that partition lives in another shard (S16), and a lower offset is
 //! legal after a seek.
 //!
-//! Who may commit is decided before, by `groups`: it says which positions of a command the
-//! committer has no right to.
+//! `groups` authorizes a commit first, and passes in the items that the committer may not commit.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +20,7 @@ pub struct CommittedOffset {
     pub offset: i64,
     /// Leader epoch of the record before it.
     pub leader_epoch: Option<i32>,
-    /// The application's own words; `None` differs from empty.
+    /// Application metadata; `None` differs from empty.
     pub metadata: Option<String>,
     /// The leader's clock at the commit, Unix ms.
     pub commit_time_ms: i64,
@@ -31,12 +30,11 @@ pub struct CommittedOffset {
     pub fencing_epoch: Option<i64>,
     /// The member that committed last; empty: from outside the group.
     pub member: String,
-    /// The highest sequence of any commit in line, whoever made it, while the position is not
-    /// deleted.
+    /// The highest sequence of any committer's in-line commit. Kept until the offset is deleted.
     pub highest_seq: i64,
 }
 
-/// The committed offsets of all groups of a shard. A group without any is not in it.
+/// The committed offsets of all groups of a shard. Groups without offsets have no entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Offsets {
     pub(in crate::state) groups: BTreeMap<String, BTreeMap<TopicPartition, CommittedOffset>>,
@@ -45,12 +43,11 @@ pub struct Offsets {
 }
 
 impl Offsets {
-    /// Records a group's positions: each is judged against what was stored before the command, then
-    /// all that passed are written. Under `all_or_nothing` one refusal keeps all others out; a
-    /// superseded item is no refusal in that sense, because what it asks for has been overtaken,
-    /// not denied.
+    /// Commits offsets: checks each item against the state before the command, then writes those
+    /// that passed. With `all_or_nothing`, one refusal fails all items. A superseded item does not
+    /// count as a refusal, because it was overtaken by a newer commit, not denied.
     ///
-    /// `forbidden` are the items that the committer has no right to, by their place.
+    /// `forbidden` holds the items that the committer may not commit, keyed by their index.
     pub(super) fn commit(
         &mut self,
         command: CommitOffsets,
@@ -68,8 +65,8 @@ impl Offsets {
         if command.all_or_nothing && verdicts.iter().any(spoils) {
             verdicts
                 .iter_mut()
-                .filter(|it| it.is_ok())
-                .for_each(|it| *it = Err(Refusal::NotAttempted));
+                .filter(|verdict| verdict.is_ok())
+                .for_each(|verdict| *verdict = Err(Refusal::NotAttempted));
         }
         if verdicts.iter().any(Result::is_ok) {
             self.write(command, &verdicts);
@@ -79,12 +76,14 @@ impl Offsets {
 
     fn write(&mut self, command: CommitOffsets, verdicts: &[Result<(), Refusal>]) {
         let member = command.committer.name().to_owned();
-        // Who is not in line counts within itself: its numbers say nothing to others.
+        // Without `in_line`, sequences are local to the committer and do not constrain others.
         let in_line = matches!(command.committer, Committer::Outside { in_line: true, .. });
         let line_seq = if in_line { command.commit_seq } else { 0 };
         let dirty = self.dirty.entry(command.group.clone()).or_default();
         let group = self.groups.entry(command.group).or_default();
-        for (item, _) in command.items.into_iter().zip(verdicts).filter(|(_, it)| it.is_ok()) {
+        for (item, _) in
+            command.items.into_iter().zip(verdicts).filter(|(_, result)| result.is_ok())
+        {
             let at = item.at;
             if mutants::planted!("commit-dropped") && item.offset % 3 == 0 {
                 continue;
@@ -92,9 +91,10 @@ impl Offsets {
             let before = group.get(&at);
             // A commit without a sequence must not make an older one with a sequence count as the
             // newest again.
-            let seq_before = before.filter(|it| it.member == member).map_or(0, |it| it.commit_seq);
-            let fenced_before = before.and_then(|it| it.fencing_epoch);
-            let highest_before = before.map_or(0, |it| it.highest_seq);
+            let seq_before =
+                before.filter(|old| old.member == member).map_or(0, |old| old.commit_seq);
+            let fenced_before = before.and_then(|old| old.fencing_epoch);
+            let highest_before = before.map_or(0, |old| old.highest_seq);
             let now = CommittedOffset {
                 offset: item.offset,
                 leader_epoch: item.leader_epoch,
@@ -114,7 +114,7 @@ impl Offsets {
 
     /// The offset of one partition, if it was ever committed.
     pub(super) fn get(&self, group: &str, at: TopicPartition) -> Option<i64> {
-        self.groups.get(group)?.get(&at).map(|it| it.offset)
+        self.groups.get(group)?.get(&at).map(|stored| stored.offset)
     }
 
     /// Partitions that a group has committed.
@@ -122,8 +122,8 @@ impl Offsets {
         self.groups.get(group).into_iter().flat_map(BTreeMap::keys).copied().collect()
     }
 
-    /// Puts a position where an operator wants it; `None`: nothing is committed any more. Whose
-    /// commits were ordered before no longer counts, what was fenced stays fenced.
+    /// Sets an offset for an operator; `None` deletes it. Setting clears the last committer's
+    /// sequence but keeps the fencing epoch.
     pub(super) fn put(&mut self, group: &str, at: TopicPartition, to: Option<i64>, time_ms: i64) {
         let Some(offset) = to else {
             self.delete(group, &[at]);
@@ -136,15 +136,15 @@ impl Offsets {
             metadata: None,
             commit_time_ms: time_ms,
             commit_seq: 0,
-            fencing_epoch: stored.get(&at).and_then(|it| it.fencing_epoch),
+            fencing_epoch: stored.get(&at).and_then(|old| old.fencing_epoch),
             member: String::new(),
-            highest_seq: stored.get(&at).map_or(0, |it| it.highest_seq),
+            highest_seq: stored.get(&at).map_or(0, |old| old.highest_seq),
         };
         stored.insert(at, now);
         self.dirty.entry(group.to_owned()).or_default().insert(at);
     }
 
-    /// Forgets positions of a group, all of them when none is named. Returns how many there were.
+    /// Deletes a group's offsets, or all of them if `partitions` is empty. Returns the count.
     pub(super) fn delete(&mut self, group: &str, partitions: &[TopicPartition]) -> u64 {
         let Some(stored) = self.groups.get_mut(group) else { return 0 };
         let mut gone: BTreeSet<TopicPartition> = if partitions.is_empty() {
@@ -190,23 +190,24 @@ fn judge(
     if item.offset < 0 {
         return Err(Refusal::Invalid(format!("an offset must be at least 0, got {}", item.offset)));
     }
-    let fenced = stored.and_then(|it| it.fencing_epoch);
+    let fenced = stored.and_then(|old| old.fencing_epoch);
     if let (Some(actual), Some(given)) = (fenced, item.fencing_epoch)
         && given < actual
     {
         return Err(Refusal::Fenced { actual });
     }
     if let Some(actual) =
-        stored.map(|it| it.highest_seq).filter(|highest| is_behind(stored, command, *highest))
+        stored.map(|old| old.highest_seq).filter(|highest| is_behind(stored, command, *highest))
     {
         return Err(Refusal::SequenceBehind { actual });
     }
-    let newest_seq = stored.filter(|it| is_same_member(it, command)).map_or(0, |it| it.commit_seq);
+    let newest_seq =
+        stored.filter(|old| is_same_member(old, command)).map_or(0, |old| old.commit_seq);
     let ordered = command.commit_seq > 0;
     if ordered && command.commit_seq < newest_seq && !mutants::planted!("superseded-ignored") {
         return Err(Refusal::Superseded);
     }
-    let actual = stored.map(|it| it.offset);
+    let actual = stored.map(|old| old.offset);
     let is_repeat = ordered && command.commit_seq == newest_seq && actual == Some(item.offset);
     let is_repeat = is_repeat || mutants::planted!("condition-ignored");
     if item.expected_offset.is_some() && item.expected_offset != actual && !is_repeat {
@@ -215,19 +216,19 @@ fn judge(
     Ok(())
 }
 
-/// A commit in line is late, or of a clock that is behind, unless it is above everything that
-/// others have committed. Only its caller can tell which: it goes on above, and nobody does so for
-/// a repeat that was long on its way.
+/// Returns whether an in-line commit fails to exceed the sequences of other committers. Such a
+/// commit is either delayed or comes from a lagging clock, and only the caller knows which: it
+/// retries a live commit with a higher sequence, but never a delayed duplicate.
 fn is_behind(stored: Option<&CommittedOffset>, command: &CommitOffsets, highest: i64) -> bool {
     let in_line = matches!(command.committer, Committer::Outside { in_line: true, .. });
-    let of_another = stored.is_none_or(|it| !is_same_member(it, command));
+    let of_another = stored.is_none_or(|old| !is_same_member(old, command));
     let ordered = in_line && command.commit_seq > 0 && !mutants::planted!("late-repeat-commits");
     ordered && of_another && command.commit_seq <= highest
 }
 
-/// Sequences order the commits of one named member. Who commits without a name may be another
-/// process each time, whose sequence starts again: there the last arrival wins, or a restarted
-/// program could not commit at all.
+/// Returns whether the same named member made the stored commit; only then do sequences order them.
+/// An unnamed committer may be a restarted process whose sequence starts over, so its last arrival
+/// wins. Otherwise it could not commit at all.
 fn is_same_member(stored: &CommittedOffset, command: &CommitOffsets) -> bool {
     let name = command.committer.name();
     !name.is_empty() && name == stored.member
@@ -240,7 +241,7 @@ mod tests {
     use super::super::tests::arbitrary::without_bugs;
     use super::*;
 
-    /// Every item is the committer's.
+    /// No item is forbidden.
     const FREE: BTreeMap<usize, Refusal> = BTreeMap::new();
 
     fn at(partition: i32) -> TopicPartition {
@@ -267,7 +268,11 @@ mod tests {
     }
 
     fn stored(offsets: &Offsets, partition: i32) -> Option<i64> {
-        offsets.groups.get("g").and_then(|group| group.get(&at(partition))).map(|it| it.offset)
+        offsets
+            .groups
+            .get("g")
+            .and_then(|group| group.get(&at(partition)))
+            .map(|found| found.offset)
     }
 
     #[test]
@@ -309,8 +314,8 @@ mod tests {
         CommitOffsets { committer, ..by(None, commit_seq, vec![item(0, offset)]) }
     }
 
-    /// What is committed when a repeat of the first consumer's commit arrives after the second
-    /// one's.
+    /// Returns the committed offset after a duplicate of the first consumer's commit arrives behind
+    /// the second consumer's commit.
     fn after_a_late_repeat() -> Option<i64> {
         let mut offsets = Offsets::default();
         offsets.commit(in_line("m", 5, 50), &FREE);

@@ -1,5 +1,5 @@
-//! One partition: which offsets a batch gets, where a segment begins (S8), which leader epoch began
-//! where, and what producers appended. Never keeps a batch: bytes go to storage by an effect.
+//! The state of one partition: offset assignment, segment boundaries (S8), leader epoch history and
+//! producer state. Never keeps a batch: an effect passes the bytes to storage.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use super::producer::{Producer, RememberedBatch, SequenceVerdict, check, forward
 use super::reply::{Receipt, Refusal, StampedBatch};
 use super::retention_holds::Floor;
 
-/// Where a leader epoch began to append.
+/// The start offset of a leader epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EpochStart {
     /// The epoch.
@@ -24,7 +24,7 @@ pub struct EpochStart {
     pub start_offset: i64,
 }
 
-/// Where a leader epoch ended.
+/// The end offset of a leader epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EpochEnd {
     /// The greatest epoch with records that is not above the one asked for.
@@ -33,7 +33,7 @@ pub struct EpochEnd {
     pub end_offset: i64,
 }
 
-/// The segment that grows, as far as it decides where the next one begins.
+/// The state of the active segment, which determines when it rolls.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct OpenSegment {
     /// Its first offset.
@@ -42,7 +42,7 @@ pub struct OpenSegment {
     pub bytes: i64,
     /// Append time of its first batch, Unix ms.
     pub opened_ms: i64,
-    /// Its largest record timestamp: reported, decides nothing (S18).
+    /// Its largest record timestamp; informational only (S18).
     pub max_timestamp: i64,
 }
 
@@ -52,35 +52,35 @@ pub struct Partition {
     pub(in crate::state) settings: PartitionSettings,
     /// Only rises, and never above `next_offset`.
     pub(in crate::state) log_start: i64,
-    /// The offset after the last record; what is applied is committed, so this is the high
+    /// The offset after the last record. Only committed entries are applied, so this is the high
     /// watermark.
     pub(in crate::state) next_offset: i64,
     /// Leader epoch = leaders seen by the shard − this; fixed while the partition lives here.
     pub(in crate::state) epoch_base: i64,
     pub(in crate::state) segment: OpenSegment,
-    /// Epochs that appended something still held, oldest first, both fields rising.
+    /// Epochs with retained records, oldest first; both fields increase.
     pub(in crate::state) epochs: Vec<EpochStart>,
-    /// The largest record timestamp so far: reported, decides nothing (S18).
+    /// The largest record timestamp so far; informational only (S18).
     pub(in crate::state) max_timestamp: i64,
     pub(in crate::state) producers: BTreeMap<i64, Producer>,
-    /// Floors of groups that the settings name; one that never told is not in it.
+    /// Floors of the groups in `hold_groups`. A group that never reported a floor has no entry.
     pub(in crate::state) floors: BTreeMap<String, Floor>,
 }
 
-/// What readers may know of a partition.
+/// A read-only view of a partition.
 #[derive(Debug, Clone, Copy)]
 pub struct PartitionView<'a> {
     /// The first offset held.
     pub log_start: i64,
     /// The offset after the last record: the high watermark.
     pub next_offset: i64,
-    /// The epoch of the leader now.
+    /// The current leader epoch.
     pub leader_epoch: i32,
     /// The first offset that this epoch appended, or would append.
     pub epoch_start: i64,
     /// The largest record timestamp appended so far, Unix ms.
     pub max_timestamp: i64,
-    /// The least floor of the groups that hold retention up; `None`: none does.
+    /// The lowest floor of the groups that hold back retention; `None` if there are none.
     pub hold_floor: Option<i64>,
     /// Its settings.
     pub settings: &'a PartitionSettings,
@@ -99,7 +99,7 @@ pub(super) struct AppendAt {
 #[derive(Debug)]
 pub(super) struct Appended {
     pub(super) receipt: Receipt,
-    /// `None` for a repeat.
+    /// `None` for a duplicate.
     pub(super) stored: Option<StampedBatch>,
     pub(super) producer_id: Option<i64>,
 }
@@ -119,9 +119,9 @@ impl Partition {
         }
     }
 
-    /// Appends one batch, or says why not. A repeat is recognised before anything that may have
-    /// changed since the first attempt is checked: the size limit, and the condition that the first
-    /// attempt itself made untrue.
+    /// Appends one batch or refuses it. Duplicates are detected before the checks whose outcome may
+    /// have changed since the first attempt: the size limit, and the expected offset, which the
+    /// first attempt itself invalidated.
     pub(super) fn append(
         &mut self,
         item: &ProduceItem,
@@ -153,8 +153,8 @@ impl Partition {
         Ok(Appended { receipt, stored: Some(stored), producer_id })
     }
 
-    /// What an earlier attempt to append a batch was told, with the log start of now; `None` where
-    /// this is the first.
+    /// Returns the receipt of an earlier attempt to append this batch, with the current log start.
+    /// Returns `None` for a first attempt.
     pub(super) fn earlier_receipt(&self, batch: BatchSequence) -> Result<Option<Receipt>, Refusal> {
         let verdict = check(self.producers.get(&batch.producer_id), batch)?;
         let SequenceVerdict::Duplicate(original) = verdict else { return Ok(None) };
@@ -244,8 +244,8 @@ impl Partition {
         }
     }
 
-    /// Entry times of different leaders may run backwards, so that distance counts, not order: one
-    /// wrong clock must not keep a segment open for ever.
+    /// Returns whether the next batch starts a segment. Entry times may run backwards across
+    /// leaders, so age is an absolute difference: a wrong clock must not keep a segment open.
     fn rolls(&self, framed: i64, append_time_ms: i64) -> bool {
         let age = append_time_ms.abs_diff(self.segment.opened_ms);
         let oldest = u64::try_from(self.settings.segment_ms).unwrap_or(0);
@@ -254,8 +254,8 @@ impl Partition {
             || age >= oldest
     }
 
-    /// Raises the first offset held. When nothing is left, the next batch begins a segment, so that
-    /// storage may give back the last one too.
+    /// Raises the log start. If the partition becomes empty, the next batch starts a new segment,
+    /// so that storage can delete the last segment too.
     pub(super) fn advance_log_start(&mut self, to: i64) -> Result<i64, Refusal> {
         let (log_start, next_offset) = (self.log_start, self.next_offset);
         if to < 0 || to > next_offset {
@@ -290,7 +290,7 @@ impl Partition {
         }
     }
 
-    /// Where an epoch ended; `None` for one that has not begun.
+    /// Returns the end of an epoch, or `None` if the epoch has not begun.
     pub(super) fn epoch_end(&self, asked: i32, leaders_seen: i64) -> Option<EpochEnd> {
         if asked < 0 || asked > self.leader_epoch(leaders_seen) {
             return None;
@@ -387,7 +387,8 @@ mod tests {
         for leaders in [10, 10, 12, 13] {
             partition.append(&item(batch(None, 5, 61)), &at(0, leaders)).unwrap();
         }
-        let end = |asked| partition.epoch_end(asked, 15).map(|it| (it.leader_epoch, it.end_offset));
+        let end =
+            |asked| partition.epoch_end(asked, 15).map(|end| (end.leader_epoch, end.end_offset));
         assert_eq!(end(0), Some((0, 10)));
         assert_eq!(end(1), Some((0, 10)));
         assert_eq!(end(2), Some((2, 15)));
@@ -404,7 +405,10 @@ mod tests {
         }
         assert_eq!(partition.advance_log_start(7), Ok(7));
         assert_eq!(partition.advance_log_start(2), Ok(7));
-        assert_eq!(partition.epochs.iter().map(|it| it.leader_epoch).collect::<Vec<_>>(), [1, 2]);
+        assert_eq!(
+            partition.epochs.iter().map(|epoch| epoch.leader_epoch).collect::<Vec<_>>(),
+            [1, 2]
+        );
         let beyond = Refusal::OffsetOutOfRange { log_start: 7, next_offset: 15 };
         assert_eq!(partition.advance_log_start(16), Err(beyond));
         assert_eq!(partition.advance_log_start(15), Ok(15));

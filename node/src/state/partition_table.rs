@@ -39,8 +39,8 @@ impl Partitions {
         Ok(appended.receipt)
     }
 
-    /// A partition that is already here takes newer settings, so that one step serves creating and
-    /// altering.
+    /// Opens a partition. An already open partition adopts newer settings, so that one step handles
+    /// both creating and altering.
     pub(super) fn open(
         &mut self,
         at: TopicPartition,
@@ -98,7 +98,7 @@ impl Partitions {
         Ok(offset)
     }
 
-    /// Returns the partition's log start, which a reset wants to know.
+    /// Sets a group's floor. Returns the partition's log start, which a reset needs.
     pub(super) fn set_floor(&mut self, hold: &Hold, lower: bool) -> Result<i64, Refusal> {
         let partition = self.by_id.get_mut(&hold.at).ok_or(Refusal::NoPartition(hold.at))?;
         if partition.set_floor(hold, lower)? {

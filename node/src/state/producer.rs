@@ -1,25 +1,25 @@
-//! Idempotence: what one producer has appended to one partition, and the verdict on its next batch
-//! (docs/protocol.md, "Idempotence"). Never asks who a producer is: any higher epoch that starts at
-//! sequence 0 is taken.
+//! Idempotence: tracks one producer's appends to one partition and checks its next batch
+//! (docs/protocol.md, "Idempotence"). Never authenticates a producer: any higher epoch that starts
+//! at sequence 0 is accepted.
 //!
-//! Sequences count records, from 0 to 2³¹ − 1 and then from 0 again: a ring, on which "before" is
-//! only told within half of it.
+//! Sequences count records from 0 to 2³¹ − 1 and then wrap around. Order is only defined within
+//! half of that ring.
 
 use std::collections::VecDeque;
 
 use super::batch::BatchSequence;
 use super::reply::Refusal;
 
-/// Batches whose receipts are remembered per producer and partition: the most a client may have in
-/// flight. Kafka's number, told to clients.
+/// Number of receipts kept per producer and partition, which limits a client's in-flight batches.
+/// Matches Kafka, and is advertised to clients.
 pub const PRODUCER_WINDOW: usize = 5;
-/// Sequences of the ring.
+/// Size of the sequence space.
 const RING: i64 = 1 << 31;
-/// How far back a sequence counts as appended earlier: half of the ring, because farther back and
-/// ahead look the same.
+/// Maximum distance at which a sequence counts as already appended: half of the ring, beyond which
+/// older and newer sequences are indistinguishable.
 const KNOWN_RANGE: i64 = RING / 2;
 
-/// A batch that was appended, as its receipt needs it.
+/// The data needed to rebuild the receipt of an appended batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RememberedBatch {
     /// Sequence of its first record.
@@ -35,7 +35,7 @@ pub struct RememberedBatch {
 }
 
 impl RememberedBatch {
-    /// Its records.
+    /// Returns the number of records.
     #[must_use]
     pub fn record_count(&self) -> i32 {
         let count = backward(self.last_sequence, self.first_sequence) + 1;
@@ -43,29 +43,29 @@ impl RememberedBatch {
     }
 }
 
-/// What to do with a batch that is not refused.
+/// The verdict on an accepted batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SequenceVerdict {
-    /// It comes next.
+    /// The batch is next in sequence.
     Append,
-    /// It was appended by an earlier attempt.
+    /// An earlier attempt appended the batch.
     Duplicate(RememberedBatch),
 }
 
-/// What one producer appended to one partition.
+/// The state of one producer in one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Producer {
-    /// The newest epoch heard.
+    /// The newest epoch seen.
     pub(in crate::state) epoch: i16,
     /// The last batches of this epoch, oldest first; never empty, at most [`PRODUCER_WINDOW`].
     pub(in crate::state) batches: VecDeque<RememberedBatch>,
-    /// Append time of the last batch, Unix ms: what idle time counts from.
+    /// Append time of the last batch, Unix ms. Idle time is measured from here.
     pub(in crate::state) last_append_ms: i64,
-    /// Records appended under this epoch: tells a forgotten duplicate from a gap.
+    /// Records appended in this epoch, used to distinguish an evicted duplicate from a gap.
     pub(in crate::state) appended_in_epoch: i64,
 }
 
-/// The verdict on a batch, given what is known of its producer on the partition.
+/// Checks a batch's sequence against its producer's state in the partition.
 ///
 /// # Errors
 /// When the batch must not be appended: fenced, unknown, a gap, or a duplicate whose offset is
@@ -82,7 +82,7 @@ pub fn check(known: Option<&Producer>, batch: BatchSequence) -> Result<SequenceV
 }
 
 impl Producer {
-    /// The newest epoch heard.
+    /// Returns the newest epoch seen.
     #[must_use]
     pub fn epoch(&self) -> i16 {
         self.epoch
@@ -100,7 +100,7 @@ impl Producer {
         self.last_append_ms
     }
 
-    /// A producer after its first batch here.
+    /// Creates a producer's state from its first batch.
     #[must_use]
     pub(in crate::state) fn starting_with(epoch: i16, batch: RememberedBatch) -> Self {
         let mut batches = VecDeque::with_capacity(PRODUCER_WINDOW);
@@ -135,7 +135,7 @@ impl Producer {
         }
         let last = forward(batch.first, i64::from(batch.count) - 1);
         let same =
-            |it: &&RememberedBatch| it.first_sequence == batch.first && it.last_sequence == last;
+            |old: &&RememberedBatch| old.first_sequence == batch.first && old.last_sequence == last;
         if let Some(original) = self.batches.iter().find(same) {
             return Ok(SequenceVerdict::Duplicate(*original));
         }
@@ -145,7 +145,7 @@ impl Producer {
         Err(Refusal::OutOfOrderSequence { expected })
     }
 
-    /// Wholly before the oldest batch remembered, and wholly within what this epoch appended.
+    /// Returns whether a range lies entirely before the window and within this epoch's appends.
     fn is_older_than_window(&self, newest: i32, first: i32, last: i32) -> bool {
         let remembered: i64 =
             self.batches.iter().map(|batch| i64::from(batch.record_count())).sum();
@@ -162,7 +162,7 @@ pub fn forward(sequence: i32, steps: i64) -> i32 {
     i32::try_from(after).unwrap_or(i32::MAX)
 }
 
-/// Steps back from one sequence to an earlier one on the ring.
+/// Returns the distance on the ring from `later` back to `earlier`.
 fn backward(later: i32, earlier: i32) -> i64 {
     (i64::from(later) - i64::from(earlier)).rem_euclid(RING)
 }

@@ -1,5 +1,5 @@
-//! Replies of the state to commands, and effects that it asks the layers around it for. Never does
-//! any of it.
+//! The state's replies to commands, and the effects that it requests from other layers. Never
+//! performs an effect.
 
 use bytes::Bytes;
 use waymark_proto::ids::{ShardId, TopicId, TopicPartition};
@@ -13,11 +13,11 @@ pub enum Reply {
     Done,
     /// A verdict per batch, in order.
     Produced(Vec<Result<Receipt, Refusal>>),
-    /// A verdict per position, in order.
+    /// A verdict per offset, in order.
     Committed(Vec<Result<(), Refusal>>),
-    /// What became of a group.
+    /// The outcome of a group change.
     Group(Changed),
-    /// Committed offsets that were forgotten.
+    /// The number of committed offsets deleted.
     OffsetsDeleted(u64),
     /// The log start of each partition asked for, in order.
     LogStarts(Vec<Result<i64, Refusal>>),
@@ -30,25 +30,25 @@ pub enum Reply {
     },
     /// The shards of a pool.
     Pool(Vec<ShardId>),
-    /// The first id of a run.
+    /// An allocated range of producer ids.
     ProducerIds {
         /// First id.
         first: i64,
-        /// How many.
+        /// Number of ids.
         count: i32,
     },
-    /// The incarnation under which replicas come back.
+    /// The incarnation allocated to replacement replicas.
     Incarnation(u32),
     /// The command was refused as a whole.
     Refused(Refusal),
 }
 
-/// What an appended batch got.
+/// The receipt for an appended batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Receipt {
     /// Offset of its first record.
     pub base_offset: i64,
-    /// Its records.
+    /// Number of records.
     pub record_count: i32,
     /// The leader's clock at the first attempt.
     pub append_time_ms: i64,
@@ -60,7 +60,7 @@ pub struct Receipt {
     pub duplicate: bool,
 }
 
-/// Why a state says no. The broker turns it into a failure of the wire's closed list.
+/// The reason for a refusal. The broker maps it to one of the protocol's fixed failure codes.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The partition does not live in this shard.
@@ -87,10 +87,10 @@ pub enum Refusal {
     /// A number or a config value that is not legal.
     #[error("{0}")]
     Invalid(String),
-    /// The batch's base offset would be another one.
-    #[error("another offset was expected: {}", .actual.map_or("there is none".to_owned(), |it| format!("it is {it} now")))]
+    /// The expected base offset or committed offset does not match.
+    #[error("another offset was expected: {}", .actual.map_or("there is none".to_owned(), |offset| format!("it is {offset} now")))]
     ConditionFailed {
-        /// What it would be; for a committed offset what is stored, if any.
+        /// The base offset that the batch would get or, for a commit, the stored offset, if any.
         actual: Option<i64>,
     },
     /// A gap in a producer's sequence.
@@ -99,7 +99,7 @@ pub enum Refusal {
         /// The next sequence.
         expected: i32,
     },
-    /// Appended earlier, its offset forgotten.
+    /// The batch is a duplicate whose offset is no longer known.
     #[error("appended earlier, its offset is forgotten")]
     DuplicateSequence,
     /// A newer epoch of the producer has appended.
@@ -114,48 +114,48 @@ pub enum Refusal {
         /// The topic's limit.
         limit: i32,
     },
-    /// An entry that is not a record batch: the broker must have refused it.
+    /// The item is not a record batch; the broker should have refused it.
     #[error("not a record batch")]
     BadBatch,
     /// A later commit of this member is stored.
     #[error("a later commit is stored")]
     Superseded,
-    /// A commit in line is not above one of another committer: late on its way, or of a clock that
-    /// is behind.
+    /// An in-line commit's sequence does not exceed another committer's. The commit was delayed, or
+    /// its sender's clock lags.
     #[error("a commit of another committer has the sequence {actual}")]
     SequenceBehind {
-        /// What it has to be above.
+        /// The sequence to exceed.
         actual: i64,
     },
     /// The committer's fencing epoch is older than the stored one.
     #[error("fenced by epoch {actual}")]
     Fenced {
-        /// The stored one.
+        /// The stored fencing epoch.
         actual: i64,
     },
     /// The group does not exist.
     #[error("the group does not exist")]
     NoGroup,
-    /// The group's positions were moved since the caller looked at it.
+    /// The group's offsets were reset after the generation that the caller observed.
     #[error("the group's offsets were moved in generation {generation}")]
     MovedSince {
-        /// Which the last move began.
+        /// The generation that the last reset started.
         generation: i32,
     },
     /// The group has members.
     #[error("the group has members")]
     GroupNotEmpty,
-    /// The group has as many members as it may.
+    /// The group has reached its member limit.
     #[error("a group has at most {limit} members")]
     GroupFull {
-        /// How many.
+        /// The maximum number of members.
         limit: usize,
     },
     /// Not a member of the group (any more).
     #[error("not a member of the group")]
     UnknownMember,
-    /// The member does not hold the partition, or got it again since: it was moved away, or its
-    /// position was reset.
+    /// The member does not hold the partition under this generation: the partition was reassigned,
+    /// or its offset was reset.
     #[error("partition {0} is not held under this generation")]
     NotOwner(TopicPartition),
     /// Another process is connected under the instance.
@@ -178,12 +178,12 @@ pub enum Refusal {
         /// The offset after the last record.
         next_offset: i64,
     },
-    /// The cluster is already bootstrapped, or a shard-0 command came elsewhere.
+    /// The cluster is already bootstrapped, or a catalog command reached a shard other than 0.
     #[error("not legal here: {0}")]
     Misplaced(&'static str),
 }
 
-/// What the layers around the state must do because an entry was applied; in order.
+/// An action that other layers must perform, in order, after an entry is applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
     /// Bytes for a partition's segments.
@@ -195,19 +195,19 @@ pub enum Effect {
         /// Its first offset.
         offset: i64,
     },
-    /// A partition began to live here.
+    /// A partition was opened in this shard.
     Opened(TopicPartition),
-    /// A partition lives here no more: its files may go after the next checkpoint (S7).
+    /// A partition was closed. Its files may be deleted after the next checkpoint (S7).
     Closed(TopicPartition),
     /// A group changed in a way that its members must know of.
     GroupChanged(String),
-    /// The catalog changed: wake who watches it.
+    /// The catalog changed: wake its watchers.
     CatalogChanged,
     /// Another leader's first entry was applied: leader epochs rose.
     LeaderChanged,
 }
 
-/// A batch with its place, ready to be framed into a segment (S8).
+/// A batch with its offsets assigned, ready to be framed into a segment (S8).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StampedBatch {
     /// The partition.
@@ -230,12 +230,12 @@ pub struct StampedBatch {
     pub stamp: [u8; 21],
     /// The batch from byte 21 on, a slice of the Raft entry.
     pub body: Bytes,
-    /// Where the body begins in the entry's payload; `None`: it is no part of one.
+    /// Position of the body in the entry's payload; `None` if it is not a slice of a payload.
     pub payload_at: Option<u32>,
 }
 
 impl StampedBatch {
-    /// Notes where the body stands in the payload of its entry, of which it is a slice.
+    /// Records the position of the body within `payload`, of which it is a slice.
     pub(super) fn find_in(&mut self, payload: &Bytes) {
         let at = (self.body.as_ptr() as usize).checked_sub(payload.as_ptr() as usize);
         let inside = at.filter(|at| at + self.body.len() <= payload.len());

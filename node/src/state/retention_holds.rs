@@ -1,7 +1,7 @@
-//! The floors below which groups have committed all of a partition as read (S20): retention leaves
-//! the rest to the groups that the topic names. A floor only rises, unless a reset lowers it first,
-//! so that a delay only keeps too much. Never decides what goes: the leader does, and says which
-//! floor it saw.
+//! Retention floors: the offsets below which groups have committed a partition (S20). Retention
+//! keeps later records for the groups that the topic names. A floor only rises, unless a reset
+//! lowers it first, so a delayed update can only retain too much. Never decides what to delete: the
+//! leader does, and includes the floor that it saw in its command.
 
 use waymark_proto::ids::TopicPartition;
 
@@ -17,16 +17,16 @@ pub struct Hold {
     pub at: TopicPartition,
     /// The first offset that the group has not committed as read.
     pub floor: i64,
-    /// The term in which the teller coordinates the group: who was deposed must not raise what its
+    /// The term of the reporting coordinator. A deposed coordinator must not raise a floor that its
     /// successor has lowered.
     pub term: u64,
 }
 
-/// Up to where a group has committed, as far as a partition was told.
+/// A group's committed offset, as last reported to the partition.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(in crate::state) struct Floor {
     pub(in crate::state) offset: i64,
-    /// The newest coordinator's term that spoke for the group here; never falls.
+    /// The highest coordinator term that has reported for the group; never decreases.
     pub(in crate::state) term: u64,
 }
 
@@ -36,11 +36,11 @@ impl Partition {
     pub(super) fn set_floor(&mut self, hold: &Hold, lower: bool) -> Result<bool, Refusal> {
         if !self.settings.hold_groups.contains(&hold.group) {
             let why = format!("retention does not wait for group {:?} here", hold.group);
-            // Nothing stands in the way of a reset; a floor that is not kept must be sent again.
+            // Lowering succeeds, so a reset can proceed. Raising fails, so the sender retries.
             return if lower { Ok(false) } else { Err(Refusal::Invalid(why)) };
         }
-        // A place beyond the end holds what is appended from now on. Without a floor all is held:
-        // nothing is lower.
+        // A floor beyond the end is clamped, so it holds all future appends. A missing floor counts
+        // as 0 and holds everything.
         let reported = hold.floor.clamp(0, self.next_offset);
         let now = self.floors.get(&hold.group).copied().unwrap_or_default();
         if hold.term < now.term && !crate::mutants::planted!("deposed-raises-floor") {
@@ -55,21 +55,20 @@ impl Partition {
         Ok(true)
     }
 
-    /// The least floor of the groups that the settings name: where what retention leaves alone
-    /// begins. A group that never told holds all. `None`: no group holds anything.
+    /// Returns the lowest floor of the configured groups, from which retention keeps all records. A
+    /// group that never reported holds everything. Returns `None` if no group is configured.
     pub(super) fn hold_floor(&self) -> Option<i64> {
-        let floor = |group: &String| self.floors.get(group).map_or(0, |it| it.offset);
+        let floor = |group: &String| self.floors.get(group).map_or(0, |floor| floor.offset);
         let least = self.settings.hold_groups.iter().map(floor).min()?;
         Some(least.max(self.log_start))
     }
 
-    /// Whether no floor is below the one that retention saw; without one seen, nothing depends on
-    /// it.
+    /// Returns whether no floor is below the floor that retention saw. Always true for `None`.
     pub(super) fn still_held_from(&self, floor_seen: Option<i64>) -> bool {
         floor_seen.is_none_or(|seen| self.hold_floor().is_none_or(|floor| floor >= seen))
     }
 
-    /// Groups that are no longer named hold nothing, and begin anew should they be named again.
+    /// Drops the floors of groups that are no longer configured. They start over if added again.
     pub(super) fn drop_floors(&mut self) {
         let named = &self.settings.hold_groups;
         self.floors.retain(|group, _| named.contains(group));

@@ -1,6 +1,5 @@
-//! The whole state of one shard and the one way to change it: an entry, applied. One line per
-//! command; what a command means stands with the part that it changes. Never fails: whatever an
-//! entry holds gets a verdict (S17).
+//! The complete state of one shard, which changes only by applying entries. Dispatches each command
+//! to the module that owns the affected state. Never fails: any entry content gets a verdict (S17).
 
 use bytes::Bytes;
 use waymark_proto::ids::{PartitionId, ReplicaId, ShardId, TopicPartition};
@@ -19,7 +18,7 @@ use super::producer::Producer;
 use super::reply::{Effect, Refusal, Reply};
 use crate::mutants;
 
-/// Where an entry stands in the shard's Raft log.
+/// The position of an entry in the shard's Raft log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EntryAt {
     /// Raft index.
@@ -45,14 +44,14 @@ pub struct AppliedOutcome {
     pub effects: Vec<Effect>,
 }
 
-/// An entry of which this program does not know what it does. Other replicas do, so one that
-/// counted it as applied would differ from them for ever.
+/// An entry that this program cannot interpret. Other replicas can, so a replica that skipped it
+/// would diverge permanently.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a later program wrote the entry at index {index}: {reason}")]
 pub struct LaterEntry {
-    /// Where it stands.
+    /// The entry's Raft index.
     pub index: u64,
-    /// What is not known.
+    /// The unknown format, kind or feature.
     pub reason: DecodeError,
 }
 
@@ -64,7 +63,7 @@ pub struct ShardState {
     pub(super) partitions: Partitions,
     pub(super) groups: Groups,
     pub(super) deleted: Deleted,
-    /// Shard 0 has one, and no other.
+    /// Present only on shard 0.
     pub(super) catalog: Option<Catalog>,
 }
 
@@ -89,8 +88,8 @@ impl ShardState {
         AppliedOutcome { reply, effects }
     }
 
-    /// Applies the bytes of a command, as a program that knows these features. Bytes that are no
-    /// command are refused, and count as applied like any entry.
+    /// Decodes and applies a command, as a program that supports the `known` features. Malformed
+    /// bytes are refused, and their entry still counts as applied.
     ///
     /// # Errors
     /// When a later program wrote the entry: nothing has changed, and nothing after it may be
@@ -129,7 +128,7 @@ impl ShardState {
         }
     }
 
-    /// A blank or membership entry: only counts leaders.
+    /// Applies a blank or membership entry, which only updates the leader count.
     pub fn observe(&mut self, at: EntryAt) -> AppliedOutcome {
         AppliedOutcome { reply: Reply::Done, effects: self.count_leader(at) }
     }
@@ -148,7 +147,7 @@ impl ShardState {
     fn change(&mut self, at: EntryAt, command: Command, effects: &mut Vec<Effect>) -> Reply {
         match command {
             Command::Produce(produce) => self.produce(at, &produce, effects),
-            // The topic was deleted while the command was on its way.
+            // The topic was deleted while the command was in flight.
             Command::OpenPartitions { topic, .. }
                 if self.deleted.contains(topic) && !mutants::planted!("late-open-reopens") =>
             {
@@ -219,7 +218,7 @@ impl ShardState {
         mut entry: GroupEntry,
         effects: &mut Vec<Effect>,
     ) -> Reply {
-        // Proposed where the deletion was not known yet: nobody would ever take them away again.
+        // Drop topics whose deletion raced with the proposal: nothing would remove them later.
         if !mutants::planted!("deleted-topic-comes-back") {
             entry.change.forget_topics(|topic| self.deleted.contains(topic));
         }
@@ -265,9 +264,9 @@ impl ShardState {
     }
 }
 
-/// What readers may know.
+/// Read-only queries.
 impl ShardState {
-    /// Which shard this is.
+    /// Returns the shard's id.
     #[must_use]
     pub fn shard(&self) -> ShardId {
         self.shard
@@ -291,8 +290,8 @@ impl ShardState {
         self.partitions.by_id.iter().map(move |(at, partition)| (*at, partition.view(seen)))
     }
 
-    /// Where a leader epoch of a partition ended; `None` for an epoch that has not begun, or no
-    /// such partition.
+    /// Returns the end of a partition's leader epoch, or `None` if the epoch has not begun or the
+    /// partition does not exist.
     #[must_use]
     pub fn epoch_end_offset(&self, at: TopicPartition, leader_epoch: i32) -> Option<EpochEnd> {
         self.partitions.by_id.get(&at)?.epoch_end(leader_epoch, self.leaders.seen)

@@ -1,7 +1,6 @@
-//! The configuration of topics: Kafka's keys and two of our own (`retention.hold.…`, which no Kafka
-//! client knows), their defaults and ranges, and what a partition needs of them. A key that is not
-//! supported is an error that says so, never ignored: a setting that does nothing is worse than
-//! none.
+//! Topic configuration: Kafka's keys and two of our own (`retention.hold.…`, unknown to Kafka
+//! clients), their defaults and ranges, and the derived partition settings. An unsupported key is
+//! an error, never ignored: a setting that does nothing is worse than none.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -17,28 +16,28 @@ use super::majority;
 pub struct TopicKey {
     /// Kafka's name, or our own where Kafka has none.
     pub name: &'static str,
-    /// What kind of value it takes.
+    /// The type of its value.
     pub kind: ValueKind,
     /// Its unit; empty when it has none.
     pub unit: &'static str,
     /// The value when none is set.
     pub default: &'static str,
-    /// What is legal, in words.
+    /// A description of the valid values.
     pub range: &'static str,
-    /// What it does.
+    /// A description of its effect.
     pub doc: &'static str,
 }
 
-/// What kind of value a key takes, in Kafka's terms.
+/// The type of a key's value, in Kafka's terms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ValueKind {
     /// A 32-bit number.
     Int,
     /// A 64-bit number.
     Long,
-    /// A word.
+    /// A string.
     String,
-    /// Words with commas between.
+    /// A comma-separated list.
     List,
 }
 
@@ -51,7 +50,7 @@ pub enum TopicConfigError {
         /// The key.
         key: String,
     },
-    /// Nobody knows the key.
+    /// Neither Kafka nor this cluster knows the key.
     #[error("topic config {key:?} does not exist; the keys are {}", supported())]
     Unknown {
         /// The key.
@@ -62,19 +61,19 @@ pub enum TopicConfigError {
     BadValue {
         /// The key.
         key: &'static str,
-        /// What is legal.
+        /// The valid values.
         legal: String,
-        /// What was given.
+        /// The rejected value.
         value: String,
     },
 }
 
-/// Each one is asked at every look of retention.
+/// Bounded because every retention pass checks each group.
 const MAX_HOLD_GROUPS: usize = 32;
 /// The longest id that a group may have.
 const MAX_GROUP_ID: usize = 1024;
 const MIB: i64 = 1 << 20;
-/// Small enough to watch retention at work, large enough that files do not swarm.
+/// Small enough to observe retention, large enough to limit the number of files.
 const MIN_SEGMENT_BYTES: i64 = 64 << 10;
 /// Kafka's largest segment: its offsets in a file are 31 bits.
 const MAX_SEGMENT_BYTES: i64 = i32::MAX as i64;
@@ -294,9 +293,9 @@ impl TopicConfig {
         Ok(())
     }
 
-    /// Whether a topic of this replication factor can keep the configuration. An acknowledged
-    /// record is on a majority of the replicas, so a smaller `min.insync.replicas` always holds,
-    /// and a larger one would be a promise not kept.
+    /// Checks that this replication factor can honour the configuration. An acknowledged record is
+    /// on a majority of the replicas, so a smaller `min.insync.replicas` always holds, and a larger
+    /// one cannot be guaranteed.
     ///
     /// # Errors
     /// When `min.insync.replicas` is above the majority.
@@ -312,7 +311,7 @@ impl TopicConfig {
         })
     }
 
-    /// What the partitions of the topic need, at this version of the topic.
+    /// Returns the partition settings for this version of the topic.
     #[must_use]
     pub fn settings(&self, version: u64) -> PartitionSettings {
         PartitionSettings {
@@ -330,7 +329,7 @@ impl TopicConfig {
 }
 
 fn find(key: &str) -> Result<&'static TopicKey, TopicConfigError> {
-    if let Some(found) = TOPIC_KEYS.iter().find(|it| it.name == key) {
+    if let Some(found) = TOPIC_KEYS.iter().find(|known| known.name == key) {
         return Ok(found);
     }
     let key = key.to_owned();
@@ -355,7 +354,7 @@ fn bad(key: &'static TopicKey, value: &str) -> TopicConfigError {
 }
 
 fn word(key: &'static TopicKey, value: &str, legal: &[&str]) -> Result<usize, TopicConfigError> {
-    legal.iter().position(|it| *it == value.trim()).ok_or_else(|| bad(key, value))
+    legal.iter().position(|word| *word == value.trim()).ok_or_else(|| bad(key, value))
 }
 
 fn number<T: FromStr + PartialOrd>(
@@ -367,16 +366,16 @@ fn number<T: FromStr + PartialOrd>(
     number.ok_or_else(|| bad(key, value))
 }
 
-/// A number of which −1 says "no limit".
+/// Parses a limit, where −1 means "no limit".
 fn limit(key: &'static TopicKey, value: &str) -> Result<Option<i64>, TopicConfigError> {
     number(key, value, -1..=i64::MAX).map(|number| (number >= 0).then_some(number))
 }
 
-/// Ids of groups, sorted, each once. One with a comma in it cannot be named.
+/// Parses group ids, sorted and deduplicated. An id that contains a comma cannot be listed.
 fn groups(key: &'static TopicKey, value: &str) -> Result<Vec<String>, TopicConfigError> {
     let words = value.split(',').map(str::trim).filter(|word| !word.is_empty());
     let groups: BTreeSet<&str> = words.collect();
-    if groups.len() > MAX_HOLD_GROUPS || groups.iter().any(|it| it.len() > MAX_GROUP_ID) {
+    if groups.len() > MAX_HOLD_GROUPS || groups.iter().any(|group| group.len() > MAX_GROUP_ID) {
         return Err(bad(key, value));
     }
     Ok(groups.into_iter().map(str::to_owned).collect())

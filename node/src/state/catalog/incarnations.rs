@@ -1,7 +1,7 @@
-//! Gives out replica ids (S10), and keeps which incarnation of each replica counts. A replica that
-//! lost what it voted or acknowledged is *swapped*: both ids stand here until the shard's own
-//! members have the new one instead of the old. Never changes the members of a shard: its leader
-//! does (`consensus`).
+//! Allocates replica ids (S10) and tracks the current incarnation of each replica. A replica that
+//! lost its vote or acknowledged entries is *swapped*: both ids are kept here until the new one has
+//! replaced the old one in the shard's membership. Never changes that membership: the shard's
+//! leader does (`consensus`).
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use crate::state::reply::{Refusal, Reply};
 pub struct Swap {
     /// The incarnation that was, or still is, a voter.
     pub old: u32,
-    /// The one that comes instead.
+    /// The incarnation that replaces it.
     pub new: u32,
 }
 
@@ -26,13 +26,14 @@ pub struct Swap {
 pub struct Incarnations {
     /// The greatest ever given to any replica of the node; only rises.
     pub(in crate::state) greatest: u32,
-    /// What its newest disk began with: older ids were on disks that are gone.
+    /// The first incarnation on the node's current disk. Older incarnations were on lost disks.
     pub(in crate::state) disk: u32,
     /// The journal on that disk; 0 before a disk was lost.
     pub(in crate::state) journal: u64,
-    /// Of its replica of shard 0, which no [`ShardEntry`](crate::state::command::ShardEntry) names.
+    /// The incarnation of the node's replica of shard 0, which no
+    /// [`ShardEntry`](crate::state::command::ShardEntry) names.
     pub(in crate::state) catalog: u32,
-    /// By shard.
+    /// Pending swaps by shard.
     pub(in crate::state) swaps: BTreeMap<ShardId, Swap>,
 }
 
@@ -49,8 +50,8 @@ impl Catalog {
         }
         let new = self.allot(node)?;
         let held = self.shards.values().flat_map(|entry| {
-            let here = entry.replicas.iter().filter(|it| it.node == node);
-            here.map(|it| (entry.shard, it.incarnation))
+            let here = entry.replicas.iter().filter(|replica| replica.node == node);
+            here.map(|replica| (entry.shard, replica.incarnation))
         });
         let mut held: BTreeMap<ShardId, u32> = held.collect();
         let known = self.incarnations.entry(node).or_default();
@@ -84,8 +85,7 @@ impl Catalog {
         }
         let new = self.allot(node)?;
         let swaps = &mut self.incarnations.entry(node).or_default().swaps;
-        // One that is itself replaced before it took its place leaves the voter that it would have
-        // replaced.
+        // If an unfinished replacement is itself replaced, `old` remains the original voter.
         let voter = swaps.get(&shard).map_or(old.incarnation, |swap| swap.old);
         swaps.insert(shard, Swap { old: voter, new });
         self.note_swap(node);
@@ -100,7 +100,7 @@ impl Catalog {
         let Some(known) = self.incarnations.get_mut(&replica.node) else {
             return Ok(Reply::Done);
         };
-        // The news of a swap that was overtaken by another one says nothing about that one.
+        // Ignore the completion of a swap that a newer swap has superseded.
         if known.swaps.get(&shard).is_none_or(|swap| swap.new != replica.incarnation) {
             return Ok(Reply::Done);
         }
@@ -108,7 +108,7 @@ impl Catalog {
         if shard == ShardId::CATALOG {
             known.catalog = replica.incarnation;
         } else if let Some(entry) = self.shards.get_mut(&shard) {
-            for here in entry.replicas.iter_mut().filter(|it| it.node == replica.node) {
+            for here in entry.replicas.iter_mut().filter(|id| id.node == replica.node) {
                 *here = replica;
             }
             self.dirty.shards.insert(shard);
@@ -117,10 +117,10 @@ impl Catalog {
         Ok(Reply::Done)
     }
 
-    /// An incarnation that no replica of the node ever had.
+    /// Allocates an incarnation that no replica of the node has ever had.
     fn allot(&mut self, node: NodeId) -> Result<u32, Refusal> {
         let held = self.shards.values().flat_map(|entry| &entry.replicas);
-        let held = held.filter(|it| it.node == node).map(|it| it.incarnation).max();
+        let held = held.filter(|id| id.node == node).map(|id| id.incarnation).max();
         let known = self.incarnations.get(&node).map_or(0, |known| known.greatest);
         let next = known.max(held.unwrap_or(0)).checked_add(1);
         let next =
@@ -135,16 +135,16 @@ impl Catalog {
     }
 }
 
-/// What readers may know.
+/// Read-only queries.
 impl Catalog {
-    /// What the newest disk of a node began with; 0 for the first one.
+    /// Returns the first incarnation on a node's current disk; 0 for its original disk.
     #[must_use]
     pub fn disk_of(&self, node: NodeId) -> u32 {
         self.incarnations.get(&node).map_or(0, |known| known.disk)
     }
 
-    /// The replica of a shard that runs on a node: the new one, while it is being replaced. Shard 0
-    /// is on every node.
+    /// Returns a node's replica of a shard, which is the new replica during a swap. Shard 0 is on
+    /// every node.
     #[must_use]
     pub fn replica_on(&self, shard: ShardId, node: NodeId) -> Option<ReplicaId> {
         let known = self.incarnations.get(&node);
@@ -152,25 +152,25 @@ impl Catalog {
             self.nodes.get(&node).map(|_| known.map_or(0, |known| known.catalog))
         } else {
             let entry = self.shards.get(&shard)?;
-            entry.replicas.iter().find(|it| it.node == node).map(|it| it.incarnation)
+            entry.replicas.iter().find(|id| id.node == node).map(|id| id.incarnation)
         };
         let swap = known.and_then(|known| known.swaps.get(&shard));
         let incarnation = swap.map_or(settled?, |swap| swap.new);
         Some(ReplicaId { node, incarnation })
     }
 
-    /// Whether the replicas of a shard that are not being replaced, on nodes that `run`, are a
-    /// majority without the one on this node. A swap needs the votes of one, so to take such a
-    /// replica away by oneself would stop the shard.
+    /// Returns whether a shard keeps a majority without its replica on `node`, counting only
+    /// replicas that are not being replaced and whose nodes satisfy `run`. A swap needs a majority,
+    /// so automatically removing an indispensable replica would stall the shard.
     #[must_use]
     pub fn can_spare(&self, shard: ShardId, node: NodeId, run: impl Fn(NodeId) -> bool) -> bool {
         let holders: Vec<NodeId> = if shard == ShardId::CATALOG {
             self.nodes.keys().copied().collect()
         } else {
             let entry = self.shards.get(&shard);
-            entry.map_or(Vec::new(), |it| it.replicas.iter().map(|it| it.node).collect())
+            entry.map_or(Vec::new(), |entry| entry.replicas.iter().map(|id| id.node).collect())
         };
-        let sound = |it: &&NodeId| **it != node && run(**it) && self.swap(shard, **it).is_none();
+        let sound = |id: &&NodeId| **id != node && run(**id) && self.swap(shard, **id).is_none();
         majority::is_majority(holders.iter().filter(sound).count(), holders.len())
             || mutants::planted!("replaces-the-majority")
     }

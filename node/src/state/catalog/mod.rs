@@ -1,6 +1,6 @@
-//! The catalog: nodes, shards, pools, group slots, topics and producer ids. Lives on shard 0 alone,
-//! in the place of `ZooKeeper`. Never reaches into another shard: what a shard must know, shard 0's
-//! leader proposes there (`steps`), and repeats until it is done (S16).
+//! The catalog: nodes, shards, pools, group slots, topics and producer ids. Exists only on shard 0
+//! and plays the role of `ZooKeeper`. Never accesses another shard: shard 0's leader proposes the
+//! necessary commands there (`steps`) and retries until they are committed (S16).
 //!
 //! Shard 0 itself is not among the shards listed here: it is initialized before there is a catalog
 //! (S12).
@@ -34,7 +34,7 @@ const PRODUCER_SALT_BITS: u32 = 23;
 pub struct Catalog {
     pub(in crate::state) bootstrap: Option<Bootstrap>,
     pub(in crate::state) nodes: BTreeMap<NodeId, NodeEntry>,
-    /// Whose entries nodes may write; only grows.
+    /// Active features, whose entries nodes may write; only grows.
     pub(in crate::state) features: Features,
     /// The counter part of the next producer id; only rises.
     pub(in crate::state) next_producer: i64,
@@ -44,12 +44,12 @@ pub struct Catalog {
     /// Slot s is served by `slot_shards[s % len]`.
     pub(in crate::state) slot_shards: Vec<ShardId>,
     pub(in crate::state) shards: BTreeMap<ShardId, ShardEntry>,
-    /// Of nodes that ever lost a replica.
+    /// Incarnations of the nodes that have ever lost a replica.
     pub(in crate::state) incarnations: BTreeMap<NodeId, Incarnations>,
     /// By replication factor; which shards a pool has follows from `shards`.
     pub(in crate::state) pools: BTreeMap<u32, Pool>,
     pub(in crate::state) topics: BTreeMap<TopicId, TopicEntry>,
-    /// Follows from `topics`: all but those being deleted, whose names are free again.
+    /// Name index derived from `topics`. Omits topics being deleted, whose names are free again.
     pub(in crate::state) names: BTreeMap<String, TopicId>,
     pub(in crate::state) dirty: CatalogDirty,
 }
@@ -167,8 +167,8 @@ impl Catalog {
         Reply::Done
     }
 
-    /// Runs are whole and never used again, also those that a node did not use up. They are no
-    /// metadata, so that the version that watchers see stays.
+    /// Allocates a contiguous range of ids. A range is never reused, even if the node did not
+    /// exhaust it. Ranges are not metadata, so the version that watchers see is unchanged.
     fn allocate_producer_ids(
         &mut self,
         bootstrap: Bootstrap,
@@ -187,14 +187,14 @@ impl Catalog {
         Ok(Reply::ProducerIds { first, count })
     }
 
-    /// Every change that metadata shows raises its version.
+    /// Increments the metadata version. Called for every change that is visible in metadata.
     fn note_change(&mut self) {
         self.metadata_version += 1;
         self.dirty.root = true;
     }
 }
 
-/// What readers may know.
+/// Read-only queries.
 impl Catalog {
     /// The cluster; `None` until it is bootstrapped.
     #[must_use]
@@ -202,7 +202,7 @@ impl Catalog {
         self.bootstrap.map(|bootstrap| bootstrap.cluster)
     }
 
-    /// Raised on each change that metadata shows.
+    /// Returns the version, which increases with each change that is visible in metadata.
     #[must_use]
     pub fn metadata_version(&self) -> u64 {
         self.metadata_version
@@ -272,7 +272,7 @@ impl Catalog {
         self.topics_from("")
     }
 
-    /// As [`Catalog::topics`], from this name on: what a page begins with.
+    /// Like [`Catalog::topics`], but starts at `name`, for pagination.
     pub fn topics_from(&self, name: &str) -> impl Iterator<Item = &TopicEntry> {
         self.names.range(name.to_owned()..).filter_map(|(_, id)| self.topics.get(id))
     }

@@ -14,13 +14,13 @@ use crate::state::reply::{Refusal, Reply};
 pub struct Pool {
     /// In the order of their ids; never empty.
     pub shards: Vec<ShardId>,
-    /// Which of them gets the next partition: topics go on where the last one ended, so that many
-    /// small topics spread as evenly as a large one.
+    /// Index of the shard that gets the next partition. The rotation continues across topics, so
+    /// many small topics spread as evenly as one large topic.
     pub(in crate::state) next: usize,
 }
 
 impl Pool {
-    /// A pool of these shards that goes on at one of them.
+    /// Creates a pool whose rotation continues at index `next`.
     pub(in crate::state) fn new(shards: Vec<ShardId>, next: usize) -> Self {
         Self { shards, next }
     }
@@ -58,7 +58,7 @@ impl Catalog {
         self.next_shard = next_shard;
         for (shard, (mut replicas, initializer)) in ids.iter().zip(shards) {
             for replica in &mut replicas {
-                // Older ones are of a disk that is lost, and never run again.
+                // Older incarnations were on a lost disk and never run again.
                 replica.incarnation = replica.incarnation.max(self.disk_of(replica.node));
             }
             let entry = ShardEntry {
@@ -111,8 +111,8 @@ impl Catalog {
         Ok(Reply::Done)
     }
 
-    /// No metadata shows it, so that the version that watchers see stays. Until a shard is
-    /// initialized, one node alone may do that (S12): that node must not change.
+    /// Sets the preferred leader. This is not metadata, so the version that watchers see is
+    /// unchanged. Refused for an uninitialized shard, whose sole initializer must not change (S12).
     pub(super) fn prefer_leader(&mut self, shard: ShardId, node: NodeId) -> Result<Reply, Refusal> {
         let entry = self.shards.get_mut(&shard).filter(|entry| entry.initialized);
         let Some(entry) = entry else {

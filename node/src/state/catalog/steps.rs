@@ -1,6 +1,6 @@
-//! The unfinished steps of topics: which commands the shards still need before a topic is what the
-//! catalog says (S16). Each command may be repeated. Never sends one: shard 0's leader does, then
-//! proposes the step's end.
+//! Pending topic steps: the commands that shards must still apply for a topic to match the catalog
+//! (S16). Each command is idempotent. Never sends them: shard 0's leader does, and then proposes
+//! the step's completion.
 
 use waymark_proto::ids::{ShardId, TopicId};
 
@@ -12,16 +12,16 @@ use crate::state::command::{CatalogCommand, Command};
 pub struct PendingStep {
     /// The topic.
     pub topic: TopicId,
-    /// Its version: a step of an older one changes nothing.
+    /// The topic's version. Completing a step of an older version changes nothing.
     pub version: u64,
-    /// What the step is.
+    /// The phase that this step completes.
     pub phase: TopicPhase,
     /// One or more commands for each shard concerned.
     pub commands: Vec<(ShardId, Command)>,
 }
 
 impl PendingStep {
-    /// What to propose to shard 0 when all commands are committed.
+    /// Returns the command to propose to shard 0 once all `commands` are committed.
     #[must_use]
     pub fn done(&self) -> Command {
         let (topic, version) = (self.topic, self.version);
@@ -54,8 +54,8 @@ impl Catalog {
     }
 }
 
-/// Opening carries the settings too, and partitions already open take newer ones: so one command
-/// serves a topic that was altered while it was created, or got partitions while it was altered.
+/// Returns an open command for each shard. Partitions that are already open adopt its settings if
+/// newer, so it also covers a topic altered during creation or extended during an alteration.
 fn open_all(topic: &TopicEntry) -> Vec<(ShardId, Command)> {
     let settings = topic.config.settings(topic.version);
     let open = |(shard, partitions)| {

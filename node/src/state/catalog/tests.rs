@@ -1,5 +1,4 @@
-//! Tests of the catalog: what goes in comes back, and nothing that is damaged or refused leaves a
-//! trace.
+//! Catalog tests: changes can be read back, and invalid or refused commands leave no trace.
 
 use waymark_proto::ids::{NodeId, PartitionId, ReplicaId, TopicId};
 
@@ -111,8 +110,10 @@ fn a_deleted_topic_frees_its_name_at_once_and_goes_when_its_step_is_done() {
     catalog.apply(create(topic(2), "a", 1)).unwrap();
     assert_eq!(catalog.topic_named("a").unwrap().id, topic(2));
     let deleting = catalog.pending_step(&catalog.topics[&topic(1)]).unwrap();
-    let closed =
-        deleting.commands.iter().filter(|(_, it)| matches!(it, Command::ClosePartitions { .. }));
+    let closed = deleting
+        .commands
+        .iter()
+        .filter(|(_, sent)| matches!(sent, Command::ClosePartitions { .. }));
     assert_eq!(closed.count(), 2, "each of its shards");
     assert_eq!(deleting.commands.len(), 2 + 3, "and each shard of groups forgets it");
     done(&mut catalog, topic(1));
@@ -191,7 +192,7 @@ fn an_empty_disk_gets_an_incarnation_that_no_replica_of_its_node_ever_had() {
     for shard in 0..=3 {
         assert_eq!(catalog.replica_on(ShardId(shard), NodeId(2)), Some(on(2, 2)));
         assert_eq!(
-            catalog.replica_on(ShardId(shard), NodeId(1)).map(|it| it.node),
+            catalog.replica_on(ShardId(shard), NodeId(1)).map(|replica| replica.node),
             Some(NodeId(1))
         );
     }
@@ -241,7 +242,7 @@ fn a_second_voter_is_replaced() -> [bool; 2] {
         let (one, other) = (on(3, incarnation), on(2, incarnation));
         catalog.apply(replace(shard, one, true)).unwrap();
         let verdict = catalog.apply(replace(shard, other, true));
-        // What was given is told again, also where another one is gone by then.
+        // A retry gets the allocated incarnation, even if another replica was lost meanwhile.
         assert!(matches!(catalog.apply(replace(shard, one, true)), Ok(Reply::Incarnation(_))));
         verdict != Err(Refusal::NoMajorityWithout)
     })

@@ -6,14 +6,14 @@ use waymark_proto::ids::{PartitionId, ShardId, TopicId};
 
 use crate::state::topic_config::TopicConfig;
 
-/// Where a topic stands on its way through the shards (S16).
+/// Progress of propagating a topic's change to its shards (S16).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TopicPhase {
     /// Its partitions are being opened.
     Creating,
-    /// All its shards know it as the catalog does.
+    /// All its shards agree with the catalog.
     Ready,
-    /// New settings or more partitions are being spread; it serves meanwhile.
+    /// New settings or partitions are being propagated. The topic remains available.
     Altering,
     /// Its partitions are being closed; its name is free.
     Deleting,
@@ -34,7 +34,7 @@ pub struct TopicEntry {
     pub config: TopicConfig,
     /// Partition p lives in `partition_shards[p]`.
     pub partition_shards: Vec<ShardId>,
-    /// Where it stands.
+    /// Its current phase.
     pub phase: TopicPhase,
     /// Raised by each change, from 1.
     pub version: u64,

@@ -1,6 +1,6 @@
-//! Creates, changes and deletes topics. A change takes effect here at once and reaches the shards
-//! by the topic's step; until that is done the topic is not ready. Never checks how a name is
-//! spelled: the broker does, here names are unique.
+//! Creates, alters and deletes topics. A change applies to the catalog immediately and reaches the
+//! shards through the topic's step; the topic is not ready until then. Enforces unique names but
+//! never validates their syntax: the broker does.
 
 use std::collections::BTreeMap;
 
@@ -10,11 +10,11 @@ use super::{Catalog, TopicEntry, TopicPhase};
 use crate::state::reply::{Refusal, Reply};
 use crate::state::topic_config::TopicConfig;
 
-/// Partitions that one topic may have: twice the goal for a cluster, and an entry that opens them
-/// stays small.
+/// Maximum partitions per topic: twice the target for a whole cluster, yet few enough to keep the
+/// entry that opens them small.
 pub const MAX_PARTITIONS: i32 = 200_000;
 
-/// What a topic is asked to be.
+/// The requested properties of a new topic.
 pub(super) struct TopicSpec {
     pub(super) name: String,
     pub(super) partitions: i32,
@@ -62,8 +62,8 @@ impl Catalog {
         Ok(created)
     }
 
-    /// A step of another version than the topic's changes nothing: a newer change is still to be
-    /// spread.
+    /// Completes a topic's step. Ignores a stale version, because a newer change must still be
+    /// propagated.
     pub(super) fn step_done(&mut self, id: TopicId, version: u64) -> Reply {
         let Some(topic) = self.topics.get_mut(&id) else { return Reply::Done };
         if topic.version != version || topic.phase == TopicPhase::Ready {
@@ -123,7 +123,7 @@ impl Catalog {
         Ok(self.changed(id))
     }
 
-    /// The name is free at once: everything of the topic is keyed by its id.
+    /// Starts deleting a topic. The name is free immediately, because all its data is keyed by id.
     pub(super) fn delete_topic(&mut self, id: TopicId) -> Result<Reply, Refusal> {
         let topic = self.topics.get_mut(&id).ok_or(Refusal::NoTopic(id))?;
         if topic.phase == TopicPhase::Deleting {
@@ -142,7 +142,7 @@ impl Catalog {
         topic.filter(|topic| topic.phase != TopicPhase::Deleting).ok_or(Refusal::NoTopic(id))
     }
 
-    /// A topic that is still being created stays so: its step carries whatever changed since.
+    /// Increments the version. A topic in `Creating` stays there: its step includes later changes.
     fn changed(&mut self, id: TopicId) -> Reply {
         self.note_topic(id);
         let Some(topic) = self.topics.get_mut(&id) else { return Reply::Done };

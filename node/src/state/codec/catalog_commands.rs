@@ -105,8 +105,9 @@ fn stored_alter(command: &CatalogCommand) -> Option<stored::AlterTopicEntry> {
     Some(stored::AlterTopicEntry {
         topic_id: topic_bytes(*topic),
         ops: ops.iter().map(op).collect(),
-        // Versions count changes: no topic lives to see 2^63 of them.
-        expected_version: expected_version.map(|it| i64::try_from(it).unwrap_or(i64::MAX)),
+        // Versions count changes, so they never reach 2^63.
+        expected_version: expected_version
+            .map(|version| i64::try_from(version).unwrap_or(i64::MAX)),
         ..stored::AlterTopicEntry::default()
     })
 }
@@ -175,7 +176,7 @@ fn version(stored: i64) -> Result<u64, DecodeError> {
     u64::try_from(stored).map_err(|_| DecodeError::OutOfRange("the expected version"))
 }
 
-/// For logs: what and how much, never a configured value.
+/// Formats the kind and size of the command for logs, never a configured value.
 impl fmt::Display for CatalogCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -1,4 +1,4 @@
-//! The stored form of changes of groups, and of what their rows share with them.
+//! The stored form of group changes, and of the values that they share with group rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -16,8 +16,7 @@ use crate::state::groups::{
 
 type Fenced = Vec<(TopicPartition, i64)>;
 
-/// An entry is of the kind that its change is: what a later feature does with a group has a kind of
-/// its own.
+/// Encodes a group entry. A change that a later feature introduced has its own entry kind.
 pub(super) fn to_stored(entry: &GroupEntry) -> Kind {
     let (group_id, time_ms) = (entry.group.clone(), entry.time_ms);
     let actor = Some(stored_actor(&entry.actor));
@@ -84,7 +83,7 @@ fn stored_join(join: &Join) -> stored::GroupJoin {
         rack: join.rack.clone(),
         subscription: Some(stored_subscription(&join.subscription)),
         topics: stored_topics(&join.topics),
-        assignor: join.assignor.map(|it| it.name().to_owned()),
+        assignor: join.assignor.map(|assignor| assignor.name().to_owned()),
         limits: Some(stored_limits(join.limits)),
     }
 }
@@ -149,8 +148,8 @@ pub(super) fn reset_in_place(stored: stored::ResetInPlace) -> Result<GroupEntry,
 }
 
 fn reset(stored: stored::GroupReset) -> Result<GroupReset, DecodeError> {
-    let item = |it: &stored::group_reset::Item| {
-        Ok((topic_partition(&it.topic_id, it.partition)?, it.to_offset))
+    let item = |item: &stored::group_reset::Item| {
+        Ok((topic_partition(&item.topic_id, item.partition)?, item.to_offset))
     };
     let items = stored.items.iter().map(item).collect::<Result<_, DecodeError>>()?;
     Ok(GroupReset { items, kind: change_kind(stored.kind)?, note: stored.note, seen: stored.seen })
@@ -165,16 +164,16 @@ fn change(stored: Change) -> Result<GroupChange, DecodeError> {
             GroupChange::Leave { release, to_return: it.to_return }
         }
         Change::Expel(it) => {
-            let member = |it: stored::group_expel::Item| {
-                Ok((it.member_id.into(), expel_cause(it.cause)?, it.took_ms))
+            let member = |item: stored::group_expel::Item| {
+                Ok((item.member_id.into(), expel_cause(item.cause)?, item.took_ms))
             };
             let members = it.members.into_iter().map(member).collect::<Result<_, DecodeError>>()?;
             GroupChange::Expel { members, note: it.note }
         }
         Change::Overdue(it) => GroupChange::Overdue { partitions: fenced(&it.partitions)? },
         Change::Topics(it) => {
-            let member = |it: stored::group_topics::Member| {
-                Ok((it.member_id.into(), topic_set(&it.topic_ids)?))
+            let member = |item: stored::group_topics::Member| {
+                Ok((item.member_id.into(), topic_set(&item.topic_ids)?))
             };
             let members = it.members.into_iter().map(member).collect::<Result<_, DecodeError>>()?;
             GroupChange::Topics { seen: it.seen, topics: topics(it.topics)?, members }
@@ -210,8 +209,8 @@ fn release(it: stored::GroupRelease) -> Result<Release, DecodeError> {
 }
 
 fn fenced(partitions: &[stored::FencedPlace]) -> Result<Fenced, DecodeError> {
-    let item = |it: &stored::FencedPlace| {
-        Ok((topic_partition(&it.topic_id, it.partition)?, it.fencing_epoch))
+    let item = |item: &stored::FencedPlace| {
+        Ok((topic_partition(&item.topic_id, item.partition)?, item.fencing_epoch))
     };
     partitions.iter().map(item).collect()
 }
@@ -230,16 +229,16 @@ pub(in crate::state) fn limits(it: Option<stored::StoredLimits>) -> Result<Limit
 pub(in crate::state) fn topics(
     stored: Vec<stored::StoredGroupTopic>,
 ) -> Result<BTreeMap<TopicId, TopicFacts>, DecodeError> {
-    let item = |it: stored::StoredGroupTopic| {
-        if !(0..=MOST_PARTITIONS).contains(&it.partitions) {
+    let item = |item: stored::StoredGroupTopic| {
+        if !(0..=MOST_PARTITIONS).contains(&item.partitions) {
             return Err(DecodeError::OutOfRange("partitions of a topic"));
         }
-        Ok((topic(&it.topic_id)?, TopicFacts { name: it.name, partitions: it.partitions }))
+        Ok((topic(&item.topic_id)?, TopicFacts { name: item.name, partitions: item.partitions }))
     };
     stored.into_iter().map(item).collect()
 }
 
-/// More than any topic may have: a damaged number must not make a group share out billions of
+/// Above any topic's limit. Keeps a corrupt count from making a group assign billions of
 /// partitions.
 const MOST_PARTITIONS: i32 = 1 << 20;
 
@@ -251,7 +250,7 @@ pub(in crate::state) fn assignor(name: &str) -> Result<Assignor, DecodeError> {
     Assignor::from_name(name).ok_or(DecodeError::OutOfRange("assignor"))
 }
 
-/// Numbers as `waymark.v1.ExpelCause` counts.
+/// Ordered by the numbering of `waymark.v1.ExpelCause`.
 const EXPEL_CAUSES: [ExpelCause; 5] = [
     ExpelCause::Heartbeat,
     ExpelCause::Progress,
@@ -268,7 +267,7 @@ pub(in crate::state) fn expel_cause(number: i32) -> Result<ExpelCause, DecodeErr
     named_in(&EXPEL_CAUSES, number).ok_or(DecodeError::OutOfRange("expel cause"))
 }
 
-/// Numbers as `waymark.v1.OffsetChangeKind` counts.
+/// Ordered by the numbering of `waymark.v1.OffsetChangeKind`.
 const CHANGE_KINDS: [ChangeKind; 6] = [
     ChangeKind::Commit,
     ChangeKind::Handoff,
@@ -286,9 +285,9 @@ pub(in crate::state) fn change_kind(number: i32) -> Result<ChangeKind, DecodeErr
     named_in(&CHANGE_KINDS, number).ok_or(DecodeError::OutOfRange("kind of change"))
 }
 
-/// The place of a value in its list, from 1: 0 is nobody's number.
+/// Returns the 1-based position of `value` in `all`. The number 0 is unused.
 pub(in crate::state) fn number_in<T: Copy + PartialEq>(all: &[T], value: T) -> i32 {
-    let index = all.iter().position(|it| *it == value).unwrap_or_default();
+    let index = all.iter().position(|candidate| *candidate == value).unwrap_or_default();
     i32::try_from(index).unwrap_or_default() + 1
 }
 
@@ -297,7 +296,7 @@ pub(in crate::state) fn named_in<T: Copy>(all: &[T], number: i32) -> Option<T> {
     all.get(index).copied()
 }
 
-/// For logs: what and how much.
+/// Formats the kind and size of the change for logs.
 impl fmt::Display for GroupChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

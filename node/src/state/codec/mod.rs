@@ -1,7 +1,7 @@
-//! Commands as the bytes of a Raft entry: a format version, then protobuf. Decoding shares the
-//! entry's bytes, so a batch is copied once in its life, when the proposer encodes it. Never
-//! changes what a stored byte means: a new meaning is a new kind of command, which belongs to a
-//! feature, and none is encoded before its feature is active.
+//! Encodes commands as Raft entry payloads: a format version, then protobuf. Decoding is zero-copy,
+//! so a batch is copied only once, when the proposer encodes it. Never changes the meaning of
+//! stored bytes: new behaviour needs a new command kind, which belongs to a feature and is not
+//! encoded until that feature is active.
 
 mod catalog_commands;
 pub(in crate::state) mod group_commands;
@@ -23,19 +23,19 @@ use crate::mutants;
 /// The first byte of every encoded command.
 const FORMAT_VERSION: u8 = 1;
 
-/// These bytes are no command that this version knows.
+/// The bytes are not a command that this version knows.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// No byte at all.
+    /// The payload is empty.
     #[error("a command must not be empty")]
     Empty,
-    /// No version of the format ever began with this byte, or a later program's does.
+    /// The format version is invalid or comes from a newer release.
     #[error("command format {0} is not known")]
     Version(u8),
     /// Not protobuf.
     #[error("not a command: {0}")]
     Malformed(#[from] prost::DecodeError),
-    /// Of no kind at all.
+    /// The command has no kind.
     #[error("the command is not known")]
     UnknownCommand,
     /// Written by a program with more kinds of commands.
@@ -44,19 +44,19 @@ pub enum DecodeError {
     /// Written by a program with more features.
     #[error(transparent)]
     UnknownFeature(#[from] UnknownFeature),
-    /// A message lacks a part without which it means nothing.
+    /// A required field is missing.
     #[error("the command lacks its {0}")]
     Missing(&'static str),
-    /// A number that its field cannot mean.
+    /// A number is out of range for its field.
     #[error("{0} is out of range")]
     OutOfRange(&'static str),
-    /// Bytes that should be an id.
+    /// An id is malformed.
     #[error(transparent)]
     Id(#[from] InvalidId),
 }
 
 impl DecodeError {
-    /// A later program wrote these bytes, and knows what they do.
+    /// Returns whether a newer release wrote these bytes and can apply them.
     #[must_use]
     pub fn is_of_a_later_program(&self) -> bool {
         match self {
@@ -73,9 +73,9 @@ impl DecodeError {
 }
 
 impl Command {
-    /// The command as a Raft entry's payload; the one copy of the batches in it. Whoever leads the
-    /// shard writes what it is given without reading it, so this is where a command stops that some
-    /// node may not know.
+    /// Encodes the command as a Raft entry payload, which is the only time its batches are copied.
+    /// The shard's leader appends payloads without reading them, so a command that some node may
+    /// not know must be rejected here.
     ///
     /// # Errors
     /// When the command belongs to a feature that is not active.
@@ -100,12 +100,12 @@ impl Command {
         bytes.freeze()
     }
 
-    /// Reads a payload; batches are slices of it. Bytes that no program wrote are refused, and
-    /// their entry counts as applied: all replicas see the same. An entry of a later program must
-    /// not be passed over ([`DecodeError::is_of_a_later_program`]).
+    /// Decodes a payload; batches are slices of it. Malformed bytes are refused and their entry
+    /// counts as applied, because all replicas see the same bytes. An entry from a newer release
+    /// must not be skipped ([`DecodeError::is_of_a_later_program`]).
     ///
     /// # Errors
-    /// When the bytes are no command that this program knows.
+    /// When the bytes are not a command that this program knows.
     pub fn decode(mut payload: Bytes) -> Result<Self, DecodeError> {
         match payload.first() {
             None => return Err(DecodeError::Empty),
@@ -119,12 +119,12 @@ impl Command {
     }
 }
 
-/// A command is one field, whose number says its kind; protobuf passes over a number that it does
-/// not know. A kind is always a message: bytes that begin otherwise are none.
+/// Classifies a payload without a known kind. A command is a single field whose number is its kind,
+/// and protobuf skips unknown fields. Every kind is a message, so other wire types are invalid.
 fn unknown_kind(payload: &[u8]) -> DecodeError {
     const MESSAGE: u64 = 2;
-    // A protobuf key is a number of the same form as a length.
-    let key = prost::decode_length_delimiter(payload).ok().and_then(|it| u64::try_from(it).ok());
+    // A protobuf key is a varint, like a length delimiter.
+    let key = prost::decode_length_delimiter(payload).ok().and_then(|key| u64::try_from(key).ok());
     match key {
         Some(key) if key & 7 == MESSAGE => DecodeError::UnknownKind(key >> 3),
         _ => DecodeError::UnknownCommand,
@@ -153,7 +153,7 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
     }
 }
 
-/// For logs: what and how much, never a record, a key or an application's words.
+/// Formats the kind and size of the command for logs, never records, keys or application text.
 impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -13,7 +13,7 @@ use crate::state::command::{
 };
 use crate::state::retention_holds::Hold;
 
-/// `None` for a command of the catalog, which has its own form.
+/// Returns `None` for a catalog command, which is encoded separately.
 pub(super) fn to_stored(command: &Command) -> Option<Kind> {
     Some(match command {
         Command::Produce(it) => Kind::Produce(stored_produce(it)),

@@ -1,5 +1,4 @@
-//! Tests of the codec: what goes in comes back, and nothing that is damaged or refused leaves a
-//! trace.
+//! Codec tests: commands round-trip, and corrupt or refused input leaves no trace.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -56,10 +55,10 @@ fn a_decoded_batch_is_a_slice_of_the_entry() {
 fn an_unknown_version_and_an_unknown_command_are_told_apart() {
     assert_eq!(Command::decode(Bytes::new()), Err(DecodeError::Empty));
     assert_eq!(Command::decode(Bytes::from_static(&[2])), Err(DecodeError::Version(2)));
-    // Field 500 of the command, empty: what a later version might write.
+    // An empty field 500, as a newer version might write it.
     let later = Bytes::from_static(&[FORMAT_VERSION, 0xa2, 0x1f, 0]);
     assert_eq!(Command::decode(later), Err(DecodeError::UnknownKind(500)));
-    // A number, where every kind is a message.
+    // A varint field, although every kind is a message.
     let damaged = Bytes::from_static(&[FORMAT_VERSION, 0xa0, 0x1f, 0]);
     assert_eq!(Command::decode(damaged), Err(DecodeError::UnknownCommand));
     assert_eq!(

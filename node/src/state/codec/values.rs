@@ -1,5 +1,5 @@
-//! The stored form of what commands and rows share: ids, settings, nodes, shards. Never decides
-//! what is legal beyond what a type can hold.
+//! The stored form of values that commands and rows share: ids, settings, nodes, shards. Only
+//! validates that a value fits its type.
 
 use bytes::Bytes;
 use waymark_proto::ids::{NodeId, PartitionId, ReplicaId, ShardId, TopicId, TopicPartition};
@@ -11,7 +11,7 @@ use crate::state::groups::Actor;
 
 /// `message.timestamp.type` as stored.
 const LOG_APPEND_TIME: i32 = 1;
-/// Any negative number stored as a limit means "never"; this one is written.
+/// The value written for "no limit". Any negative number is read that way.
 const NEVER: i64 = -1;
 
 pub(in crate::state) fn topic(bytes: &[u8]) -> Result<TopicId, DecodeError> {

@@ -1,6 +1,5 @@
-//! Changes of a group that an entry may hold. What a leader looked up or decided (topics that a
-//! pattern matches, who was silent for how long, resolved offsets, the time) comes as data (S16,
-//! S18).
+//! The group changes that an entry may hold. The leader's lookups and decisions (pattern matches,
+//! member timeouts, resolved offsets, the time) are carried as data (S16, S18).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,67 +18,66 @@ pub struct GroupEntry {
     pub group: String,
     /// The leader's clock, Unix ms.
     pub time_ms: i64,
-    /// Who asked for it.
+    /// The caller.
     pub actor: Actor,
-    /// What.
+    /// The change to apply.
     pub change: GroupChange,
 }
 
-/// What may change in a group.
+/// The kinds of group changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum GroupChange {
-    /// A member joins, or reads other topics from now on. Repeating it changes nothing.
+    /// A member joins or changes its subscription. Idempotent.
     Join(Join),
-    /// A member gives partitions up, with where it stopped: offsets and new owners in one entry.
+    /// A member releases partitions. One entry commits its final offsets and sets the new owners.
     Release(Release),
-    /// A member leaves, with where it stopped.
+    /// A member leaves and commits its final offsets.
     Leave {
-        /// Who, and what it gives up.
+        /// The member and the partitions that it releases.
         release: Release,
-        /// It comes back: its partitions wait.
+        /// The member will return, so its partitions stay reserved.
         to_return: bool,
     },
-    /// Members are thrown out.
+    /// Members are expelled.
     Expel {
-        /// Who, why, and for how long it was silent or at work, ms.
+        /// Each member, the cause, and how long the member was silent or processing, ms.
         members: Vec<(MemberId, ExpelCause, i64)>,
-        /// The operator's words.
+        /// The operator's note.
         note: String,
     },
-    /// Owners did not give partitions up in time. A partition whose fencing epoch is another one by
-    /// now is left alone.
+    /// Owners did not release partitions in time. Partitions whose fencing epoch has changed since
+    /// are skipped.
     Overdue {
         /// Partition and the fencing epoch of the owner that is late.
         partitions: Vec<(TopicPartition, i64)>,
     },
-    /// What names and patterns mean by now.
+    /// Updates the topics that subscribed names and patterns resolve to.
     Topics {
-        /// The generation of the group when it was looked at: another one by now, and nothing
-        /// changes.
+        /// The generation at the time of the lookup. The change is ignored if this is stale.
         seen: i32,
         /// Topics that some member may read.
         topics: BTreeMap<TopicId, TopicFacts>,
-        /// Which ones each member may read.
+        /// The topics that each member may read.
         members: Vec<(MemberId, BTreeSet<TopicId>)>,
     },
-    /// Positions are moved, on a group with members too. A partition that is being handed over goes
-    /// to its next owner at once, while the one before may still be at work on it.
+    /// Resets offsets, even if the group has members. A partition in hand-off moves to its next
+    /// owner immediately, while the previous owner may still be processing it.
     Reset(GroupReset),
-    /// Positions are moved, and each partition stays with its owner until that has given it up.
+    /// Resets offsets. Each partition stays with its owner until the owner releases it.
     ResetInPlace(GroupReset),
-    /// The group goes, if it has no members.
+    /// Deletes the group if it has no members.
     Delete,
-    /// Positions of an empty group will go at a time; `None`: not any more.
+    /// Schedules the expiry of an empty group's offsets; `None` cancels it.
     AnnounceExpiry {
         /// Unix ms.
         at_ms: Option<i64>,
     },
-    /// Positions of an empty group go, if they were announced to go by this time.
+    /// Deletes an empty group's offsets if their announced expiry is due.
     Expire,
 }
 
 impl GroupChange {
-    /// Leaves out topics that are gone, from what members read and from what is moved.
+    /// Removes deleted topics from subscriptions and reset targets.
     pub(in crate::state) fn forget_topics(&mut self, is_gone: impl Fn(TopicId) -> bool) {
         match self {
             Self::Join(join) => join.topics.retain(|topic, _| !is_gone(*topic)),
@@ -87,7 +85,7 @@ impl GroupChange {
                 topics.retain(|topic, _| !is_gone(*topic));
                 members.iter_mut().for_each(|(_, own)| own.retain(|topic| !is_gone(*topic)));
             }
-            // Nothing is committed of them, and so it stays; each has its place in the answer.
+            // Deleted topics must stay without offsets. Keep the items: the reply is positional.
             Self::Reset(reset) | Self::ResetInPlace(reset) => {
                 let gone = reset.items.iter_mut().filter(|(at, _)| is_gone(at.topic));
                 gone.for_each(|(_, to)| *to = None);
@@ -103,52 +101,52 @@ impl GroupChange {
     }
 }
 
-/// Where an operator puts a group.
+/// An operator's reset of a group's offsets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupReset {
-    /// Where to; `None`: nothing is committed any more.
+    /// The new offsets; `None` deletes the committed offset.
     pub items: Vec<(TopicPartition, Option<i64>)>,
     /// Reset or undo.
     pub kind: ChangeKind,
-    /// The operator's words.
+    /// The operator's note.
     pub note: String,
-    /// The generation of the group when it was looked at, 0 before there was one: where its
-    /// positions were moved since, nothing moves. So a reset that arrives late, after its own
-    /// repetition, does not undo what was read since.
+    /// The generation that the caller observed, or 0 if the group did not exist. The reset is
+    /// refused if another reset has happened since. This keeps a delayed request that arrives after
+    /// its own retry from undoing later progress.
     pub seen: Option<i32>,
 }
 
 /// A member that joins, or that subscribes anew.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Join {
-    /// Made by the client.
+    /// The member id, generated by the client.
     pub member: MemberId,
-    /// Its seat, where membership is static.
+    /// The instance id of a static member.
     pub instance: Option<String>,
-    /// Nobody with another member id is connected for this seat: it may be taken over.
+    /// No other member is connected under this instance id, so it may be taken over.
     pub takes_over: bool,
     /// Its rack, may be empty.
     pub rack: String,
-    /// What it asks for.
+    /// The requested subscription.
     pub subscription: Subscription,
-    /// What that means just now, with the facts of those topics.
+    /// The topics that the subscription currently resolves to.
     pub topics: BTreeMap<TopicId, TopicFacts>,
-    /// `None`: the group's.
+    /// The requested assignor; `None` keeps the group's.
     pub assignor: Option<Assignor>,
-    /// Its limits.
+    /// The member's timeouts.
     pub limits: Limits,
 }
 
-/// What a member gives up.
+/// A member's release of partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Release {
-    /// Who.
+    /// The releasing member.
     pub member: MemberId,
-    /// The generation that it had taken on.
+    /// The generation that the member had adopted.
     pub member_epoch: i32,
-    /// Which partitions, as it had got them.
+    /// The partitions, each with the fencing epoch of its assignment.
     pub partitions: Vec<(TopicPartition, i64)>,
-    /// Where it stopped.
+    /// The member's final offsets.
     pub offsets: Vec<OffsetCommit>,
     /// Orders `offsets` among the member's commits.
     pub commit_seq: i64,

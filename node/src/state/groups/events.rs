@@ -1,5 +1,5 @@
-//! The newest events of a group, in order, each with its time and its cause. They are what `group
-//! explain` reads, and being state they survive a change of coordinator. Never draws a conclusion.
+//! The most recent events of a group, in order, with time and cause. `group explain` reads them.
+//! They are replicated state, so they survive a coordinator change. Never interprets them.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -8,72 +8,72 @@ use waymark_proto::ids::TopicPartition;
 
 use super::group::Actor;
 
-/// Events of one group that are kept; the oldest go.
+/// Maximum events kept per group; the oldest are evicted.
 pub const MAX_EVENTS: usize = 256;
-/// Partitions that one event names; how many more there were stands in its detail.
+/// Maximum partitions listed in one event. If there are more, its detail gives the total.
 pub const MAX_NAMED: usize = 64;
 
-/// One thing that happened.
+/// An event in a group's history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
     /// The leader's clock, Unix ms.
     pub time_ms: i64,
     /// The generation after it.
     pub generation: i32,
-    /// What.
+    /// The kind of event.
     pub kind: EventKind,
-    /// Who did it.
+    /// The actor that caused the event.
     pub actor: Arc<Actor>,
-    /// Whom it concerns; empty: the group.
+    /// The affected member; empty if the event affects the whole group.
     pub member: String,
-    /// The seat of that member; empty: none.
+    /// That member's instance id, or empty.
     pub instance: String,
-    /// Who had the partitions before.
+    /// The previous owner of the partitions.
     pub from: String,
-    /// Which partitions, at most [`MAX_NAMED`].
+    /// The affected partitions, at most [`MAX_NAMED`].
     pub partitions: Vec<TopicPartition>,
     /// How long it took, ms.
     pub took_ms: Option<i64>,
-    /// Words for people.
+    /// Human-readable detail.
     pub detail: String,
 }
 
-/// What can happen to a group.
+/// The kinds of group events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EventKind {
-    /// The group began.
+    /// The group was created.
     Created,
     /// A member joined.
     Joined,
-    /// It left for good.
+    /// A member left permanently.
     Left,
-    /// It left to return.
+    /// A static member left temporarily.
     Away,
-    /// A new process took its seat.
+    /// A new process took over a static member's instance id.
     Returned,
-    /// It was expelled.
+    /// A member was expelled.
     Expelled(ExpelCause),
-    /// It reads other topics now.
+    /// A member changed its subscription.
     Subscribed,
-    /// Topics appeared, grew or went.
+    /// Topics were added, extended or removed.
     Topics,
-    /// Partitions are shared out in another way.
+    /// The assignor changed.
     AssignorChanged,
-    /// Partitions were asked back.
+    /// An owner was asked to release partitions.
     RevokeAsked,
-    /// Partitions changed hands; no member: nobody reads them now.
+    /// Partitions changed owner. An empty member means that they are now unassigned.
     Assigned,
     /// An owner did not give partitions up in time and was fenced.
     DrainOverdue,
-    /// Positions were moved.
+    /// Offsets were reset.
     Reset,
-    /// Positions were put back.
+    /// Offsets were restored by an undo.
     Undone,
-    /// Positions were deleted.
+    /// Offsets were deleted.
     Deleted,
-    /// Positions will expire.
+    /// Offsets were scheduled to expire.
     ExpiryAnnounced,
-    /// Positions have expired.
+    /// Offsets expired.
     Expired,
     /// Another node coordinates the group.
     CoordinatorChanged,
@@ -82,15 +82,15 @@ pub enum EventKind {
 /// Why a member was expelled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ExpelCause {
-    /// Connected, and silent.
+    /// The member was connected but sent no heartbeat.
     Heartbeat,
-    /// At work on the same records for too long.
+    /// The member processed the same records for too long.
     Progress,
-    /// Its connection broke, and it did not come back.
+    /// The member lost its connection and did not reconnect.
     Crash,
-    /// An operator said so.
+    /// An operator expelled the member.
     Operator,
-    /// It left to return, and did not.
+    /// The member left temporarily and did not return.
     DidNotReturn,
 }
 
@@ -112,7 +112,7 @@ impl Event {
         }
     }
 
-    /// … that concerns a member.
+    /// Sets the affected member.
     #[must_use]
     pub fn of(mut self, member: &str, instance: Option<&str>) -> Self {
         member.clone_into(&mut self.member);
@@ -120,7 +120,7 @@ impl Event {
         self
     }
 
-    /// … about partitions.
+    /// Sets the affected partitions.
     #[must_use]
     pub fn about(mut self, partitions: &[TopicPartition]) -> Self {
         self.partitions = partitions.iter().take(MAX_NAMED).copied().collect();
@@ -169,7 +169,7 @@ impl Events {
         self.kept.get(usize::try_from(index).ok()?)
     }
 
-    /// Puts an event back from its row; rows come in order. Whether the number can be the next one.
+    /// Restores an event from its row, in row order. Returns whether its number is consecutive.
     pub(in crate::state) fn restore(&mut self, number: u64, event: Event) -> bool {
         let follows = self.kept.is_empty() || number == self.next;
         self.next = number + 1;
@@ -182,13 +182,13 @@ impl Events {
         self.next
     }
 
-    /// Says of the events from a number on in which generation they happened.
+    /// Sets the generation of all events numbered `from` or higher.
     pub(super) fn stamp(&mut self, from: u64, generation: i32) {
         let old = usize::try_from(from.saturating_sub(self.first())).unwrap_or(usize::MAX);
         self.kept.iter_mut().skip(old).for_each(|event| event.generation = generation);
     }
 
-    /// The group is gone, and its rows with it.
+    /// Drops all events and marks their rows for removal, when the group is deleted.
     pub(super) fn forget(&mut self) {
         self.dirty.extend(self.first()..self.next);
         self.kept.clear();
@@ -207,8 +207,11 @@ mod tests {
             events.push(Event::new(EventKind::Topics, time, &actor));
         }
         assert_eq!(events.iter().count(), MAX_EVENTS);
-        assert_eq!(events.iter().next().map(|(number, it)| (number, it.time_ms)), Some((10, 10)));
+        assert_eq!(
+            events.iter().next().map(|(number, event)| (number, event.time_ms)),
+            Some((10, 10))
+        );
         assert!(events.dirty.contains(&9) && events.get(9).is_none());
-        assert_eq!(events.get(265).map(|it| it.time_ms), Some(265));
+        assert_eq!(events.get(265).map(|event| event.time_ms), Some(265));
     }
 }

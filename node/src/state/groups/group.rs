@@ -15,35 +15,34 @@ use crate::state::leader::LeaderId;
 /// A consumer group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Group {
-    /// Counts the groups that were ever made in this shard: the high half of fencing epochs, so
-    /// that a group that is deleted and made again goes on above its old ones.
+    /// The group's creation number in this shard. Forms the high half of fencing epochs, so a
+    /// deleted and recreated group continues above its old epochs.
     pub incarnation: i64,
-    /// Rises with each change of members, partitions or positions that the members must know of.
+    /// Increases with each change of members, assignment or offsets that members must learn of.
     pub generation: i32,
-    /// Why it rose last.
+    /// The reason for the current generation.
     pub reason: Reason,
-    /// The generation that the last move of positions by an operator began; 0: there was none.
+    /// The generation that the last reset or undo started; 0 if there was none.
     pub moved: i32,
-    /// How partitions are shared out.
+    /// The assignment strategy.
     pub assignor: Assignor,
     /// By member id.
     pub members: BTreeMap<MemberId, Member>,
-    /// The topics that members may read, or have not given up yet, as the leader last told: names
-    /// and sizes are data of the log (S16).
+    /// The topics that members may read or have not yet released, as last reported by the leader.
+    /// Names and partition counts come from the log (S16).
     pub topics: BTreeMap<TopicId, TopicFacts>,
-    /// Partitions with an owner. Each partition of `topics` that some member may read has one; one
-    /// that nobody may read any more has one until that has given it up.
+    /// The partition owners. Every subscribed partition of `topics` has an owner. A partition
+    /// without subscribers keeps its owner until the owner releases it.
     pub holdings: Holdings,
-    /// When it was made, Unix ms.
+    /// Creation time, Unix ms.
     pub created_ms: i64,
-    /// Since when it has no members; `None`: it has some.
+    /// The time when the group became empty; `None` while it has members.
     pub empty_since_ms: Option<i64>,
-    /// When its offsets will go if it stays empty; `None`: nobody announced that.
+    /// The time when the offsets expire if the group stays empty; `None` if not announced.
     pub expires_ms: Option<i64>,
-    /// Who led when an entry touched it last: another one means that another node coordinates it
-    /// now.
+    /// The leader that wrote the group's last entry, used to detect a coordinator change.
     pub last_leader: Option<LeaderId>,
-    /// What happened.
+    /// Recent events.
     pub events: Events,
     /// Every change of a committed offset.
     pub ledger: Ledger,
@@ -52,75 +51,75 @@ pub struct Group {
 /// One member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// The seat that it sits on, where membership is static.
+    /// The instance id of a static member.
     pub instance: Option<String>,
-    /// Who it is, as the node that took its call knows.
+    /// The member's identity, as seen by the node that received its request.
     pub actor: Arc<Actor>,
     /// Its rack, may be empty.
     pub rack: String,
-    /// What it asked for.
+    /// The requested subscription.
     pub subscription: Subscription,
-    /// What that means just now.
+    /// The topics that the subscription currently resolves to.
     pub topics: BTreeSet<TopicId>,
-    /// How long it may be silent, at work, draining.
+    /// Session, processing and drain timeouts.
     pub limits: Limits,
     /// When it joined, Unix ms.
     pub joined_ms: i64,
-    /// Since when it is away to return; `None`: it is here.
+    /// The time when the member left temporarily; `None` while it is present.
     pub away_since_ms: Option<i64>,
 }
 
-/// What a member wants to read; names and pattern add up.
+/// A member's subscription: the union of the named topics and the pattern's matches.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Subscription {
     /// Topics by name.
     pub names: BTreeSet<String>,
-    /// A pattern that whole names match; empty: none.
+    /// A pattern that must match the whole topic name; empty for none.
     pub pattern: String,
 }
 
 /// A member's time limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// Without a sign of life.
+    /// Maximum time without a heartbeat.
     pub session_ms: i32,
-    /// At work on the same records.
+    /// Maximum time spent processing the same records.
     pub processing_ms: i32,
-    /// From a revoke to the release.
+    /// Maximum time from a revoke to the release.
     pub drain_ms: i32,
 }
 
-/// Who did something: what the node that took the call knows of the caller.
+/// The identity of a caller, as seen by the node that received the request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Actor {
-    /// Empty: an operator, or the cluster itself.
+    /// The member id; empty for an operator or the cluster itself.
     pub member: String,
     /// The name that the client gave itself.
     pub client_id: String,
-    /// Where the call came from.
+    /// The caller's network address.
     pub address: String,
 }
 
-/// Who holds a partition.
+/// The ownership of a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Holding {
-    /// The one member whose commits count.
+    /// The only member that may commit for the partition.
     pub owner: MemberId,
-    /// The generation in which it got the partition, or in which the position was reset: commits
-    /// under an older one are refused.
+    /// The generation in which the owner got the partition or its offset was reset. Commits from
+    /// older generations are refused.
     pub since: i32,
-    /// It was asked to give the partition up.
+    /// Set once the owner has been asked to release the partition.
     pub revoke: Option<Revoke>,
 }
 
-/// A partition on its way to another member, or out of the group's hands.
+/// A pending revocation of a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Revoke {
-    /// Who gets it; `None`: nobody reads it any more.
+    /// The next owner; `None` if the partition has no subscriber left.
     pub to: Option<MemberId>,
-    /// When it was asked for, Unix ms.
+    /// The time when the release was requested, Unix ms.
     pub asked_ms: i64,
-    /// Why.
+    /// The reason for the revocation.
     pub reason: Reason,
 }
 
@@ -136,15 +135,15 @@ pub enum Reason {
     Left,
     /// A member was expelled.
     Expelled,
-    /// Topics appeared, grew or went.
+    /// Topics were added, extended or removed.
     Topics,
-    /// A member reads other topics now.
+    /// A member changed its subscription.
     Subscription,
-    /// A partition came to its new owner.
+    /// A partition was handed over to its new owner.
     HandedOver,
-    /// Positions were moved.
+    /// Offsets were reset.
     Reset,
-    /// Partitions are shared out in another way.
+    /// The assignor changed.
     Assignor,
 }
 
@@ -161,7 +160,7 @@ impl Group {
         (self.incarnation << 32) + i64::from(holding.since)
     }
 
-    /// What a member holds, in the order of partitions.
+    /// Returns a member's holdings in partition order.
     pub fn held_by<'a>(
         &'a self,
         member: &'a str,
@@ -172,19 +171,19 @@ impl Group {
     /// The static member of an instance id.
     #[must_use]
     pub fn static_member(&self, instance: &str) -> Option<&MemberId> {
-        let of = |(_, it): &(&MemberId, &Member)| it.instance.as_deref() == Some(instance);
+        let of = |(_, member): &(&MemberId, &Member)| member.instance.as_deref() == Some(instance);
         self.members.iter().find(of).map(|(id, _)| id)
     }
 
-    /// Some partition is on its way.
+    /// Returns whether any revocation is pending.
     #[must_use]
     pub fn is_moving(&self) -> bool {
-        self.holdings.values().any(|it| it.revoke.is_some())
+        self.holdings.values().any(|holding| holding.revoke.is_some())
     }
 
     /// Partitions that members may read.
     pub fn subscribed_partitions(&self) -> impl Iterator<Item = TopicPartition> + '_ {
-        let wanted = |id: &&TopicId| self.members.values().any(|it| it.topics.contains(id));
+        let wanted = |id: &&TopicId| self.members.values().any(|member| member.topics.contains(id));
         self.topics.iter().filter(move |(id, _)| wanted(id)).flat_map(|(id, facts)| {
             let partitions = (0..facts.partitions).map(PartitionId);
             partitions.map(|partition| TopicPartition { topic: *id, partition })

@@ -1,8 +1,8 @@
-//! Hands partitions over. A partition that nobody holds is given at once; one that must move is
-//! asked back, goes on with its owner until that gives it up, and comes to the next one with the
-//! owner's last offset in the same entry; an owner that is late is fenced. One that nobody reads
-//! any more is asked back too, for nobody: its owner has work in hand. Partitions that stay are not
-//! touched. Never moves more than the assignor wants.
+//! Partition hand-off. An unowned partition is assigned immediately. A partition that must move is
+//! revoked and stays with its owner until released; one entry then commits the final offset and
+//! sets the next owner. An owner that misses the deadline is fenced. A partition without
+//! subscribers is also revoked, with no next owner, because its owner may have work in progress.
+//! Other partitions are untouched. Never moves more than the assignor requires.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use super::events::{Event, EventKind};
 use super::group::{Actor, Group, Holding, Member, Reason, Revoke};
 use crate::state::command::OffsetCommit;
 
-/// What every change of a group knows: when, and by whom.
+/// The time and actor of a group change.
 #[derive(Debug, Clone)]
 pub(super) struct ChangeContext {
     pub(super) time_ms: i64,
@@ -28,15 +28,14 @@ impl ChangeContext {
     }
 }
 
-/// Partitions that go from one member to another, or to nobody, and how long that took.
+/// Moved partitions and their hand-off duration, keyed by previous owner and next owner, if any.
 type Moves = BTreeMap<(String, Option<MemberId>), (Vec<TopicPartition>, Option<i64>)>;
 
 impl Group {
-    /// Shares the partitions out anew. The generation has been raised by the caller: what changes
-    /// hands now does so in it.
+    /// Reassigns the partitions in the current generation, which the caller has incremented.
     pub(super) fn rebalance(&mut self, reason: Reason, change: &ChangeContext) {
         self.reason = reason;
-        // Of a topic that is gone, nothing is left to finish.
+        // Partitions of a deleted topic have nothing to drain.
         self.holdings.retain(|at, _| self.topics.contains_key(&at.topic));
         let mut next: BTreeMap<TopicPartition, Option<MemberId>> =
             self.holdings.keys().map(|at| (*at, None)).collect();
@@ -73,19 +72,19 @@ impl Group {
         self.note_assigned(moves, change);
     }
 
-    /// Who should have which partition: what the assignor says, of partitions on their way those
-    /// they go to being their owners.
+    /// Returns the assignor's target assignment. A partition in hand-off counts as belonging to its
+    /// next owner.
     fn assignment(&self) -> BTreeMap<TopicPartition, MemberId> {
-        let candidate = |(id, it): (&MemberId, &Member)| {
-            let (instance, topics) = (it.instance.clone(), it.topics.clone());
+        let candidate = |(id, member): (&MemberId, &Member)| {
+            let (instance, topics) = (member.instance.clone(), member.topics.clone());
             (Arc::clone(id), Candidate { instance, topics })
         };
         let members = self.members.iter().map(candidate).collect();
-        let owner = |it: &Holding| {
-            let next = it.revoke.as_ref().and_then(|revoke| revoke.to.as_ref());
-            Arc::clone(next.filter(|to| self.members.contains_key(*to)).unwrap_or(&it.owner))
+        let owner = |held: &Holding| {
+            let next = held.revoke.as_ref().and_then(|revoke| revoke.to.as_ref());
+            Arc::clone(next.filter(|to| self.members.contains_key(*to)).unwrap_or(&held.owner))
         };
-        let owners = self.holdings.iter().map(|(at, it)| (*at, owner(it))).collect();
+        let owners = self.holdings.iter().map(|(at, held)| (*at, owner(held))).collect();
         let (members, owners) = (&members, &owners);
         assign(self.assignor, &AssignmentInput { members, topics: &self.topics, owners })
     }
@@ -112,12 +111,12 @@ impl Group {
         member: &str,
         change: &ChangeContext,
     ) -> Event {
-        let instance = self.members.get(member).and_then(|it| it.instance.as_deref());
+        let instance = self.members.get(member).and_then(|member| member.instance.as_deref());
         change.event(kind).of(member, instance)
     }
 
-    /// A member gives partitions up: each goes to whom it was asked for, if to anybody; what was
-    /// not asked for is shared out anew. Whether any did.
+    /// Releases a member's partitions. Revoked partitions move to their next owner, if any; the
+    /// others are reassigned. Returns whether any partition was released.
     pub(super) fn release(
         &mut self,
         member: &MemberId,
@@ -128,14 +127,15 @@ impl Group {
             .iter()
             .filter(|(at, fence)| {
                 let holding = self.holdings.get(at);
-                holding.is_some_and(|it| it.owner == *member && self.fencing_epoch(it) == *fence)
+                holding
+                    .is_some_and(|held| held.owner == *member && self.fencing_epoch(held) == *fence)
             })
             .map(|(at, _)| *at)
             .collect();
         self.hand_over(&own, change)
     }
 
-    /// Owners that are late are fenced. Whether any was.
+    /// Fences owners that missed the drain deadline. Returns whether any owner was fenced.
     pub(super) fn fence_late(
         &mut self,
         partitions: &[(TopicPartition, i64)],
@@ -151,15 +151,14 @@ impl Group {
         let mut all = Vec::new();
         for (owner, partitions) in late {
             let event = self.member_event(EventKind::DrainOverdue, &owner, change);
-            let took_ms = self.members.get(&owner).map(|it| i64::from(it.limits.drain_ms));
+            let took_ms = self.members.get(&owner).map(|member| i64::from(member.limits.drain_ms));
             self.events.push(Event { took_ms, ..event.about(&partitions) });
             all.extend(partitions);
         }
         self.hand_over(&all, change)
     }
 
-    /// Partitions that their owners no longer have come to their next ones, in the present
-    /// generation.
+    /// Moves released or fenced partitions to their next owners in the current generation.
     fn hand_over(&mut self, partitions: &[TopicPartition], change: &ChangeContext) -> bool {
         if partitions.is_empty() {
             return false;
@@ -168,8 +167,8 @@ impl Group {
         let mut unclaimed = false;
         for at in partitions {
             let Some(holding) = self.holdings.remove(at) else { continue };
-            let there = |it: &MemberId| self.members.contains_key(it);
-            let next = holding.revoke.filter(|it| it.to.as_ref().is_none_or(there));
+            let there = |id: &MemberId| self.members.contains_key(id);
+            let next = holding.revoke.filter(|revoke| revoke.to.as_ref().is_none_or(there));
             let Some(revoke) = next else {
                 unclaimed = true;
                 continue;
@@ -189,13 +188,13 @@ impl Group {
         true
     }
 
-    /// A position was moved: whoever holds the partition starts again, under a new fencing epoch.
-    /// One on its way goes at once, because nothing that its owner has in hand counts any more.
+    /// Restarts a partition under a new fencing epoch after a reset. A pending hand-off completes
+    /// immediately, because the reset invalidates the owner's work in progress.
     pub(super) fn restart(&mut self, at: TopicPartition) {
         let Some(mut holding) = self.holdings.get(&at).cloned() else { return };
         holding.since = self.generation;
-        let there = |it: &MemberId| self.members.contains_key(it);
-        let sure = |it: &mut Revoke| it.to.as_ref().is_none_or(there);
+        let there = |id: &MemberId| self.members.contains_key(id);
+        let sure = |revoke: &mut Revoke| revoke.to.as_ref().is_none_or(there);
         if let Some(revoke) = holding.revoke.take_if(sure) {
             match revoke.to {
                 Some(next) => holding.owner = next,
@@ -208,10 +207,9 @@ impl Group {
         self.holdings.insert(at, holding);
     }
 
-    /// A position was moved: whoever holds the partition starts again, under a new fencing epoch.
-    /// One that is on its way to another member stays until its owner has given it up, because that
-    /// may be at work on it: nothing that it has in hand counts any more, but two members must not
-    /// work on one partition.
+    /// Restarts a partition under a new fencing epoch after a reset. A pending hand-off still waits
+    /// for the release: the reset invalidates the owner's work in progress, but two members must
+    /// never process one partition at the same time.
     pub(super) fn restart_in_place(&mut self, at: TopicPartition) {
         if crate::mutants::planted!("reset-cuts-handoffs") {
             return self.restart(at);
@@ -220,13 +218,14 @@ impl Group {
         self.holdings.insert(at, Holding { since: self.generation, ..holding });
     }
 
-    /// The right to commit (docs/protocol.md, "Commits"): the member holds the partition, and has
-    /// taken on the generation that gave it. A member that keeps its partitions is not refused
-    /// because others joined meanwhile. What it read before a reset it must not commit after it,
-    /// though it has taken the reset on: the fencing epoch of the records says so.
+    /// Returns whether a member may commit (docs/protocol.md, "Commits"): it must hold the
+    /// partition and have adopted the generation that assigned it. Joins of other members do not
+    /// affect the partitions that it keeps. Records read before a reset cannot be committed after
+    /// it, even in the new generation, because they carry the old fencing epoch.
     pub(super) fn may_commit(&self, item: &OffsetCommit, member: &str, member_epoch: i32) -> bool {
         let Some(holding) = self.holdings.get(&item.at) else { return false };
-        let of_before = item.fencing_epoch.is_some_and(|it| it != self.fencing_epoch(holding));
+        let of_before =
+            item.fencing_epoch.is_some_and(|epoch| epoch != self.fencing_epoch(holding));
         let fenced = holding.since > member_epoch || of_before;
         if fenced && !crate::mutants::planted!("commit-of-an-old-generation") {
             return false;

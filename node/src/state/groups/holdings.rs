@@ -1,7 +1,6 @@
-//! Holders of a group's partitions, found by partition and by owner, because each heartbeat asks
-//! for the partitions of one member among those of all. The second is made of the first and is
-//! never stored. Owners change through here alone, so the two cannot differ. Never decides who gets
-//! what: `handoff` does.
+//! A group's partition owners, indexed by partition and by owner, because each heartbeat looks up
+//! one member's partitions. The owner index is derived and never stored. All ownership changes pass
+//! through here, so the indexes cannot diverge. Never chooses an owner: `handoff` does.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,7 +14,7 @@ use super::group::{Holding, Revoke};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Holdings {
     by_partition: BTreeMap<TopicPartition, Holding>,
-    /// Only owners of something.
+    /// Contains only members that own at least one partition.
     by_owner: BTreeMap<MemberId, BTreeSet<TopicPartition>>,
 }
 
@@ -27,40 +26,40 @@ pub(super) struct HoldingMut<'a> {
 }
 
 impl Holdings {
-    /// Who holds a partition.
+    /// Returns the holding of a partition.
     #[must_use]
     pub fn get(&self, at: &TopicPartition) -> Option<&Holding> {
         self.by_partition.get(at)
     }
 
-    /// Whether anybody holds a partition.
+    /// Returns whether a partition has an owner.
     #[must_use]
     pub fn contains_key(&self, at: &TopicPartition) -> bool {
         self.by_partition.contains_key(at)
     }
 
-    /// In the order of partitions.
+    /// Iterates over partitions and their holdings in partition order.
     pub fn iter(&self) -> impl Iterator<Item = (&TopicPartition, &Holding)> {
         self.by_partition.iter()
     }
 
-    /// Partitions that somebody holds.
+    /// Returns the owned partitions.
     pub fn keys(&self) -> impl Iterator<Item = &TopicPartition> {
         self.by_partition.keys()
     }
 
-    /// Who holds them, in the order of partitions.
+    /// Returns the holdings in partition order.
     pub fn values(&self) -> impl Iterator<Item = &Holding> {
         self.by_partition.values()
     }
 
-    /// What one member holds, in the order of partitions. Costs what it holds, whatever others do.
+    /// Returns one member's holdings in partition order, without scanning those of other members.
     pub fn of(&self, owner: &str) -> impl Iterator<Item = (TopicPartition, &Holding)> {
         let own = self.by_owner.get(owner).into_iter().flatten();
         own.filter_map(|at| Some((*at, self.by_partition.get(at)?)))
     }
 
-    /// Gives a partition to the owner that the holding names, whoever had it before.
+    /// Sets the holding of a partition, replacing any previous owner.
     pub(in crate::state) fn insert(&mut self, at: TopicPartition, holding: Holding) {
         let owner = Arc::clone(&holding.owner);
         if let Some(old) = self.by_partition.insert(at, holding) {
@@ -91,8 +90,8 @@ impl Holdings {
         });
     }
 
-    /// One member takes another's place: in what it holds, from this generation on, and in what it
-    /// waits for.
+    /// Transfers the holdings of `from` to `to` as of generation `since`, and redirects the
+    /// hand-offs that `from` was waiting for.
     pub(super) fn pass_on(&mut self, from: &str, to: &MemberId, since: i32) {
         let own = self.by_owner.remove(from).unwrap_or_default();
         for at in &own {
@@ -104,8 +103,9 @@ impl Holdings {
         if !own.is_empty() {
             self.by_owner.entry(Arc::clone(to)).or_default().extend(own);
         }
-        let next = self.by_partition.values_mut().filter_map(|it| it.revoke.as_mut()?.to.as_mut());
-        for next in next.filter(|it| ***it == *from) {
+        let next =
+            self.by_partition.values_mut().filter_map(|held| held.revoke.as_mut()?.to.as_mut());
+        for next in next.filter(|id| ***id == *from) {
             *next = Arc::clone(to);
         }
     }
@@ -180,15 +180,17 @@ mod tests {
             MergeStep::RetainBelow { at: end } => holdings.retain(|at, _| at.partition.0 < end),
             MergeStep::RetainOthers { owner } => {
                 let gone = member(owner);
-                holdings.retain(|_, it| it.owner != gone);
+                holdings.retain(|_, held| held.owner != gone);
             }
             MergeStep::PassOn { from, to } => {
                 let (from, to) = (member(from), member(to));
                 holdings.pass_on(&from, &to, 99);
-                let waits = |it: &Holding| {
-                    it.revoke.as_ref().is_some_and(|it| it.to.as_deref() == Some(&*from))
+                let waits = |held: &Holding| {
+                    held.revoke.as_ref().is_some_and(|revoke| revoke.to.as_deref() == Some(&*from))
                 };
-                assert!(from == to || !holdings.values().any(|it| it.owner == from || waits(it)));
+                assert!(
+                    from == to || !holdings.values().any(|held| held.owner == from || waits(held))
+                );
             }
             MergeStep::Ask { at, to } => {
                 if let Some(holding) = holdings.get_mut(&partition(at)) {
@@ -212,12 +214,12 @@ mod tests {
                 take(&mut holdings, step);
                 for owner in (0..5).map(member) {
                     let found: Vec<_> = holdings.of(&owner).collect();
-                    let all = holdings.iter().filter(|(_, it)| it.owner == owner);
-                    prop_assert_eq!(found, all.map(|(at, it)| (*at, it)).collect::<Vec<_>>());
+                    let all = holdings.iter().filter(|(_, held)| held.owner == owner);
+                    prop_assert_eq!(found, all.map(|(at, held)| (*at, held)).collect::<Vec<_>>());
                 }
-                // As it is read back from its row: nothing is left over of owners that are gone.
+                // Rebuild as if loaded from a row: the index must have no stale owners.
                 let mut loaded = Holdings::default();
-                holdings.iter().for_each(|(at, it)| loaded.insert(*at, it.clone()));
+                holdings.iter().for_each(|(at, held)| loaded.insert(*at, held.clone()));
                 prop_assert_eq!(&holdings, &loaded);
             }
         }

@@ -1,17 +1,17 @@
-//! The ledger: every change of a committed offset as a fact, with its time, its maker, from where
-//! and to where. Never moves an offset itself.
+//! The ledger records every change of a committed offset as a fact: time, actor, old offset and new
+//! offset. Never changes an offset itself.
 //!
-//! It is bounded by a rule, for each partition of a group:
-//! - the newest [`EXACT`] facts stand as they were made;
+//! These rules bound the ledger of each partition of a group:
+//! - the newest [`EXACT`] facts are kept unchanged;
 //! - of those before, commits of one member within one minute are folded into one fact; of those
 //!   before the newest [`BY_MINUTE`], within one hour. A folded fact keeps where the first began,
 //!   where the last ended, and how many they were;
 //! - resets, undos, hand-offs, deletions and expiries are never folded, and nothing is folded
 //!   across one of them;
-//! - at most [`MOST`] facts are kept; then the oldest go.
+//! - at most [`MOST`] facts are kept; the oldest are evicted.
 //!
-//! So a group that commits every five seconds is known exactly for over a minute, to the minute for
-//! a quarter of an hour, and to the hour for more than a day.
+//! So for a group that commits every five seconds, the history is exact for over a minute, accurate
+//! to the minute for a quarter of an hour, and accurate to the hour for more than a day.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
@@ -21,14 +21,14 @@ use waymark_proto::ids::TopicPartition;
 
 use super::group::Actor;
 
-/// Facts of a partition that stand as they were made.
+/// Number of a partition's newest facts that are never folded.
 pub const EXACT: usize = 16;
 /// Facts beyond which commits fold by the hour.
 pub const BY_MINUTE: usize = 32;
-/// Facts of a partition.
+/// Maximum facts per partition.
 pub const MOST: usize = 64;
 
-/// No group counts further; a damaged row must not make it overflow.
+/// Upper bound on sequence numbers, so that a corrupt row cannot cause an overflow.
 const LAST: u64 = 1 << 62;
 const MINUTE_MS: i64 = 60_000;
 const HOUR_MS: i64 = 3_600_000;
@@ -38,51 +38,51 @@ const HOUR_MS: i64 = 3_600_000;
 pub struct LedgerFact {
     /// Its number in the group, from 0.
     pub sequence: u64,
-    /// When, Unix ms; of the last commit where several are folded.
+    /// Time of the change, Unix ms. For a folded fact, the time of the last commit.
     pub time_ms: i64,
-    /// When the first of them was made.
+    /// Time of the first commit folded into this fact.
     pub first_time_ms: i64,
-    /// Commits that it stands for.
+    /// Number of commits that this fact represents.
     pub count: u32,
-    /// From where; `None`: nothing was committed.
+    /// The old offset; `None` if none was committed.
     pub before: Option<i64>,
-    /// To where; `None`: nothing is committed any more.
+    /// The new offset; `None` if the offset was removed.
     pub after: Option<i64>,
-    /// What it was.
+    /// The kind of change.
     pub kind: ChangeKind,
-    /// For commits: what made the member commit, as on the wire.
+    /// For commits, the wire value of the cause.
     pub cause: i32,
-    /// Who.
+    /// The actor that made the change.
     pub actor: Arc<Actor>,
-    /// In which generation.
+    /// The generation in which the change was made.
     pub generation: i32,
-    /// The maker's own words.
+    /// The actor's note.
     pub note: String,
 }
 
-/// What changed an offset.
+/// The kinds of offset changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ChangeKind {
     /// A commit.
     Commit,
-    /// The last commit of an owner, with the partition given up.
+    /// An owner's final commit when releasing the partition.
     Handoff,
-    /// Moved by an operator.
+    /// Reset by an operator.
     Reset,
-    /// Put back by an operator.
+    /// Restored by an operator.
     Undo,
     /// Deleted by an operator.
     Delete,
-    /// Gone by retention.
+    /// Expired by offset retention.
     Expiry,
 }
 
-/// Where a partition stood at a time.
+/// A partition's committed offset at a past time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PastOffset {
-    /// Exactly there; `None`: nothing was committed.
+    /// The exact offset; `None` if none was committed.
     Exact(Option<i64>),
-    /// Somewhere between this and what was committed next: the facts of that time are folded.
+    /// The time falls within a folded fact; this is the offset before the folded commits.
     NotAfter(Option<i64>),
     /// The ledger does not reach back that far.
     Unknown,
@@ -93,9 +93,9 @@ pub enum PastOffset {
 pub struct Ledger {
     /// Oldest first.
     partitions: BTreeMap<TopicPartition, VecDeque<LedgerFact>>,
-    /// Partitions whose oldest facts are gone: what was before them is not known.
+    /// Partitions whose oldest facts were evicted, so their earlier history is unknown.
     cut: BTreeSet<TopicPartition>,
-    /// Partitions with folded facts: when the last commit was made that is folded.
+    /// The time of the last folded commit, for each partition with folded facts.
     folded: BTreeMap<TopicPartition, i64>,
     /// The number of the next fact.
     next: u64,
@@ -104,7 +104,7 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    /// Notes a change. The sequence is given here.
+    /// Records a change and assigns its sequence number.
     pub(super) fn note(&mut self, at: TopicPartition, mut fact: LedgerFact) {
         if crate::mutants::planted!("ledger-loses-a-fact") && self.next == 3 {
             self.next += 1;
@@ -130,7 +130,7 @@ impl Ledger {
             shorter = true;
             self.cut.insert(at);
             self.dirty.extend(facts.pop_front().map(|gone| (at, gone.sequence)));
-            // The row of the oldest one says that something was before it.
+            // The row of the oldest fact records that earlier facts were evicted.
             self.dirty.extend(facts.front().map(|oldest| (at, oldest.sequence)));
         }
         if shorter {
@@ -141,10 +141,11 @@ impl Ledger {
         }
     }
 
-    /// Says of the facts from a number on in which generation they were made.
+    /// Sets the generation of all facts numbered `from` or higher.
     pub(super) fn stamp(&mut self, from: u64, generation: i32) {
         for (at, _) in self.dirty.iter().filter(|(_, sequence)| *sequence >= from) {
-            let facts = self.partitions.get_mut(at).into_iter().flat_map(|it| it.iter_mut().rev());
+            let facts =
+                self.partitions.get_mut(at).into_iter().flat_map(|facts| facts.iter_mut().rev());
             let new = facts.take_while(|fact| fact.sequence >= from);
             new.for_each(|fact| fact.generation = generation);
         }
@@ -160,14 +161,13 @@ impl Ledger {
         self.partitions.get(&at).into_iter().flatten()
     }
 
-    /// At most so many facts from a number on, in the order in which they were made. Costs a look
-    /// at each partition and at what is returned, not at every fact.
+    /// Returns up to `limit` facts in sequence order, starting at `from`. The cost depends on the
+    /// number of partitions and the page size, not on the total number of facts.
     #[must_use]
     pub fn page(&self, from: u64, limit: usize) -> Vec<(TopicPartition, &LedgerFact)> {
-        // Each partition's facts stand in order, so the next of all is the first of what is left of
-        // some partition.
+        // Each partition's facts are sorted, so a k-way merge yields the overall order.
         let later = self.partitions.iter().map(|(at, facts)| {
-            let before = facts.partition_point(|it| it.sequence < from);
+            let before = facts.partition_point(|fact| fact.sequence < from);
             (*at, facts.range(before..).peekable())
         });
         let mut left: Vec<_> = later.collect();
@@ -187,45 +187,45 @@ impl Ledger {
         page
     }
 
-    /// Partitions that it tells of.
+    /// Returns the partitions that have facts.
     pub fn partitions(&self) -> impl Iterator<Item = TopicPartition> + '_ {
         self.partitions.keys().copied()
     }
 
-    /// Since when every fact of a partition stands as it was made.
+    /// Returns the time since which no fact was folded or evicted.
     #[must_use]
     pub fn exact_since_ms(&self) -> i64 {
         let cut = self.cut.iter().filter_map(|at| self.partitions.get(at)?.front());
-        let cut = cut.map(|it| it.first_time_ms).max();
+        let cut = cut.map(|fact| fact.first_time_ms).max();
         self.folded.values().copied().max().max(cut).unwrap_or(0)
     }
 
     /// One fact.
     #[must_use]
     pub fn get(&self, at: TopicPartition, sequence: u64) -> Option<&LedgerFact> {
-        self.partitions.get(&at)?.iter().find(|it| it.sequence == sequence)
+        self.partitions.get(&at)?.iter().find(|fact| fact.sequence == sequence)
     }
 
-    /// Where a partition stood at a time.
+    /// Returns a partition's committed offset at the given time.
     #[must_use]
     pub fn at_time(&self, at: TopicPartition, time_ms: i64) -> PastOffset {
         let Some(facts) = self.partitions.get(&at) else { return PastOffset::Unknown };
-        let after = facts.iter().find(|it| it.time_ms > time_ms);
+        let after = facts.iter().find(|fact| fact.time_ms > time_ms);
         match after {
             Some(fact) if fact.first_time_ms <= time_ms => PastOffset::NotAfter(fact.before),
             Some(fact) if self.cut.contains(&at) && is_oldest(facts, fact) => PastOffset::Unknown,
             Some(fact) => PastOffset::Exact(fact.before),
-            None => facts.back().map_or(PastOffset::Unknown, |it| PastOffset::Exact(it.after)),
+            None => facts.back().map_or(PastOffset::Unknown, |last| PastOffset::Exact(last.after)),
         }
     }
 
-    /// Forgets partitions, of a deleted topic or all.
+    /// Drops the facts of the partitions that match `goes`, when a topic or the group is deleted.
     pub(super) fn forget(&mut self, goes: impl Fn(TopicPartition) -> bool) {
         let dirty = &mut self.dirty;
         self.partitions.retain(|at, facts| {
             let gone = goes(*at);
             if gone {
-                dirty.extend(facts.iter().map(|it| (*at, it.sequence)));
+                dirty.extend(facts.iter().map(|fact| (*at, fact.sequence)));
             }
             !gone
         });
@@ -233,7 +233,7 @@ impl Ledger {
         self.folded.retain(|at, _| !goes(*at));
     }
 
-    /// Puts a fact back from its row; rows of a partition come in order.
+    /// Restores a fact from its row. A partition's rows are loaded in order.
     pub(in crate::state) fn restore(
         &mut self,
         at: TopicPartition,
@@ -261,28 +261,28 @@ impl Ledger {
         self.next
     }
 
-    /// Numbers below this one were given.
+    /// Marks all sequence numbers below `next` as used.
     pub(in crate::state) fn go_on_from(&mut self, next: u64) {
         self.next = self.next.max(next.min(LAST));
     }
 
-    /// Whether this fact is the oldest that is left of its partition, and others were before it.
+    /// Returns whether this is the partition's oldest remaining fact and earlier ones were evicted.
     #[must_use]
     pub fn is_cut_before(&self, at: TopicPartition, fact: &LedgerFact) -> bool {
-        self.cut.contains(&at) && self.partitions.get(&at).is_some_and(|it| is_oldest(it, fact))
+        self.cut.contains(&at) && self.partitions.get(&at).is_some_and(|all| is_oldest(all, fact))
     }
 }
 
 fn last_folded(facts: &VecDeque<LedgerFact>) -> Option<i64> {
-    facts.iter().filter(|it| it.count > 1).map(|it| it.time_ms).max()
+    facts.iter().filter(|fact| fact.count > 1).map(|fact| fact.time_ms).max()
 }
 
 fn is_oldest(facts: &VecDeque<LedgerFact>, fact: &LedgerFact) -> bool {
-    facts.front().is_some_and(|it| it.sequence == fact.sequence)
+    facts.front().is_some_and(|oldest| oldest.sequence == fact.sequence)
 }
 
-/// Folds the fact that has just left the newest `from_newest` into the one before it, where the
-/// rule allows that. Returns the sequences of the one that went and of the one that changed.
+/// Folds the fact that has just left the newest `from_newest` into its predecessor, if the rules
+/// allow. Returns the sequences of the removed fact and the updated fact.
 fn fold(facts: &mut VecDeque<LedgerFact>, from_newest: usize, width_ms: i64) -> Option<(u64, u64)> {
     let later = facts.len().checked_sub(from_newest + 1)?;
     let earlier = later.checked_sub(1)?;
@@ -336,7 +336,7 @@ mod tests {
             let kind = if number % 5 == 0 { ChangeKind::Reset } else { ChangeKind::Commit };
             ledger.note(at(i32::try_from(partition).unwrap()), commit(number * 700, kind));
         }
-        assert!(!ledger.cut.is_empty() && ledger.iter().any(|(_, it)| it.count > 1));
+        assert!(!ledger.cut.is_empty() && ledger.iter().any(|(_, fact)| fact.count > 1));
         ledger
     }
 
@@ -363,9 +363,10 @@ mod tests {
     #[test]
     fn since_when_it_is_exact_is_what_a_look_at_every_fact_finds() {
         let exact_since = |ledger: &Ledger| {
-            let folded = ledger.iter().filter(|(_, it)| it.count > 1).map(|(_, it)| it.time_ms);
-            let cut = ledger.iter().filter(|(at, it)| ledger.is_cut_before(*at, it));
-            folded.chain(cut.map(|(_, it)| it.first_time_ms)).max().unwrap_or(0)
+            let folded =
+                ledger.iter().filter(|(_, fact)| fact.count > 1).map(|(_, fact)| fact.time_ms);
+            let cut = ledger.iter().filter(|(at, fact)| ledger.is_cut_before(*at, fact));
+            folded.chain(cut.map(|(_, fact)| fact.first_time_ms)).max().unwrap_or(0)
         };
         let mut ledger = Ledger::default();
         for number in 0..2_000_i64 {
@@ -381,7 +382,7 @@ mod tests {
         }
         ledger.dirty.clear();
         assert_eq!(loaded, ledger);
-        ledger.forget(|it| it == at(0));
+        ledger.forget(|partition| partition == at(0));
         assert_eq!(ledger.exact_since_ms(), exact_since(&ledger));
     }
 }

@@ -1,6 +1,5 @@
-//! Members of a group: joining, leaving, being expelled, and which topics they may read. What that
-//! means for partitions is `handoff`'s. Never looks at a clock: a verdict about time comes as data
-//! (S18).
+//! Group membership: joins, leaves, expulsions and subscriptions. `handoff` moves the affected
+//! partitions. Never reads a clock: timeout decisions arrive as data (S18).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,11 +13,11 @@ use super::group::{Actor, Group, Member, Reason};
 use super::handoff::ChangeContext;
 use crate::state::reply::Refusal;
 
-/// Members of one group.
+/// Maximum members per group.
 pub const MAX_MEMBERS: usize = 10_000;
 
 impl Group {
-    /// Whether anything changed.
+    /// Adds or updates a member. Returns whether anything changed.
     pub(super) fn join(&mut self, join: Join, change: &ChangeContext) -> Result<bool, Refusal> {
         let replaced = match self.instance_holder(&join)? {
             InstanceHolder::Free => None,
@@ -34,8 +33,8 @@ impl Group {
         if let Some(old) = &replaced
             && let Some(before) = self.members.remove(old)
         {
-            // The new process gets what the old one held, under new fencing epochs: whatever the
-            // old one still does is refused.
+            // The new process inherits the partitions under new fencing epochs, which fences the
+            // old process.
             self.holdings.pass_on(old, &join.member, self.generation);
             same_subscription = before.subscription == join.subscription;
             let took_ms = before.away_since_ms.map(|since| change.time_ms.saturating_sub(since));
@@ -57,7 +56,7 @@ impl Group {
         self.expires_ms = None;
         self.events.push(event);
         let new_assignor = self.set_assignor(join.assignor, change);
-        // Who comes back to the same seat for the same topics moves nobody else.
+        // A static member that returns with the same subscription causes no rebalance.
         if !same_subscription || new_assignor {
             self.rebalance(Reason::Joined, change);
         }
@@ -80,19 +79,19 @@ impl Group {
         }
     }
 
-    /// Takes over the assignor that a member asks for. Whether it is another one than before.
+    /// Adopts the assignor that a member requests. Returns whether the assignor changed.
     fn set_assignor(&mut self, asked: Option<Assignor>, change: &ChangeContext) -> bool {
-        let Some(assignor) = asked.filter(|it| *it != self.assignor) else { return false };
+        let Some(assignor) = asked.filter(|asked| *asked != self.assignor) else { return false };
         self.assignor = assignor;
         let event = change.event(EventKind::AssignorChanged);
         self.events.push(Event { detail: assignor.name().to_owned(), ..event });
         true
     }
 
-    /// A member that is there already: its limits and topics may have changed.
+    /// Updates the timeouts and subscription of an existing member. Returns whether any changed.
     fn subscribe(&mut self, join: Join, change: &ChangeContext) -> bool {
         let Some(member) = self.members.get_mut(&join.member) else { return false };
-        let same_assignor = join.assignor.is_none_or(|it| it == self.assignor);
+        let same_assignor = join.assignor.is_none_or(|asked| asked == self.assignor);
         let topics: BTreeSet<TopicId> = join.topics.keys().copied().collect();
         let same_topics = member.subscription == join.subscription && member.topics == topics;
         let same_limits = member.limits == join.limits && member.away_since_ms.is_none();
@@ -117,12 +116,12 @@ impl Group {
     fn learn_topics(&mut self, topics: &BTreeMap<TopicId, TopicFacts>) {
         for (id, facts) in topics {
             let known = self.topics.entry(*id).or_insert_with(|| facts.clone());
-            // Partitions are only added; an answer on the way may be older.
+            // Partition counts only grow, and the lookup behind this entry may be stale.
             known.partitions = known.partitions.max(facts.partitions);
         }
     }
 
-    /// A member goes; `None`: to return.
+    /// Removes a member, or marks a static member as away if `to_return` is set.
     pub(super) fn leave(
         &mut self,
         id: &MemberId,
@@ -146,7 +145,7 @@ impl Group {
         Ok(true)
     }
 
-    /// Members are thrown out; those that are gone already are left alone.
+    /// Expels members, skipping those that have already left.
     pub(super) fn expel(
         &mut self,
         members: &[(MemberId, ExpelCause, i64)],
@@ -186,8 +185,8 @@ impl Group {
         self.rebalance(reason, change);
     }
 
-    /// What names and patterns mean by now, unless the group has changed since somebody looked.
-    /// Whether anything changes.
+    /// Updates the resolved topics, unless the group has changed since generation `seen`. Returns
+    /// whether anything changed.
     pub(super) fn set_topics(
         &mut self,
         seen: i32,
@@ -199,12 +198,14 @@ impl Group {
         if self.generation - 1 != seen {
             return false;
         }
-        let before: BTreeSet<&str> = self.topics.values().map(|it| it.name.as_str()).collect();
-        let now: BTreeSet<&str> = topics.values().map(|it| it.name.as_str()).collect();
-        let mut words: Vec<String> = now.difference(&before).map(|it| format!("+{it}")).collect();
-        words.extend(before.difference(&now).map(|it| format!("-{it}")));
+        let before: BTreeSet<&str> =
+            self.topics.values().map(|topic| topic.name.as_str()).collect();
+        let now: BTreeSet<&str> = topics.values().map(|topic| topic.name.as_str()).collect();
+        let mut words: Vec<String> =
+            now.difference(&before).map(|name| format!("+{name}")).collect();
+        words.extend(before.difference(&now).map(|name| format!("-{name}")));
         for (id, facts) in &topics {
-            let grew = |it: &&TopicFacts| it.partitions != facts.partitions;
+            let grew = |old: &&TopicFacts| old.partitions != facts.partitions;
             if let Some(old) = self.topics.get(id).filter(grew) {
                 words.push(format!("{} {}→{}", facts.name, old.partitions, facts.partitions));
             }
@@ -227,13 +228,15 @@ impl Group {
         changed
     }
 
-    /// Who acts, for facts that a member's commit leaves behind.
+    /// Returns the actor to record in the ledger for a member's commit.
     pub(super) fn actor_of(&self, member: &str, fallback: &Arc<Actor>) -> Arc<Actor> {
-        self.members.get(member).map_or_else(|| Arc::clone(fallback), |it| Arc::clone(&it.actor))
+        self.members
+            .get(member)
+            .map_or_else(|| Arc::clone(fallback), |member| Arc::clone(&member.actor))
     }
 }
 
-/// Topics that one event names.
+/// Maximum topics listed in one event.
 const MAX_WORDS: usize = 20;
 
 fn in_short(words: &[String]) -> String {

@@ -1,20 +1,19 @@
-//! The consumer groups of a shard: members, who holds which partition, committed offsets, and the
-//! history of both. One entry changes one group, whole: final offsets and new owners of a hand-off
-//! stand or fall together. Never reads a clock, never looks at a topic of its own: both come as
-//! data (S16, S18).
+//! The consumer groups of a shard: members, partition owners, committed offsets, and their history.
+//! An entry changes one group atomically, so the final offsets and new owners of a hand-off take
+//! effect together. Never reads a clock or looks up a topic: both arrive as data (S16, S18).
 //!
 //! | file | owns |
 //! |---|---|
-//! | `command` | what an entry may ask |
-//! | `group` | what is known of a group |
-//! | `holdings` | who holds which partition, by partition and by owner |
+//! | `command` | the changes that an entry may hold |
+//! | `group` | the state of one group |
+//! | `holdings` | partition ownership, indexed by partition and by owner |
 //! | `membership` | joining, leaving, being expelled |
 //! | `handoff` | how partitions change hands, and who may commit |
-//! | `assign` | who should have which partition |
+//! | `assign` | the target assignment |
 //! | `offset_changes` | commits, resets, undo, expiry, and their facts |
 //! | `ledger` | every change of a committed offset |
-//! | `events` | what happened to the group |
-//! | `repeated_requests` | whether what a member asks for was done already |
+//! | `events` | the group's recent events |
+//! | `repeated_requests` | detection of retries that were already applied |
 
 pub mod assign;
 pub mod command;
@@ -52,12 +51,12 @@ pub struct Groups {
     pub(in crate::state) by_name: BTreeMap<String, Group>,
     /// Committed offsets, by group.
     pub(in crate::state) offsets: Offsets,
-    /// Groups that were ever made here: the incarnation of the last one.
+    /// Number of groups ever created in this shard, which is the newest group's incarnation.
     pub(in crate::state) made: i64,
     pub(in crate::state) dirty: Dirty,
 }
 
-/// Rows changed since the last drain: whether they are written or removed is seen then.
+/// Rows changed since the last drain. The drain decides whether each is written or removed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(in crate::state) struct Dirty {
     /// The counter of groups.
@@ -83,16 +82,16 @@ impl Dirty {
     }
 }
 
-/// What became of a change.
+/// The outcome of a group change.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Changed {
     /// The group's generation after it.
     pub generation: i32,
-    /// Something changed that members must know of.
+    /// Whether members must be notified of the change.
     pub news: bool,
     /// Outcome of each final offset, in order.
     pub offsets: Vec<Result<(), Refusal>>,
-    /// Of a reset: what was committed before, in order.
+    /// For a reset, the previously committed offsets, in item order.
     pub before: Vec<Option<i64>>,
 }
 
@@ -128,7 +127,7 @@ impl Groups {
         }
         group.events.stamp(from.0, group.generation);
         group.ledger.stamp(from.1, group.generation);
-        let outcome = outcome.map(|it| Changed { generation: group.generation, ..it });
+        let outcome = outcome.map(|changed| Changed { generation: group.generation, ..changed });
         if !made || outcome.is_ok() {
             self.put(name, group, made);
         }
@@ -159,15 +158,15 @@ impl Groups {
         Ok(Changed { news: true, ..Changed::default() })
     }
 
-    /// A topic is gone: whoever comes later under its name inherits nothing. Who reads it is told
-    /// by the coordinator, which sees it gone as well (S16).
+    /// Drops the offsets and facts of a deleted topic, so a new topic of the same name inherits
+    /// nothing. The coordinator also sees the deletion and notifies the subscribers (S16).
     pub(in crate::state) fn forget_topic(&mut self, topic: TopicId) {
         self.offsets.forget_topic(topic);
         let has_facts = |group: &Group| group.ledger.partitions().any(|at| at.topic == topic);
         for (name, group) in self.by_name.iter_mut().filter(|(_, group)| has_facts(group)) {
             group.ledger.forget(|at| at.topic == topic);
             self.dirty.history_of(name, group);
-            // Knows which numbers were given: the rows that did are gone.
+            // With the fact rows removed, the group row must persist the next sequence number.
             self.dirty.groups.insert(name.clone());
         }
     }
@@ -217,10 +216,10 @@ impl Group {
         Ok(changed)
     }
 
-    /// Nobody has moved its positions since it was seen in a generation.
+    /// Checks that the offsets have not been reset since generation `seen`.
     ///
     /// # Errors
-    /// [`Refusal::MovedSince`], with the generation of the move, where somebody has.
+    /// [`Refusal::MovedSince`], with the generation of the reset, if they have.
     pub fn check_unmoved(&self, seen: Option<i32>) -> Result<(), Refusal> {
         let late = seen.is_some_and(|seen| seen < self.moved);
         match late && !crate::mutants::planted!("late-reset-moves") {
@@ -229,13 +228,13 @@ impl Group {
         }
     }
 
-    /// The group's own record of who coordinates it. Its first entry says nothing: it has had no
-    /// other.
+    /// Records the coordinator, and adds an event if it changed. A new group has no previous
+    /// coordinator and gets a creation event instead.
     fn note_leader(&mut self, leader: LeaderId, change: &ChangeContext, made: bool) {
         let before = self.last_leader.replace(leader);
         if made {
             self.events.push(change.event(EventKind::Created));
-        } else if before.is_some_and(|it| it != leader) {
+        } else if before.is_some_and(|last| last != leader) {
             let cluster = Arc::new(Actor::default());
             let event = Event::new(EventKind::CoordinatorChanged, change.time_ms, &cluster);
             let detail = format!("node {}", leader.replica.node.0);

@@ -1,6 +1,6 @@
-//! Changes committed offsets, and notes each change in the ledger: commits of members, final
-//! offsets of a hand-off, resets, undo, deletion, expiry. Whether a commit's own conditions hold is
-//! `offsets`' to judge; whether the member may commit at all is judged here, before.
+//! Changes committed offsets and records each change in the ledger: commits, final offsets of a
+//! hand-off, resets, undo, deletion, expiry. Checks whether the committer is authorized; `offsets`
+//! then checks the commit's own conditions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,10 +18,10 @@ use crate::state::leader::LeaderId;
 use crate::state::offsets::Offsets;
 use crate::state::reply::Refusal;
 
-/// What made a member commit with a hand-off, as on the wire.
+/// The wire value of the commit cause for a hand-off.
 const CAUSE_REVOKE: i32 = 4;
 
-/// What a fact says beside from and to: what it was, when, and by whom.
+/// The fields of a ledger fact other than the old and new offset.
 struct OffsetChange<'a> {
     kind: ChangeKind,
     cause: i32,
@@ -30,8 +30,8 @@ struct OffsetChange<'a> {
 }
 
 impl Groups {
-    /// Records a group's progress. A verdict per position; refused as a whole when the committer
-    /// has no right at all.
+    /// Commits offsets and returns a verdict per item. Refuses the whole commit if the committer is
+    /// not authorized at all.
     pub(in crate::state) fn commit(
         &mut self,
         leader: LeaderId,
@@ -65,7 +65,7 @@ impl Groups {
         outcome
     }
 
-    /// Forgets positions of a group, all of them when none is named. Returns how many there were.
+    /// Deletes a group's offsets, or all of them if `partitions` is empty. Returns the count.
     pub(in crate::state) fn delete_offsets(
         &mut self,
         name: &str,
@@ -77,7 +77,7 @@ impl Groups {
         let named: BTreeSet<&TopicPartition> = partitions.iter().collect();
         let gone: Vec<TopicPartition> =
             all.into_iter().filter(|at| named.is_empty() || named.contains(at)).collect();
-        // Its members would commit again what was deleted, or start where nobody expects.
+        // Members would commit the deleted offsets again, or resume at an unexpected offset.
         let in_use = |group: &Group| gone.iter().any(|at| group.holdings.contains_key(at));
         if self.by_name.get(name).is_some_and(in_use) {
             return Err(Refusal::TopicInUse);
@@ -106,10 +106,9 @@ impl Group {
         offsets: &mut Offsets,
     ) -> Result<Vec<Result<(), Refusal>>, Refusal> {
         let mut forbidden = self.forbidden(&commit)?;
-        // Sent before the deletion was known where it came from: nobody would ever take it away
-        // again.
-        let gone = commit.items.iter().enumerate().filter(|(_, it)| is_gone(it.at.topic));
-        forbidden.extend(gone.map(|(n, it)| (n, Refusal::NoTopic(it.at.topic))));
+        // Refuse items that raced with a topic's deletion: nothing would remove their offsets.
+        let gone = commit.items.iter().enumerate().filter(|(_, item)| is_gone(item.at.topic));
+        forbidden.extend(gone.map(|(n, item)| (n, Refusal::NoTopic(item.at.topic))));
         let actor = match &commit.committer {
             Committer::Member { id, .. } => self.actor_of(id, &change.actor),
             _ => Arc::clone(&change.actor),
@@ -122,26 +121,27 @@ impl Group {
         Ok(self.record(commit, &forbidden, &offset_change, offsets))
     }
 
-    /// Positions that the committer may not move, by their place in the commit.
+    /// Returns the items that the committer may not commit, keyed by their index.
     fn forbidden(&self, commit: &CommitOffsets) -> Result<BTreeMap<usize, Refusal>, Refusal> {
-        let not_owner = |(n, it): (usize, &OffsetCommit)| (n, Refusal::NotOwner(it.at));
+        let not_owner = |(n, item): (usize, &OffsetCommit)| (n, Refusal::NotOwner(item.at));
         let Committer::Member { id, epoch, instance } = &commit.committer else {
-            // From outside: a program that was never told of the members would undo what they do.
+            // A non-member is unaware of the members and would overwrite their progress.
             if !self.members.is_empty() {
                 return Err(Refusal::GroupNotEmpty);
             }
-            // An epoch that this group has not reached would fence every owner to come.
+            // An epoch that this group has not reached would fence future owners.
             let reached = (self.incarnation << 32) + i64::from(self.generation);
-            let ahead = |it: &OffsetCommit| it.fencing_epoch.is_some_and(|epoch| epoch > reached);
+            let ahead =
+                |item: &OffsetCommit| item.fencing_epoch.is_some_and(|epoch| epoch > reached);
             let items = commit.items.iter().enumerate();
-            return Ok(items.filter(|(_, it)| ahead(it)).map(not_owner).collect());
+            return Ok(items.filter(|(_, item)| ahead(item)).map(not_owner).collect());
         };
         self.check_member(id, instance.as_deref())?;
         let items = commit.items.iter().enumerate();
-        Ok(items.filter(|(_, it)| !self.may_commit(it, id, *epoch)).map(not_owner).collect())
+        Ok(items.filter(|(_, item)| !self.may_commit(item, id, *epoch)).map(not_owner).collect())
     }
 
-    /// Stores what may be stored, with a fact for each position that moved.
+    /// Stores the accepted offsets and records a fact for each offset that changed.
     fn record(
         &mut self,
         commit: CommitOffsets,
@@ -152,7 +152,7 @@ impl Group {
         let group = commit.group.clone();
         // A partition that the commit names twice has moved once.
         let before: BTreeMap<TopicPartition, Option<i64>> =
-            commit.items.iter().map(|it| (it.at, offsets.get(&group, it.at))).collect();
+            commit.items.iter().map(|item| (item.at, offsets.get(&group, item.at))).collect();
         let verdicts = offsets.commit(commit, forbidden);
         for (at, before) in before {
             let after = offsets.get(&group, at);
@@ -188,7 +188,7 @@ impl Group {
         self.ledger.note(at, fact);
     }
 
-    /// Where a member stopped, of partitions that it gives up.
+    /// Commits a member's final offsets for the partitions that it releases.
     pub(super) fn final_offsets(
         &mut self,
         name: &str,
@@ -213,7 +213,7 @@ impl Group {
             commit_seq: release.commit_seq,
             commit_time_ms: change.time_ms,
             cause: CAUSE_REVOKE,
-            // Written out: what is added later must be decided here too.
+            // No `..Default::default()`, so that a new field forces a decision here.
             all_or_nothing: false,
             note: String::new(),
             actor: Actor::default(),
@@ -226,8 +226,8 @@ impl Group {
         Ok(self.record(commit, &forbidden, &offset_change, offsets))
     }
 
-    /// Moves positions, and whoever holds them starts again there, as `restart` says. Returns what
-    /// was committed before, or refuses where somebody has moved them since the operator looked.
+    /// Resets offsets and calls `restart` for each partition. Returns the previous offsets, or
+    /// refuses if another reset has happened since generation `seen`.
     pub(super) fn reset(
         &mut self,
         name: &str,
@@ -256,12 +256,12 @@ impl Group {
         }
         self.events.push(event);
         self.reason = super::Reason::Reset;
-        // It was raised for this change.
+        // The generation was already incremented for this change.
         self.moved = self.generation;
         Ok(all_before)
     }
 
-    /// Where an undo puts each partition: back to where it stood at a time.
+    /// Returns the undo target of each partition: its committed offset at `to_ms`.
     #[must_use]
     pub fn undo_plan(&self, to_ms: i64) -> Vec<(TopicPartition, PastOffset)> {
         self.ledger.partitions().map(|at| (at, self.ledger.at_time(at, to_ms))).collect()
@@ -279,7 +279,7 @@ impl Group {
         }
     }
 
-    /// Nothing expires that was not announced.
+    /// Deletes the offsets of an empty group, but only if an announced expiry is due.
     pub(super) fn expire(&mut self, name: &str, change: &ChangeContext, offsets: &mut Offsets) {
         let due = self.expires_ms.is_some_and(|at_ms| at_ms <= change.time_ms);
         if !due || !self.members.is_empty() {
@@ -310,15 +310,15 @@ impl Group {
 }
 
 impl Group {
-    /// A member's claim to be one, and to sit on its seat.
+    /// Checks that the caller is a current member.
     ///
     /// # Errors
-    /// When it is none, or another process has its seat.
+    /// When the member is unknown, or another process has taken over its instance id.
     pub fn check_member(&self, member: &str, instance: Option<&str>) -> Result<&MemberId, Refusal> {
         if let Some((id, _)) = self.members.get_key_value(member) {
             return Ok(id);
         }
-        match instance.and_then(|it| self.static_member(it)) {
+        match instance.and_then(|instance| self.static_member(instance)) {
             Some(_) => Err(Refusal::InstanceFenced),
             None => Err(Refusal::UnknownMember),
         }

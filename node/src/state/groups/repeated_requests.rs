@@ -1,6 +1,6 @@
-//! Recognises a member's request that was done already: a message whose answer was lost comes
-//! again, and by then the member holds nothing of what it gave up in it. The events and the ledger
-//! tell, so any coordinator can say it, and each time the same. Never changes anything.
+//! Recognises retries of requests that were already applied. When a response is lost, the member
+//! retries a release for partitions that it no longer holds. The result is derived from the events
+//! and the ledger, so every coordinator gives the same response. Never changes state.
 
 use waymark_proto::ids::TopicPartition;
 
@@ -10,20 +10,20 @@ use super::ledger::{ChangeKind, LedgerFact};
 use crate::state::command::OffsetCommit;
 
 impl Group {
-    /// Whether a member that is none any more has left by itself, for good or to return, as far
-    /// back as the events go.
+    /// Returns whether the retained events show that a former member left voluntarily, either
+    /// permanently or temporarily.
     #[must_use]
     pub fn has_left(&self, member: &str) -> bool {
-        let last = self.events.iter().rev().find(|(_, it)| it.member == member);
+        let last = self.events.iter().rev().find(|(_, event)| event.member == member);
         let has_left = matches!(
-            last.map(|(_, it)| it.kind),
+            last.map(|(_, event)| event.kind),
             Some(EventKind::Left | EventKind::Away | EventKind::Expelled(ExpelCause::DidNotReturn))
         );
         has_left && !crate::mutants::planted!("repeated-release-refused")
     }
 
-    /// Whether where a member says that it stopped is where it left the partition. It has taken on
-    /// a generation, and holds the partition no more; `committed` is what is committed there now.
+    /// Returns whether `item` matches the offset at which the member gave up the partition.
+    /// `member_epoch` is the generation that it had adopted; `committed` is the current offset.
     #[must_use]
     pub fn is_where_left(
         &self,
@@ -32,30 +32,32 @@ impl Group {
         member_epoch: i32,
         committed: Option<i64>,
     ) -> bool {
-        let since = item.fencing_epoch.map_or(Some(member_epoch), |it| self.generation_of(it));
+        let since =
+            item.fencing_epoch.map_or(Some(member_epoch), |epoch| self.generation_of(epoch));
         let left = since.and_then(|since| self.left_at(item.at, member, since, committed));
         left == Some(item.offset) && !crate::mutants::planted!("repeated-release-refused")
     }
 
-    /// The generation that a fencing epoch of this group was given in.
+    /// Returns the generation in which this group issued a fencing epoch.
     fn generation_of(&self, fencing_epoch: i64) -> Option<i32> {
         let generation = fencing_epoch.checked_sub(self.incarnation << 32)?;
-        i32::try_from(generation).ok().filter(|it| *it >= 0)
+        i32::try_from(generation).ok().filter(|generation| *generation >= 0)
     }
 
-    /// The generation that ended the ownership of a partition that began in another one, as far as
-    /// is known.
+    /// Returns the generation that ended the ownership begun in `since`, or `i32::MAX` if unknown.
     fn ended(&self, at: TopicPartition, since: i32) -> i32 {
-        let changes = self.events.iter().map(|(_, it)| it);
-        let changes = changes.filter(|it| {
-            it.kind == EventKind::Assigned && it.partitions.contains(&at) && it.generation > since
+        let changes = self.events.iter().map(|(_, event)| event);
+        let changes = changes.filter(|event| {
+            event.kind == EventKind::Assigned
+                && event.partitions.contains(&at)
+                && event.generation > since
         });
-        let holding = self.holdings.get(&at).map(|it| it.since).filter(|it| *it > since);
-        changes.map(|it| it.generation).chain(holding).min().unwrap_or(i32::MAX)
+        let holding = self.holdings.get(&at).map(|held| held.since).filter(|start| *start > since);
+        changes.map(|event| event.generation).chain(holding).min().unwrap_or(i32::MAX)
     }
 
-    /// What was committed of a partition when the ownership ended that a member had since a
-    /// generation; `None`: nothing, or the ledger does not tell any more.
+    /// Returns the committed offset at the end of the member's ownership that began in `since`.
+    /// Returns `None` if there was none or the ledger no longer covers it.
     fn left_at(
         &self,
         at: TopicPartition,
@@ -64,17 +66,17 @@ impl Group {
         committed: Option<i64>,
     ) -> Option<i64> {
         let ended = self.ended(at, since);
-        // What the member did later is of another ownership; its last offset may have come with the
-        // entry that began that.
-        let is_own = |it: &LedgerFact| {
-            let is_last = it.generation == ended && it.kind == ChangeKind::Handoff;
-            it.actor.member == member && (it.generation < ended || is_last)
+        // The member's later facts belong to another ownership, but its final offset may be in the
+        // entry that began the next ownership.
+        let is_own = |fact: &LedgerFact| {
+            let is_last = fact.generation == ended && fact.kind == ChangeKind::Handoff;
+            fact.actor.member == member && (fact.generation < ended || is_last)
         };
-        // What gave the partition to its owner, the last offset of the one before or a reset, is of
-        // that generation too.
-        let is_later = |it: &&LedgerFact| {
-            it.generation > since
-                || it.generation == since && (it.kind == ChangeKind::Commit || is_own(it))
+        // Generation `since` also contains the fact that began this ownership: the previous owner's
+        // final offset, or a reset.
+        let is_later = |fact: &&LedgerFact| {
+            fact.generation > since
+                || fact.generation == since && (fact.kind == ChangeKind::Commit || is_own(fact))
         };
         for fact in self.ledger.of(at).filter(is_later) {
             if !is_own(fact) {

@@ -1,16 +1,15 @@
-//! Writes all rows of a state, whatever was drained before, so that replicas can be compared. In
-//! parts, so that other tasks have a turn while a large state is encoded. Never changes a state
-//! that goes on.
+//! Encodes all rows of a state, dirty or not, so that replicas can be compared. Works in chunks, so
+//! that other tasks can run while a large state is encoded. Never modifies a live state.
 
 use waymark_proto::ids::{NodeId, ShardId, TopicId, TopicPartition};
 
 use crate::state::reply::Row;
 use crate::state::shard::ShardState;
 
-/// Rows of one part.
+/// Rows per chunk.
 const PART: usize = 1_024;
 
-/// What a row is about.
+/// Identifies a row.
 enum About {
     Leaders,
     Partition(TopicPartition),
@@ -29,9 +28,9 @@ enum About {
 }
 
 impl ShardState {
-    /// All rows, in an order that equal states share.
+    /// Returns all rows in a deterministic order.
     pub fn into_rows(mut self) -> impl Iterator<Item = Vec<Row>> + Send {
-        // What is not drained yet stands among all others too.
+        // Discard the pending dirty rows: the full listing includes them.
         self.drain_rows();
         let mut all = self.all().into_iter();
         std::iter::from_fn(move || {
@@ -73,7 +72,7 @@ impl ShardState {
         }
     }
 
-    /// Has the next drain write a row.
+    /// Marks a row dirty, so that the next drain writes it.
     fn mark(&mut self, row: About) {
         let groups = &mut self.groups;
         match (row, &mut self.catalog) {

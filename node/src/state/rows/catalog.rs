@@ -1,4 +1,4 @@
-//! The row of the catalog's root: tag 5, one, on shard 0.
+//! The single row of the catalog's root: tag 5, on shard 0.
 
 use bytes::Bytes;
 use waymark_proto::ids::{ClusterId, ShardId};
@@ -40,7 +40,8 @@ pub(super) fn load(catalog: &mut Catalog, key: &[u8], value: &[u8]) -> Result<()
     read_key(FAMILY, key, |_| Ok(()))?;
     let message: CatalogRow = read(FAMILY, value)?;
     let malformed = |source| RowError::Value { family: FAMILY, source };
-    let cluster = ClusterId::from_slice(&message.cluster_id).map_err(|it| malformed(it.into()))?;
+    let cluster =
+        ClusterId::from_slice(&message.cluster_id).map_err(|error| malformed(error.into()))?;
     let in_range = |number: i64, bits: u32| (0..=1 << bits).contains(&number);
     if !in_range(message.producer_salt, 23) || !in_range(message.next_producer_id, 40) {
         let what = "producer ids have 23 bits of salt and 40 of counter";
@@ -53,8 +54,8 @@ pub(super) fn load(catalog: &mut Catalog, key: &[u8], value: &[u8]) -> Result<()
     let nodes = message.nodes.into_iter().map(node);
     catalog.nodes = nodes.map(|node| (node.node, node)).collect();
     catalog.slot_shards = message.slot_shards.into_iter().map(ShardId).collect();
-    let pool = |it: PoolCursor| {
-        (it.replication, Pool::new(Vec::new(), usize::try_from(it.next).unwrap_or(0)))
+    let pool = |cursor: PoolCursor| {
+        (cursor.replication, Pool::new(Vec::new(), usize::try_from(cursor.next).unwrap_or(0)))
     };
     catalog.pools = message.pools.into_iter().map(pool).collect();
     Ok(())

@@ -1,5 +1,5 @@
-//! The row of the active features: tag 14, one, on shard 0. A cluster without any has none, so that
-//! the first release reads its tables.
+//! The single row of the active features: tag 14, on shard 0. The row is absent while no feature is
+//! active, so that the first release can read the tables.
 
 use waymark_proto::stored::FeaturesRow;
 

@@ -1,5 +1,5 @@
-//! The rows of groups: tag 9, the counter of groups; tag 10, group: members and holdings, one row,
-//! because they change together and seldom. Commits leave it alone.
+//! Group rows. Tag 9 is the group counter. Tag 10, keyed by group, holds members and holdings in
+//! one row, because they change together and rarely. Ordinary commits do not rewrite it.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use crate::state::reply::Row;
 
 const FAMILY: &str = "group";
 
-/// Numbers as `waymark.v1.Reason` counts, but for the first.
+/// Ordered by the numbering of `waymark.v1.Reason`, except for the first entry.
 const REASONS: [Reason; 9] = [
     Reason::Created,
     Reason::Joined,
@@ -60,8 +60,8 @@ fn to_stored(group: &Group) -> GroupRow {
         created_ms: group.created_ms,
         empty_since_ms: group.empty_since_ms,
         expires_ms: group.expires_ms,
-        leader_term: group.last_leader.map_or(0, |it| it.term),
-        leader: group.last_leader.map(|it| stored_replica(it.replica)),
+        leader_term: group.last_leader.map_or(0, |leader| leader.term),
+        leader: group.last_leader.map(|leader| stored_replica(leader.replica)),
         next_fact: group.ledger.next(),
     }
 }
@@ -89,10 +89,10 @@ fn stored_holding(
         partition: at.partition.0,
         owner: holding.owner.to_string(),
         since: holding.since,
-        revoked_for: revoke.and_then(|it| it.to.as_ref()).map(ToString::to_string),
-        revoked_for_nobody: revoke.is_some_and(|it| it.to.is_none()),
-        asked_ms: revoke.map_or(0, |it| it.asked_ms),
-        reason: revoke.map_or(0, |it| number_in(&REASONS, it.reason)),
+        revoked_for: revoke.and_then(|revoke| revoke.to.as_ref()).map(ToString::to_string),
+        revoked_for_nobody: revoke.is_some_and(|revoke| revoke.to.is_none()),
+        asked_ms: revoke.map_or(0, |revoke| revoke.asked_ms),
+        reason: revoke.map_or(0, |revoke| number_in(&REASONS, revoke.reason)),
     }
 }
 
@@ -126,7 +126,7 @@ fn from_stored(stored: GroupRow) -> Result<Group, DecodeError> {
     group.empty_since_ms = stored.empty_since_ms;
     group.expires_ms = stored.expires_ms;
     let term = stored.leader_term;
-    group.last_leader = stored.leader.map(|it| LeaderId { term, replica: replica(it) });
+    group.last_leader = stored.leader.map(|id| LeaderId { term, replica: replica(id) });
     group.ledger.go_on_from(stored.next_fact);
     for it in stored.members {
         let member = Member {

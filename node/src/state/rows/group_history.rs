@@ -1,5 +1,5 @@
-//! The rows of what happened to groups: tag 11, group, number: an event; tag 12, group, topic,
-//! partition, sequence: a fact of the ledger.
+//! Group history rows: events (tag 11, group, number) and ledger facts (tag 12, group, topic,
+//! partition, sequence).
 
 use std::sync::Arc;
 
@@ -18,10 +18,10 @@ use crate::state::reply::Row;
 
 const EVENT: &str = "group event";
 const LEDGER: &str = "offset fact";
-/// No group lives long enough to count further.
+/// Upper bound on event and fact numbers, which no real group reaches.
 const LAST_NUMBER: u64 = 1 << 62;
 
-/// Numbers as `waymark.v1.GroupEventKind` counts. An expulsion stands here for all its causes.
+/// Ordered by the numbering of `waymark.v1.GroupEventKind`. One `Expelled` entry covers all causes.
 const KINDS: [EventKind; 18] = [
     EventKind::Created,
     EventKind::Joined,
@@ -99,7 +99,7 @@ fn event(stored: GroupEventRow) -> Result<Event, DecodeError> {
         Some(other) => other,
         None => return Err(DecodeError::OutOfRange("kind of event")),
     };
-    let partitions = stored.partitions.iter().map(|it| topic_partition(&it.topic_id, it.partition));
+    let partitions = stored.partitions.iter().map(|at| topic_partition(&at.topic_id, at.partition));
     Ok(Event {
         time_ms: stored.time_ms,
         generation: stored.generation,
@@ -146,7 +146,7 @@ fn fact(stored: OffsetFactRow, sequence: u64) -> Result<LedgerFact, DecodeError>
     })
 }
 
-/// Rows come by key: a group's own row before its history, and that in order.
+/// Looks up the group of a history row. Rows load in key order, so the group's row comes first.
 fn group<'a>(
     groups: &'a mut Groups,
     name: &str,
@@ -157,7 +157,7 @@ fn group<'a>(
 }
 
 pub(super) fn load_event(groups: &mut Groups, key: &[u8], value: &[u8]) -> Result<(), RowError> {
-    let (name, number) = read_key(EVENT, key, |it| Ok((it.text()?, it.uint64()?)))?;
+    let (name, number) = read_key(EVENT, key, |key| Ok((key.text()?, key.uint64()?)))?;
     let stored: GroupEventRow = read(EVENT, value)?;
     let event = event(stored).map_err(|source| RowError::Value { family: EVENT, source })?;
     let events = &mut group(groups, name, EVENT)?.events;
@@ -168,7 +168,7 @@ pub(super) fn load_event(groups: &mut Groups, key: &[u8], value: &[u8]) -> Resul
 }
 
 pub(super) fn load_fact(groups: &mut Groups, key: &[u8], value: &[u8]) -> Result<(), RowError> {
-    let fields = read_key(LEDGER, key, |it| Ok((it.text()?, it.partition()?, it.uint64()?)));
+    let fields = read_key(LEDGER, key, |key| Ok((key.text()?, key.partition()?, key.uint64()?)));
     let (name, at, number) = fields?;
     if number > LAST_NUMBER {
         return Err(RowError::Impossible { family: LEDGER, what: "its number can be reached" });

@@ -35,8 +35,8 @@ fn to_stored(known: &Incarnations) -> IncarnationsRow {
 pub(super) fn load(catalog: &mut Catalog, key: &[u8], value: &[u8]) -> Result<(), RowError> {
     let node = NodeId(read_key(FAMILY, key, KeyReader::uint32)?);
     let message: IncarnationsRow = read(FAMILY, value)?;
-    let swap = |it: StoredSwap| {
-        (ShardId(it.shard), Swap { old: it.old_incarnation, new: it.new_incarnation })
+    let swap = |swap: StoredSwap| {
+        (ShardId(swap.shard), Swap { old: swap.old_incarnation, new: swap.new_incarnation })
     };
     let known = Incarnations {
         greatest: message.greatest,

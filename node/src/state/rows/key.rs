@@ -1,5 +1,4 @@
-//! The bytes of row keys. A signed number is stored with its sign bit turned, so that keys sort as
-//! numbers do.
+//! Row key encoding. Signed numbers have their sign bit flipped, so that keys sort numerically.
 
 use waymark_proto::ids::{PartitionId, TopicId, TopicPartition};
 
@@ -54,7 +53,7 @@ impl KeyWriter {
         self
     }
 
-    /// Length first, so that no name is the beginning of another one's keys.
+    /// Appends length-prefixed text, so that no name is a prefix of another name's keys.
     pub(super) fn text(self, text: &str) -> Self {
         let mut key = self.uint32(u32::try_from(text.len()).unwrap_or(u32::MAX));
         key.0.extend_from_slice(text.as_bytes());
@@ -113,7 +112,7 @@ impl<'a> KeyReader<'a> {
     }
 }
 
-/// The fields of a key, which has nothing beside them.
+/// Parses the fields of a key and rejects trailing bytes.
 pub(super) fn read_key<'a, T>(
     family: &'static str,
     key: &'a [u8],

@@ -1,25 +1,25 @@
-//! The state as rows of the tables, and the way back. One file per key family; a key is a tag, then
-//! big-endian fields, so that keys sort as what they name. Rows are encoded when they are drained,
-//! once per change of many, never while an entry is applied. Never writes one: storage does.
+//! Converts the state to table rows and back, with one file per key family. A key is a tag followed
+//! by big-endian fields, so keys sort like their fields. Rows are encoded when drained, once for
+//! many changes, never while an entry is applied. Never writes a row: storage does.
 //!
 //! | tag | key | row | lives |
 //! |---|---|---|---|
 //! | 1 | – | leaders seen | from the first entry |
 //! | 2 | topic, partition | a partition | while the partition is open |
-//! | 3 | topic, partition, producer | what a producer appended | until idle, or the partition is closed |
+//! | 3 | topic, partition, producer | a producer's recent batches | until idle, or the partition is closed |
 //! | 4 | group, topic, partition | a committed offset | until deleted or forgotten |
 //! | 5 | – | the catalog's root | shard 0, from the bootstrap on |
 //! | 6 | topic | a topic | shard 0, until its deletion is done |
 //! | 7 | shard | a shard | shard 0 |
-//! | 8 | topic | a topic's deletion | until many others came after it |
+//! | 8 | topic | a topic's deletion | until newer deletions evict it |
 //! | 9 | – | how many groups were ever made | from the first group |
-//! | 10 | group | its members and who holds what | until it is deleted |
-//! | 11 | group, number | an event | until newer ones came |
+//! | 10 | group | its members and holdings | until it is deleted |
+//! | 11 | group, number | an event | until newer events evict it |
 //! | 12 | group, topic, partition, sequence | a change of a committed offset | by the ledger's rule |
 //! | 13 | node | the incarnations of a node that ever lost a replica | shard 0 |
 //! | 14 | – | the features that are active | shard 0, from the first one on |
 //!
-//! Tags from 64 on are not the state's.
+//! Tags from 64 upward are reserved for other layers.
 
 mod all_rows;
 mod catalog;
@@ -45,32 +45,32 @@ use super::reply::Row;
 use super::shard::ShardState;
 use super::topic_config::TopicConfigError;
 
-/// Rows that no state wrote: damage, or another version's.
+/// A row that is corrupt or was written by another version.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RowError {
     /// No family has this tag.
     #[error("a row is of a family that is not known: {}", .0.map_or(String::from("none"), |tag| tag.to_string()))]
     UnknownFamily(Option<u8>),
-    /// The key is not one of its family.
+    /// The key is malformed for its family.
     #[error("the key of a {0} row is malformed")]
     Key(&'static str),
-    /// The value is not one of its family.
+    /// The value is malformed for its family.
     #[error("a {family} row is malformed: {source}")]
     Value {
         /// The family.
         family: &'static str,
-        /// What is wrong.
+        /// The decoding error.
         source: DecodeError,
     },
-    /// The value breaks a rule that every state keeps.
+    /// The value violates an invariant of the state.
     #[error("a {family} row is not possible: {what}")]
     Impossible {
         /// The family.
         family: &'static str,
-        /// Which rule.
+        /// The violated invariant.
         what: &'static str,
     },
-    /// A later program wrote the table.
+    /// A newer release wrote the table.
     #[error(transparent)]
     Feature(#[from] UnknownFeature),
     /// A topic's configuration is not legal any more.
@@ -101,8 +101,7 @@ impl ShardState {
         rows
     }
 
-    /// The state whose rows these are: all that were ever drained, the last value of each, in any
-    /// order.
+    /// Rebuilds a state from the latest value of every row ever drained, given in any order.
     ///
     /// # Errors
     /// When a row is not one that a state of this version writes.
@@ -153,7 +152,7 @@ fn read<M: prost::Message + Default>(family: &'static str, value: &[u8]) -> Resu
     M::decode(value).map_err(|error| malformed(DecodeError::Malformed(error)))
 }
 
-/// A row that holds this message, or that goes because what it described is gone.
+/// Builds a row that stores `message`, or a deletion if it is `None`.
 fn row<M: prost::Message>(key: Vec<u8>, message: Option<M>) -> Row {
     Row { key, value: message.map(|message| message.encode_to_vec()) }
 }

@@ -40,7 +40,7 @@ fn to_stored(offset: &CommittedOffset) -> OffsetRow {
 }
 
 pub(super) fn load(offsets: &mut Offsets, key: &[u8], value: &[u8]) -> Result<(), RowError> {
-    let (group, at) = read_key(FAMILY, key, |it| Ok((it.text()?, it.partition()?)))?;
+    let (group, at) = read_key(FAMILY, key, |key| Ok((key.text()?, key.partition()?)))?;
     let message: OffsetRow = read(FAMILY, value)?;
     let offset = CommittedOffset {
         offset: message.offset,

@@ -15,7 +15,7 @@ use crate::state::retention_holds::Floor;
 
 const FAMILY: &str = "partition";
 
-/// Where the log of a partition stands according to its row: what a checkpoint's files must hold.
+/// The extent of a partition's log according to its row. A checkpoint's files must cover it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PartitionExtent {
     /// The partition.
@@ -24,7 +24,7 @@ pub struct PartitionExtent {
     pub log_start: i64,
     /// The offset after the last record.
     pub next_offset: i64,
-    /// First offset of the segment that grows.
+    /// First offset of the active segment.
     pub segment_base: i64,
     /// Its bytes, frames included.
     pub segment_bytes: i64,
@@ -33,7 +33,7 @@ pub struct PartitionExtent {
 }
 
 impl PartitionExtent {
-    /// From a row; `None` when it is one of another family or malformed.
+    /// Parses a row. Returns `None` if it is malformed or belongs to another family.
     #[must_use]
     pub fn of(key: &[u8], value: &[u8]) -> Option<Self> {
         let at = read_key(FAMILY, key.strip_prefix(&[PARTITION])?, KeyReader::partition).ok()?;
@@ -97,8 +97,8 @@ pub(super) fn load(partitions: &mut Partitions, key: &[u8], value: &[u8]) -> Res
         leader_epoch: epoch.leader_epoch,
         start_offset: epoch.start_offset,
     };
-    let floor = |it: stored::GroupFloor| {
-        (it.group_id, Floor { offset: it.floor, term: it.coordinator_term })
+    let floor = |floor: stored::GroupFloor| {
+        (floor.group_id, Floor { offset: floor.floor, term: floor.coordinator_term })
     };
     let malformed = |source| RowError::Value { family: FAMILY, source };
     let partition = Partition {

@@ -37,7 +37,7 @@ fn to_stored(producer: &Producer) -> ProducerRow {
 }
 
 pub(super) fn load(partitions: &mut Partitions, key: &[u8], value: &[u8]) -> Result<(), RowError> {
-    let (at, id) = read_key(FAMILY, key, |it| Ok((it.partition()?, it.int64()?)))?;
+    let (at, id) = read_key(FAMILY, key, |key| Ok((key.partition()?, key.int64()?)))?;
     let message: ProducerRow = read(FAMILY, value)?;
     if crate::mutants::planted!("producers-forgotten") {
         return Ok(());

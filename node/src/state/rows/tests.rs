@@ -1,5 +1,4 @@
-//! Tests of the rows: what goes in comes back, and nothing that is damaged or refused leaves a
-//! trace.
+//! Row tests: states round-trip, and corrupt or refused input leaves no trace.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +14,7 @@ use crate::state::{Command, Features};
 
 type Table = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// What storage keeps of drained rows.
+/// Applies drained rows to a table, as storage does.
 fn keep(table: &mut Table, rows: Vec<Row>) {
     for row in rows {
         match row.value {
@@ -151,7 +150,7 @@ fn a_catalog_row_outside_of_shard_0_is_an_error() {
     assert!(ShardState::from_rows(ShardId(1), &rows).is_err());
 }
 
-/// Whether the rows have what a group committed last, after each of its commits was drained.
+/// Returns whether the rows hold a group's last commit when they are drained after every commit.
 fn later_commits_are_kept() -> bool {
     let (mut state, mut table) = (ShardState::new(ShardId::CATALOG), Table::new());
     for offset in [1, 2] {

@@ -46,13 +46,13 @@ pub(super) fn load(catalog: &mut Catalog, key: &[u8], value: &[u8]) -> Result<()
         4 => TopicPhase::Deleting,
         _ => return Err(RowError::Impossible { family: FAMILY, what: "it is in a known phase" }),
     };
-    let configs = message.configs.iter().map(|it| (it.key.as_str(), it.value.as_str()));
+    let configs = message.configs.iter().map(|pair| (pair.key.as_str(), pair.value.as_str()));
     let entry = TopicEntry {
         id,
         config: TopicConfig::parse(configs)?,
         name: message.name,
         replication: message.replication,
-        configs: message.configs.into_iter().map(|it| (it.key, it.value)).collect(),
+        configs: message.configs.into_iter().map(|pair| (pair.key, pair.value)).collect(),
         partition_shards: message.partition_shards.into_iter().map(ShardId).collect(),
         phase,
         version: message.version,

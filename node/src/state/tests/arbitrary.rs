@@ -1,5 +1,5 @@
-//! Random commands and whole random logs for the property tests of this layer: few topics,
-//! producers and groups, so that commands meet each other.
+//! Generates random commands and logs for this layer's property tests. Uses few topics, producers
+//! and groups, so that commands interact.
 
 use std::collections::BTreeMap;
 
@@ -57,7 +57,7 @@ fn settings() -> impl Strategy<Value = PartitionSettings> {
                 segment_bytes,
                 segment_ms,
                 retention_bytes: limit,
-                retention_ms: limit.map(|it| it * 7),
+                retention_ms: limit.map(|limit| limit * 7),
                 max_message_bytes,
                 log_append_time,
                 hold_groups,
@@ -146,7 +146,7 @@ fn join() -> impl Strategy<Value = GroupChange> {
     let seat = (option::weighted(0.3, word()), any::<bool>());
     (member(), seat, facts(), option::weighted(0.2, assignor)).prop_map(
         |(member, (instance, takes_over), topics, assignor)| {
-            let names = topics.values().map(|it| it.name.clone()).collect();
+            let names = topics.values().map(|topic| topic.name.clone()).collect();
             GroupChange::Join(Join {
                 member,
                 instance,
@@ -338,8 +338,8 @@ pub(in crate::state) fn command() -> impl Strategy<Value = Command> {
     prop_oneof![3 => of_shard(), 2 => of_catalog()]
 }
 
-/// A log of shard 0 that begins with what lets later commands do something; leaders change on the
-/// way.
+/// Generates a log of shard 0 with leader changes. Setup commands come first, so that the random
+/// commands have an effect.
 pub(in crate::state) fn log(
     command: impl Strategy<Value = Command>,
 ) -> impl Strategy<Value = Vec<(EntryAt, Command)>> {

@@ -1,7 +1,7 @@
-//! An entry keeps its effect for ever: after a restart every replica applies the end of its log
-//! again, from a checkpoint of its own, perhaps with another program than the one that wrote it.
-//! What entries did is recorded in `data/`, one file per release; a state that does something else
-//! with one of them would differ from other replicas.
+//! The effect of an entry must never change: after a restart, each replica replays its log from its
+//! own checkpoint, possibly with a different release than the one that wrote it. `data/` records
+//! the effects of entries, one file per release. A state that applied one of them differently would
+//! diverge from other replicas.
 //!
 //! Each line of a file is an entry: its index and term, its leader's node and incarnation, a
 //! checksum of what it changed, and the command. An empty line ends a log.
@@ -19,7 +19,7 @@ use crate::state::feature::Features;
 use crate::state::reply::Effect;
 use crate::state::shard::{EntryAt, ShardState};
 
-/// What the entries of the first release did there.
+/// The entries and effects recorded with the first release.
 const FIRST_RELEASE: &str = include_str!("data/entries-1.txt");
 
 struct Recorded {
@@ -28,8 +28,8 @@ struct Recorded {
     command: Bytes,
 }
 
-/// Applies an entry and sums up all that outlives it: rows of the tables, and what is done to
-/// segments. Replies are left out: they are words for a caller who waits.
+/// Applies an entry and returns a checksum of its durable results: table rows and segment effects.
+/// Replies are excluded, because they only go to the waiting caller.
 fn change(state: &mut ShardState, at: EntryAt, command: Bytes) -> u32 {
     let applied = state.apply_encoded(at, command, Features::all()).expect("a known command");
     let mut sum = 0;
@@ -76,7 +76,7 @@ fn read(line: &str) -> Recorded {
             },
         },
         changed: u32::from_str_radix(changed, 16).unwrap(),
-        command: command.as_bytes().chunks(2).map(|it| bytes(it).unwrap()).collect(),
+        command: command.as_bytes().chunks(2).map(|hex| bytes(hex).unwrap()).collect(),
     }
 }
 

@@ -1,6 +1,5 @@
-//! Random logs against what clients are promised: contiguous offsets, one producer's records once
-//! and in order, equal states from equal logs. Each promise is a function that also judges the
-//! planted bugs.
+//! Checks random logs against the client guarantees: contiguous offsets, each producer's records
+//! once and in order, equal states from equal logs. Each check must also catch the planted bugs.
 
 use std::collections::BTreeMap;
 
@@ -20,8 +19,8 @@ use crate::state::shard::{EntryAt, ShardState};
 
 type LogEntries = Vec<(EntryAt, Command)>;
 
-/// Of each producer epoch of a partition, what was appended begins at sequence 0 and goes on
-/// without gap or repeat; and the offsets of a partition are contiguous.
+/// Checks that each producer epoch's appends to a partition start at sequence 0 and have no gap or
+/// duplicate, and that the partition's offsets are contiguous.
 fn appends_are_once_and_in_order(log: LogEntries) -> TestCaseResult {
     let mut state = ShardState::new(ShardId::CATALOG);
     let mut next_offsets: BTreeMap<TopicPartition, i64> = BTreeMap::new();
@@ -47,8 +46,8 @@ fn appends_are_once_and_in_order(log: LogEntries) -> TestCaseResult {
     Ok(())
 }
 
-/// What a member committed with a sequence is replaced only by a sequence at least as high, while
-/// it alone commits.
+/// Checks that a sole committer's offset is only replaced by a commit with an equal or higher
+/// sequence.
 fn commits_of_a_member_never_go_back(sequences: Vec<i64>) -> TestCaseResult {
     let mut state = ShardState::new(ShardId(1));
     let at = EntryAt { index: 1, term: 1, leader: Default::default() };
@@ -68,7 +67,7 @@ fn commits_of_a_member_never_go_back(sequences: Vec<i64>) -> TestCaseResult {
         prop_assert_eq!(applied.reply, Reply::Committed(vec![verdict]));
         newest = newest.max(commit_seq);
         prop_assert_eq!(
-            state.committed("g", TopicPartition::default()).map(|it| it.offset),
+            state.committed("g", TopicPartition::default()).map(|stored| stored.offset),
             Some(newest * 10)
         );
     }
@@ -93,7 +92,7 @@ fn random_commits_of_one_member_never_go_back() {
     runner().run(&sequences, commits_of_a_member_never_go_back).unwrap();
 }
 
-/// Once a topic's partitions were closed, none of them is opened again, whatever comes late.
+/// Checks that no delayed command reopens the partitions of a closed topic.
 fn closed_topics_stay_closed(log: LogEntries) -> TestCaseResult {
     let mut state = ShardState::new(ShardId(1));
     let mut closed = std::collections::BTreeSet::new();
@@ -113,7 +112,7 @@ fn what_is_held_stays(log: LogEntries) -> TestCaseResult {
     let mut state = ShardState::new(ShardId::CATALOG);
     for (at, command) in log {
         let before: BTreeMap<TopicPartition, (i64, Option<i64>)> =
-            state.partitions().map(|(at, it)| (at, (it.log_start, it.hold_floor))).collect();
+            state.partitions().map(|(at, view)| (at, (view.log_start, view.hold_floor))).collect();
         state.apply(at, command.clone());
         for (at, view) in state.partitions() {
             let Some((log_start, floor)) = before.get(&at) else { continue };
@@ -122,8 +121,9 @@ fn what_is_held_stays(log: LogEntries) -> TestCaseResult {
                 Command::SetHolds { lower: true, .. } => prop_assert!(view.hold_floor <= *floor),
                 Command::AdvanceLogStart { items } => {
                     let held = floor.unwrap_or(i64::MAX);
-                    let mut rises = items.iter().filter(|it| it.at == at && it.to > *log_start);
-                    let may = rises.any(|it| it.floor_seen.is_none_or(|seen| seen <= held));
+                    let mut rises =
+                        items.iter().filter(|rise| rise.at == at && rise.to > *log_start);
+                    let may = rises.any(|rise| rise.floor_seen.is_none_or(|seen| seen <= held));
                     prop_assert!(may || view.log_start == *log_start);
                 }
                 Command::OpenPartitions { .. } | Command::AlterPartitions { .. } => {}
@@ -212,8 +212,7 @@ fn an_entry_that_is_no_command_is_refused_and_counts_its_leader() {
     assert_eq!(applied.effects, [Effect::LeaderChanged]);
 }
 
-/// Entries of later programs: of another format, of a kind that is not known, and with a feature
-/// that is not known.
+/// Returns entries from newer releases: an unknown format, an unknown kind, an unknown feature.
 fn later_entries() -> [bytes::Bytes; 3] {
     // Field 45 of the command: one name, "x".
     let feature: &[u8] = &[1, 0xea, 0x02, 3, 0x0a, 1, b'x'];

@@ -1,4 +1,4 @@
-//! Claims: the partitions that members have now and may keep. Never decides whether they keep it.
+//! Claims: the partitions that members currently own and may keep. Never decides which they keep.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use waymark_proto::ids::TopicPartition;
 use super::subscription_classes::Classes;
 use super::{AssignmentInput, MemberId};
 
-/// The partitions of one topic that one member has and still subscribes.
+/// The partitions that a member owns in one topic to which it still subscribes.
 pub(super) struct Claim {
     pub(super) topic: usize,
     pub(super) member: usize,
@@ -17,7 +17,7 @@ pub(super) struct Claim {
     pub(super) kept: usize,
 }
 
-/// By pool, the claims on its topics, in the order of topics and members.
+/// Returns the claims of each pool, ordered by topic and member.
 pub(super) fn by_pool(input: &AssignmentInput<'_>, classes: &Classes<'_>) -> Vec<Vec<Claim>> {
     let mut claimed: BTreeMap<(usize, usize), Vec<i32>> = BTreeMap::new();
     for (at, owner) in input.owners {
@@ -34,7 +34,7 @@ pub(super) fn by_pool(input: &AssignmentInput<'_>, classes: &Classes<'_>) -> Vec
     by_pool
 }
 
-/// Topic and member, if there is such a partition and such a member, and it subscribes the topic.
+/// Returns the topic and member numbers if the partition exists and its owner subscribes to it.
 fn legal(at: &TopicPartition, owner: &MemberId, classes: &Classes<'_>) -> Option<(usize, usize)> {
     let topic = classes.topics.binary_search(&at.topic).ok()?;
     let member = classes.members.binary_search(&owner).ok()?;

@@ -1,7 +1,7 @@
-//! Distributes the partitions that nobody keeps, once it is settled how many everybody gets. There
-//! is a free choice left, and it is used to spread each topic: a partition goes to a member that
-//! has the fewest of its topic, and of those to the one that still takes the most. So one busy
-//! topic is not one member's burden. Never changes how many anybody gets.
+//! Distributes the partitions that no member keeps, once each member's quota is fixed. The
+//! remaining freedom is used to spread each topic: a partition goes to a member with the fewest
+//! partitions of that topic, and on a tie to the member with the largest remaining quota. This
+//! keeps a busy topic from landing on one member. Never changes a quota.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,9 +10,9 @@ use super::retain::Vacancies;
 
 /// Deals one block's free partitions.
 pub(super) struct Dealer {
-    /// By cohort, its members that still take something: how much, most first, and who.
+    /// For each cohort, pairs of remaining quota and member, largest quota first.
     waiting: BTreeMap<usize, BTreeSet<(Reverse<i64>, usize)>>,
-    /// By share, how much of it each cohort still takes.
+    /// For each share, the remaining quota of each cohort.
     shares: Vec<Vec<(usize, i64)>>,
 }
 
@@ -26,8 +26,8 @@ impl Dealer {
         Self { waiting, shares: vacancies.shares }
     }
 
-    /// Deals the free partitions of one topic, whose share and kept partitions by member are given.
-    /// Returns who gets which.
+    /// Distributes the free partitions of one topic in `share`. `has` counts the partitions that
+    /// each member keeps. Returns pairs of partition and member.
     pub(super) fn deal(
         &mut self,
         share: usize,
@@ -52,8 +52,8 @@ impl Dealer {
         dealt
     }
 
-    /// Up to `wanted` members that have exactly `level` partitions of the topic and take more, and
-    /// the lowest number that any other has.
+    /// Returns up to `wanted` members with remaining quota and exactly `level` partitions of the
+    /// topic, and the lowest partition count among the other members.
     fn takers(
         &self,
         share: usize,
@@ -96,9 +96,9 @@ impl Dealer {
 
 /// A member that takes a partition.
 struct Taker {
-    /// Its cohort's place in the share.
+    /// Index of the member's cohort in the share.
     index: usize,
     member: usize,
-    /// How much it takes, this one included.
+    /// The member's remaining quota, including this partition.
     takes: i64,
 }

@@ -1,24 +1,23 @@
-//! Computes how even loads can be. Unequal subscriptions cut a group into blocks: who reads only
-//! what few subscribe carries less than others, and nobody can help. Within a block all loads can
-//! be made equal within one, and no partition of a block's topics goes to a member of another block
-//! in any most balanced assignment. So whatever gives each block's partitions to its members,
-//! evenly within one, is most balanced, and nothing else is. Never looks at who has what now.
+//! Computes the best achievable balance. Unequal subscriptions split a group into blocks whose
+//! loads differ unavoidably. Within a block, loads can be made to differ by at most one, and no
+//! most balanced assignment gives a block's partition to a member of another block. So an
+//! assignment is most balanced exactly if it distributes each block's partitions evenly among that
+//! block's members. Ignores current ownership.
 //!
-//! "Most balanced": loads sorted from the highest down are the least possible in the order of
-//! words. Loads of members form the bases of a polymatroid, for which that means the least sum of
-//! squares as well, and at the same time the least total above every threshold (Frank and Murota
-//! call such vectors decreasingly minimal).
+//! "Most balanced" means that the loads, sorted in descending order, are lexicographically minimal.
+//! The load vectors form the bases of a polymatroid, so this also minimizes the sum of squares and
+//! the total load above every threshold (Frank and Murota call such vectors decreasingly minimal).
 //!
-//! How a block is found: let nobody take more than the mean `q`, and fill. If partitions are left
-//! over, the members to which they could still get are full, and no partition that could go
-//! elsewhere needs them: by the last of the three meanings above every most balanced assignment
-//! gives these members at least `q` each and the others at most `q`, and the two sides share no
-//! partition. Cut there and go on with both sides. If nothing can be left over, it is a block.
+//! To find the blocks, cap every member at the mean `q` and compute a maximum flow. If partitions
+//! are left over, the members that they can reach are full, and no partition that could go
+//! elsewhere needs those members. By the threshold property above, every most balanced assignment
+//! gives those members at least `q` each and the others at most `q`, and the two sides share no
+//! partition. Cut there and repeat on both sides. A part with nothing left over is a block.
 
 use super::min_cost_flow::{Flow, SINK, SOURCE};
 use super::subscription_classes::{Classes, TopicClass};
 
-/// Members whose loads can be equal within one, and the topics that they, and nobody else, read.
+/// Members whose loads can differ by at most one, and the topics assigned only to them.
 pub(super) struct Block {
     /// Cohort numbers, ascending.
     pub(super) cohorts: Vec<usize>,
@@ -44,14 +43,15 @@ impl Block {
 
 /// Cuts a group into its blocks.
 pub(super) fn blocks(classes: &Classes<'_>) -> Vec<Block> {
-    let share = |(pool, it): (usize, &TopicClass)| BlockShare { pool, cohorts: it.cohorts.clone() };
+    let share =
+        |(pool, class): (usize, &TopicClass)| BlockShare { pool, cohorts: class.cohorts.clone() };
     let whole = Block {
         cohorts: (0..classes.cohorts.len()).collect(),
         shares: classes.pools.iter().enumerate().map(share).collect(),
     };
     let mut uncut = vec![whole];
     let mut blocks = Vec::new();
-    // Ends: both sides of a cut have fewer cohorts.
+    // Terminates because both sides of a cut have fewer cohorts.
     while let Some(part) = uncut.pop() {
         match overloaded(classes, &part) {
             Some(heavy) => uncut.extend(cut(part, &heavy)),
@@ -61,8 +61,8 @@ pub(super) fn blocks(classes: &Classes<'_>) -> Vec<Block> {
     blocks
 }
 
-/// Which cohorts, by their place in the part, must carry more than the mean so that others carry
-/// less. `None`: nobody.
+/// Flags, by index in `part`, the cohorts that must carry more than the mean while others carry
+/// less. Returns `None` if there are none.
 fn overloaded(classes: &Classes<'_>, part: &Block) -> Option<Vec<bool>> {
     if part.cohorts.len() < 2 {
         return None;
@@ -97,12 +97,12 @@ fn overloaded(classes: &Classes<'_>, part: &Block) -> Option<Vec<bool>> {
     }
     let reached = (!is_even).then(|| flow.reached())?;
     let heavy: Vec<bool> = nodes.into_iter().map(|node| reached[node]).collect();
-    // Always so, as something is left over and somebody has room; were it not, the loop above would
-    // have no end.
+    // Always true, because a partition is left over and a member has capacity. Otherwise the loop
+    // in `blocks` would not terminate.
     (heavy.contains(&true) && heavy.contains(&false)).then_some(heavy)
 }
 
-/// The two sides of a cut. What both could read is for those with the lower loads.
+/// Splits a part in two. A pool that both sides subscribe to goes to the lighter side.
 fn cut(part: Block, is_heavy: &[bool]) -> [Block; 2] {
     let heavy =
         |cohort: &usize| part.cohorts.binary_search(cohort).is_ok_and(|index| is_heavy[index]);

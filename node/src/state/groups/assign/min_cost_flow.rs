@@ -1,24 +1,23 @@
-//! Flows of least cost: a network of arcs with capacities and costs, filled from [`SOURCE`] to
-//! [`SINK`] with as much as passes, and of all such flows with one that costs least. Exact: it
-//! always fills along the cheapest ways left (successive shortest paths, by potentials), all ways
-//! of one cost at a time (Dinic). Knows nothing of groups.
+//! Minimum-cost maximum flow from [`SOURCE`] to [`SINK`]. The algorithm is exact: it augments along
+//! the cheapest remaining paths (successive shortest paths with potentials), and saturates all
+//! paths of equal cost at once (Dinic). Knows nothing about groups.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 
-/// Where flow comes from.
+/// The source node.
 pub(super) const SOURCE: usize = 0;
-/// Where flow goes.
+/// The sink node.
 pub(super) const SINK: usize = 1;
 
 const UNREACHED: usize = usize::MAX;
 
 /// A network and the flow in it.
 pub(super) struct Flow {
-    /// An arc and its reverse stand side by side: the other of `i` is `i ^ 1`.
+    /// An arc and its reverse are adjacent: the reverse of `i` is `i ^ 1`.
     arcs: Vec<Arc>,
     leaving: Vec<Vec<usize>>,
-    /// Prices of nodes under which no arc with room left costs less than nothing.
+    /// Node potentials under which no residual arc has a negative reduced cost.
     potential: Vec<i64>,
 }
 
@@ -29,7 +28,7 @@ struct Arc {
 }
 
 impl Flow {
-    /// A network of nothing but the two ends.
+    /// Creates a network with only the source and the sink.
     pub(super) fn new() -> Self {
         Self { arcs: Vec::new(), leaving: vec![Vec::new(); 2], potential: vec![0; 2] }
     }
@@ -51,26 +50,25 @@ impl Flow {
         arc
     }
 
-    /// Sends an amount through an arc before anything is filled. What enters a node must leave it,
-    /// and only arcs without cost may be taken: then the flow is of least cost for what it carries,
-    /// and filling goes on from it.
+    /// Sends initial flow through an arc before `fill`. The caller must conserve flow and use only
+    /// zero-cost arcs, so that the initial flow has minimum cost and `fill` can continue from it.
     pub(super) fn preload(&mut self, arc: usize, amount: i64) {
         self.arcs[arc].left -= amount;
         self.arcs[arc ^ 1].left += amount;
     }
 
-    /// Gives an arc more room. Only for networks without costs, in which any flow is a cheapest
-    /// one.
+    /// Increases an arc's capacity. Only valid in networks without costs, where every flow has
+    /// minimum cost.
     pub(super) fn widen(&mut self, arc: usize, by: i64) {
         self.arcs[arc].left += by;
     }
 
-    /// What an arc carries.
+    /// Returns the flow on an arc.
     pub(super) fn carried(&self, arc: usize) -> i64 {
         self.arcs[arc ^ 1].left
     }
 
-    /// Sends as much as passes, the cheapest ways first. Returns how much was added.
+    /// Augments to a maximum flow, cheapest paths first. Returns the flow added.
     pub(super) fn fill(&mut self) -> i64 {
         let mut added = 0;
         while self.reprice() {
@@ -85,7 +83,7 @@ impl Flow {
         added
     }
 
-    /// Which nodes more flow could still get to.
+    /// Flags the nodes that are reachable from the source in the residual network.
     pub(super) fn reached(&self) -> Vec<bool> {
         let levels = self.levels(|_, _, arc| arc.left > 0);
         levels.into_iter().map(|level| level != UNREACHED).collect()
@@ -99,8 +97,8 @@ impl Flow {
         arc.left > 0 && self.reduced_cost(from, arc) == 0
     }
 
-    /// Raises the prices by the distances from the source (Dijkstra), so that the cheapest ways to
-    /// the sink cost nothing. Returns whether there is a way.
+    /// Adds the distances from the source (Dijkstra) to the potentials, so that the cheapest paths
+    /// to the sink have zero reduced cost. Returns whether the sink is reachable.
     fn reprice(&mut self) -> bool {
         let mut distance = vec![i64::MAX; self.leaving.len()];
         distance[SOURCE] = 0;
@@ -124,15 +122,15 @@ impl Flow {
         if to_sink == i64::MAX {
             return false;
         }
-        // Nodes beyond the sink were not looked at; the sink's distance is the price that keeps
-        // every arc's cost legal.
+        // Nodes farther than the sink were not visited. Capping at the sink's distance keeps all
+        // reduced costs non-negative.
         for (price, distance) in self.potential.iter_mut().zip(distance) {
             *price += distance.min(to_sink);
         }
         true
     }
 
-    /// How many arcs each node is away from the source, over arcs that pass the test.
+    /// Returns each node's distance from the source in arcs, using only arcs that satisfy `passes`.
     fn levels(&self, passes: impl Fn(&Self, usize, &Arc) -> bool) -> Vec<usize> {
         let mut levels = vec![UNREACHED; self.leaving.len()];
         levels[SOURCE] = 0;
@@ -148,9 +146,8 @@ impl Flow {
         levels
     }
 
-    /// Sends flow along the cheapest ways that go up one level with every arc, until none of them
-    /// has room. Walks without recursion: a way may be as long as the network is large, a stack is
-    /// not.
+    /// Sends a blocking flow along the cheapest paths of the level graph. Iterative, because a path
+    /// may span the whole network and would overflow the stack.
     fn fill_levels(&mut self, levels: &[usize]) -> i64 {
         let mut next = vec![0; self.leaving.len()];
         let mut way: Vec<usize> = Vec::new();
@@ -174,7 +171,7 @@ impl Flow {
         }
     }
 
-    /// The first arc, from the `next` on, that leads one level up.
+    /// Returns the first arc, starting at `next`, that leads one level up.
     fn step(&self, at: usize, levels: &[usize], next: &mut usize) -> Option<usize> {
         while let Some(arc) = self.leaving[at].get(*next) {
             let leads = &self.arcs[*arc];
@@ -186,7 +183,7 @@ impl Flow {
         None
     }
 
-    /// Sends what the narrowest arc of a way lets through.
+    /// Augments a path by its bottleneck capacity.
     fn send(&mut self, way: &[usize]) -> i64 {
         let amount = way.iter().map(|arc| self.arcs[*arc].left).min().unwrap_or_default();
         for arc in way {

@@ -4,17 +4,16 @@
 //!
 //! | file | owns |
 //! |---|---|
-//! | `subscribers` | who subscribes what, in Kafka's order of members and topics |
+//! | `subscribers` | subscribers by topic, in Kafka's order of members and topics |
 //! | `range`, `round_robin` | Kafka's assignors, partition by partition the same |
 //! | `sticky` | the default: balanced first, then the least movement |
-//! | `subscription_classes`, `current_owners` | what sticky reads: members and topics that are alike, and who has what now |
-//! | `load_bounds` | how even loads can be |
-//! | `retain` | how much everybody keeps |
-//! | `distribute` | who gets the rest |
-//! | `min_cost_flow` | flows of least cost in a network, which `load_bounds` and `retain` ask |
+//! | `subscription_classes`, `current_owners` | sticky's input: equivalent members and topics, and current ownership |
+//! | `load_bounds` | the best achievable balance |
+//! | `retain` | the number of partitions that each member keeps |
+//! | `distribute` | owners for the remaining partitions |
+//! | `min_cost_flow` | the minimum-cost flow solver for `load_bounds` and `retain` |
 //!
-//! Whichever assignor: each partition of a topic that anybody subscribes goes to exactly one member
-//! that subscribes it.
+//! Every assignor gives each partition of a subscribed topic to exactly one of its subscribers.
 
 mod current_owners;
 mod distribute;
@@ -38,13 +37,13 @@ use waymark_proto::ids::{TopicId, TopicPartition};
 /// A member's id; shared because every partition names its owner.
 pub type MemberId = Arc<str>;
 
-/// How a group's partitions are shared out.
+/// The strategy that assigns a group's partitions.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Assignor {
-    /// Each topic for itself, in contiguous ranges, the first members one partition more: topics of
-    /// equal partition counts are aligned, as joins of topics need it.
+    /// Splits each topic into contiguous ranges; the first members get one extra partition. Topics
+    /// with equal partition counts are aligned, as joins require.
     Range,
-    /// All partitions in a row, dealt one by one.
+    /// Assigns all partitions to the members in turn.
     RoundRobin,
     /// As balanced as the subscriptions allow and, of all such assignments, one that moves the
     /// fewest partitions.
@@ -66,21 +65,21 @@ impl Assignor {
     /// The assignor of this name.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
-        [Self::Range, Self::RoundRobin, Self::Sticky].into_iter().find(|it| it.name() == name)
+        [Self::Range, Self::RoundRobin, Self::Sticky].into_iter().find(|known| known.name() == name)
     }
 }
 
-/// A member, as far as an assignor looks at it.
+/// An assignor's view of a member.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Candidate {
-    /// The static member's name, which outlives its ids and therefore keeps its place in Kafka's
-    /// order.
+    /// The instance id of a static member. Unlike a member id it survives restarts, so the member
+    /// keeps its position in Kafka's order.
     pub instance: Option<String>,
-    /// What it subscribes, patterns resolved. Ids of no known topic are ignored.
+    /// The subscribed topics, with patterns resolved. Unknown ids are ignored.
     pub topics: BTreeSet<TopicId>,
 }
 
-/// A topic, as far as an assignor looks at it.
+/// An assignor's view of a topic.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TopicFacts {
     /// Kafka's assignors go through topics in the order of their names.
@@ -92,16 +91,16 @@ pub struct TopicFacts {
 /// Everything an assignment depends on.
 #[derive(Debug, Clone, Copy)]
 pub struct AssignmentInput<'a> {
-    /// Who is there.
+    /// The members of the group.
     pub members: &'a BTreeMap<MemberId, Candidate>,
-    /// What there is to read. Topics that nobody subscribes are left out of the result.
+    /// The available topics. Topics without a subscriber are omitted from the result.
     pub topics: &'a BTreeMap<TopicId, TopicFacts>,
-    /// Who has what now; only sticky looks at it. Owners that left or no longer subscribe are as
-    /// good as none.
+    /// The current owners, used only by the sticky assignor. Owners that have left or unsubscribed
+    /// are ignored.
     pub owners: &'a BTreeMap<TopicPartition, MemberId>,
 }
 
-/// Gives each partition of each subscribed topic to one member that subscribes it.
+/// Assigns each partition of each subscribed topic to one of its subscribers.
 #[must_use]
 pub fn assign(
     assignor: Assignor,

@@ -1,5 +1,5 @@
-//! Kafka's range assignor (without racks): each topic for itself, contiguous ranges whose sizes
-//! differ by at most one, the longer ones for the first members. Never looks at who has what now.
+//! Kafka's range assignor (without racks). Splits each topic into contiguous ranges whose sizes
+//! differ by at most one; the first members get the longer ranges. Ignores current ownership.
 
 use std::collections::BTreeMap;
 

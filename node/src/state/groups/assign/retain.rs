@@ -1,10 +1,10 @@
-//! Computes how much everybody in a block keeps: the most that even loads allow, over any chain of
-//! moves. Never names the member of a partition that is not kept.
+//! Computes how many partitions each member of a block keeps: the maximum that balance allows, over
+//! any chain of moves. Never chooses the new owner of a partition that moves.
 //!
-//! It is a flow of least cost. A partition flows from its topic either straight to the owner, free
-//! of cost, or at the cost of one move into its pool, to a cohort, to a member. Each member takes
-//! the block's mean, and one more at a cost that no number of moves outweighs. So the least cost is
-//! the fewest moves among even loads.
+//! This is a minimum-cost flow problem. A partition flows from its topic either directly to its
+//! owner at no cost, or through its pool and a cohort to a member at the cost of one move. Each
+//! member takes the block's mean, plus one more at a cost that no number of moves outweighs. The
+//! minimum cost therefore gives the fewest moves among balanced assignments.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -14,16 +14,16 @@ use super::load_bounds::{Block, BlockShare};
 use super::min_cost_flow::{Flow, SINK, SOURCE};
 use super::subscription_classes::Classes;
 
-/// What a block still has to hand out: how much, not which.
+/// The numbers of partitions that a block still has to distribute.
 pub(super) struct Vacancies {
     /// Cohort and amount, for each of the block's shares.
     pub(super) shares: Vec<Vec<(usize, i64)>>,
-    /// By cohort: its members and what each of them still takes.
+    /// For each cohort, its members and their remaining quotas.
     pub(super) members: BTreeMap<usize, Vec<(usize, i64)>>,
 }
 
-/// Marks in the claims of a block how much is kept, and returns who gets how much more. Claims are
-/// in the order of shares, one list for each, and each list in the order of topics.
+/// Sets `kept` in each claim of a block and returns the remaining quotas. `claims` has one list per
+/// share, in share order, and each list is ordered by topic.
 pub(super) fn settle(classes: &Classes<'_>, block: &Block, claims: &mut [Vec<Claim>]) -> Vacancies {
     let mut network = FlowNetwork::of_members(classes, block, claims);
     let shares: Vec<Vec<(usize, usize)>> = block
@@ -49,14 +49,14 @@ pub(super) fn settle(classes: &Classes<'_>, block: &Block, claims: &mut [Vec<Cla
 
 struct FlowNetwork {
     flow: Flow,
-    /// What each member takes before any takes one more.
+    /// The mean load, rounded down. Every member reaches it before any member exceeds it.
     mean: i64,
     cohort_nodes: BTreeMap<usize, usize>,
     /// By member, its node and its arc to the sink.
     members: BTreeMap<usize, (usize, usize)>,
     /// By cohort, members and the arcs from their cohort to them.
     vacant: BTreeMap<usize, Vec<(usize, usize)>>,
-    /// For each claim.
+    /// The arcs of each claim.
     routes: Vec<ClaimArcs>,
 }
 
@@ -73,8 +73,7 @@ impl FlowNetwork {
         let size = i64::try_from(block.members(classes)).unwrap_or(i64::MAX).max(1);
         let mean = partitions / size;
         let claims = i64::try_from(claims.iter().map(Vec::len).sum::<usize>()).unwrap_or_default();
-        // A way passes each topic at most once, and only leaving or entering a topic costs
-        // anything.
+        // A path visits each topic at most once, and only leaving or entering a topic has a cost.
         let more_than_any_way = 2 * claims + 3;
         let mut network = Self {
             flow: Flow::new(),
@@ -133,19 +132,21 @@ impl FlowNetwork {
         share
             .cohorts
             .iter()
-            .filter_map(|it| nodes.get(it).map(|node| (*it, flow.arc(pool, *node, supply, 0))))
+            .filter_map(|cohort| {
+                nodes.get(cohort).map(|node| (*cohort, flow.arc(pool, *node, supply, 0)))
+            })
             .collect()
     }
 
-    /// Lets everybody keep what it claims up to the mean: a cheapest flow to begin with. Who claims
-    /// more keeps what is left after giving up, one by one, of the topic of which it has the most
-    /// beyond an even share: so a topic does not stay with one member while another topic leaves it
-    /// as a whole.
+    /// Builds an initial minimum-cost flow in which every member keeps its claims up to the mean. A
+    /// member above the mean releases partitions one by one from the topic where it most exceeds an
+    /// even share, so it does not keep all of one topic while losing all of another.
     fn preload(&mut self, classes: &Classes<'_>, block: &Block, claims: &[Vec<Claim>]) {
         let mut of_member: BTreeMap<usize, Vec<(i64, i64, ClaimArcs)>> = BTreeMap::new();
         let mut routes = self.routes.iter();
         for (share, claims) in block.shares.iter().zip(claims) {
-            let sharers: usize = share.cohorts.iter().map(|it| classes.cohorts[*it].len()).sum();
+            let sharers: usize =
+                share.cohorts.iter().map(|cohort| classes.cohorts[*cohort].len()).sum();
             let sharers = i64::try_from(sharers).unwrap_or(i64::MAX).max(1);
             for (claim, route) in claims.iter().zip(&mut routes) {
                 let even = i64::from(classes.partitions[claim.topic]) * FINE / sharers;
@@ -165,7 +166,7 @@ impl FlowNetwork {
     }
 }
 
-/// Even shares are fractions of a partition; this is how fine.
+/// Fixed-point scale for even shares, which are fractions of a partition.
 const FINE: i64 = 1_024;
 
 fn amount(claim: &Claim) -> i64 {

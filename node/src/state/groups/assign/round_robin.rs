@@ -1,5 +1,5 @@
-//! Kafka's round robin assignor: all partitions in a row, dealt to members in a ring; who does not
-//! subscribe the topic is passed over. Never looks at who has what now.
+//! Kafka's round robin assignor. Assigns all partitions to the members in turn, skipping members
+//! that do not subscribe to the topic. Ignores current ownership.
 
 use std::collections::BTreeMap;
 

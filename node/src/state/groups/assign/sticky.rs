@@ -1,18 +1,18 @@
 //! The default assignor: balanced first, then the least movement, then each topic spread out.
 //!
-//! What holds, exactly and for groups of any size and any subscriptions:
+//! Exact guarantees, for any group size and any subscriptions:
 //! - **Balance**: the loads, sorted from the highest down, are the least possible. With equal
 //!   subscriptions all loads are equal within one; with unequal ones no chain of moves takes a
 //!   partition from a member to one that has two fewer.
 //! - **Movement**: of all assignments so balanced, none lets more partitions stay with their
 //!   owners.
 //!
-//! What is only tried: spreading each topic over members where balance and movement leave a choice.
-//! Nothing moves for it.
+//! Best effort only: each topic is spread across members where balance and movement leave a choice.
+//! No partition moves for that purpose.
 //!
-//! The same input gives the same result; where all else is equal, the first members, by their ids,
-//! get more. Work grows with topics × members only as far as subscriptions differ (see
-//! `subscription_classes`). Never looks at names of topics.
+//! The result is deterministic; on a tie, members with lower ids get more. The cost grows with
+//! topics × members only as far as subscriptions differ (see `subscription_classes`). Ignores topic
+//! names.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -41,8 +41,8 @@ pub(super) fn assign(input: &AssignmentInput<'_>) -> BTreeMap<TopicPartition, Me
     assigned
 }
 
-/// For each share of a block, the claims of members who are in it. Others cannot keep anything of
-/// it, or loads would be less even than they can be.
+/// Returns, for each share of a block, the claims of that share's members. Honouring other claims
+/// would worsen the balance.
 fn claims_of(classes: &Classes<'_>, block: &Block, claims: &mut [Vec<Claim>]) -> Vec<Vec<Claim>> {
     let of_share = |share: &BlockShare| {
         let mut claims = mem::take(&mut claims[share.pool]);
@@ -79,7 +79,8 @@ fn assign_block(
                     give(*partition, claim.member);
                 }
             }
-            let free = (0..classes.partitions[*topic]).filter(|it| !kept.contains(it)).collect();
+            let free =
+                (0..classes.partitions[*topic]).filter(|number| !kept.contains(number)).collect();
             for (partition, member) in dealer.deal(number, has, free) {
                 give(partition, member);
             }

@@ -8,11 +8,11 @@ use waymark_proto::ids::TopicId;
 
 use super::{AssignmentInput, Candidate, MemberId};
 
-/// A topic that somebody subscribes.
+/// A topic with at least one subscriber.
 pub(super) struct SubscribedTopic {
     pub(super) id: TopicId,
     pub(super) partitions: i32,
-    /// Places in the order of members, ascending; never empty.
+    /// Indexes into the ordered members, ascending; never empty.
     pub(super) subscribers: Vec<usize>,
 }
 
@@ -61,13 +61,13 @@ pub(super) fn topics_in_order(
         .collect()
 }
 
-/// Where the wanted topics stand in a sorted list; those that are not in it are left out. Both are
-/// walked side by side: members that subscribe a pattern want thousands.
+/// Returns the indexes of the wanted topics in the sorted `topics`, skipping missing ones. Walks
+/// both in one pass, because a pattern subscription can match thousands of topics.
 pub(super) fn indexes_of(wanted: &BTreeSet<TopicId>, topics: &[TopicId]) -> Vec<usize> {
     let mut indexes = Vec::new();
     let mut at = 0;
     for id in wanted {
-        while topics.get(at).is_some_and(|it| it < id) {
+        while topics.get(at).is_some_and(|topic| topic < id) {
             at += 1;
         }
         if topics.get(at) == Some(id) {

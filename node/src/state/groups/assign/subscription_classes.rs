@@ -1,6 +1,6 @@
-//! The classes in which sticky thinks: members with the same subscription (a cohort) are alike, and
-//! so are topics with the same subscribers (a pool). A group that subscribes one pattern is one
-//! cohort and one pool, whatever its size. Never looks at who has what now.
+//! Equivalence classes for the sticky assignor: members with the same subscription form a cohort,
+//! and topics with the same subscribers form a pool. A group of any size that subscribes to one
+//! pattern is one cohort and one pool. Ignores current ownership.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,16 +13,16 @@ use super::{AssignmentInput, MemberId};
 pub(super) struct Classes<'a> {
     /// By member number.
     pub(super) members: Vec<&'a MemberId>,
-    /// By topic number: those that have partitions.
+    /// The topics that have partitions, by topic number.
     pub(super) topics: Vec<TopicId>,
     /// Partitions, by topic number.
     pub(super) partitions: Vec<i32>,
     /// By cohort number: the numbers of its members.
     pub(super) cohorts: Vec<Vec<usize>>,
     pub(super) pools: Vec<TopicClass>,
-    /// By member number; `None`: it subscribes nothing there is.
+    /// Cohort by member number; `None` if the member subscribes to no existing topic.
     pub(super) cohort_of: Vec<Option<usize>>,
-    /// By topic number; `None`: nobody subscribes it.
+    /// Pool by topic number; `None` if the topic has no subscriber.
     pub(super) pool_of: Vec<Option<usize>>,
 }
 
@@ -32,7 +32,7 @@ pub(super) struct TopicClass {
     pub(super) topics: Vec<usize>,
     /// The numbers of the cohorts that subscribe them, ascending.
     pub(super) cohorts: Vec<usize>,
-    /// Of all its topics.
+    /// Total number of partitions in these topics.
     pub(super) partitions: i64,
 }
 
@@ -79,7 +79,7 @@ fn pools(subscribers: Vec<Vec<usize>>, partitions: &[i32]) -> Vec<TopicClass> {
     alike.into_iter().map(pool).collect()
 }
 
-/// By element, the number of the class that has it.
+/// Maps each element to the number of its class.
 fn inverse<'c>(elements: usize, classes: impl Iterator<Item = &'c [usize]>) -> Vec<Option<usize>> {
     let mut class_of = vec![None; elements];
     for (number, class) in classes.enumerate() {

@@ -1,6 +1,5 @@
-//! Random lives of a group against what members are promised: one owner for each partition, no
-//! partition without one, fencing epochs that only rise, no offset that moves unasked, hand-offs
-//! that are exact, and a ledger that tells all of it.
+//! Checks random group histories against the guarantees: exactly one owner per partition, monotonic
+//! fencing epochs, no unrequested offset changes, exact hand-offs, and a complete ledger.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +16,7 @@ use crate::state::tests::arbitrary::without_bugs;
 const GROUP: &str = "g";
 const MEMBERS: [&str; 4] = ["a", "b", "c", "d"];
 
-/// One thing that somebody does; numbers choose among what is possible then.
+/// One action on the group. Numbers select among the options available at that point.
 #[derive(Debug, Clone, Copy)]
 enum GroupStep {
     Join {
@@ -32,23 +31,23 @@ enum GroupStep {
     Expel {
         who: usize,
     },
-    /// A member hears what it may hold.
+    /// A member receives its assignment.
     Heartbeat {
         who: usize,
     },
-    /// A member gives up what it was asked for, having processed so many records.
+    /// A member processes some records, then releases its revoked partitions.
     Drain {
         who: usize,
         processed: i64,
     },
     Overdue,
-    /// A member commits what it holds, `late`: as it knew things before it last heard.
+    /// A member commits its partitions. With `late`, it uses its view before the last heartbeat.
     Commit {
         who: usize,
         processed: i64,
         late: bool,
     },
-    /// `in_place`: as it is done where every node knows how.
+    /// An operator resets an offset. `in_place` selects the variant of a fully upgraded cluster.
     Reset {
         partition: i32,
         to: i64,
@@ -81,7 +80,7 @@ fn topic(number: u8) -> TopicId {
     TopicId([number; 16])
 }
 
-/// What a member was last told: the generation, and what it holds with fencing epochs.
+/// A member's last received assignment: the generation, and its partitions with fencing epochs.
 #[derive(Debug, Clone, Default)]
 struct Knows {
     epoch: i32,
@@ -96,7 +95,7 @@ struct GroupModel {
     knows: BTreeMap<usize, Knows>,
     before: BTreeMap<usize, Knows>,
     fences: BTreeMap<TopicPartition, i64>,
-    /// What is committed, by the model.
+    /// The committed offsets according to the model.
     model: BTreeMap<TopicPartition, i64>,
 }
 
@@ -150,14 +149,14 @@ impl GroupModel {
             return;
         }
         let held = group.held_by(MEMBERS[who]);
-        let held = held.map(|(at, it)| (at, group.fencing_epoch(it))).collect();
+        let held = held.map(|(at, held)| (at, group.fencing_epoch(held))).collect();
         let now = Knows { epoch: group.generation, held };
         if let Some(old) = self.knows.insert(who, now) {
             self.before.insert(who, old);
         }
     }
 
-    /// Where a member stands after it has processed more records.
+    /// Returns a member's position after it has processed more records.
     fn stopped(&self, at: TopicPartition, processed: i64) -> OffsetCommit {
         OffsetCommit {
             at,
@@ -166,13 +165,13 @@ impl GroupModel {
         }
     }
 
-    /// What a member that has heard everything would give up now, with where it stopped.
+    /// Returns the release, with final offsets, that an up-to-date member would send now.
     fn release(&self, who: usize, all: bool, processed: i64) -> Option<Release> {
         let knows = self.knows.get(&who)?;
         let group = self.group()?;
         let asked = |at: &TopicPartition| {
             let holding = group.holdings.get(at);
-            holding.is_some_and(|it| &*it.owner == MEMBERS[who] && it.revoke.is_some())
+            holding.is_some_and(|held| &*held.owner == MEMBERS[who] && held.revoke.is_some())
         };
         let partitions: Vec<(TopicPartition, i64)> = knows
             .held
@@ -189,19 +188,19 @@ impl GroupModel {
         })
     }
 
-    /// Whether a commit of this place under this knowledge must be taken.
+    /// Returns whether the member's commit for this partition and epoch must be accepted.
     fn is_owner(&self, who: usize, at: TopicPartition, epoch: i32) -> bool {
         let holding = self.group().and_then(|group| group.holdings.get(&at));
-        holding.is_some_and(|it| &*it.owner == MEMBERS[who] && it.since <= epoch)
+        holding.is_some_and(|held| &*held.owner == MEMBERS[who] && held.since <= epoch)
     }
 
-    /// Who holds what, since when.
+    /// Returns each partition's owner and the generation in which that ownership began.
     fn ownerships(&self) -> BTreeMap<TopicPartition, (MemberId, i32)> {
         let holdings = self.group().into_iter().flat_map(|group| &group.holdings);
-        holdings.map(|(at, it)| (*at, (it.owner.clone(), it.since))).collect()
+        holdings.map(|(at, held)| (*at, (held.owner.clone(), held.since))).collect()
     }
 
-    /// Whoever comes, and whatever is subscribed: an owner is asked, and nothing is taken from it.
+    /// Checks that a join or subscription change only requests releases and takes nothing away.
     fn still_has(&self, before: &BTreeMap<TopicPartition, (MemberId, i32)>) -> TestCaseResult {
         let now = self.ownerships();
         for (at, owner) in before {
@@ -226,20 +225,22 @@ impl GroupModel {
             GroupStep::Expel { who } => {
                 let members = vec![(MEMBERS[who].into(), ExpelCause::Heartbeat, 9)];
                 self.change(GroupChange::Expel { members, note: String::new() });
-                let still = self.group().is_some_and(|it| it.members.contains_key(MEMBERS[who]));
+                let still =
+                    self.group().is_some_and(|group| group.members.contains_key(MEMBERS[who]));
                 prop_assert!(!still, "who was expelled is no member");
             }
             GroupStep::Drain { who, processed } => return self.drain(who, processed),
             GroupStep::Overdue => {
                 let Some(group) = self.group() else { return Ok(()) };
-                let late = group.holdings.iter().filter(|(_, it)| it.revoke.is_some());
-                let partitions = late.map(|(at, it)| (*at, group.fencing_epoch(it))).collect();
+                let late = group.holdings.iter().filter(|(_, held)| held.revoke.is_some());
+                let partitions = late.map(|(at, held)| (*at, group.fencing_epoch(held))).collect();
                 self.change(GroupChange::Overdue { partitions });
             }
             GroupStep::Commit { who, processed, late } => return self.commit(who, processed, late),
             GroupStep::Reset { partition, to, in_place } => {
                 let at = TopicPartition { topic: topic(1), partition: PartitionId(partition) };
-                let owners = |life: &Self| life.ownerships().into_values().map(|it| it.0).collect();
+                let owners =
+                    |life: &Self| life.ownerships().into_values().map(|held| held.0).collect();
                 let before: Vec<MemberId> = owners(self);
                 self.change(reset_of((at, Some(to)), in_place));
                 self.model.insert(at, to);
@@ -250,11 +251,14 @@ impl GroupModel {
                 self.partitions = (self.partitions + 1).min(5);
                 let Some(group) = self.group() else { return Ok(()) };
                 let generation = group.generation;
-                let members: Vec<(MemberId, BTreeSet<TopicId>)> =
-                    group.members.iter().map(|(id, it)| (id.clone(), it.topics.clone())).collect();
+                let members: Vec<(MemberId, BTreeSet<TopicId>)> = group
+                    .members
+                    .iter()
+                    .map(|(id, member)| (id.clone(), member.topics.clone()))
+                    .collect();
                 let mut read: BTreeSet<TopicId> =
                     members.iter().flat_map(|(_, topics)| topics).copied().collect();
-                // What somebody has yet to give up is there as well.
+                // Include topics whose partitions have not been released yet.
                 read.extend(group.holdings.keys().map(|at| at.topic));
                 let topics =
                     self.topics(true).into_iter().filter(|(id, _)| read.contains(id)).collect();
@@ -275,22 +279,26 @@ impl GroupModel {
             takes_over: false,
             rack: String::new(),
             subscription: Subscription {
-                names: self.topics(both_topics).into_values().map(|it| it.name).collect(),
+                names: self.topics(both_topics).into_values().map(|topic| topic.name).collect(),
                 pattern: String::new(),
             },
             topics: self.topics(both_topics),
             assignor: None,
             limits: Limits { session_ms: 1, processing_ms: 1, drain_ms: 1 },
         };
-        let again = self.group().is_some_and(|it| it.members.contains_key(MEMBERS[who]));
+        let again = self.group().is_some_and(|group| group.members.contains_key(MEMBERS[who]));
         self.change(GroupChange::Join(join.clone()));
         if !again {
             self.knows.insert(who, Knows::default());
             self.before.remove(&who);
         }
-        let generation = self.group().map(|it| it.generation);
+        let generation = self.group().map(|group| group.generation);
         self.change(GroupChange::Join(join));
-        assert_eq!(self.group().map(|it| it.generation), generation, "a repeat changes nothing");
+        assert_eq!(
+            self.group().map(|group| group.generation),
+            generation,
+            "a repeat changes nothing"
+        );
     }
 
     fn expect_offsets(&mut self, who: usize, release: &Release) {
@@ -312,7 +320,7 @@ impl GroupModel {
         self.expect_offsets(who, &release);
         self.change(GroupChange::Release(release));
         for item in stopped {
-            let committed = self.state.committed(GROUP, item.at).map(|it| it.offset);
+            let committed = self.state.committed(GROUP, item.at).map(|stored| stored.offset);
             prop_assert_eq!(committed, Some(item.offset), "the new owner starts where it stopped");
             prop_assert!(
                 !self.is_owner(who, item.at, i32::MAX),
@@ -325,10 +333,9 @@ impl GroupModel {
     fn commit(&mut self, who: usize, processed: i64, late: bool) -> TestCaseResult {
         let knows = if late { self.before.get(&who) } else { self.knows.get(&who) };
         let Some(mut knows) = knows.cloned() else { return Ok(()) };
-        // Half of what is late was read before, and is committed by a member that has heard the
-        // newest.
+        // Half of the late commits combine stale records with the member's newest epoch.
         if late && processed % 2 == 0 {
-            knows.epoch = self.knows.get(&who).map_or(knows.epoch, |it| it.epoch);
+            knows.epoch = self.knows.get(&who).map_or(knows.epoch, |newest| newest.epoch);
         }
         let read = |(at, fence): (&TopicPartition, &i64)| OffsetCommit {
             fencing_epoch: Some(*fence),
@@ -339,7 +346,8 @@ impl GroupModel {
             .iter()
             .map(|item| {
                 let group = self.group();
-                let fence = group.and_then(|it| Some(it.fencing_epoch(it.holdings.get(&item.at)?)));
+                let fence = group
+                    .and_then(|group| Some(group.fencing_epoch(group.holdings.get(&item.at)?)));
                 self.is_owner(who, item.at, knows.epoch) && fence == item.fencing_epoch
             })
             .collect();
@@ -374,27 +382,28 @@ impl GroupModel {
     fn check(&mut self) -> TestCaseResult {
         let Some(group) = self.state.group(GROUP) else { return Ok(()) };
         let wanted: BTreeSet<TopicPartition> = group.subscribed_partitions().collect();
-        let for_nobody = |it: &Holding| it.revoke.as_ref().is_some_and(|it| it.to.is_none());
-        let stays = group.holdings.iter().filter(|(_, it)| !for_nobody(it));
+        let for_nobody =
+            |held: &Holding| held.revoke.as_ref().is_some_and(|revoke| revoke.to.is_none());
+        let stays = group.holdings.iter().filter(|(_, held)| !for_nobody(held));
         let stays: BTreeSet<TopicPartition> = stays.map(|(at, _)| *at).collect();
         prop_assert_eq!(wanted, stays, "every partition that somebody reads has an owner");
         for (at, holding) in &group.holdings {
             let owner = group.members.get(&holding.owner);
-            // Who no longer reads a topic holds its partitions until it has given them up.
+            // A member that unsubscribed holds its partitions until it releases them.
             let leaves = holding.revoke.is_some();
-            prop_assert!(owner.is_some_and(|it| leaves || it.topics.contains(&at.topic)));
+            prop_assert!(owner.is_some_and(|owner| leaves || owner.topics.contains(&at.topic)));
             let fence = group.fencing_epoch(holding);
             let before = self.fences.insert(*at, fence).unwrap_or(0);
             prop_assert!(fence >= before, "a fencing epoch never falls");
         }
         for who in MEMBERS {
-            let all = group.holdings.iter().filter(|(_, it)| &*it.owner == who);
+            let all = group.holdings.iter().filter(|(_, held)| &*held.owner == who);
             let all: Vec<TopicPartition> = all.map(|(at, _)| *at).collect();
             let held: Vec<TopicPartition> = group.held_by(who).map(|(at, _)| at).collect();
             prop_assert_eq!(held, all, "what a member holds is found by its name");
         }
         let committed: BTreeMap<TopicPartition, i64> =
-            self.state.group_offsets(GROUP).map(|(at, it)| (at, it.offset)).collect();
+            self.state.group_offsets(GROUP).map(|(at, stored)| (at, stored.offset)).collect();
         prop_assert_eq!(&committed, &self.model, "no offset moves unasked");
         let mut last: BTreeMap<TopicPartition, Option<i64>> = BTreeMap::new();
         for (at, fact) in group.ledger.iter() {
@@ -418,8 +427,8 @@ fn a_life_keeps_every_promise(steps: Vec<GroupStep>) -> TestCaseResult {
     settle(&mut life)
 }
 
-/// Once everybody has heard and drained, nothing moves any more, and equal members hold equal
-/// shares.
+/// Checks that once all members have sent heartbeats and drained, no partition is moving and
+/// members with equal subscriptions hold equal shares.
 fn settle(life: &mut GroupModel) -> TestCaseResult {
     for _ in 0..2 {
         (0..MEMBERS.len()).for_each(|who| life.heartbeat(who));

@@ -1,4 +1,4 @@
-//! Single rules of groups, each as a sentence.
+//! One test for each rule of groups.
 
 use super::*;
 
@@ -34,7 +34,7 @@ fn a_member_that_keeps_its_partitions_commits_on_while_others_join() {
     joined(&mut life, &[1]);
     life.join(2, false);
     life.join(3, false);
-    // It has not heard of the new generations yet, and commits what it holds.
+    // The member has not seen the new generations yet, and commits its partitions.
     life.commit(1, 5, false).unwrap();
     assert_eq!(life.model.len(), 3);
 }
@@ -83,7 +83,7 @@ fn who_reads_an_unread_topic_next_starts_where_its_last_owner_stops() {
     assert_eq!(owner(&life), "b");
     life.drain(1, 4).unwrap();
     assert_eq!((owner(&life), life.model[&unread]), ("c".to_owned(), 4));
-    // Its last reader may also think better of it.
+    // The topic's last subscriber may also subscribe again.
     life.heartbeat(2);
     life.join(2, false);
     life.join(2, true);
@@ -102,7 +102,8 @@ fn of_a_topic_that_is_gone_or_moved_back_nothing_is_left_to_finish() {
     life.change(reset_of((at, Some(0)), false));
     assert_eq!(held(&life), 5, "what its owner has in hand counts no more");
     let group = life.group().unwrap();
-    let members = group.members.iter().map(|(id, it)| (id.clone(), it.topics.clone())).collect();
+    let members =
+        group.members.iter().map(|(id, member)| (id.clone(), member.topics.clone())).collect();
     let (seen, topics) = (group.generation, life.topics(false));
     life.change(GroupChange::Topics { seen, topics, members });
     assert_eq!(held(&life), 3, "the other topic was deleted");
@@ -116,7 +117,7 @@ fn a_reset_of_an_old_log_hands_over_at_once_and_one_in_place_leaves_an_owner_its
         joined(&mut life, &[1]);
         life.join(2, false);
         let holdings = &life.group().unwrap().holdings;
-        let moves = holdings.iter().find(|(_, it)| it.revoke.is_some()).map(|(at, _)| *at);
+        let moves = holdings.iter().find(|(_, held)| held.revoke.is_some()).map(|(at, _)| *at);
         let at = moves.expect("one is asked back");
         life.change(reset_of((at, Some(0)), in_place));
         let group = life.group().unwrap();
@@ -126,7 +127,7 @@ fn a_reset_of_an_old_log_hands_over_at_once_and_one_in_place_leaves_an_owner_its
         if in_place {
             life.model.insert(at, 0);
             life.drain(1, 0).unwrap();
-            let owner = life.group().unwrap().holdings.get(&at).map(|it| it.owner.to_string());
+            let owner = life.group().unwrap().holdings.get(&at).map(|held| held.owner.to_string());
             assert_eq!(owner.as_deref(), Some("c"), "then it goes where it was to go");
         }
     }
@@ -202,7 +203,7 @@ fn a_group_that_is_made_again_goes_on_above_its_old_fencing_epochs() {
     joined(&mut life, &[1, 2]);
     let fence = |life: &GroupModel| {
         let group = life.group().unwrap();
-        group.holdings.values().map(|it| group.fencing_epoch(it)).max().unwrap()
+        group.holdings.values().map(|held| group.fencing_epoch(held)).max().unwrap()
     };
     let old = fence(&life);
     for who in [1, 2] {
@@ -253,8 +254,8 @@ fn a_reset_fences_what_was_in_hand_and_an_undo_puts_it_back() {
     assert!(kinds(&life).contains(&EventKind::Reset));
 }
 
-/// Where a group stands once a copy of an operator's reset arrives, after all that its member did
-/// since.
+/// Returns the committed offset after a delayed duplicate of a reset arrives, when the member has
+/// already made further progress.
 fn after_a_late_reset() -> Option<i64> {
     let mut life = GroupModel::new();
     joined(&mut life, &[1]);
@@ -270,7 +271,7 @@ fn after_a_late_reset() -> Option<i64> {
     life.heartbeat(1);
     life.commit(1, 5, false).unwrap();
     life.change(reset);
-    life.state.committed(GROUP, at(0)).map(|it| it.offset)
+    life.state.committed(GROUP, at(0)).map(|stored| stored.offset)
 }
 
 #[test]
@@ -297,7 +298,7 @@ fn many_commits_are_folded_and_an_undo_into_a_fold_replays_rather_than_skips() {
     }
     life.check().unwrap();
     let ledger = &life.group().unwrap().ledger;
-    assert!(ledger.iter().filter(|(it, _)| *it == at(0)).count() <= ledger::MOST);
+    assert!(ledger.iter().filter(|(key, _)| *key == at(0)).count() <= ledger::MOST);
     for (time, offset) in stood {
         match ledger.at_time(at(0), time - 1_000) {
             PastOffset::Exact(past) => assert_eq!(past, Some(offset)),
@@ -349,7 +350,7 @@ fn a_partition_that_a_commit_names_twice_has_moved_once() {
     release.partitions.clear();
     release.offsets = vec![life.stopped(at(0), 3), life.stopped(at(0), 7)];
     life.change(GroupChange::Release(release));
-    assert_eq!(life.state.committed(GROUP, at(0)).map(|it| it.offset), Some(7));
+    assert_eq!(life.state.committed(GROUP, at(0)).map(|stored| stored.offset), Some(7));
     let facts = life.group().unwrap().ledger.iter();
     let reported: Vec<_> = facts.map(|(_, fact)| (fact.before, fact.after)).collect();
     assert_eq!(reported, [(None, Some(7))]);

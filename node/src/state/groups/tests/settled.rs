@@ -1,8 +1,8 @@
-//! A message that comes again is answered as it was, whatever happened since it was taken.
+//! A retried request gets its original response, regardless of later changes.
 
 use super::*;
 
-/// A group in which `b` has read on and is asked to give one partition up, for `c`.
+/// Builds a group in which `b` has made progress and is asked to release one partition to `c`.
 fn asked_back() -> GroupModel {
     let mut life = GroupModel::new();
     life.join(1, false);
@@ -13,8 +13,7 @@ fn asked_back() -> GroupModel {
     life
 }
 
-/// `b` gives the partition up, having processed five records of it; returns where it stopped, and
-/// the message.
+/// Makes `b` release the partition after five records. Returns the final offset and the request.
 fn handed_over(life: &mut GroupModel) -> (OffsetCommit, Release) {
     let mut release = life.release(1, false, 5).unwrap();
     for (item, (_, fence)) in release.offsets.iter_mut().zip(&release.partitions) {
@@ -26,11 +25,11 @@ fn handed_over(life: &mut GroupModel) -> (OffsetCommit, Release) {
 }
 
 fn is_where_left(life: &GroupModel, item: &OffsetCommit, epoch: i32) -> bool {
-    let committed = life.state.committed(GROUP, item.at).map(|it| it.offset);
+    let committed = life.state.committed(GROUP, item.at).map(|stored| stored.offset);
     life.group().unwrap().is_where_left(item, MEMBERS[1], epoch, committed)
 }
 
-/// Whether the repeat of a release is known for one, whether or not it says under which ownership.
+/// Returns whether a retried release is recognised, both with and without a fencing epoch.
 fn is_known_after(since: impl Fn(&mut GroupModel, TopicPartition)) -> bool {
     let mut life = asked_back();
     let (item, release) = handed_over(&mut life);
@@ -152,12 +151,12 @@ fn a_partition_that_comes_back_at_once_was_left_where_its_owner_stopped() {
     let mut life = asked_back();
     let release = life.release(1, false, 5).unwrap();
     let (item, epoch) = (release.offsets[0].clone(), release.member_epoch);
-    // The one that was to get it is gone when the owner gives it up.
+    // The intended next owner leaves before the release.
     life.step(GroupStep::Leave { who: 2, to_return: false, processed: 0 }).unwrap();
     life.expect_offsets(1, &release);
     life.change(GroupChange::Release(release));
     assert!(
-        life.group().unwrap().holdings.get(&item.at).is_some_and(|it| *it.owner == *MEMBERS[1])
+        life.group().unwrap().holdings.get(&item.at).is_some_and(|held| *held.owner == *MEMBERS[1])
     );
     assert!(is_where_left(&life, &item, epoch));
     life.heartbeat(1);

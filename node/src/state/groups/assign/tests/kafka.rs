@@ -25,7 +25,7 @@ struct Case {
 }
 
 impl Case {
-    /// The case as a group. Ids run against names, because names decide.
+    /// Builds the case's group. Ids are ordered opposite to names, because names must decide.
     fn group(&self) -> GroupUnderTest {
         let ids: BTreeMap<&String, TopicId> =
             self.partitions.keys().rev().zip((0..).map(topic)).collect();
@@ -52,7 +52,7 @@ fn named(group: &GroupUnderTest, assignment: &Assignment) -> Named {
     named
 }
 
-/// The numbers of the cases in which we answer otherwise than Kafka.
+/// Returns the numbers of the cases in which our assignment differs from Kafka's.
 fn differing(assignor: Assignor, theirs: impl Fn(&Case) -> &Named) -> Vec<usize> {
     let cases: Vec<Case> =
         CASES.lines().map(|line| serde_json::from_str(line).expect("a case")).collect();

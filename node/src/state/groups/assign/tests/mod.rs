@@ -1,6 +1,5 @@
-//! Tests of the assignors: Kafka's answers from Kafka's assignors, and from the default one balance
-//! and least movement, against a search of all assignments on small groups and against a proof of
-//! optimality on larger ones.
+//! Assignor tests. Range and round robin must match Kafka. Sticky's balance and minimal movement
+//! are checked by exhaustive search on small groups and by an optimality proof on larger ones.
 
 mod kafka;
 mod optimum;
@@ -23,7 +22,7 @@ struct GroupUnderTest {
 }
 
 impl GroupUnderTest {
-    /// Topics 0, 1, 2 … of so many partitions.
+    /// Creates topics 0, 1, 2 … with the given partition counts.
     fn of_topics(partitions: &[i32]) -> Self {
         let topic = |(number, partitions): (usize, &i32)| {
             let facts = TopicFacts { name: format!("topic-{number}"), partitions: *partitions };
@@ -39,7 +38,7 @@ impl GroupUnderTest {
         self
     }
 
-    /// As many members as asked for, all with these topics.
+    /// Adds `members` members that all subscribe to `topics`.
     fn with_all(self, members: usize, topics: std::ops::Range<usize>) -> Self {
         (0..members).fold(self, |group, number| group.with(&member(number), topics.clone()))
     }
@@ -65,9 +64,10 @@ impl GroupUnderTest {
         self.by(Assignor::Sticky)
     }
 
-    /// Every partition that somebody subscribes.
+    /// Returns all partitions of subscribed topics.
     fn wanted(&self) -> BTreeSet<TopicPartition> {
-        let is_wanted = |id: &&TopicId| self.members.values().any(|it| it.topics.contains(*id));
+        let is_wanted =
+            |id: &&TopicId| self.members.values().any(|member| member.topics.contains(*id));
         let partitions = |id: &TopicId| {
             (0..self.topics[id].partitions).map(|number| (*id, number)).collect::<Vec<_>>()
         };
@@ -77,7 +77,7 @@ impl GroupUnderTest {
     }
 
     fn subscribes(&self, member: &MemberId, at: TopicPartition) -> bool {
-        self.members.get(member).is_some_and(|it| it.topics.contains(&at.topic))
+        self.members.get(member).is_some_and(|member| member.topics.contains(&at.topic))
     }
 
     /// Partitions of each member, members without any included.

@@ -7,8 +7,7 @@ use proptest::test_runner::{Config, TestCaseResult, TestRunner};
 use super::*;
 use crate::state::tests::arbitrary::without_bugs;
 
-/// How good an assignment is, less being better: loads from the highest down, then partitions that
-/// move.
+/// Score of an assignment, lower is better: loads in descending order, then partitions moved.
 type Grade = (Vec<usize>, usize);
 
 fn grade(group: &GroupUnderTest, assignment: &Assignment) -> Grade {
@@ -49,9 +48,9 @@ fn nothing_is_better(group: &GroupUnderTest) -> TestCaseResult {
     Ok(())
 }
 
-/// Costs of the cheapest chains of moves between members, in partitions that leave their owners
-/// less those that come back to them: by Floyd and Warshall, over all single moves. A chain from a
-/// member to itself changes no load.
+/// Computes the cheapest chain of moves between members, by Floyd-Warshall over all single moves.
+/// The cost is the number of partitions that leave their owners minus those that return. A chain
+/// from a member to itself changes no load.
 fn cheapest_chains(
     group: &GroupUnderTest,
     assignment: &Assignment,
@@ -96,8 +95,8 @@ fn no_chain_of_moves_is_better(group: &GroupUnderTest) -> TestCaseResult {
     Ok(())
 }
 
-/// Groups of at most so many members, topics and partitions of a topic. Owners may have left or may
-/// not subscribe.
+/// Generates groups within the given limits on members, topics and partitions per topic. Owners may
+/// have left or unsubscribed.
 fn group(members: usize, topics: usize, partitions: i32) -> impl Strategy<Value = GroupUnderTest> {
     let subscriptions =
         prop::collection::vec(prop::collection::btree_set(0..=topics, 0..=topics), 1..=members);

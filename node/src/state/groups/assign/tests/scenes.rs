@@ -1,5 +1,4 @@
-//! Sticky in scenes from a group's life: who joins, leaves, crashes, grows; and in groups as large
-//! as they come.
+//! Sticky assignor scenarios: joins, leaves, crashes, growth, and very large groups.
 
 use super::*;
 use crate::state::tests::arbitrary::without_bugs;
