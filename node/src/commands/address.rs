@@ -1,6 +1,6 @@
-//! The real listeners: an address is taken at once, so that a taken port is said before anything
-//! starts, and calls are let in only when the node can answer them. Until then others are turned
-//! away instead of being kept waiting.
+//! TCP listeners. The address is bound immediately, so a port conflict is reported before anything
+//! starts. The socket listens only once the node can serve requests; until then connections are
+//! refused instead of queued.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,9 +14,9 @@ use waymark_proto::transport::BoxedIo;
 
 use super::CommandFailure;
 
-/// Connections that wait to be taken.
+/// Maximum number of connections waiting to be accepted.
 const BACKLOG: u32 = 1024;
-/// After the system refused a connection, most often for want of file descriptors.
+/// Backoff after a failed `accept`, which is usually caused by a lack of file descriptors.
 const PAUSE: Duration = Duration::from_millis(50);
 
 enum SocketState {
@@ -24,7 +24,7 @@ enum SocketState {
     Open(TcpListener),
 }
 
-/// Takes an address; `setting` says in a message who wanted it.
+/// Binds an address. `setting` names the configuration key in error messages.
 pub(super) async fn bind(setting: &str, address: &str) -> Result<Incoming, CommandFailure> {
     let refused = |error: io::Error| {
         let advice = if error.kind() == io::ErrorKind::AddrInUse {
@@ -42,13 +42,13 @@ pub(super) async fn bind(setting: &str, address: &str) -> Result<Incoming, Comma
 
 fn socket(address: SocketAddr) -> io::Result<TcpSocket> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    // A restarted node must not wait for connections of its former life to be forgotten.
+    // A restarted node must not wait for the previous process's connections to time out.
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
     Ok(socket)
 }
 
-/// One connection, and the socket for the next; it is gone after it failed to open.
+/// Accepts one connection and returns the socket for the next call, unless `listen` failed.
 async fn accept(socket: SocketState) -> Option<(io::Result<BoxedIo>, Option<SocketState>)> {
     let listener = match socket {
         SocketState::Open(listener) => listener,
@@ -60,8 +60,7 @@ async fn accept(socket: SocketState) -> Option<(io::Result<BoxedIo>, Option<Sock
     loop {
         match listener.accept().await {
             Ok((stream, remote)) => {
-                // Small answers must not wait for more; where that cannot be set they are only
-                // slower.
+                // Send small responses immediately. A failure here only costs latency.
                 let _ = stream.set_nodelay(true);
                 let connection = BoxedIo::new(stream, Some(remote));
                 return Some((Ok(connection), Some(SocketState::Open(listener))));

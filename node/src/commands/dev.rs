@@ -1,5 +1,5 @@
-//! `waymark dev`: a cluster of real processes to develop against, until Ctrl-C. Owns what the
-//! person reads; the processes belong to `local`.
+//! `waymark dev`: runs a local development cluster until Ctrl-C. Owns the terminal output; `local`
+//! owns the processes.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -16,10 +16,10 @@ const DEFAULT_PORT: u16 = 7001;
 const DEFAULT_NODES: u16 = 3;
 const READY_WITHIN: Duration = Duration::from_secs(60);
 const LOOK_AFTER: Duration = Duration::from_millis(500);
-/// Before a node that fell is started again, and the most after several falls in a row.
+/// Initial and maximum backoff before a crashed node is restarted.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
-/// A node that has run for so long did not fall because of how it started.
+/// A crash after this much uptime is not a startup failure and resets the backoff.
 const STEADY: Duration = Duration::from_secs(60);
 
 /// Run a cluster of node processes on this machine, until Ctrl-C; started again, it goes on with
@@ -69,7 +69,7 @@ async fn develop(arguments: DevArguments) -> Result<(), CommandFailure> {
     served
 }
 
-/// Starts the nodes, watches them and starts again what falls; ends only when all have fallen.
+/// Starts the nodes and restarts those that crash. Fails once all nodes are down.
 async fn serve(cluster: &mut LocalCluster) -> Result<(), CommandFailure> {
     let started = Instant::now();
     cluster.start_all()?;
@@ -107,7 +107,7 @@ async fn serve(cluster: &mut LocalCluster) -> Result<(), CommandFailure> {
     }
 }
 
-/// When a node that fell is started again: soon, and after falls in a row later and later.
+/// Restart schedule of a crashed node, with exponential backoff on consecutive crashes.
 #[derive(Debug, Default)]
 struct Restart {
     pause: Duration,
@@ -116,7 +116,7 @@ struct Restart {
 }
 
 impl Restart {
-    /// How long it waits.
+    /// Schedules the restart and returns the delay.
     fn after_fall(&mut self) -> Duration {
         let in_a_row = self.started.is_some_and(|started| started.elapsed() < STEADY);
         let pause = if in_a_row { self.pause * 2 } else { FIRST_PAUSE };
@@ -134,8 +134,8 @@ impl Restart {
     }
 }
 
-/// What the cluster has to say though nothing is wrong: an upgrade that is not finished. Nothing
-/// where it does not answer.
+/// Returns the cluster's informational health notes, such as an unfinished upgrade. Returns none if
+/// the cluster does not respond.
 async fn notes(bootstrap: Vec<String>) -> Vec<String> {
     let health = async {
         let client = Client::connect(ClientConfig::new(bootstrap)).await?;
@@ -145,7 +145,7 @@ async fn notes(bootstrap: Vec<String>) -> Vec<String> {
     notes.into_iter().map(|(subject, what)| format!("Note on the {subject}: {what}.")).collect()
 }
 
-/// The addresses of a cluster are part of it, so data that exists decides them.
+/// Returns the base port and node count. A cluster stores its addresses, so existing data decides.
 fn with_earlier(
     data: &Path,
     base_port: Option<u16>,
@@ -166,7 +166,7 @@ fn with_earlier(
     )))
 }
 
-/// Port and size of the cluster whose data lies in a folder.
+/// Returns the base port and node count of the cluster whose data is in this folder.
 fn earlier(data: &Path) -> Option<(u16, u16)> {
     let text = std::fs::read_to_string(data.join("node-1.toml")).ok()?;
     let config = Config::parse(&text, []).ok()?;

@@ -1,5 +1,5 @@
-//! A cluster of real processes on this machine: configuration, start, death and log of each node.
-//! Owns the processes; it never speaks to the cluster but to ask whether it is ready.
+//! A cluster of node processes on this machine: their configuration, startup, exit and logs. Owns
+//! the processes, and sends no requests other than readiness probes.
 
 use std::fmt::Write;
 use std::fs::{self, File, OpenOptions};
@@ -14,23 +14,23 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{CommandFailure, probe};
 
-/// Peers listen this far above clients.
+/// Offset of a node's peer port from its client port.
 const PEER_PORTS: u16 = 100;
-/// And metrics are shown this far above.
+/// Offset of a node's metrics port from its client port.
 const METRICS_PORTS: u16 = 200;
-/// Where Kafka's clients look for the first node.
+/// Kafka's default port, used for the first node.
 const KAFKA_PORT: u16 = 9092;
 const ASK_AGAIN: Duration = Duration::from_millis(50);
 const ANSWER_WITHIN: Duration = Duration::from_millis(500);
 /// A node that was asked to stop gets this long before it is killed.
 const STOP_WITHIN: Duration = Duration::from_secs(30);
-/// Lines of a dead node's log that are worth a look.
+/// Number of log lines shown for a crashed node.
 const LAST_LINES: usize = 12;
-/// The disk of a developer is often nearly full, and what a few records need is little.
+/// Low free-space thresholds: a developer's disk is often nearly full, and little data is written.
 const DISK_MARKS: &str =
     "[store]\nmin_free_bytes = \"256 MiB\"\ncritical_free_bytes = \"128 MiB\"\n";
-/// Settings that belong to one node; what the caller's environment says of them is about another
-/// one.
+/// Per-node settings. They are not inherited from the parent's environment, where they would
+/// describe a different node.
 const OWN: [&str; 10] = [
     "WAYMARK_NODE_ID",
     "WAYMARK_NODE_DATA",
@@ -72,8 +72,8 @@ pub(super) fn ports_from(base: u16, count: u16) -> Result<Vec<Ports>, CommandFai
     Ok(ports)
 }
 
-/// Kafka's own port for the first node, and the following ones for others; another one where it is
-/// taken. Its listener goes to `held`, so that the next node cannot get the same port.
+/// Returns Kafka's default port plus the node's index, or any free port if that one is taken. Keeps
+/// the listener in `held`, so that the next node cannot get the same port.
 fn kafka_port(node: u16, held: &mut Vec<TcpListener>) -> Result<u16, CommandFailure> {
     let refused = |error| CommandFailure::because("no free port", error);
     let listener = TcpListener::bind(("127.0.0.1", KAFKA_PORT + node))
@@ -87,7 +87,7 @@ fn kafka_port(node: u16, held: &mut Vec<TcpListener>) -> Result<u16, CommandFail
 /// Ports for `count` nodes that the system says are free.
 pub(super) fn free_ports(count: u16) -> Result<Vec<Ports>, CommandFailure> {
     let refused = |error| CommandFailure::because("no free port", error);
-    // All are held until the last one is chosen, so that none is given twice.
+    // Keep all listeners open until the last port is chosen, so that no port is chosen twice.
     let mut held = Vec::new();
     let mut ports = Vec::new();
     for _ in 0..count {
@@ -106,12 +106,12 @@ pub(super) fn free_ports(count: u16) -> Result<Vec<Ports>, CommandFailure> {
 #[derive(Debug)]
 pub(super) struct LocalNode {
     pub(super) id: u32,
-    /// Where clients reach it.
+    /// Client address.
     pub(super) client: String,
     pub(super) peer: String,
-    /// Where it shows its metrics.
+    /// Address of the metrics endpoint.
     pub(super) metrics: String,
-    /// Where Kafka's clients reach it.
+    /// Address of the Kafka listener.
     pub(super) kafka: String,
     pub(super) log: PathBuf,
     config: PathBuf,
@@ -124,7 +124,7 @@ impl LocalNode {
     }
 }
 
-/// Nodes of one cluster. Dropped, it kills what still runs.
+/// The nodes of one cluster. Kills the running nodes on drop.
 #[derive(Debug)]
 pub(super) struct LocalCluster {
     pub(super) nodes: Vec<LocalNode>,
@@ -159,7 +159,7 @@ impl LocalCluster {
         Ok(Self { nodes, program })
     }
 
-    /// The client addresses, for a client to begin with.
+    /// Returns the bootstrap addresses for clients.
     pub(super) fn addresses(&self) -> Vec<String> {
         self.nodes.iter().map(|node| node.client.clone()).collect()
     }
@@ -174,7 +174,7 @@ impl LocalCluster {
         start(&self.program, node)
     }
 
-    /// Kills a node with SIGKILL and waits until it is gone; says which process it was.
+    /// Kills a node with SIGKILL, waits for it to exit, and returns its process id.
     pub(super) async fn kill(&mut self, id: u32) -> Result<u32, CommandFailure> {
         let child = self.nodes.iter_mut().find(|node| node.id == id);
         let child = child.and_then(|node| node.child.take());
@@ -184,7 +184,7 @@ impl LocalCluster {
         Ok(process)
     }
 
-    /// Nodes that ended although nobody asked them to, once each.
+    /// Returns the nodes that have exited unexpectedly since the last call.
     pub(super) fn fallen(&mut self) -> Vec<(u32, ExitStatus)> {
         let mut fallen = Vec::new();
         for node in &mut self.nodes {
@@ -231,7 +231,7 @@ impl LocalCluster {
         Ok(())
     }
 
-    /// What there is to say of a node that ended by itself.
+    /// Builds the error for a node that exited unexpectedly, including the tail of its log.
     pub(super) fn obituary(&self, id: u32, status: ExitStatus) -> CommandFailure {
         let mut text = format!("node {id} stopped by itself ({status})");
         if let Some(node) = self.nodes.iter().find(|node| node.id == id) {
@@ -251,7 +251,7 @@ impl LocalCluster {
         for node in &self.nodes {
             let process = node.process_id().and_then(|id| i32::try_from(id).ok());
             if let Some(process) = process.and_then(Pid::from_raw) {
-                // It may have ended in this moment.
+                // The process may have just exited.
                 let _ = kill_process(process, Signal::TERM);
             }
         }
@@ -298,14 +298,14 @@ fn start(program: &Path, node: &mut LocalNode) -> Result<(), CommandFailure> {
     for variable in OWN {
         command.env_remove(variable);
     }
-    // A group of its own: Ctrl-C at the terminal is for the parent, which stops the nodes in order.
+    // Use a separate process group: Ctrl-C must reach only the parent, which then stops the nodes.
     command.process_group(0).kill_on_drop(true);
     command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
     node.child = Some(command.spawn().map_err(failed)?);
     Ok(())
 }
 
-/// Whether the node at an address says that it can do its work.
+/// Returns whether the node at `address` reports that it is ready.
 async fn serves(address: &str) -> bool {
     timeout(ANSWER_WITHIN, probe::serves(address, "")).await == Ok(Some(true))
 }

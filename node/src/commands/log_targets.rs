@@ -1,7 +1,7 @@
-//! Log filters that name modules of earlier releases go on working: each name is replaced by that
-//! of today. Never decides what is logged.
+//! Keeps log filters from earlier releases working by mapping old module names to current ones.
+//! Never decides what is logged.
 
-/// Modules that have another name by now, or stand in another folder: then, now.
+/// Renamed or moved modules, as pairs of old and current path.
 const RENAMED: [(&str, &str); 39] = [
     ("waymark_node::consensus::acked", "waymark_node::consensus::replica::ack_trace"),
     ("waymark_node::consensus::balancer", "waymark_node::consensus::supervisor"),
@@ -47,7 +47,7 @@ const RENAMED: [(&str, &str); 39] = [
     ),
 ];
 
-/// The filter with the names of today.
+/// Rewrites a filter to use the current module names.
 pub(super) fn with_present_names(filter: &str) -> String {
     filter.split(',').map(present_name).collect::<Vec<_>>().join(",")
 }

@@ -1,20 +1,19 @@
-//! The command line: what each command is called, and what the process ends with. Owns nothing of
-//! what they do.
+//! The command line: subcommand names and exit codes. The submodules implement the commands.
 
-/// As `println!`, which panics when nobody reads any more.
+/// Like `println!`, but does not panic when standard output is closed.
 macro_rules! print_line {
     ($($text:tt)*) => {{
         use std::io::Write as _;
-        // Whoever has gone misses nothing.
+        // A closed pipe has no reader to report the error to.
         let _ = writeln!(std::io::stdout(), $($text)*);
     }};
 }
 
-/// As `eprintln!`, which panics when nobody reads any more.
+/// Like `eprintln!`, but does not panic when standard error is closed.
 macro_rules! print_note {
     ($($text:tt)*) => {{
         use std::io::Write as _;
-        // Whoever has gone misses nothing.
+        // A closed pipe has no reader to report the error to.
         let _ = writeln!(std::io::stderr(), $($text)*);
     }};
 }
@@ -37,7 +36,7 @@ use std::time::Duration;
 use clap::{Parser, Subcommand};
 use waymark_client::cli;
 
-/// How long calls that were begun may still take when a command has ended.
+/// Grace period for blocking calls that are still running when a command ends.
 const LAST_CALLS: Duration = Duration::from_secs(2);
 
 /// A replicated log cluster: topics, partitions, offsets, producers and consumers, on Raft.
@@ -59,7 +58,7 @@ enum NodeCommand {
     Client(Box<cli::Call>),
 }
 
-/// A command that did not do what it was asked; the text says why and, where it can, what to do.
+/// A failed command. The message gives the cause and, where possible, the remedy.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct CommandFailure(pub(crate) String);
@@ -92,8 +91,8 @@ pub(crate) fn run() -> ExitCode {
     }
 }
 
-/// Runs a command to its end on a runtime of its own with so many threads; 0 for half of the
-/// processors. A disk call that hangs does not keep the process, which a supervisor waits for.
+/// Runs a command on a new runtime with `threads` workers; 0 means half of the processors. A hung
+/// disk call does not block process exit, which a supervisor may be waiting for.
 fn run_async<T, E: From<CommandFailure>>(
     threads: u32,
     command: impl Future<Output = Result<T, E>>,

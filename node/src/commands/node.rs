@@ -1,5 +1,4 @@
-//! `waymark node`: one node, until it is asked to stop. Owns what comes before and after the node
-//! itself.
+//! `waymark node`: runs one node until shutdown is requested. Owns process setup and exit.
 
 use std::io;
 use std::net::ToSocketAddrs as _;
@@ -22,12 +21,12 @@ use super::{CommandFailure, address, process, run_async, telemetry, usage};
 /// its configuration or its data directory.
 const REFUSED: u8 = 78;
 
-/// Why a node ended that nobody asked to.
+/// The cause of an unrequested node exit.
 #[derive(Debug)]
 pub(super) enum NodeFailure {
-    /// Another start may help.
+    /// A restart may help.
     Passing(CommandFailure),
-    /// Another start would end the same way.
+    /// A restart would fail the same way.
     Permanent(CommandFailure),
 }
 
@@ -52,7 +51,7 @@ impl From<NodeError> for NodeFailure {
 }
 
 impl NodeFailure {
-    /// Says it in the log: whoever reads JSON reads nothing else.
+    /// Moves the message to the log, because consumers of JSON logs read nothing else.
     fn logged(mut self) -> Self {
         let (Self::Passing(failure) | Self::Permanent(failure)) = &mut self;
         tracing::error!(error = %failure, "the node ends");
@@ -60,7 +59,7 @@ impl NodeFailure {
         self
     }
 
-    /// Says it on standard error, unless the log has it.
+    /// Prints the message to standard error unless it was logged, and returns the exit code.
     pub(super) fn report(&self) -> ExitCode {
         let (Self::Passing(failure) | Self::Permanent(failure)) = self;
         if !failure.0.is_empty() {
@@ -117,10 +116,10 @@ pub(super) fn run(arguments: &NodeArguments) -> Result<(), NodeFailure> {
     ended.map_err(|failure| if is_json { failure.logged() } else { failure })
 }
 
-/// Others cannot connect to `0.0.0.0`, so they are told the name of this machine.
+/// Advertises the host name in place of `0.0.0.0`, which clients and peers cannot connect to.
 fn advertise_reachable_addresses(config: &mut Config) {
     let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
-    // A machine that does not know its own name is reached from itself only.
+    // If the host name does not resolve, fall back to loopback.
     let is_known =
         (name.as_str(), 0).to_socket_addrs().is_ok_and(|mut found| found.next().is_some());
     let name = if is_known { name } else { "127.0.0.1".to_owned() };
@@ -134,7 +133,7 @@ fn advertise_reachable_addresses(config: &mut Config) {
     }
 }
 
-/// The configuration of a node: a file, and the environment over it.
+/// Reads a node's configuration from a file, with overrides from the environment.
 pub(super) fn read(path: Option<&Path>) -> Result<Config, CommandFailure> {
     let text = match path {
         Some(path) => std::fs::read_to_string(path).map_err(|error| {
@@ -161,7 +160,7 @@ fn no_disk(config: &Config, error: &io::Error) -> NodeFailure {
     }
 }
 
-/// The real world of a node, with its disk for it alone.
+/// Builds the production environment of a node, with exclusive access to its data directory.
 pub(super) fn environment(config: &Config) -> Result<Env, NodeFailure> {
     let disk = RealDisk::open(&config.node.data).map_err(|error| no_disk(config, &error))?;
     let tables = SledTables::in_folder(PathBuf::from(&config.node.data).join("tables"));

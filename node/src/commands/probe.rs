@@ -1,5 +1,5 @@
-//! `waymark probe`: asks the node on this machine how it is, for images that have no shell and for
-//! supervisors. Never asks the cluster: `waymark cluster health` does.
+//! `waymark probe`: checks the health of the local node, for supervisors and for container images
+//! without a shell. Never checks the cluster: `waymark cluster health` does.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -72,7 +72,7 @@ pub(super) fn run(arguments: &ProbeArguments) -> Result<ExitCode, CommandFailure
     })
 }
 
-/// What the node at an address says of a service; `None`: it does not answer.
+/// Returns whether the node reports `service` as serving, or `None` if it does not respond.
 pub(super) async fn serves(address: &str, service: &str) -> Option<bool> {
     let channel = channel(Arc::new(TcpDial), address, Purpose::Client).ok()?;
     let asked = HealthCheckRequest { service: service.to_owned() };

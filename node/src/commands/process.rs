@@ -1,4 +1,4 @@
-//! Signals, standard input as a lifeline, and the limit of open files of this process.
+//! Signal handling, detection of parent exit through standard input, and the open file limit.
 
 use std::os::fd::AsFd;
 
@@ -9,8 +9,8 @@ use waymark_client::cli::Signals;
 
 use super::CommandFailure;
 
-/// Resolves when the process is asked to stop. Asked once more after that, it ends at once, with
-/// the exit code that the signal has by itself.
+/// Resolves on the first shutdown signal. Another signal after that exits the process immediately,
+/// with the signal's conventional exit code.
 pub(super) fn asked_to_stop() -> Result<impl Future<Output = ()>, CommandFailure> {
     let mut signals =
         Signals::listen_as_server().map_err(|error| CommandFailure::because("signals", error))?;
@@ -24,7 +24,7 @@ pub(super) fn asked_to_stop() -> Result<impl Future<Output = ()>, CommandFailure
     })
 }
 
-/// Resolves when standard input, a pipe, closes: whoever started this process is gone.
+/// Resolves when the pipe on standard input closes, which means that the parent has exited.
 pub(super) fn stdin_closed() -> Result<impl Future<Output = ()>, CommandFailure> {
     let pipe = std::io::stdin().as_fd().try_clone_to_owned().and_then(Receiver::from_owned_fd);
     let mut pipe = pipe.map_err(|error| CommandFailure::because("standard input", error))?;

@@ -1,5 +1,5 @@
-//! `waymark recover`: lets shards that lost most of their replicas go on with what is left. Owns
-//! what the operator is shown and asked; what may be done is decided by `consensus`.
+//! `waymark recover`: recovers shards that lost their majority from the surviving replicas. Owns
+//! the operator's output and confirmation; `consensus` decides which recoveries are allowed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::{MetadataExt as _, lchown};
@@ -61,8 +61,8 @@ pub(super) fn run(arguments: &RecoverArguments) -> Result<(), CommandFailure> {
     })
 }
 
-/// Gives what root has made in a data directory to the user who owns the directory: the node runs
-/// as that user, and must open its files.
+/// When run as root, transfers all files in the data directory to the directory's owner. The node
+/// runs as that user and must be able to open them.
 fn give_back(data: &Path) -> io::Result<()> {
     let owner = match fs::metadata(data) {
         Ok(owner) if rustix::process::geteuid().is_root() => owner,
@@ -95,7 +95,7 @@ async fn recover(
     for shard in shards {
         match stopped.plan_recovery(shard, &gone).await {
             Ok(recovery) => all.push(recovery),
-            // Only of those that were named is it a mistake.
+            // This is an error only for a shard that the operator named.
             Err(RecoveryError::HasMajority { .. }) if named.is_empty() => {}
             Err(error) if named.is_empty() && is_of_this_shard_alone(&error) => {
                 passed_over.push(error.to_string());
@@ -116,21 +116,21 @@ async fn recover(
     }
     let names = stopped.topic_names().await;
     if arguments.json {
-        let shards: Vec<Value> = all.iter().map(|it| as_json(it, &names)).collect();
+        let shards: Vec<Value> = all.iter().map(|plan| as_json(plan, &names)).collect();
         let (done, not) = (arguments.accept_loss, passed_over);
         print_line!(
             "{}",
             json!({ "recovered": done, "shards": shards, "not_recoverable_here": not })
         );
     } else {
-        all.iter().for_each(|it| show(it, &names));
+        all.iter().for_each(|plan| show(plan, &names));
         passed_over.iter().for_each(|why| print_line!("Not here: {why}."));
         print_line!("{}", verdict(all.len(), arguments.accept_loss));
     }
     Ok(())
 }
 
-/// The others may be recovered all the same.
+/// Returns whether the error affects only one shard, so that the others can still be recovered.
 fn is_of_this_shard_alone(error: &RecoveryError) -> bool {
     matches!(
         error,
@@ -202,7 +202,7 @@ fn as_json(recovery: &Recovery, names: &BTreeMap<TopicId, String>) -> Value {
         };
         json!({
             "replica": id.to_string(), "node": id.node.0, "fate": fate, "why": why,
-            "last_entry": last.map(|it| it.index), "last_term": last.map(|it| it.term), "had_entries_to": lost_to,
+            "last_entry": last.map(|id| id.index), "last_term": last.map(|id| id.term), "had_entries_to": lost_to,
         })
     };
     let partition = |kept: &waymark_node::consensus::Kept| {

@@ -1,5 +1,5 @@
-//! Reads from /proc which resources this process uses. What is shown of them is named elsewhere. On
-//! a system without /proc it reads nothing.
+//! Reads this process's resource usage from /proc, if the system has it. The metric names are
+//! defined elsewhere.
 
 use std::fs;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use rustix::param::{clock_ticks_per_second, page_size};
 use rustix::process::{Resource, getrlimit};
 use waymark_node::node::ProcessUsage;
 
-/// As of now.
+/// Returns the current resource usage.
 pub(super) fn now() -> Option<ProcessUsage> {
     let stat = fs::read_to_string("/proc/self/stat").ok()?;
     let open_files = fs::read_dir("/proc/self/fd").ok()?.count() as u64;
@@ -25,7 +25,7 @@ pub(super) fn now() -> Option<ProcessUsage> {
     })
 }
 
-/// What the line of /proc/self/stat says (`proc_pid_stat(5)`).
+/// Fields parsed from /proc/self/stat (`proc_pid_stat(5)`).
 #[derive(Debug, PartialEq, Eq)]
 struct Stat {
     cpu: Duration,
@@ -34,8 +34,7 @@ struct Stat {
     resident_bytes: u64,
 }
 
-/// Of the fields after the name, which may hold spaces and brackets itself: the first one of them
-/// is the third of all.
+/// Number of the first field after the process name, which may contain spaces and parentheses.
 const FIRST: usize = 3;
 
 impl Stat {

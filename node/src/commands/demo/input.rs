@@ -9,11 +9,11 @@ use super::super::CommandFailure;
 
 /// The topic of the demonstration.
 pub(super) const TOPIC: &str = "test-topic";
-/// Records of the first, leisurely round.
+/// Number of records in the first, slow round.
 pub(super) const FIRST: usize = 10;
-/// Keys of numbered records.
+/// Number of distinct keys of numbered records.
 const KEYS: usize = 50;
-/// The header in which every record carries its place in the order of sending.
+/// The header that carries a record's index in send order.
 const PLACE: &str = "place";
 
 /// Records to send, in this order.
@@ -24,7 +24,7 @@ pub(super) struct DemoRecords {
 }
 
 impl DemoRecords {
-    /// `value0`, `value1` … with keys that take turns.
+    /// Generates `value0`, `value1` … with rotating keys.
     pub(super) fn counted(more: u32) -> Self {
         let values = (0..FIRST + more as usize).map(|index| format!("value{index}").into());
         Self { values: values.collect(), file: None }
@@ -67,7 +67,7 @@ impl DemoRecords {
         }
     }
 
-    /// Whether values in the order of sending make up the file again; `None` without a file.
+    /// Returns whether the values, in send order, reproduce the file; `None` without a file.
     pub(super) fn is_file<'a>(
         &self,
         values: impl Iterator<Item = Option<&'a Bytes>>,
@@ -85,13 +85,13 @@ impl DemoRecords {
     }
 }
 
-/// The place that a record carries.
+/// Returns the send index from a record's header.
 pub(super) fn index(record: &waymark_client::ConsumerRecord) -> Option<usize> {
     let header = record.headers.iter().find(|header| header.key == PLACE)?;
     std::str::from_utf8(header.value.as_ref()?).ok()?.parse().ok()
 }
 
-/// Slices of the one allocation.
+/// Splits a file into lines without copying.
 fn lines(file: &Bytes) -> impl Iterator<Item = Bytes> + '_ {
     let mut from = 0;
     std::iter::from_fn(move || {

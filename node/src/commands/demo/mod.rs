@@ -1,15 +1,15 @@
-//! `waymark demo`: the main job before one's eyes. Three node processes take records, lose a
-//! leader, and give everything back; then it is counted, and three consumers share the topic as a
-//! group. Owns the order of the story; what is counted belongs to `tally`.
+//! `waymark demo`: three node processes accept records, lose a leader, and serve every record back.
+//! The demo then verifies the records, and three consumers share the topic as a group. Owns the
+//! order of the steps; `tally` does the counting.
 //!
 //! | file | owns |
 //! |---|---|
 //! | `input` | the records |
-//! | `produce` | sending them, and how long nobody was served |
+//! | `produce` | sending them, and measuring the outage |
 //! | `read` | the consumer |
 //! | `group` | three consumers that share the topic, and what they read |
 //! | `tally` | lost, duplicated, out of order |
-//! | `screen` | what it looks like |
+//! | `screen` | terminal output |
 
 mod group;
 mod input;
@@ -86,7 +86,7 @@ fn judge(report: &Report) -> Result<(), CommandFailure> {
     if broken.is_empty() { Ok(()) } else { Err(CommandFailure(broken.join("; "))) }
 }
 
-/// Data of a run that kept its promises is of no use; that of any other is evidence.
+/// Removes the data of a successful run. Keeps the data of a failed run as evidence.
 fn clean_up(folder: &Path, verdict: Result<(), CommandFailure>) -> Result<(), CommandFailure> {
     match verdict {
         Ok(()) => std::fs::remove_dir_all(folder)

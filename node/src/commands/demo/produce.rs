@@ -1,5 +1,4 @@
-//! Sending at a steady pace while a leader dies, and the answer to how long nobody was served.
-//! Never kills anybody.
+//! Produces at a steady rate while a leader is killed, and measures the outage. Never kills a node.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,14 +13,14 @@ use super::super::CommandFailure;
 use super::input::{DemoRecords, FIRST};
 use super::tally::{DemoTally, RecordPosition};
 
-/// Records leave in portions, this often.
+/// Interval between bursts of records.
 const PORTION: Duration = Duration::from_millis(5);
 /// Sending takes about this long, so that the kill falls into the middle of it.
 const DURATION: Duration = Duration::from_secs(4);
-/// At most this many wait for their acknowledgement; a file of any size fits.
+/// Maximum number of unacknowledged records, so that a file of any size can be sent.
 const IN_FLIGHT: usize = 50_000;
 
-/// When each partition acknowledged something.
+/// Acknowledgement times by partition.
 #[derive(Debug, Default)]
 pub(super) struct Pulse {
     beats: BTreeMap<i32, Vec<Instant>>,
@@ -44,7 +43,7 @@ impl Pulse {
     }
 }
 
-/// A producer that waits a few milliseconds for company, as most do.
+/// Creates a producer with a typical linger of a few milliseconds.
 pub(super) async fn producer(client: &Client) -> Result<Producer, CommandFailure> {
     let config = ProducerConfig::default()
         .linger(Duration::from_millis(5))
@@ -57,7 +56,7 @@ pub(super) fn record_position(receipt: &RecordReceipt) -> Option<RecordPosition>
     receipt.offset.map(|offset| RecordPosition { partition: receipt.at.partition, offset })
 }
 
-/// Sends all but the first records; `acknowledged` counts along.
+/// Sends all records after the first round and counts acknowledgements in `acknowledged`.
 pub(super) async fn send_rest(
     producer: &Producer,
     input: &DemoRecords,

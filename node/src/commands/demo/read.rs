@@ -1,5 +1,4 @@
-//! The consumer of the demonstration: it reads up to the end of the log, and goes on where its
-//! group committed.
+//! The demo's consumer: resumes at the group's committed offsets and reads to the end of the log.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +16,7 @@ use super::tally::{DemoTally, RecordPosition};
 /// The group of the demonstration.
 pub(super) const GROUP: &str = "demo";
 const POLL: Duration = Duration::from_millis(200);
-/// Nothing new for this long before the end means that the records will not come any more.
+/// Reading fails if no record arrives for this long before the end of the log.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 pub(super) fn partitions(count: i32) -> Vec<TopicPartition> {
@@ -38,7 +37,7 @@ pub(super) async fn consumer(
     Ok(consumer)
 }
 
-/// Where each partition ends now.
+/// Returns the current end offset of each partition.
 pub(super) async fn ends(
     client: &Client,
     all: &[TopicPartition],
@@ -48,7 +47,7 @@ pub(super) async fn ends(
     Ok(listed.into_iter().map(|end| (end.at.partition, end.offset.unwrap_or(0))).collect())
 }
 
-/// What was read, beside the tally: the values by their place.
+/// The values that were read, by send index.
 #[derive(Debug, Default)]
 pub(super) struct Values(BTreeMap<usize, Bytes>);
 

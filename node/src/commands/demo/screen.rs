@@ -1,5 +1,4 @@
-//! Prints the demonstration: sections, lines, tables of what was counted. Says nothing but what it
-//! is given.
+//! Prints the demo's sections, lines and result tables. Only formats the data that it is given.
 
 use std::io::IsTerminal;
 use std::time::Duration;
@@ -13,7 +12,7 @@ const GREEN: &str = "\u{1b}[32m";
 const RED: &str = "\u{1b}[31m";
 const PLAIN: &str = "\u{1b}[0m";
 
-/// A terminal, a file, or silence until the final JSON.
+/// The demo's output to a terminal or file. In JSON mode only the final report is printed.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Screen {
     json: bool,
@@ -42,7 +41,7 @@ impl Screen {
         self.write(&format!("   {}", self.paint(DIM, text)));
     }
 
-    /// What was counted before the group shares the topic.
+    /// Prints the totals of the steps before the consumer group step.
     pub(super) fn counts(&self, report: &Report) {
         let counts = &report.counts;
         self.number("records acknowledged", counts.acknowledged, None);
@@ -62,7 +61,7 @@ impl Screen {
         }
     }
 
-    /// What the group read.
+    /// Prints the totals of the consumer group step.
     pub(super) fn group(&self, report: &GroupReport) {
         let counts = &report.counts;
         let number = |what: &str, count: u64, well: Option<bool>| {
@@ -81,10 +80,10 @@ impl Screen {
         ));
     }
 
-    /// The last word.
+    /// Prints the final verdict, or the report as JSON.
     pub(super) fn result(&self, report: &Report) {
         if self.json {
-            // A report is numbers and flags, which JSON always holds.
+            // A report has only numbers and flags, so serialization cannot fail.
             let text = serde_json::to_string(report).unwrap_or_default();
             print_line!("{text}");
             return;

@@ -1,5 +1,4 @@
-//! The nine steps of the demonstration, in order. Owns what happens to the cluster; counting and
-//! looks are elsewhere.
+//! The nine steps of the demo, in order. Drives the cluster; other modules count and print.
 
 use std::path::Path;
 use std::time::Duration;
@@ -25,7 +24,7 @@ const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(60);
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 const CLOSE_WITHIN: Duration = Duration::from_secs(10);
 
-/// What one step leaves to the next.
+/// State shared between the steps.
 struct Scene<'a> {
     screen: &'a Screen,
     cluster: &'a mut LocalCluster,
@@ -36,14 +35,14 @@ struct Scene<'a> {
     all: Vec<TopicPartition>,
 }
 
-/// How the loss of the leader went.
+/// Outcome of killing the leader.
 struct LeaderLoss {
     node: u32,
     without_service: Duration,
     elsewhere: Duration,
 }
 
-/// Runs all steps and reports what was found.
+/// Runs all steps and returns the results.
 pub(super) async fn run(
     screen: &Screen,
     cluster: &mut LocalCluster,
@@ -212,7 +211,7 @@ impl Scene<'_> {
             let led = described(&admin, |partition| {
                 partition.leader.is_some_and(|leader| leader != victim)
             });
-            for partition in led.await?.iter().filter(|it| lost.contains(&it.partition)) {
+            for partition in led.await?.iter().filter(|led| lost.contains(&led.partition)) {
                 screen.line(&format!(
                     "partition {}   new leader node {}   leader epoch {}",
                     partition.partition,
@@ -270,10 +269,10 @@ impl Scene<'_> {
     async fn compare_replicas(&self) -> Result<bool, CommandFailure> {
         let verdicts = self.admin().verify_replicas([TOPIC]).await.map_err(failed)?;
         let whole = i32::try_from(verdicts.len()).is_ok_and(|count| count == PARTITIONS);
-        Ok(whole && verdicts.iter().all(|it| it.identical && it.replicas.len() == 3))
+        Ok(whole && verdicts.iter().all(|verdict| verdict.identical && verdict.replicas.len() == 3))
     }
 
-    /// The partitions, once each has a leader.
+    /// Waits until every partition has a leader, and returns the partitions.
     async fn led(&self) -> Result<Vec<PartitionDescription>, CommandFailure> {
         described(&self.admin(), |partition| partition.leader.is_some()).await
     }
@@ -286,7 +285,7 @@ fn condition(partition: &PartitionDescription) -> String {
     format!("partition {partition} {leader}, {in_sync} of {voters} replicas are in sync")
 }
 
-/// The topic's partitions, once all of them are as wanted.
+/// Waits until all partitions of the topic satisfy `wanted`, and returns them.
 async fn described(
     admin: &Admin,
     wanted: impl Fn(&PartitionDescription) -> bool,
@@ -319,7 +318,7 @@ fn list(numbers: &[i32]) -> String {
     numbers.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// Bytes as a person may see them: printable, on one line, not too long.
+/// Formats bytes for display: printable, on one line, and truncated.
 fn shown(bytes: Option<&[u8]>) -> String {
     const MOST: usize = 24;
     let text = String::from_utf8_lossy(bytes.unwrap_or_default());

@@ -1,5 +1,5 @@
-//! The count that the demonstration ends with: what was acknowledged against what was read. It
-//! trusts nothing but the receipts and the records, and is shown to fail by its tests.
+//! The demo's final check: compares the acknowledged records with the records read. Relies only on
+//! receipts and records. Its tests show that it detects faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,14 +7,14 @@ use serde::Serialize;
 
 use super::group::GroupReport;
 
-/// Where a record stands.
+/// Partition and offset of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct RecordPosition {
     pub(super) partition: i32,
     pub(super) offset: i64,
 }
 
-/// What was acknowledged and what was read, by the place in the order of sending.
+/// Acknowledged records and records read, by send index.
 #[derive(Debug, Default)]
 pub(super) struct DemoTally {
     /// The receipt's offset may be unknown: the record was acknowledged all the same.
@@ -24,12 +24,12 @@ pub(super) struct DemoTally {
     records_read: usize,
     /// Records that nobody sent, or whose content differs from what was sent.
     foreign: usize,
-    /// The last place read in each partition.
+    /// Position and send index of the last record read in each partition.
     last: BTreeMap<i32, (RecordPosition, usize)>,
     out_of_order: usize,
 }
 
-/// What came out, in numbers.
+/// Totals of a tally.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct DemoCounts {
     pub(super) acknowledged: usize,
@@ -50,8 +50,7 @@ impl DemoTally {
         self.refused += 1;
     }
 
-    /// Takes a record in the order in which the consumer gives it; `index` is `None` where it is
-    /// not one of ours.
+    /// Counts a record, in delivery order. `index` is `None` if the demo did not send the record.
     pub(super) fn read(&mut self, index: Option<usize>, at: RecordPosition) {
         self.records_read += 1;
         let Some(index) = index else {
@@ -59,7 +58,7 @@ impl DemoTally {
             return;
         };
         let last = self.last.insert(at.partition, (at, index));
-        // One producer sent all: within a partition, places and offsets rise together.
+        // There is only one producer, so send indexes and offsets rise together in a partition.
         if last.is_some_and(|(record_position, before)| {
             record_position.offset >= at.offset || before > index
         }) {
@@ -86,12 +85,12 @@ impl DemoTally {
     }
 }
 
-/// All that the demonstration found.
+/// Results of the demo.
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct Report {
     #[serde(flatten)]
     pub(super) counts: DemoCounts,
-    /// Every line of the file came back, in bytes; absent without a file.
+    /// Whether the lines read reproduce the file byte for byte; absent without a file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) file_identical: Option<bool>,
     /// The replicas of all partitions have the same bytes.
@@ -99,18 +98,18 @@ pub(super) struct Report {
     pub(super) killed_node: u32,
     /// Longest time without an acknowledgement in a partition that the killed node led.
     pub(super) without_service_ms: u64,
-    /// The same where another node led.
+    /// The same measure for partitions that other nodes led.
     pub(super) elsewhere_ms: u64,
     /// From the restart of the killed node until it had caught up.
     pub(super) catch_up_ms: u64,
-    /// What three consumers that share the topic found; absent until they have.
+    /// Results of the consumer group step; absent until that step has run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) group: Option<GroupReport>,
     pub(super) seconds: f64,
 }
 
 impl Report {
-    /// What a person must hear of first; empty when all is well.
+    /// Returns the violated guarantees, if any.
     pub(super) fn broken_promises(&self) -> Vec<String> {
         let counts = &self.counts;
         let numbers = [
@@ -144,7 +143,7 @@ mod tests {
         RecordPosition { partition: 0, offset }
     }
 
-    /// Three records acknowledged at 0, 1, 2; read as told.
+    /// Acknowledges three records at offsets 0, 1 and 2, then counts the given reads.
     fn tally(read: &[(Option<usize>, i64)]) -> DemoCounts {
         let mut tally = DemoTally::default();
         for (index, offset) in (0..3).zip(0..) {

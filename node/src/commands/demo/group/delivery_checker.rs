@@ -1,32 +1,32 @@
-//! The count of the group's part: what was read once, again, never, and by two at once. It trusts
-//! nothing but offsets and fencing epochs of records, and is shown to fail by its tests.
+//! Counts the records that the group read once, repeatedly, never, or under two owners at once.
+//! Relies only on the records' offsets and fencing epochs. Its tests show that it detects faults.
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-/// What members read, in the order in which they were given it.
+/// Tracks the records that members read, in delivery order.
 #[derive(Debug, Default)]
 pub(super) struct DeliveryChecker {
     pages: BTreeMap<i32, PartitionDeliveries>,
 }
 
-/// One partition's reading.
+/// Delivery state of one partition.
 #[derive(Debug, Default)]
 struct PartitionDeliveries {
     next: i64,
     fence: i64,
     missed: u64,
-    /// Records read again though nobody was killed.
+    /// Redelivered records that no kill accounts for.
     repeated: u64,
     /// Records read again by the next owner of a partition whose owner was killed.
     again: u64,
-    /// Records given out under an ownership that was over.
+    /// Records delivered under a stale fencing epoch.
     stale: u64,
     killed: Option<Killed>,
 }
 
-/// How far the owner that was killed had read; what it had not committed comes again, once.
+/// Read position of a killed owner. Its uncommitted records are redelivered once.
 #[derive(Debug)]
 struct Killed {
     read_to: i64,
@@ -59,7 +59,7 @@ impl PartitionDeliveries {
 }
 
 impl DeliveryChecker {
-    /// Where each partition's reading begins.
+    /// Creates a checker with the start offset of each partition.
     pub(super) fn starting_at(starts: &BTreeMap<i32, i64>) -> Self {
         let page = |next: i64| PartitionDeliveries { next, ..PartitionDeliveries::default() };
         Self { pages: starts.iter().map(|(partition, next)| (*partition, page(*next))).collect() }
@@ -69,7 +69,7 @@ impl DeliveryChecker {
         self.pages.entry(partition).or_default().read(offset, fence);
     }
 
-    /// The owner of these has just been killed.
+    /// Records that the owner of these partitions has just been killed.
     pub(super) fn killed(&mut self, partitions: &[i32]) {
         for partition in partitions {
             let page = self.pages.entry(*partition).or_default();
@@ -109,7 +109,7 @@ impl DeliveryChecker {
         self.pages.iter().map(read).sum()
     }
 
-    /// What came out, when partitions end here.
+    /// Returns the totals for the given start and end offsets.
     pub(super) fn counts(
         &self,
         starts: &BTreeMap<i32, i64>,
@@ -128,7 +128,7 @@ impl DeliveryChecker {
     }
 }
 
-/// What members read, in numbers.
+/// Delivery totals of the group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(in super::super) struct GroupCounts {
     pub(in super::super) read: u64,
@@ -137,24 +137,24 @@ pub(in super::super) struct GroupCounts {
     pub(in super::super) repeated_planned: u64,
     /// Read again from the last commit of the member that was killed.
     pub(in super::super) repeated_after_kill: u64,
-    /// Handed out by a member after another one had the partition.
+    /// Delivered by a member after another member had taken over the partition.
     pub(in super::super) two_owners: u64,
 }
 
-/// All that was found about the group.
+/// Results of the consumer group step.
 #[derive(Debug, Clone, Serialize)]
 pub(in super::super) struct GroupReport {
-    /// Records acknowledged while members came and went.
+    /// Records acknowledged while members joined and left.
     pub(in super::super) records: u64,
     #[serde(flatten)]
     pub(in super::super) counts: GroupCounts,
-    /// What the member that was killed had read since its last commit.
+    /// Records that the killed member had read since its last commit.
     pub(in super::super) uncommitted_at_kill: u64,
     /// From the kill until its partitions had another owner.
     pub(in super::super) taken_over_ms: u64,
-    /// Of the group, at the end.
+    /// Final generation of the group.
     pub(in super::super) generation: i32,
-    /// The group's own story names the kill and its victim.
+    /// Whether `group explain` reports the kill and names the killed member.
     pub(in super::super) explained: bool,
 }
 
@@ -189,7 +189,7 @@ impl GroupReport {
 mod tests {
     use super::*;
 
-    /// Offsets with their fencing epochs; a kill where there is none.
+    /// Feeds offsets and their fencing epochs to a checker; `None` represents a kill.
     fn counts(read: &[Option<(i64, i64)>], end: i64) -> (u64, u64, u64, u64, u64) {
         let starts = BTreeMap::from([(0, 10)]);
         let mut checker = DeliveryChecker::starting_at(&starts);

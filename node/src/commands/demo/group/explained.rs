@@ -1,5 +1,4 @@
-//! Owns how the group is told: who has which partition, and the group's own story in short. Changes
-//! nothing.
+//! Prints the group's assignments and a summary of its history. Changes nothing.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +11,7 @@ use super::super::screen::lasted;
 use super::{DemoProgress, Kill, failed};
 
 impl DemoProgress<'_> {
-    /// One line a member: its partitions, each with the fencing epoch under which its records come.
+    /// Prints one line per member: its partitions and their fencing epochs.
     pub(super) fn assignments(&self, group: &GroupDescription) {
         self.screen.aside(&format!("generation {}", group.generation));
         let mut members: Vec<_> = group.members.iter().collect();
@@ -26,7 +25,7 @@ impl DemoProgress<'_> {
         }
     }
 
-    /// What `waymark group explain` says, in short; whether it names the kill and its victim.
+    /// Prints a summary of `waymark group explain`. Returns whether it reports the killed member.
     pub(super) async fn explain(&self, kill: &Kill) -> Result<bool, CommandFailure> {
         let admin = self.admin();
         let events = admin.group_events(GROUP, None).await.map_err(failed)?;
@@ -37,7 +36,7 @@ impl DemoProgress<'_> {
         for round in &story.rounds {
             self.screen.aside(&named(&line(round), &self.names));
         }
-        for finding in story.findings.iter().filter(|it| it.gravity < Gravity::Note) {
+        for finding in story.findings.iter().filter(|finding| finding.gravity < Gravity::Note) {
             let what = format!("to do: {}; {}", finding.text, finding.advice);
             self.screen.aside(&named(&what, &self.names));
         }
@@ -49,12 +48,12 @@ impl DemoProgress<'_> {
     }
 }
 
-/// A change of the group: what began it, how many partitions moved, how long that took.
+/// Formats a rebalance: its triggers, the number of partitions moved, and its duration.
 fn line(round: &Round) -> String {
     let began: Vec<&str> = round
         .triggers
         .iter()
-        // Whom a member that joined calls itself is its name here.
+        // Drop the client id of a joining member: `named` substitutes it for the member id.
         .map(|trigger| match trigger.cause {
             Cause::Joined => trigger.text.split(" as ").next().unwrap_or(&trigger.text),
             _ => &trigger.text,
@@ -73,7 +72,7 @@ fn line(round: &Round) -> String {
     format!("generation {:<4}{}{moved}{took}", round.generation, began.join("; "))
 }
 
-/// Members by what they call themselves instead of their ids.
+/// Replaces member ids in `text` with client ids.
 fn named(text: &str, names: &BTreeMap<String, String>) -> String {
     names.iter().fold(text.to_owned(), |text, (id, name)| text.replace(id.as_str(), name))
 }

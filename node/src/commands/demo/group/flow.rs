@@ -1,5 +1,5 @@
-//! The records that flow while members come and go: at a steady pace, each acknowledged. Never
-//! stops by itself.
+//! Produces records at a steady rate while members join and leave, and awaits every
+//! acknowledgement. Runs until it is stopped.
 
 use std::time::Duration;
 
@@ -13,12 +13,12 @@ use super::super::input::TOPIC;
 use super::super::produce::producer;
 
 const CLOSE_WITHIN: Duration = Duration::from_secs(10);
-/// Records leave in portions, this often: 500 a second.
+/// Interval between bursts of records, for a rate of 500 per second.
 const PORTION: Duration = Duration::from_millis(10);
 const RECORDS: u64 = 5;
 const KEYS: u64 = 50;
 
-/// A producer that is at work.
+/// A running producer task.
 #[derive(Debug)]
 pub(super) struct Flow {
     sending: JoinHandle<Result<u64, CommandFailure>>,
@@ -31,9 +31,9 @@ impl Flow {
         Self { sending: tokio::spawn(send(client, stopped)), stop }
     }
 
-    /// How many records were acknowledged: all that were sent.
+    /// Stops the producer and returns the number of records sent, all of them acknowledged.
     pub(super) async fn stop(self) -> Result<u64, CommandFailure> {
-        // It may have stopped by itself, with an error that comes next.
+        // The task may have failed already; the next line returns its error.
         let _ = self.stop.send(());
         self.sending.await.map_err(|error| CommandFailure::because("produce", error))?
     }

@@ -1,5 +1,5 @@
-//! One consumer of the group: a connection of its own, a task that reads, and its two ways to end.
-//! Never counts.
+//! One consumer of the group, with its own connection and read task. The member either leaves
+//! gracefully or is killed. Never counts records.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,9 +16,9 @@ use super::delivery_checker::DeliveryChecker;
 
 const POLL: Duration = Duration::from_millis(100);
 const CLOSE_WITHIN: Duration = Duration::from_secs(10);
-/// The shortest that the cluster takes.
+/// The shortest session timeout that the cluster accepts.
 pub(super) const SESSION: Duration = Duration::from_secs(6);
-/// What a kill repeats is at most this much.
+/// Auto-commit interval, which bounds the redelivery after a kill.
 const COMMIT_EVERY: Duration = Duration::from_secs(1);
 
 pub(super) type SharedChecker = Arc<Mutex<DeliveryChecker>>;
@@ -53,25 +53,25 @@ impl DemoMember {
         Ok(Self { name, consumer, reading, stop })
     }
 
-    /// Leaves as a program does that is stopped in an orderly way.
+    /// Leaves the group gracefully.
     pub(super) async fn leave(self) -> Result<(), CommandFailure> {
         let failed = |error| CommandFailure::because(self.name, error);
-        // It may have stopped by itself, with an error that comes next.
+        // The task may have failed already; its error is returned below.
         let _ = self.stop.send(());
         let read = self.reading.await.map_err(|error| CommandFailure::because(self.name, error))?;
         read.map_err(failed)?;
         self.consumer.close(CLOSE_WITHIN).await.map_err(failed)
     }
 
-    /// Ends without a word: nothing is committed, nobody is told.
+    /// Simulates a crash: neither commits nor notifies the coordinator.
     pub(super) async fn kill(self) {
         self.reading.abort();
-        // Cancelled, which is what was asked for.
+        // The cancellation error is expected.
         let _ = self.reading.await;
     }
 }
 
-/// Every record that is handed out goes into the checker before another one is asked for.
+/// Polls until stopped. Passes all delivered records to the checker before the next poll.
 async fn read(
     consumer: Arc<Consumer>,
     checker: SharedChecker,

@@ -1,12 +1,12 @@
-//! The group's part of the demonstration: three consumers share the topic while records flow; one
-//! joins late, one is killed, one leaves. Owns the order of it.
+//! The consumer group step of the demo: three consumers share the topic under load. One joins late,
+//! one is killed, one leaves. Owns the order of these events.
 //!
 //! | file | owns |
 //! |---|---|
-//! | `member` | a consumer that reads, and its two ways to end |
+//! | `member` | a consumer that leaves or is killed |
 //! | `flow` | the records |
-//! | `delivery_checker` | what was read once, again, never |
-//! | `explained` | assignments and the group's own story on the screen |
+//! | `delivery_checker` | counts of lost and repeated records |
+//! | `explained` | printing assignments and the group's history |
 
 mod delivery_checker;
 mod explained;
@@ -28,12 +28,12 @@ use delivery_checker::DeliveryChecker;
 use flow::Flow;
 use member::{DemoMember, SESSION, SharedChecker};
 
-/// How long members read on between two changes.
+/// Time that members keep reading between two membership changes.
 const READ_ON: Duration = Duration::from_millis(1200);
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
-/// A commit that was on its way when its member was killed has arrived after this.
+/// Time allowed for a killed member's in-flight commit to arrive.
 const ON_THE_WAY: Duration = Duration::from_millis(1500);
-/// How often the wait for a session's end is told.
+/// Interval between progress lines while waiting for the session timeout.
 const TELL_EVERY: Duration = Duration::from_secs(2);
 const SETTLED_WITHIN: Duration = Duration::from_secs(30);
 const READ_WITHIN: Duration = Duration::from_secs(20);
@@ -43,29 +43,29 @@ fn failed(error: waymark_client::Error) -> CommandFailure {
     CommandFailure::because("group", error)
 }
 
-/// What one step leaves to the next.
+/// State shared between the steps.
 struct DemoProgress<'a> {
     screen: &'a Screen,
     client: &'a Client,
     addresses: Vec<String>,
     all: &'a [TopicPartition],
-    /// Where reading begins: where the group has committed.
+    /// Start offset of each partition: the group's committed offset.
     starts: BTreeMap<i32, i64>,
     checker: SharedChecker,
-    /// What each member calls itself, by its id.
+    /// Client ids by member id.
     names: BTreeMap<String, String>,
     members: Vec<DemoMember>,
 }
 
-/// How the kill went.
+/// Outcome of killing a member.
 struct Kill {
     member_id: String,
     uncommitted: u64,
     taken_over: Duration,
 }
 
-/// Shares the topic among three consumers and reports what was found. The group goes on where it
-/// has committed: at the end of the topic.
+/// Shares the topic among three consumers and returns the results. The group resumes at its
+/// committed offsets, which are at the end of the topic.
 pub(super) async fn share(
     screen: &Screen,
     client: &Client,
@@ -133,7 +133,7 @@ impl DemoProgress<'_> {
         Ok(())
     }
 
-    /// Nobody is told of it: the group must notice by itself.
+    /// Kills a member without notice, so the coordinator must detect the failure.
     async fn kill(&mut self) -> Result<Kill, CommandFailure> {
         let group = self.settled().await?;
         let victim = self.members.remove(1);
@@ -159,7 +159,7 @@ impl DemoProgress<'_> {
         Ok(Kill { member_id: member.member_id, uncommitted, taken_over })
     }
 
-    /// Waits until the group goes on without who was killed, and tells that it does.
+    /// Waits until the group has rebalanced without the killed member, printing progress.
     async fn noticed(&mut self, began: Instant) -> Result<GroupDescription, CommandFailure> {
         let read = |share: &Self| share.checker.lock().distinct(&share.starts);
         let (before, mut tell) = (read(self), began + TELL_EVERY);
@@ -182,7 +182,7 @@ impl DemoProgress<'_> {
 
     async fn committed(&self) -> Result<BTreeMap<i32, i64>, CommandFailure> {
         let listed = self.admin().list_group_offsets(GROUP).await.map_err(failed)?;
-        Ok(listed.into_iter().map(|it| (it.at.partition, it.position.offset)).collect())
+        Ok(listed.into_iter().map(|entry| (entry.at.partition, entry.position.offset)).collect())
     }
 
     async fn leave(&mut self) -> Result<(), CommandFailure> {
@@ -199,14 +199,14 @@ impl DemoProgress<'_> {
     async fn read_to_the_end(&self) -> Result<BTreeMap<i32, i64>, CommandFailure> {
         let ends = ends(self.client, self.all).await?;
         let deadline = Instant::now() + READ_WITHIN;
-        // What is not read by then is counted as lost.
+        // Records not read by the deadline count as lost.
         while !self.checker.lock().is_at(&ends) && Instant::now() < deadline {
             sleep(LOOK_AGAIN).await;
         }
         Ok(ends)
     }
 
-    /// The group, once it has all its members and every partition is with one of them.
+    /// Waits until the group has all its members and every partition is assigned.
     async fn settled(&mut self) -> Result<GroupDescription, CommandFailure> {
         let deadline = Instant::now() + SETTLED_WITHIN;
         while Instant::now() < deadline {
