@@ -1,5 +1,5 @@
-//! Administration through any node, asked directly: what one node was told, the others know when it
-//! has answered.
+//! Admin requests sent directly to each node: once one node has responded, the change is visible on
+//! all nodes.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::cluster::{Cluster, NODES, PATIENCE, eventually};
 use crate::running::Running;
 
 const MANY: i32 = 1_000;
-/// What a healthy machine needs is a fiftieth of it.
+/// Fifty times the duration on a healthy machine.
 const CREATED_WITHIN: Duration = Duration::from_secs(2);
 
 fn named(name: &str) -> v1::TopicRef {
@@ -55,7 +55,7 @@ async fn transfer(node: Channel, name: &str, partition: i32, to: i32) {
     assert_eq!(answer.into_inner().results[0].failure, None);
 }
 
-/// Every partition has a leader, and its leader said where it stands, whichever node was asked.
+/// Asserts that every partition has a leader and includes the status reported by that leader.
 fn assert_whole(topic: &v1::TopicDescription, partitions: i32) {
     assert_eq!(topic.failure, None);
     assert_eq!(i32::try_from(topic.partitions.len()), Ok(partitions));
@@ -76,13 +76,13 @@ async fn a_topic_of_a_thousand_partitions_is_known_to_all_nodes_at_once_and_gone
         assert_whole(&describe(cluster.connect(node), "many").await, MANY);
     }
     assert!(took < CREATED_WITHIN, "created in {took:?}");
-    // Where a node holds no replica it knows the leader from the others.
+    // A node without a replica learns the leader from its peers.
     create(cluster.connect(1), "single", 9, 1).await;
     for node in cluster.nodes() {
         let single = described_with_leaders(cluster.connect(node), "single").await;
         assert_whole(&single, 9);
         let leaders: std::collections::BTreeSet<_> =
-            single.partitions.iter().filter_map(|it| it.leader).collect();
+            single.partitions.iter().filter_map(|partition| partition.leader).collect();
         assert_eq!(leaders.len(), usize::try_from(NODES).unwrap(), "every node leads its share");
     }
     delete(cluster.connect(3), "many").await;
@@ -92,13 +92,14 @@ async fn a_topic_of_a_thousand_partitions_is_known_to_all_nodes_at_once_and_gone
     }
 }
 
-/// The first topic of a replication factor makes new shards, and whoever holds none of them hears
-/// of their leaders within a moment.
+/// Describes a topic once its leaders are known. The first topic of a replication factor creates
+/// new shards, and nodes without a replica learn their leaders after a short delay.
 async fn described_with_leaders(node: Channel, name: &str) -> v1::TopicDescription {
     let deadline = Instant::now() + PATIENCE;
     loop {
         let topic = describe(node.clone(), name).await;
-        let led = topic.partitions.iter().all(|it| it.leader.is_some() && it.size_bytes.is_some());
+        let led =
+            topic.partitions.iter().all(|part| part.leader.is_some() && part.size_bytes.is_some());
         if led || Instant::now() > deadline {
             return topic;
         }
@@ -124,7 +125,7 @@ async fn a_leadership_that_was_moved_stays_where_it_was_moved_to() {
     let whole = service.describe_cluster(request).await.unwrap().into_inner();
     assert_eq!((whole.topics, whole.partitions), (1, 1));
     for node in whole.nodes {
-        let id = node.node.map(|it| it.node_id);
+        let id = node.node.map(|node| node.node_id);
         assert!(node.alive && node.replicas == 1 && !node.version.is_empty(), "{id:?}");
         assert_eq!(node.leaders, i32::from(id == Some(to)));
     }

@@ -1,5 +1,5 @@
-//! The processes of one cluster: their settings, starts, deaths and logs. A failed test prints the
-//! end of each log.
+//! Configures, starts and kills the processes of one cluster. A failed test prints the tail of each
+//! node's log.
 
 use std::fmt::{Debug, Write};
 use std::fs::{self, File, OpenOptions};
@@ -22,22 +22,22 @@ use crate::wires::Wires;
 
 pub(crate) const NODES: u32 = 3;
 pub(crate) const TOPIC: &str = "orders";
-/// A debug build on a busy machine; a healthy cluster needs a fraction of it.
+/// Timeout sized for a debug build on a busy machine; a healthy cluster needs a fraction of it.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 pub(crate) const LOOK_AGAIN: Duration = Duration::from_millis(50);
 const LAST_LINES: usize = 25;
 
-/// A machine that builds has little left of its disk, and tests write little. By the names that the
-/// first release knows too.
+/// Low free-space thresholds: build machines are short of disk, and tests write little. Uses the
+/// setting names that the first release also accepts.
 const DISK_MARKS: [(&str, &str); 2] =
     [("WAYMARK_STORE_RESERVE_BYTES", "64 MiB"), ("WAYMARK_STORE_LAST_RESERVE_BYTES", "32 MiB")];
 
-/// What a node runs.
+/// The binary that a node runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Program {
-    /// The one that is tested: this build's, unless `WAYMARK_TESTED_PROGRAM` names another one.
+    /// The binary under test: this build's, unless `WAYMARK_TESTED_PROGRAM` names another.
     Current,
-    /// That of the first release, which `tests/upgrade.sh` builds.
+    /// The first release's binary, which `tests/upgrade.sh` builds.
     FirstRelease,
 }
 
@@ -58,19 +58,19 @@ pub(crate) struct Cluster {
     folder: TempDir,
     ports: Vec<(u16, u16)>,
     metrics_ports: Vec<u16>,
-    /// Where the nodes listen to Kafka's clients; empty: nowhere.
+    /// The Kafka listener ports; empty if those listeners are disabled.
     kafka_ports: Vec<u16>,
     children: Vec<Option<Child>>,
     settings: &'static str,
-    /// What the next start of each node runs.
+    /// The binary that each node runs at its next start.
     programs: Vec<Program>,
-    /// Between the nodes; `None`: they reach each other directly.
+    /// Relays between the nodes; `None` if they connect directly.
     wires: Option<Wires>,
     _turn: Turn,
 }
 
 impl Cluster {
-    /// Starts three nodes with these settings besides their own, and waits until they serve.
+    /// Starts three nodes with these extra settings and waits until they are ready.
     pub(crate) async fn start(settings: &'static str) -> Self {
         Self::start_with(Program::Current, settings).await
     }
@@ -95,7 +95,7 @@ impl Cluster {
         cluster.begin().await
     }
 
-    /// The wires between the nodes, where there are any.
+    /// Returns the relays of a cluster started with `start_wired`.
     pub(crate) fn wires(&self) -> &Wires {
         self.wires.as_ref().unwrap()
     }
@@ -133,12 +133,12 @@ impl Cluster {
         usize::try_from(node).unwrap() - 1
     }
 
-    /// Where a node serves clients.
+    /// Returns a node's client address.
     pub(crate) fn address(&self, node: u32) -> String {
         format!("127.0.0.1:{}", self.ports[self.at(node)].0)
     }
 
-    /// Where a node shows its metrics.
+    /// Returns a node's metrics address.
     pub(crate) fn metrics_address(&self, node: u32) -> String {
         format!("127.0.0.1:{}", self.metrics_ports[self.at(node)])
     }
@@ -169,13 +169,13 @@ impl Cluster {
         text + self.settings
     }
 
-    /// The setting that says where a node listens to Kafka's clients.
+    /// Returns the configuration line for a node's Kafka listener.
     fn kafka_line(&self, node: u32) -> String {
         let port = self.kafka_ports.get(self.at(node));
         port.map(|port| format!("kafka = \"127.0.0.1:{port}\"\n")).unwrap_or_default()
     }
 
-    /// Where the nodes listen to Kafka's clients, as these want it.
+    /// Returns the bootstrap string for Kafka clients.
     pub(crate) fn kafka_addresses(&self) -> String {
         let addresses = self.kafka_ports.iter().map(|port| format!("127.0.0.1:{port}"));
         addresses.collect::<Vec<_>>().join(",")
@@ -211,7 +211,7 @@ impl Cluster {
         self.children[at] = Some(child);
     }
 
-    /// SIGKILL: nothing is flushed, nothing is said.
+    /// Kills a node with SIGKILL, so it neither flushes nor notifies its peers.
     pub(crate) fn kill(&mut self, node: u32) {
         let at = self.at(node);
         let mut child = self.children[at].take().unwrap();
@@ -219,24 +219,24 @@ impl Cluster {
         child.wait().unwrap();
     }
 
-    /// What an operator does to a node that is down, with its configuration.
+    /// Runs an operator command with the configuration of a stopped node.
     pub(crate) fn operate(&self, node: u32, arguments: &[&str]) -> Output {
         let mut command = Command::new(env!("CARGO_BIN_EXE_waymark"));
         let config = self.path(format!("node-{node}.toml"));
         command.args(arguments).arg("--config").arg(config).stdin(Stdio::null()).output().unwrap()
     }
 
-    /// Puts a node's configuration where an operator has it.
+    /// Copies a node's configuration file to `to`.
     pub(crate) fn copy_config(&self, node: u32, to: &Path) {
         fs::copy(self.path(format!("node-{node}.toml")), to).unwrap();
     }
 
-    /// The data directory of a node that is down is gone.
+    /// Deletes the data directory of a stopped node.
     pub(crate) fn lose_disk(&self, node: u32) {
         fs::remove_dir_all(self.path(format!("node-{node}"))).unwrap();
     }
 
-    /// Closes standard input, the lifeline, and waits for a clean end.
+    /// Stops a node by closing its standard input, and waits for a clean exit.
     pub(crate) async fn stop(&mut self, node: u32) {
         let at = self.at(node);
         let mut child = self.children[at].take().unwrap();
@@ -264,12 +264,12 @@ impl Cluster {
         self.log(node).lines().last().unwrap_or_default().to_owned()
     }
 
-    /// What a node has logged so far.
+    /// Returns a node's log so far.
     pub(crate) fn log(&self, node: u32) -> String {
         fs::read_to_string(self.path(format!("node-{node}.log"))).unwrap()
     }
 
-    /// Returns once every node that runs says that it serves.
+    /// Waits until every running node reports that it is ready.
     pub(crate) async fn ready(&mut self) {
         let deadline = Instant::now() + PATIENCE;
         for node in self.nodes() {
@@ -286,12 +286,12 @@ impl Cluster {
         }
     }
 
-    /// Files in a node's data directory whose name ends so, with their lengths, the longest last.
+    /// Returns a node's data files with this suffix and their sizes, largest last.
     pub(crate) fn files(&self, node: u32, ending: &str) -> Vec<(PathBuf, u64)> {
         let mut folders = vec![self.path(format!("node-{node}"))];
         let mut found = Vec::new();
         while let Some(folder) = folders.pop() {
-            // A node that runs removes files and folders meanwhile.
+            // A running node may remove files and folders during the scan.
             for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
                 let (path, Ok(about)) = (entry.path(), entry.metadata()) else { continue };
                 if about.is_dir() {
@@ -315,7 +315,7 @@ impl Cluster {
         Client::connect(ClientConfig::new(self.addresses())).await.unwrap()
     }
 
-    /// Where the nodes serve clients, in order.
+    /// Returns the client addresses in node order.
     pub(crate) fn addresses(&self) -> Vec<String> {
         self.ports.iter().map(|(client, _)| format!("127.0.0.1:{client}")).collect()
     }
@@ -329,7 +329,7 @@ impl Cluster {
     }
 }
 
-/// The topic's partitions, once all of them are as wanted.
+/// Waits until all partitions of the topic satisfy the predicate, and returns them.
 pub(crate) async fn described(
     client: &Client,
     wanted: impl Fn(&PartitionDescription) -> bool,
@@ -342,7 +342,7 @@ pub(crate) async fn described(
     .await
 }
 
-/// Looks until there is what a test waits for; fails with what was seen last instead.
+/// Polls until the check succeeds. On timeout, panics with the last error.
 pub(crate) async fn eventually<T, E: Debug>(
     what: &str,
     mut look: impl AsyncFnMut() -> Result<T, E>,
@@ -361,7 +361,7 @@ pub(crate) fn connect(address: &str) -> Channel {
     channel(Arc::new(TcpDial), address, Purpose::Client).unwrap()
 }
 
-/// Every replica is in sync, and all of them have the same bytes.
+/// Asserts that all replicas are in sync and byte-identical.
 pub(crate) async fn assert_replicas_identical(client: &Client) {
     let all = usize::try_from(NODES).unwrap();
     described(client, |partition| partition.in_sync.len() == all).await;
@@ -372,7 +372,7 @@ pub(crate) async fn assert_replicas_identical(client: &Client) {
     }
 }
 
-/// Whether a node says that it serves.
+/// Returns whether a node reports that it is ready.
 pub(crate) async fn serves(address: &str) -> bool {
     let mut client = HealthClient::new(connect(address));
     let asked = client.check(HealthCheckRequest { service: String::new() });
@@ -385,7 +385,7 @@ pub(crate) async fn serves(address: &str) -> bool {
 impl Drop for Cluster {
     fn drop(&mut self) {
         for child in self.children.iter_mut().flatten() {
-            // It may have ended by itself, which the test has judged.
+            // The process may have exited already; the test checks that itself.
             let _ = child.kill();
             let _ = child.wait();
         }

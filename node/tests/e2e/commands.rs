@@ -1,5 +1,4 @@
-//! The commands that the README shows, run as its reader runs them: by the one binary, against
-//! processes.
+//! Runs the README's commands as a reader would: with the real binary against node processes.
 
 use std::io::Write;
 use std::process::{Command, Output, Stdio};
@@ -9,7 +8,7 @@ use serde_json::Value;
 use crate::cluster::Cluster;
 use crate::resources::Turn;
 
-/// Runs `waymark` with these words to its end, with these lines on standard input.
+/// Runs `waymark` to completion with `words` as arguments and `lines` on standard input.
 pub(crate) fn waymark(cluster: &Cluster, words: &str, lines: &str) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_waymark"));
     command.args(words.split(' ')).env("WAYMARK_BOOTSTRAP", cluster.addresses().join(","));
@@ -20,7 +19,7 @@ pub(crate) fn waymark(cluster: &Cluster, words: &str, lines: &str) -> Output {
 }
 
 impl Cluster {
-    /// What a command that succeeds prints.
+    /// Runs a command that must succeed, and returns its output.
     pub(crate) fn run(&self, words: &str) -> String {
         self.run_with(words, "")
     }

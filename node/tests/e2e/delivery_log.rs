@@ -1,5 +1,5 @@
-//! Owns what was sent, what was acknowledged and where, and the judgement of what is read:
-//! everything acknowledged stands at its offset, once, and in order per key.
+//! Tracks sent and acknowledged records and verifies reads: every acknowledged record appears at
+//! its offset, exactly once, and in order per key.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,7 +24,7 @@ const VALUE: usize = 100;
 /// Acknowledged records: number to partition and offset.
 type Receipts = Arc<Mutex<BTreeMap<u32, (i32, i64)>>>;
 
-/// A producer's book.
+/// The outcomes of a producer's sends.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Ledger {
     receipts: Receipts,
@@ -33,7 +33,7 @@ pub(crate) struct Ledger {
     silences: Arc<Mutex<BTreeMap<i32, Silence>>>,
 }
 
-/// How long a partition acknowledged nothing.
+/// Tracks the gaps between a partition's acknowledgements.
 #[derive(Debug, Clone, Copy)]
 struct Silence {
     since: Instant,
@@ -41,13 +41,12 @@ struct Silence {
 }
 
 impl Ledger {
-    /// The longest time in which a partition acknowledged nothing, though records went to it all
-    /// the time.
+    /// Returns the longest gap between acknowledgements in any partition under continuous load.
     pub(crate) fn longest_silence(&self) -> Duration {
-        self.silences.lock().values().map(|it| it.longest).max().unwrap_or_default()
+        self.silences.lock().values().map(|silence| silence.longest).max().unwrap_or_default()
     }
 
-    /// An empty one, with a producer for it.
+    /// Creates an empty ledger and a producer.
     pub(crate) async fn with_producer(client: &Client) -> (Self, Producer) {
         (Self::default(), Self::producer(client).await)
     }
@@ -73,8 +72,7 @@ impl Ledger {
         producer.send_with_callback(record(number), note).await.unwrap();
     }
 
-    /// Sends so many records a second until it is told to end, and waits for all verdicts. Returns
-    /// how many there are.
+    /// Sends at a fixed rate until stopped, then waits for all results. Returns the number sent.
     pub(crate) async fn send_at(
         &self,
         producer: &Producer,
@@ -115,7 +113,7 @@ impl Ledger {
         }
     }
 
-    /// Resolves once so many were acknowledged.
+    /// Waits until `count` records are acknowledged.
     pub(crate) async fn reaches(&self, count: u32) {
         let reached = self.acknowledged.subscribe();
         let waited = tokio::time::timeout(PATIENCE, async move {
@@ -125,7 +123,7 @@ impl Ledger {
         waited.await.unwrap_or_else(|_| panic!("{count} records were never acknowledged"));
     }
 
-    /// Reads everything back and judges it; `sent` records must all have been acknowledged.
+    /// Reads all records back and verifies them. All `sent` records must have been acknowledged.
     pub(crate) async fn judge(&self, client: &Client, sent: u32) {
         let failures = self.failures.lock().clone();
         assert!(failures.is_empty(), "{} failed, first {:?}", failures.len(), failures.first());
@@ -171,11 +169,11 @@ fn judge(receipts: &BTreeMap<u32, (i32, i64)>, records: &[ConsumerRecord]) {
     );
 }
 
-/// All partitions from their beginning to their end, each in offset order.
+/// Reads every partition from start to end, in offset order.
 pub(crate) async fn read_all(client: &Client) -> Vec<ConsumerRecord> {
     let partitions = client.admin().describe_topic(TOPIC).await.unwrap().partitions;
     let all: Vec<TopicPartition> =
-        partitions.iter().map(|it| TopicPartition::new(TOPIC, it.partition)).collect();
+        partitions.iter().map(|part| TopicPartition::new(TOPIC, part.partition)).collect();
     let ends = client.admin().list_offsets(all.iter().cloned(), OffsetSpec::Latest).await.unwrap();
     let consumer = client.consumer(ConsumerConfig::default()).unwrap();
     consumer.assign_from(all, StartAt::Beginning).await.unwrap();

@@ -1,5 +1,5 @@
-//! The client's examples as a newcomer runs them: programs of their own, against a cluster of three
-//! processes. Each checks itself; here counts how it ends.
+//! Runs the client's examples as standalone programs against a three-process cluster. Each example
+//! checks its own results; these tests check how it exits.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use crate::cluster::Cluster;
 
-/// Two of them wait for a session of six seconds to end.
+/// Two examples wait for a six-second session timeout.
 const LIMIT: Duration = Duration::from_secs(150);
 
 /// The example from the same build as this test.
@@ -21,7 +21,7 @@ fn program(name: &str) -> PathBuf {
     path
 }
 
-/// Runs an example to its good end, and gives what it printed.
+/// Runs an example that must succeed, and returns its output.
 async fn run(name: &str, arguments: &[&Path]) -> String {
     let cluster = Cluster::start("").await;
     let mut command = Command::new(program(name));
@@ -34,11 +34,11 @@ async fn run(name: &str, arguments: &[&Path]) -> String {
     said
 }
 
-/// Real logs of this machine, where a variable names a folder with some; they are not ours to copy.
+/// Returns the log files in `WAYMARK_TEST_LOGS`, if set. Real logs are not ours to redistribute.
 fn logs() -> Vec<PathBuf> {
     let Some(folder) = std::env::var_os("WAYMARK_TEST_LOGS") else { return Vec::new() };
     let entries = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-    entries.filter(|path| path.extension().is_some_and(|it| it == "log")).collect()
+    entries.filter(|path| path.extension().is_some_and(|extension| extension == "log")).collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

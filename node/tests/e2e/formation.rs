@@ -1,4 +1,4 @@
-//! A cluster forms by itself, stops cleanly, and is the same cluster after it.
+//! A cluster forms automatically, stops cleanly, and keeps its identity across a restart.
 
 use waymark_client::{ConsumerConfig, OffsetAndMetadata, TopicPartition};
 

@@ -1,6 +1,5 @@
-//! Consumer groups on three processes: members that come and go while records flow, a coordinator
-//! that dies, offsets that are moved under running members and put back, and the commands by which
-//! an operator sees all of it.
+//! Consumer groups on three processes: membership changes under load, coordinator failure, offset
+//! reset and undo with live members, and the operator commands that show all of this.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,8 +20,7 @@ use crate::delivery_log::Ledger;
 const GROUP: &str = "billing";
 const POLL: Duration = Duration::from_millis(50);
 
-/// What a group's members were handed, in the order in which it came: partition, offset, fencing
-/// epoch.
+/// Partition, offset and fencing epoch of each record delivered to the group, in delivery order.
 type Handed = Arc<Mutex<Vec<(i32, i64, i64)>>>;
 
 struct MemberProcess {
@@ -43,7 +41,9 @@ impl MemberProcess {
             while let Ok(records) = reader.poll(POLL).await {
                 let mut all = handed.lock();
                 let reported = records.iter();
-                all.extend(reported.map(|it| (it.partition, it.offset, it.fencing_epoch.unwrap())));
+                all.extend(reported.map(|record| {
+                    (record.partition, record.offset, record.fencing_epoch.unwrap())
+                }));
             }
         });
         Self { consumer, reading }
@@ -63,7 +63,7 @@ async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     eventually(what, async || if holds().await { Ok(()) } else { Err("not yet") }).await;
 }
 
-/// Every offset of every partition once.
+/// Asserts that each offset was delivered exactly once, and returns the end offsets.
 fn each_once(handed: &Handed) -> BTreeMap<i32, i64> {
     let mut ends: BTreeMap<i32, i64> = BTreeMap::new();
     for (partition, offset, _) in handed.lock().iter() {
@@ -76,7 +76,7 @@ fn each_once(handed: &Handed) -> BTreeMap<i32, i64> {
 
 async fn committed(client: &Client) -> BTreeMap<TopicPartition, i64> {
     let offsets = client.admin().list_group_offsets(GROUP).await.unwrap();
-    offsets.into_iter().map(|it| (it.at, it.position.offset)).collect()
+    offsets.into_iter().map(|entry| (entry.at, entry.position.offset)).collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -90,10 +90,10 @@ async fn planned_changes_repeat_nothing_and_miss_nothing() {
     assert!(result["read"].as_u64().is_some_and(|read| read > 3_000), "{result}");
 }
 
-/// Goes on handing out, and writes the offsets of one topic down.
+/// Polls once and appends the offsets of the records from `topic`.
 async fn hand_out(consumer: &Consumer, topic: &str, offsets: &mut Vec<i64>) -> usize {
     let records = consumer.poll(POLL).await.unwrap();
-    let those = records.iter().filter(|it| &*it.topic == topic).map(|it| it.offset);
+    let those = records.iter().filter(|record| &*record.topic == topic).map(|record| record.offset);
     let before = offsets.len();
     offsets.extend(those);
     offsets.len() - before
@@ -122,11 +122,11 @@ async fn a_topic_unsubscribed_in_the_middle_of_work_is_finished_first() {
     first.subscribe([TOPIC, OTHER]).await.unwrap();
     let mut read = Vec::new();
     until("some is in hand", async || hand_out(&first, OTHER, &mut read).await > 0).await;
-    // In the middle of work, it wants no more of it; then another member does.
+    // The member unsubscribes from the topic mid-work; then another member subscribes to it.
     first.subscribe([TOPIC]).await.unwrap();
     let is_known = async || {
         let events = client.admin().group_events(GROUP, None).await.unwrap();
-        events.iter().any(|it| it.kind == GroupEventKind::SubscriptionChanged)
+        events.iter().any(|event| event.kind == GroupEventKind::SubscriptionChanged)
     };
     until("the coordinator has heard of it", is_known).await;
     let second = client.consumer(config()).unwrap();
@@ -176,7 +176,10 @@ async fn a_coordinators_death_throws_nobody_out_and_moves_nothing() {
     let ends = each_once(&handed);
     assert_eq!(ends.values().sum::<i64>(), 6_000);
     let events = client.admin().group_events(GROUP, None).await.unwrap();
-    assert!(events.iter().all(|it| !matches!(it.kind, GroupEventKind::Expelled(_))), "{events:?}");
+    assert!(
+        events.iter().all(|event| !matches!(event.kind, GroupEventKind::Expelled(_))),
+        "{events:?}"
+    );
     for member in members {
         member.leave().await;
     }
@@ -198,7 +201,7 @@ async fn five_running_members_go_on_where_a_reset_puts_them_and_an_undo_puts_it_
     until("everything is read and committed", everything).await;
     let stood = committed(&client).await;
     let then = client.admin().group_offset_history(GROUP, &[], None).await;
-    let then = then.unwrap().changes.iter().map(|it| it.time_ms).max().unwrap();
+    let then = then.unwrap().changes.iter().map(|change| change.time_ms).max().unwrap();
     sleep(Duration::from_millis(20)).await;
     let to_start = GroupReset::all(ResetTo::Earliest);
     let moved = client.admin().reset_group_offsets(GROUP, &to_start).await.unwrap();
@@ -209,11 +212,11 @@ async fn five_running_members_go_on_where_a_reset_puts_them_and_an_undo_puts_it_
     for member in members {
         member.leave().await;
     }
-    // Somewhere else, and back to where all of it stood.
+    // Reset again, then undo back to the original offsets.
     client.admin().reset_group_offsets(GROUP, &to_start).await.unwrap();
     assert_eq!(committed(&client).await.values().sum::<i64>(), 0);
     let undone = client.admin().undo_group_offsets(GROUP, then, &[], (false, "")).await;
-    assert!(undone.unwrap().moves.iter().all(|it| it.outcome.is_ok()));
+    assert!(undone.unwrap().moves.iter().all(|moved| moved.outcome.is_ok()));
     assert_eq!(committed(&client).await, stood);
 }
 

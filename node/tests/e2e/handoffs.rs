@@ -1,6 +1,5 @@
-//! Partitions that change hands, on three processes: an owner that is at work keeps what it is
-//! asked for until it is done, whatever operators do meanwhile, and a member whose answer was lost
-//! is told again what was done.
+//! Partition hand-offs on three processes. A busy owner keeps a revoked partition until it has
+//! finished, regardless of operator actions. A retry after a lost response gets the same result.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -25,9 +24,9 @@ async fn member(client: &Client) -> Consumer {
     consumer
 }
 
-/// The offset of the first record that it is given; `None`: none for a while.
+/// Polls once and returns the first record's offset, or `None` on timeout.
 async fn first_of(consumer: &Consumer) -> Option<i64> {
-    consumer.poll(POLL).await.unwrap().first().map(|it| it.offset)
+    consumer.poll(POLL).await.unwrap().first().map(|record| record.offset)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -39,11 +38,11 @@ async fn a_reset_gives_no_partition_away_at_which_its_owner_is_at_work() {
         ledger.send(&producer, 0..200).await;
         sleep(POLL).await;
         let records = first.poll(POLL).await.unwrap();
-        let partitions: BTreeSet<i32> = records.iter().map(|it| it.partition).collect();
+        let partitions: BTreeSet<i32> = records.iter().map(|record| record.partition).collect();
         if partitions.len() == 2 { Ok(()) } else { Err(partitions) }
     };
     eventually("it has records of both partitions in hand", is_at_work_on_both).await;
-    // It works on them, and another member is to have one of the partitions.
+    // While the first member processes them, a second member joins and needs one partition.
     let second = member(&client).await;
     let is_moving = async || {
         second.poll(POLL).await.unwrap();
@@ -67,15 +66,15 @@ async fn a_reset_gives_no_partition_away_at_which_its_owner_is_at_work() {
     }
 }
 
-/// Says something to the group's coordinator, whichever node that is.
+/// Sends a heartbeat to the group's coordinator, whichever node that is.
 async fn heartbeat(cluster: &Cluster, update: &MemberUpdate) -> CoordinatorUpdate {
     eventually("the coordinator answers", async || {
         for node in cluster.nodes() {
             let mut group = GroupServiceClient::new(cluster.connect(node));
             let answer = group.heartbeat(update.clone()).await;
             let answer = answer.ok().map(tonic::Response::into_inner);
-            let is_decided = |it: &CoordinatorUpdate| {
-                let retry = it.failure.as_ref().map(v1::Failure::retry);
+            let is_decided = |response: &CoordinatorUpdate| {
+                let retry = response.failure.as_ref().map(v1::Failure::retry);
                 retry.is_none_or(|retry| retry == v1::RetryClass::Fenced)
             };
             if let Some(answer) = answer.filter(is_decided) {
@@ -98,22 +97,22 @@ fn member_update(member: &str, epoch: Option<i32>) -> MemberUpdate {
     }
 }
 
-/// What a member says that gives up all that it was asked for, having stopped at an offset.
+/// Builds a heartbeat that releases all revoked partitions with `offset` as the final offset.
 fn release_partitions(reported: &CoordinatorUpdate, member: &str, offset: i64) -> MemberUpdate {
     let held = reported.assignment.clone().unwrap_or_default().partitions;
     let (gone, kept): (Vec<_>, Vec<_>) = held
         .into_iter()
-        .partition(|it| reported.revoke.iter().any(|asked| asked.partition == it.partition));
-    let owned = kept.into_iter().map(|it| v1::OwnedPartition {
-        topic_id: it.topic_id,
-        partition: it.partition,
-        fencing_epoch: it.fencing_epoch,
+        .partition(|held| reported.revoke.iter().any(|asked| asked.partition == held.partition));
+    let owned = kept.into_iter().map(|held| v1::OwnedPartition {
+        topic_id: held.topic_id,
+        partition: held.partition,
+        fencing_epoch: held.fencing_epoch,
     });
-    let last = gone.into_iter().map(|it| v1::OffsetCommit {
-        topic: Some(v1::TopicRef { topic_id: it.topic_id, ..v1::TopicRef::default() }),
-        partition: it.partition,
+    let last = gone.into_iter().map(|held| v1::OffsetCommit {
+        topic: Some(v1::TopicRef { topic_id: held.topic_id, ..v1::TopicRef::default() }),
+        partition: held.partition,
         offset: Some(offset),
-        fencing_epoch: Some(it.fencing_epoch),
+        fencing_epoch: Some(held.fencing_epoch),
         ..v1::OffsetCommit::default()
     });
     MemberUpdate {
@@ -135,12 +134,12 @@ async fn a_member_whose_answer_was_lost_is_told_again_what_was_done() {
     for time in ["first", "second", "third"] {
         let reported = heartbeat(&cluster, &release).await;
         let outcomes: Vec<_> =
-            reported.final_offsets.iter().map(|it| it.failure.as_ref()).collect();
+            reported.final_offsets.iter().map(|outcome| outcome.failure.as_ref()).collect();
         assert_eq!(outcomes, [None], "the {time} time");
     }
     let reported = heartbeat(&cluster, &member_update("b", None)).await;
     let got = reported.assignment.unwrap_or_default().partitions;
-    assert_eq!(got.iter().map(|it| it.committed_offset).collect::<Vec<_>>(), [Some(7)]);
+    assert_eq!(got.iter().map(|held| held.committed_offset).collect::<Vec<_>>(), [Some(7)]);
     let mut goodbye = member_update("b", Some(reported.member_epoch));
     goodbye.set_leave(v1::Leave::ForGood);
     for time in ["first", "second"] {

@@ -14,7 +14,7 @@ use crate::cluster::{Cluster, PATIENCE, TOPIC, eventually};
 
 const SETTINGS: &str = "[cluster]\nshards_per_node = 1\n\
     [consensus]\ncheckpoint_interval = \"200 ms\"\n[store]\nsegment_write_after = \"10 ms\"\n";
-/// Enough to give each shard one.
+/// Enough for one partition per shard.
 const PARTITIONS: i32 = 6;
 /// Time for several checkpoints.
 const SETTLE: Duration = Duration::from_secs(1);
@@ -27,7 +27,7 @@ async fn write_to_each_partition(client: &Client, topic: &str) {
     }
 }
 
-/// The segments of node 1, once it has those of so many topics.
+/// Waits until node 1 has the segments of `topics` topics, and returns them.
 async fn segments_of(cluster: &Cluster, topics: i32) -> Vec<PathBuf> {
     eventually("node 1 has a segment for each partition", async || {
         let files: Vec<_> = cluster.files(1, ".log").into_iter().map(|(path, _)| path).collect();

@@ -1,4 +1,4 @@
-//! Inputs of `produce`: standard input however it was handed over, and the output of `consume`.
+//! Inputs of `produce`: every kind of standard input, and the output of `consume`.
 
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
@@ -34,7 +34,7 @@ async fn standard_input_is_read_from_where_it_stands_whatever_it_is() {
     assert_eq!(cluster.run("consume t -e"), "1,a\n2,b\n");
 }
 
-/// Records of all kinds: with and without key, value and headers, and bytes that are no text.
+/// Produces records with and without key, value and headers, including binary data.
 async fn fill(client: &Client, topic: &str) {
     let producer = client.producer(ProducerConfig::default()).await.unwrap();
     for number in 0..60_u8 {
@@ -53,12 +53,12 @@ async fn fill(client: &Client, topic: &str) {
     }
 }
 
-/// All that a topic has, by partition.
+/// Returns all records of a topic, sorted by partition and offset.
 fn content(cluster: &Cluster, topic: &str) -> Vec<Value> {
     let lines = cluster.run(&format!("consume {topic} -e --output json"));
     let mut records: Vec<Value> =
-        lines.lines().map(|it| serde_json::from_str(it).unwrap()).collect();
-    records.sort_by_key(|it| (it["partition"].as_i64(), it["offset"].as_i64()));
+        lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    records.sort_by_key(|record| (record["partition"].as_i64(), record["offset"].as_i64()));
     for record in &mut records {
         record["topic"] = Value::Null;
     }
@@ -75,7 +75,7 @@ async fn a_topic_copied_by_a_pipe_is_the_same() {
     let copied = content(&cluster, "to");
     assert_eq!(copied.len(), 60);
     assert_eq!(copied, content(&cluster, "from"));
-    assert!(copied.iter().all(|it| it["headers"].as_array().is_some_and(|all| all.len() != 1)));
+    assert!(copied.iter().all(|copy| copy["headers"].as_array().is_some_and(|all| all.len() != 1)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

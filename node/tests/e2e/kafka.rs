@@ -1,5 +1,5 @@
-//! Batches that Kafka itself wrote, in all five codecs, sent through a real cluster: what comes
-//! back is what was sent, but for the two fields that belong to the log.
+//! Sends batches written by Kafka, in all five codecs, through a real cluster. They are read back
+//! unchanged, except for the base offset and leader epoch.
 
 use std::path::Path;
 
@@ -16,7 +16,7 @@ use waymark_proto::v1::{
 use crate::cluster::{Cluster, TOPIC, described};
 
 const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
-/// Of a batch: where its length stands, and the bytes up to and including it.
+/// Byte range of a batch's length field. The length counts only the bytes after this range.
 const LENGTH: std::ops::Range<usize> = 8..12;
 const BASE_OFFSET: std::ops::Range<usize> = 0..8;
 const LEADER_EPOCH: std::ops::Range<usize> = 12..16;
@@ -61,7 +61,7 @@ fn split_batch(rest: &mut Bytes) -> Bytes {
     rest.split_to(LENGTH.end + usize::try_from(length).unwrap())
 }
 
-/// The batch without what the log decides.
+/// Returns the batch with the fields that the log assigns cleared.
 fn of_the_producer(batch: &Bytes) -> Bytes {
     let mut batch = BytesMut::from(&batch[..]);
     batch[BASE_OFFSET].fill(0);

@@ -1,12 +1,12 @@
-//! SIGKILL in the middle of produce: of the leader, of each node in turn, of all at once. What was
-//! acknowledged is there.
+//! Sends SIGKILL during produce: to the leader, to each node in turn, and to all nodes at once.
+//! Every acknowledged record survives.
 
 use crate::cluster::{Cluster, assert_replicas_identical, described};
 use crate::delivery_log::Ledger;
 
-/// As many as the README promises to survive.
+/// The record count that the README cites.
 const MANY: u32 = 200_000;
-/// Enough to be in the middle of something at every kill.
+/// Enough records that some are in flight at every kill.
 const SOME: u32 = 60_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,10 +1,9 @@
-//! A node that was away for so long that nobody's journal holds what it missed comes back while
-//! records flow.
+//! A node rejoins under load after the entries that it missed were trimmed from every journal.
 
 use crate::cluster::{Cluster, assert_replicas_identical, described};
 use crate::delivery_log::Ledger;
 
-/// A journal so small that a few megabytes are beyond its reach.
+/// Settings for a journal that retains less than a few megabytes.
 const SHORT_MEMORY: &str = "\n[journal]\nfile_bytes = \"2 MiB\"\nflush_bytes = \"256 KiB\"\n[consensus]\n\
     checkpoint_bytes = \"1 MiB\"\ncheckpoint_interval = \"200 ms\"\nkept_bytes = 0\n\
     [broker]\nentry_bytes = \"256 KiB\"\n";

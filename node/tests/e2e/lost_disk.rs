@@ -1,5 +1,5 @@
-//! The data directory of a node is deleted while records flow: it comes back by itself, with
-//! everything. Two at once: an operator has to say that what is left is all there is.
+//! A node whose data directory is deleted under load recovers all data automatically. If two nodes
+//! lose their data at once, an operator must accept the loss.
 
 use waymark_client::Client;
 
@@ -11,7 +11,7 @@ const BEFORE: u32 = 30_000;
 const MEANWHILE: u32 = 60_000;
 const AFTERWARDS: u32 = 1_000;
 
-/// Returns once nothing is wrong with the cluster any more.
+/// Waits until the cluster is healthy.
 async fn wait_until_healthy(client: &Client) {
     eventually("well again", async || {
         let health = client.admin().health().await.unwrap();
@@ -36,7 +36,7 @@ async fn a_node_whose_data_directory_is_deleted_comes_back_by_itself() {
     wait_until_healthy(&client).await;
     ledger.judge(&client, MEANWHILE).await;
     assert_replicas_identical(&client).await;
-    // What it votes and acknowledges counts: with it, two are a majority.
+    // The recovered node is a full voter: it forms a majority with one other node.
     cluster.kill(1);
     ledger.send(&producer, MEANWHILE..MEANWHILE + AFTERWARDS).await;
     cluster.boot(1);

@@ -1,6 +1,6 @@
-//! Whole clusters of real processes on loopback and temporary folders, killed with SIGKILL while
-//! records flow. What must hold is judged from outside: by receipts, by what a consumer reads, and
-//! by the replicas' own digests.
+//! Runs clusters of real processes on loopback and temporary folders, and kills them with SIGKILL
+//! under load. Guarantees are checked externally: by receipts, consumed records and replica
+//! digests.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on must stop")]
 

@@ -1,5 +1,5 @@
-//! Real processes are watched as Prometheus does it: what they count agrees with what clients did,
-//! and the death of a node shows on the others.
+//! Scrapes real processes as Prometheus does. The counters match client activity, and a node
+//! failure is visible in the other nodes' metrics.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::delivery_log::Ledger;
 
 const RECORDS: u32 = 2_000;
 
-/// Series with their values, as they stand on the page.
+/// Values by series name, as shown on the metrics page.
 type Series = BTreeMap<String, f64>;
 
 async fn get(address: &str, path: &str) -> (u16, String) {
@@ -68,7 +68,7 @@ async fn what_nodes_count_agrees_with_what_clients_did() {
     loop {
         let left =
             [scrape(&cluster.metrics_address(1)).await, scrape(&cluster.metrics_address(2)).await];
-        // All are led again, and each of them lacks the same replica.
+        // Every partition has a leader again and lacks the same replica.
         if sum(&left, "waymark_partitions_led") == 6.0
             && sum(&left, "waymark_partitions_under_replicated") == 6.0
             && sum(&left, "waymark_partitions_offline") == 0.0

@@ -20,7 +20,7 @@ async fn a_probe_says_whether_the_node_is_there() {
         cluster.kill(node);
     }
     assert_eq!(cluster.operate(1, &["probe"]).status.code(), Some(3), "nobody is there");
-    // Alone, it finds no leader.
+    // A single node cannot elect a leader.
     cluster.boot(1);
     let deadline = Instant::now() + PATIENCE;
     while cluster.operate(1, &["probe", "live"]).status.code() != Some(0) {
@@ -35,7 +35,7 @@ const JSON_LOG: &str = "[log]\nformat = \"json\"\nlevel = \"info,waymark_node::a
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_call_has_one_id_in_the_logs_of_all_nodes_that_it_passes() {
     let cluster = Cluster::start(JSON_LOG).await;
-    // The catalog has one leader: all other nodes pass this on.
+    // Every node except the catalog's leader forwards this request.
     for node in cluster.nodes() {
         let topic =
             NewTopic { name: format!("t{node}"), partitions: Some(1), ..NewTopic::default() };

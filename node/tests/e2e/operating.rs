@@ -1,4 +1,4 @@
-//! The commands of `docs/operating.md`, run as they stand there.
+//! Runs the commands of `docs/operating.md` verbatim.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -18,7 +18,7 @@ pub(crate) fn commands(heading: &str) -> Vec<&'static str> {
     blocks.map(|block| block.split_once("```").unwrap().0).collect()
 }
 
-/// Runs commands in a folder of their own. What they restart is this node, with this program.
+/// Runs commands in a separate folder. A restart command restarts this node with this program.
 pub(crate) async fn operate(
     cluster: &mut Cluster,
     folder: &Path,
@@ -58,7 +58,7 @@ async fn a_topic_and_a_group_come_back_from_files() {
     let [back_up, restore] = commands("Back up and restore")[..] else { panic!("{PAGE}") };
     cluster.run("topic create orders --partitions 3");
     let records: String = (0..90)
-        .map(|it| format!("{{\"key\":\"{it}\",\"value\":\"v{it}\",\"headers\":[]}}\n"))
+        .map(|number| format!("{{\"key\":\"{number}\",\"value\":\"v{number}\",\"headers\":[]}}\n"))
         .collect();
     cluster.run_with("produce orders --input json", &records);
     cluster.run("consume orders --group billing -n 60 -X auto.offset.reset=earliest");

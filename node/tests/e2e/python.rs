@@ -1,5 +1,5 @@
-//! A client of another language, generated from the contract with stock tools, and what such a
-//! client can find out by itself. Where the stock tools cannot be had, the test says so and ends.
+//! Tests a Python client generated from the contract with stock tools, and the discovery available
+//! to such a client. The test reports a skip if the tools are unavailable.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -59,7 +59,7 @@ async fn reflection_lists_the_services() {
     }
 }
 
-/// The services that a node tells of.
+/// Returns the services that a node lists through reflection.
 async fn services(address: &str) -> Vec<String> {
     let ask = ServerReflectionRequest {
         host: String::new(),
@@ -76,7 +76,7 @@ async fn services(address: &str) -> Vec<String> {
     service.into_iter().map(|service| service.name).collect()
 }
 
-/// A Python with these packages, in a folder of its own.
+/// Creates a Python environment with these packages in its own folder.
 pub(crate) fn python_with(folder: &Path, packages: &[&str]) -> Result<PathBuf, String> {
     /// Setting pip up takes longer than installing a package, so all environments share one.
     static PIP: LazyLock<Result<PathBuf, String>> = LazyLock::new(|| {
@@ -102,7 +102,7 @@ fn generate(python: &Path, folder: &Path) {
     run(&mut command).unwrap();
 }
 
-/// Runs a program to its end; the error is the last line that it said.
+/// Runs a program to completion. The error is the last line that it printed.
 pub(crate) fn run(command: &mut Command) -> Result<(), String> {
     let ran = command.output().map_err(|error| format!("{command:?}: {error}"))?;
     if ran.status.success() {

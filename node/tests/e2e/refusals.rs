@@ -1,5 +1,5 @@
-//! Data directories that a process must not take: it ends with an error that says what to do, and
-//! every byte in the directory is as it was.
+//! Data directories that a node must refuse. The node exits with an actionable error and leaves the
+//! directory unchanged.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,18 +14,18 @@ use waymark_proto::stored::StoredIdentity;
 use crate::cluster::{LOOK_AGAIN, PATIENCE, serves};
 use crate::resources::{Turn, free_ports};
 
-/// Bytes of the header that a flush of the journal begins with, its checksum last.
+/// Size of a journal flush header, which ends with its checksum.
 const HEADER: usize = 96;
 /// Every flush begins at a multiple of this.
 const BLOCK: usize = 4096;
 
-/// A machine on which nodes run that are clusters of their own.
+/// A host for single-node clusters.
 struct Machine {
     folder: TempDir,
     _turn: Turn,
 }
 
-/// A process that runs a node. It ends with its handle.
+/// A node process, killed on drop.
 struct Process {
     child: Child,
     address: String,
@@ -34,7 +34,7 @@ struct Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It may have ended by itself, which the test has judged.
+        // The process may have exited already; the test checks that itself.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -51,7 +51,7 @@ impl Process {
         }
     }
 
-    /// Its exit code and what it said.
+    /// Waits for the process to exit, and returns its exit code and output.
     async fn end(&mut self) -> (Option<i32>, String) {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -80,7 +80,7 @@ impl Machine {
         (machine, data)
     }
 
-    /// Starts a node at free ports on a data directory, with these words before its command.
+    /// Starts a node on free ports and a data directory, with `before` prefixed to its command.
     fn start(&self, node: u32, data: &Path, before: &[&str]) -> Process {
         let [port, peer] = free_ports();
         let (client, peer) = (format!("127.0.0.1:{port}"), format!("127.0.0.1:{peer}"));
@@ -106,7 +106,7 @@ impl Machine {
         Process { child, address: client, log }
     }
 
-    /// Starts a node that must not take the directory. What it says names all of these words.
+    /// Asserts that a node refuses the directory with an error that contains all of `words`.
     async fn refuses(&self, node: u32, data: &Path, words: &[&str]) {
         self.refuses_behind(&[], node, data, words).await;
     }
@@ -231,8 +231,7 @@ async fn a_directory_without_its_journal_is_refused_and_taken_again_once_it_is_b
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_directory_that_cannot_be_written_is_refused() {
     let (machine, data) = Machine::with_node(1).await;
-    // In a name space of its own, so that nothing is left mounted. Permissions alone would not stop
-    // root.
+    // Mount in a private namespace, so that nothing stays mounted. Permissions would not stop root.
     let mount = "mount --bind \"$0\" \"$0\" && mount -o remount,bind,ro \"$0\" && exec \"$@\"";
     let data_path = data.display().to_string();
     let read_only = ["unshare", "--mount", "sh", "-c", mount, &data_path];

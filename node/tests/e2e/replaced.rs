@@ -1,5 +1,5 @@
-//! A leader that is cut off from the other nodes, but not from its clients: they elect another one,
-//! and it knows nothing of that. Readers must not stay with it.
+//! A leader is partitioned from its peers but not from its clients. The peers elect a new leader
+//! without its knowledge. Readers must leave the stale leader.
 
 use bytes::Bytes;
 use tokio::time::{Instant, timeout};
@@ -36,7 +36,7 @@ async fn consumers_leave_a_leader_that_is_cut_off_from_the_other_nodes() {
     let mut alone = reader(&format!("consume {TOPIC}"));
     let mut member = reader(&format!("consume {TOPIC} --group billing"));
     produce(&client, 1).await;
-    // They are at the end of the partition when it happens.
+    // Both readers reach the end of the partition before the leader is cut off.
     tokio::join!(alone.read_lines(1), member.read_lines(1));
     // A new topic's leader may have moved since.
     let node = leader(&client).await;
@@ -45,7 +45,7 @@ async fn consumers_leave_a_leader_that_is_cut_off_from_the_other_nodes() {
     tokio::join!(alone.read_lines(RECORDS), member.read_lines(RECORDS));
 }
 
-/// A call for one record of the topic's only partition.
+/// Builds a request that appends one record to the topic's only partition.
 fn one_record() -> v1::AppendRequest {
     let value = Some(Bytes::from_static(b"v"));
     v1::AppendRequest {
@@ -56,16 +56,16 @@ fn one_record() -> v1::AppendRequest {
     }
 }
 
-/// Appends through a node that passes the record on; returns its offset and the token for reads.
+/// Appends through a forwarding node. Returns the record's offset and the read token.
 async fn append(node: Channel) -> (i64, Bytes) {
     let deadline = Instant::now() + PATIENCE;
     loop {
         let mut records = RecordServiceClient::new(node.clone());
         let answer = records.append(one_record());
-        // The node behind may be cut off: the one that passes the call on says so by itself, long
-        // before this.
+        // If the leader is cut off, the forwarding node reports that long before this timeout.
         let answer = timeout(PATIENCE / 2, answer).await.expect("an answer of some kind");
-        let appended = answer.ok().and_then(|it| it.into_inner().appended.into_iter().next());
+        let appended =
+            answer.ok().and_then(|response| response.into_inner().appended.into_iter().next());
         if let Some(v1::AppendedRecords { base_offset: Some(offset), read_token, .. }) = appended {
             return (offset, read_token);
         }
@@ -73,7 +73,7 @@ async fn append(node: Channel) -> (i64, Bytes) {
     }
 }
 
-/// What a node says of the end of the partition to whoever asks for this much; `None`: nothing.
+/// Returns the end offset that a node reports at the requested consistency, or `None` on failure.
 async fn end(
     node: &Channel,
     topic_id: &[u8],

@@ -8,14 +8,14 @@ use parking_lot::{Mutex, MutexGuard};
 
 use crate::cluster::LOOK_AGAIN;
 
-/// Two clusters of a debug build fill two cores, because each mostly waits: more of them would only
-/// measure each other.
+/// Two debug-build clusters, which mostly wait, saturate two cores. More clusters would only slow
+/// each other down.
 static TURNS: [Mutex<()>; 2] = [Mutex::new(()), Mutex::new(())];
-/// Every port that was given to a node. Between here and there it is free for a moment, and nobody
-/// else may be given it.
+/// All ports handed out so far. A port is briefly unbound until its node starts, and must not be
+/// handed out again.
 static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
 
-/// Keeps another cluster away for as long as it is held.
+/// A permit to run a cluster, released on drop.
 pub(crate) struct Turn(
     #[allow(dead_code, reason = "it is there to be held")] MutexGuard<'static, ()>,
 );
@@ -38,17 +38,17 @@ impl Turn {
     }
 }
 
-/// Keeps other development clusters away. They all want Kafka's ports, and one would take the port
-/// of a node that the other is about to start.
+/// Serializes development clusters. They all prefer Kafka's ports, so one could take the port of a
+/// node that another is about to start.
 pub(crate) fn only_development_cluster() -> Turn {
     static KAFKA_PORTS: Mutex<()> = Mutex::new(());
     Turn(KAFKA_PORTS.lock())
 }
 
-/// Ports that nobody has, and that no other test is given.
+/// Returns free ports that no other test will receive.
 pub(crate) fn free_ports<const N: usize>() -> [u16; N] {
     let mut given = GIVEN.lock();
-    // All are held until all are chosen: the system might choose one twice.
+    // Keep the listeners open until all ports are chosen, or the system might choose one twice.
     let mut held = Vec::new();
     std::array::from_fn(|_| {
         loop {

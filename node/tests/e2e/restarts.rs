@@ -1,4 +1,4 @@
-//! Nodes that are started again, on purpose or after a fall, while others go on.
+//! Planned restarts and restarts after a crash, while the other nodes keep running.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,7 +13,7 @@ use crate::cluster::{Cluster, TOPIC, described};
 use crate::resources::only_development_cluster;
 use crate::running::Running;
 
-/// The shards that a node still led, by its log, when it told its clients that it serves no more.
+/// Returns the shards that a node still led, according to its log, when it became unready.
 fn led_at_the_end(log: &str, node: u32) -> Vec<String> {
     let (before, _) = log.rsplit_once("readiness changed ready=false").unwrap();
     let mut led = BTreeMap::new();
@@ -24,7 +24,7 @@ fn led_at_the_end(log: &str, node: u32) -> Vec<String> {
     led.into_iter().filter_map(|(shard, leads)| leads.then_some(shard)).collect()
 }
 
-/// Sends one record after the other until it is told to end. Returns how many were acknowledged.
+/// Sends records one at a time until stopped. Returns the number acknowledged.
 async fn send_all_the_time(client: Client, mut ended: watch::Receiver<bool>) -> usize {
     let producer = client.producer(ProducerConfig::default()).await.unwrap();
     let mut count = 0;
@@ -64,11 +64,12 @@ async fn a_leadership_goes_to_another_node_where_none_is_named() {
     .await;
 }
 
-/// Where three nodes fit whose other ports are 100 and 200 above. No other test is given it.
+/// Reserves a base port for three nodes, whose other ports are 100 and 200 higher.
 pub(crate) fn free_base_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(20_000);
     let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
-    let fits = |base: &u16| (0..3).all(|at| [0, 100, 200].iter().all(|it| is_free(base + at + it)));
+    let fits =
+        |base: &u16| (0..3).all(|at| [0, 100, 200].iter().all(|gap| is_free(base + at + gap)));
     std::iter::repeat_with(|| NEXT.fetch_add(300, Ordering::Relaxed)).find(fits).unwrap()
 }
 

@@ -1,4 +1,4 @@
-//! Retention removes records, and health says when they go early.
+//! Retention deletes records, and the health report shows when they are deleted early.
 
 use waymark_client::DeleteRecordsBefore;
 
@@ -8,10 +8,10 @@ use crate::commands::waymark;
 const IN_2020_MS: i64 = 1_600_000_000_000;
 const OFTEN: &str = "[broker]\nretention_interval = \"1 s\"\n";
 
-/// Waits until a command says this.
+/// Waits until a command's output contains `what`.
 async fn wait_for_output(cluster: &Cluster, words: &str, what: &str) -> String {
     eventually(&format!("{words} says {what:?}"), async || {
-        // It may be unhealthy for a moment, and says so by its exit code.
+        // Ignore the exit code: the cluster may be briefly unhealthy.
         let reported = String::from_utf8(waymark(cluster, words, "").stdout).unwrap();
         if reported.contains(what) { Ok(reported) } else { Err(reported) }
     })

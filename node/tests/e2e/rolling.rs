@@ -1,5 +1,5 @@
-//! Nodes that are restarted or upgraded one after the other, as `docs/operating.md` says, while
-//! records flow: no send fails, and in the end every node leads what it led before.
+//! Rolling restarts and upgrades under load, following `docs/operating.md`. No send fails, and
+//! every node ends up leading the same partitions as before.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ const PER_SECOND: u32 = 10_000;
 
 async fn leaders(client: &Client) -> BTreeMap<i32, Option<i32>> {
     let partitions = described(client, |partition| partition.leader.is_some()).await;
-    partitions.into_iter().map(|it| (it.partition, it.leader)).collect()
+    partitions.into_iter().map(|part| (part.partition, part.leader)).collect()
 }
 
 /// Restarts every node with the next program under load, then runs the commands `and_then`.

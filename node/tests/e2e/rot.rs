@@ -1,5 +1,4 @@
-//! Bits flip in the files of one node while records flow: nobody is served them, and a moment later
-//! they are as they were.
+//! Flips bits in one node's files under load. Corrupt data is never served and is soon repaired.
 
 use std::fs::OpenOptions;
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -10,7 +9,7 @@ use tokio::time::sleep;
 use crate::cluster::{Cluster, LOOK_AGAIN, assert_replicas_identical, eventually};
 use crate::delivery_log::Ledger;
 
-/// Segments reach the disk quickly, and are read again at once.
+/// Settings that write segments quickly and scrub them immediately.
 const EAGER: &str = "\n[store]\nsegment_write_after = \"50 ms\"\nscrub_bytes_per_second = \"64 MiB\"\n\
     scrub_interval = \"500 ms\"\n[consensus]\ncheckpoint_interval = \"300 ms\"\n";
 const RECORDS: u32 = 60_000;
@@ -24,7 +23,7 @@ fn flip(path: &Path, at: u64) {
     file.write_all(&[byte[0] ^ 0x10]).unwrap();
 }
 
-/// Once the node has kept so many damaged runs aside, it has repaired them.
+/// Waits until the node has quarantined at least `least` damaged ranges, which implies repair.
 async fn wait_until_repaired(cluster: &Cluster, node: u32, least: usize) {
     eventually(&format!("node {node} has repaired what was damaged"), async || {
         let damaged = cluster.files(node, ".damaged");
@@ -44,7 +43,7 @@ async fn segments_and_a_checkpoint_that_rot_are_repaired_while_records_flow() {
         let (segment, len) = cluster.files(2, ".log").pop().unwrap();
         flip(&segment, len / 3);
         wait_until_repaired(&cluster, 2, 1).await;
-        // The next time while it is down, with a checkpoint that nobody can read any more.
+        // Corrupt the node again while it is down, and make its checkpoint unreadable too.
         cluster.kill(3);
         let (segment, len) = cluster.files(3, ".log").pop().unwrap();
         flip(&segment, len / 4);

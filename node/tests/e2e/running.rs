@@ -1,5 +1,4 @@
-//! A command of `waymark` that runs while a test goes on: what it prints, and the signals that it
-//! gets.
+//! Runs a `waymark` command in the background, reads its output and sends it signals.
 
 use std::process::{ExitStatus, Stdio};
 
@@ -26,7 +25,7 @@ impl Running {
 
     /// As [`Self::start`], at these addresses.
     pub(crate) fn start_at(bootstrap: &str, words: &str) -> Self {
-        // What a shell runs in the background ignores signals, and so would its children.
+        // A shell's background jobs ignore some signals, and their children would inherit that.
         Self::spawn(&["--default-signal=HUP,INT,TERM"], bootstrap, words)
     }
 
@@ -59,7 +58,7 @@ impl Running {
         lines
     }
 
-    /// The first line of standard output from here on that says this.
+    /// Reads standard output until a line contains `what`, and returns that line.
     pub(crate) async fn read_until(&mut self, what: &str) -> String {
         loop {
             let line = self.read_lines(1).await.remove(0);
@@ -69,7 +68,7 @@ impl Running {
         }
     }
 
-    /// The first line of standard error from here on that says this.
+    /// Reads standard error until a line contains `what`, and returns that line.
     pub(crate) async fn read_stderr_until(&mut self, what: &str) -> String {
         let mut all = Vec::new();
         loop {
@@ -83,7 +82,7 @@ impl Running {
         }
     }
 
-    /// Whoever reads its output is gone.
+    /// Closes the read end of the command's standard output.
     pub(crate) fn close_output(&mut self) {
         self.output = None;
     }
@@ -106,7 +105,7 @@ impl Running {
         .await;
     }
 
-    /// Waits for its end; returns it with the rest of standard output.
+    /// Waits for the process to exit. Returns its status and remaining standard output.
     pub(crate) async fn wait(mut self) -> (ExitStatus, Vec<String>) {
         self.input = None;
         let mut rest = Vec::new();

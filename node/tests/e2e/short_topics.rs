@@ -6,13 +6,13 @@ use waymark_client::{Client, Error, NewTopic, Producer, ProducerConfig, Producer
 
 use crate::cluster::Cluster;
 
-/// Between two of them topics come and go by the hundred, whose folders the next one has to make
-/// durable.
+/// Hundreds of topics are created and deleted between two checkpoints, and the next checkpoint must
+/// make their folders durable.
 const SETTINGS: &str = "[consensus]\ncheckpoint_interval = \"4 s\"\n";
-/// Clients that do it at the same time, and how long.
+/// Number of concurrent clients, and the duration of the test.
 const CLIENTS: u32 = 8;
 const LASTS: Duration = Duration::from_secs(14);
-/// Topics that come and go in that time on any machine.
+/// Minimum number of topics that any machine creates and deletes in that time.
 const FEWEST: u32 = 8;
 
 async fn make_write_and_delete(
@@ -28,12 +28,12 @@ async fn make_write_and_delete(
     Ok(())
 }
 
-/// How many topics came and went.
+/// Creates, writes and deletes topics until the deadline, and returns their number.
 async fn come_and_go(client: &Client, number: u32, until: Instant) -> u32 {
     let producer = client.producer(ProducerConfig::default()).await.unwrap();
     let mut lived = 0;
     while Instant::now() < until {
-        // One that fails counts for nothing: whether a node has stopped is asked at the end.
+        // A failed round is not counted. The test checks at the end whether a node has stopped.
         let topic = format!("short-{number}-{lived}");
         if make_write_and_delete(client, &producer, &topic).await.is_err() {
             return lived;

@@ -1,4 +1,4 @@
-//! How commands end that were asked to: orderly, whatever asks, and with nothing lost or repeated.
+//! Commands shut down gracefully on any stop request, without losing or repeating records.
 
 use std::process::ExitStatus;
 
@@ -53,7 +53,7 @@ async fn a_writer_that_is_stopped_sends_what_it_has_taken_and_counts_it() {
     let cluster = Cluster::start("").await;
     cluster.run("topic create t");
     let mut writer = Running::start(&cluster, "produce t --output json -X linger.ms=30000");
-    // More than a pipe holds: when all is written, most of it was taken.
+    // This exceeds the pipe buffer, so the command has read most of it when the write returns.
     writer.input.as_mut().unwrap().write_all(lines(2_000).as_bytes()).await.unwrap();
     writer.signal(Signal::TERM);
     let (ended, summary) = writer.wait().await;
@@ -100,7 +100,7 @@ async fn a_member_whose_output_is_read_slowly_stays_in_its_group() {
     cluster.run_with("produce t", &lines(5_000));
     let mut reader = Running::start(&cluster, "consume t --group g --session-timeout 6s");
     let first = reader.read_lines(1).await;
-    // Longer than the session: a pipe is full long before.
+    // Sleep past the session timeout. The pipe fills long before that.
     sleep(Duration::from_secs(8)).await;
     let rest = reader.read_lines(4_999).await;
     let expected = lines(5_000);

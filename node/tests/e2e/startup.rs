@@ -1,4 +1,4 @@
-//! Where readers begin, and what they are told when that is not where they thought.
+//! Start positions of readers, and the messages that they get when a position is unexpected.
 
 use rustix::process::Signal;
 use serde_json::Value;
@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, PATIENCE, eventually};
 use crate::commands::waymark;
 use crate::running::Running;
 
-/// A consumer hears sooner that a topic is gone.
+/// Upper bound on the time that a consumer needs to detect a deleted topic.
 const NOTICED_WITHIN: Duration = Duration::from_secs(4);
 const LATEST: &str = "-X auto.offset.reset=latest";
 
@@ -118,7 +118,7 @@ async fn what_retention_took_from_a_group_is_counted_and_the_rest_is_read() {
     let lag = json(&cluster, "offsets show g")["total_lag"].as_u64().unwrap();
     assert_eq!(lag, 4_200 - start);
     assert!(cluster.run("group lag g").contains(&lag.to_string()));
-    // The first reader is no member and commits nothing.
+    // The first reader is not a group member and commits nothing.
     for words in ["consume t --group g --partition 0", "consume t --group g"] {
         let mut reader = Running::start(&cluster, &format!("{words} {LATEST}"));
         assert_eq!(reader.read_lines(1).await, [format!("{start:0100}")]);

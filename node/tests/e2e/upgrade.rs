@@ -19,11 +19,10 @@ use crate::restarts::free_base_port;
 use crate::running::Running;
 
 const RECORDS: u32 = 400_000;
-/// Small, so that replicas make checkpoints on the way, each at an entry of its own.
+/// Low thresholds, so that replicas checkpoint during the test, each at a different entry.
 const SETTINGS: &str = "[consensus]\ncheckpoint_bytes = \"1 MiB\"\ncheckpoint_interval = \"3s\"\n";
 
-/// What is done to the cluster beside records: topics, settings, groups and their offsets, of every
-/// kind that an operator knows.
+/// Background admin load: every kind of operation on topics, settings, groups and offsets.
 #[derive(Default)]
 struct Administration {
     rounds: AtomicU32,
@@ -31,8 +30,8 @@ struct Administration {
 }
 
 impl Administration {
-    /// A call that fails while nodes restart is no matter here: what counts is what the entries do
-    /// that were written.
+    /// Runs the load. Requests may fail during restarts; only the effects of written entries
+    /// matter.
     async fn run(&self, client: &Client) {
         let admin = client.admin();
         while !self.ends.load(Ordering::Relaxed) {
@@ -55,7 +54,7 @@ impl Administration {
         }
     }
 
-    /// Waits for so many more rounds.
+    /// Waits for `rounds` more rounds.
     async fn wait_for_rounds(&self, rounds: u32) {
         let end = self.rounds.load(Ordering::Relaxed) + rounds;
         while self.rounds.load(Ordering::Relaxed) < end {
@@ -87,20 +86,21 @@ async fn read_some(client: &Client, group: &str, topic: &str) -> waymark_client:
     consumer.close(Duration::from_secs(5)).await
 }
 
-/// Every replica knows the same topics, groups and offsets as of one entry, and has the same
-/// records.
+/// Asserts that all replicas have the same records, and the same topics, groups and offsets at a
+/// common entry.
 async fn assert_identical(client: &Client) {
     assert_replicas_identical(client).await;
     eventually("every replica answers", async || {
         let verdicts = client.admin().verify_state().await.unwrap();
         assert!(verdicts.len() > 1, "{verdicts:?}");
-        let differ = verdicts.iter().find(|it| {
-            let mut digests: Vec<_> = it.replicas.iter().map(|it| &it.digest).collect();
-            digests.retain(|it| !it.is_empty());
+        let differ = verdicts.iter().find(|verdict| {
+            let mut digests: Vec<_> =
+                verdict.replicas.iter().map(|replica| &replica.digest).collect();
+            digests.retain(|digest| !digest.is_empty());
             digests.windows(2).any(|pair| pair[0] != pair[1])
         });
         assert!(differ.is_none(), "{differ:?}");
-        if verdicts.iter().all(|it| it.identical) { Ok(()) } else { Err(verdicts) }
+        if verdicts.iter().all(|verdict| verdict.identical) { Ok(()) } else { Err(verdicts) }
     })
     .await;
 }
@@ -137,16 +137,19 @@ async fn nodes_are_upgraded_one_by_one_and_may_go_back_until_the_upgrade_is_fini
     assert_identical(&client).await;
 }
 
-/// Finishes the upgrade; from then on no node goes back.
+/// Finishes the upgrade, after which no node can be downgraded.
 async fn finish(cluster: &mut Cluster, client: &Client) {
     let health = client.admin().health().await.unwrap();
     assert!(health.notes.iter().any(|(_, note)| note.contains("--finish")), "{health:?}");
     let before = client.admin().describe_upgrade().await.unwrap();
-    assert!(before.features.iter().all(|it| it.supported && !it.active), "{before:?}");
+    assert!(
+        before.features.iter().all(|feature| feature.supported && !feature.active),
+        "{before:?}"
+    );
     let active = client.admin().finish_upgrade().await.unwrap();
     assert!(!active.is_empty());
     let after = client.admin().describe_upgrade().await.unwrap();
-    assert!(after.nodes.iter().all(|it| it.needed_features == active), "{after:?}");
+    assert!(after.nodes.iter().all(|node| node.needed_features == active), "{after:?}");
     cluster.stop(2).await;
     cluster.install(2, Program::FirstRelease);
     cluster.boot(2);

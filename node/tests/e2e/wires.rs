@@ -1,6 +1,6 @@
-//! The wires between the nodes of one cluster: each way from a node to another is a relay on
-//! loopback, which a test can cut. A node that is cut off from the others still serves its clients.
-//! Owns the relays; nodes are told of them by their settings.
+//! Links between the nodes of a cluster. Each direction is a loopback relay that a test can cut. A
+//! node that is cut off from its peers still serves its clients. Owns the relays; nodes get the
+//! relay addresses from their settings.
 
 use std::collections::BTreeMap;
 
@@ -9,23 +9,23 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
-/// From one node to another.
+/// Source node and target node.
 type NodePair = (u32, u32);
 
 #[derive(Debug)]
 struct Wire {
-    /// Where the first node finds the other one.
+    /// The relay port that the source node connects to.
     port: u16,
     is_cut: watch::Sender<bool>,
     relay: AbortHandle,
 }
 
-/// All ways of a cluster, whole at first.
+/// All links of a cluster, initially connected.
 #[derive(Debug)]
 pub(crate) struct Wires(BTreeMap<NodePair, Wire>);
 
 impl Wires {
-    /// Lays wires between nodes 1, 2, 3 … that listen for their peers at these ports.
+    /// Starts relays between nodes 1, 2, 3 …, whose peer ports are `ports`.
     pub(crate) async fn lay(ports: &[u16]) -> Self {
         let nodes = || (1u32..).zip(ports);
         let mut wires = BTreeMap::new();
@@ -41,17 +41,17 @@ impl Wires {
         Self(wires)
     }
 
-    /// Where a node finds another one.
+    /// Returns the port at which `from` reaches `to`.
     pub(crate) fn port(&self, from: u32, to: u32) -> u16 {
         self.0[&(from, to)].port
     }
 
-    /// Nothing passes between this node and the others, and nobody is told.
+    /// Silently drops all traffic between this node and its peers.
     pub(crate) fn cut_off(&self, node: u32) {
         self.set(node, true);
     }
 
-    /// The node and the others reach each other again, by new connections.
+    /// Restores the node's links for new connections.
     pub(crate) fn join(&self, node: u32) {
         self.set(node, false);
     }
@@ -76,11 +76,11 @@ async fn relay(listener: TcpListener, target: u16, is_cut: watch::Receiver<bool>
     }
 }
 
-/// Carries bytes until the wire is cut. Both ends stay open then: a broken network says nothing.
+/// Relays bytes until the link is cut. Both sockets then stay open, as in a real network partition.
 async fn carry(mut near: TcpStream, target: u16, mut is_cut: watch::Receiver<bool>) {
     let Ok(mut far) = TcpStream::connect(("127.0.0.1", target)).await else { return };
     let mut cut = is_cut.clone();
-    // Looks at the wire first: not a byte of a new connection passes one that is cut.
+    // Check for a cut first, so that a new connection passes no bytes over a cut link.
     tokio::select! {
         biased;
         _cut = cut.wait_for(|cut| *cut) => {}

@@ -27,7 +27,7 @@ public class Client {
             } else {
                 settings.put("session.timeout.ms", "6000");
                 settings.put("heartbeat.interval.ms", "500");
-                // What is read is committed record by record before a partition is given up.
+                // Each record is committed before its partition is released.
                 settings.put("max.poll.records", "50");
             }
             consume(settings, args[2]);

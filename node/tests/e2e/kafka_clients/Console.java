@@ -1,4 +1,4 @@
-// What the web consoles kafbat UI and AKHQ ask a cluster for: Console ADDRESS TOPIC, which is the name of a group too.
+// Sends the requests of the web consoles kafbat UI and AKHQ. Usage: Console ADDRESS TOPIC, where TOPIC also names a group.
 
 import java.util.List;
 import java.util.Map;

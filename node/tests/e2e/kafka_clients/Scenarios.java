@@ -184,7 +184,7 @@ public class Scenarios {
         return sent.size();
     }
 
-    // It commits when it gives partitions up, which must not undo a reset.
+    // The member commits when it releases partitions, which must not undo a reset.
     static class Member implements ConsumerRebalanceListener {
         final KafkaConsumer<byte[], byte[]> consumer;
         final Map<TopicPartition, OffsetAndMetadata> processed = new HashMap<>();

@@ -1,4 +1,4 @@
-//! Installs Kafka's client libraries, each with a small program that does the same in its language.
+//! Installs Kafka client libraries, each with an equivalent small test program in its language.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -11,15 +11,15 @@ use parking_lot::Mutex;
 
 use crate::python::{python_with, run};
 
-/// A JVM that runs for seconds spends less time compiling.
+/// Reduces JIT compilation for a JVM that only runs for seconds.
 const QUICK_START: &str = "-XX:TieredStopAtLevel=1";
 
-/// A library that a package manager has.
+/// A client library available from a package manager.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Library {
-    /// As its package manager calls it, with its version.
+    /// Package name and version, in the package manager's notation.
     pub(super) package: &'static str,
-    /// Writes the program into the folder; returns the words that start it.
+    /// Writes the program into the folder and returns its command line.
     install: fn(&Path, &str) -> Result<Vec<OsString>, String>,
 }
 
@@ -53,14 +53,14 @@ pub(super) const ALL: [Library; 9] = [
 /// A program that is ready to run.
 #[derive(Debug, Clone)]
 pub(super) struct ClientProgram {
-    /// As its package manager calls it, with its version.
+    /// Package name and version, in the package manager's notation.
     pub(super) package: &'static str,
     words: Vec<OsString>,
 }
 
 impl ClientProgram {
-    /// Installs a library once for all tests. Says why and returns nothing where the library or its
-    /// language cannot be had.
+    /// Installs a library once for all tests. Prints the reason and returns `None` if the library
+    /// or its toolchain is unavailable.
     pub(super) fn install(library: Library) -> Option<Self> {
         type Installation = Arc<OnceLock<Option<ClientProgram>>>;
         static INSTALLED: Mutex<BTreeMap<&str, Installation>> = Mutex::new(BTreeMap::new());
@@ -89,7 +89,7 @@ impl ClientProgram {
         command
     }
 
-    /// The same language and libraries with another program.
+    /// Returns a command that runs another program with the same runtime and libraries.
     pub(super) fn command_instead(&self, program: &Path) -> Command {
         let (_, words) = self.words.split_last().unwrap();
         let mut command = Command::new(&words[0]);
@@ -106,7 +106,7 @@ fn java(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
     Ok(words)
 }
 
-/// A library with all that it needs, and the words that start a class of it.
+/// Fetches a Java library with its dependencies. Returns the command prefix that runs a class.
 fn jars(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
     let (name, version) = package.split_once(' ').unwrap();
     let dependency = |group, name, version| {

@@ -1,4 +1,4 @@
-//! A consumer in a process of its own, of any language, and what the members of a group have read.
+//! Runs consumers of any language as child processes and collects the records that they read.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -14,18 +14,18 @@ use tokio::time::timeout;
 
 use crate::cluster::PATIENCE;
 
-/// Bytes.
+/// Bytes of standard error shown when a test fails.
 const SHOWN: usize = 4_000;
 
 /// A record's partition and offset.
 type RecordPosition = (i64, i64);
 
-/// The records that the members of a group have read, in the order in which they said so.
+/// The records that the members of a group have read, in the order reported.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Read(watch::Sender<Vec<RecordPosition>>);
 
 impl Read {
-    /// Resolves once so many records were read, those not counted that came again.
+    /// Waits until `count` distinct records have been read.
     pub(super) async fn reaches(&self, count: usize) {
         let mut all = self.0.subscribe();
         let different = |all: &Vec<RecordPosition>| all.iter().collect::<BTreeSet<_>>().len();
@@ -33,10 +33,10 @@ impl Read {
         assert!(reached, "{} of {count} records were read", different(&self.0.borrow()));
     }
 
-    /// Those that were read more than once.
+    /// Returns the records that were read more than once.
     pub(super) fn repeated(&self) -> Vec<RecordPosition> {
         let mut seen = BTreeSet::new();
-        self.0.borrow().iter().filter(|it| !seen.insert(**it)).copied().collect()
+        self.0.borrow().iter().filter(|position| !seen.insert(**position)).copied().collect()
     }
 }
 
@@ -44,7 +44,7 @@ impl Read {
 pub(super) struct ConsumerProcess {
     process: Child,
     notes: Notes,
-    /// How many records it has read itself.
+    /// Number of records that this consumer has read.
     count: watch::Receiver<usize>,
 }
 
@@ -59,14 +59,14 @@ impl ConsumerProcess {
         Self { process, notes, count }
     }
 
-    /// Resolves once it has read another record.
+    /// Waits until the consumer reads another record.
     pub(super) async fn reads(&mut self) {
         let before = *self.count.borrow();
         let read = timeout(PATIENCE, self.count.wait_for(|count| *count > before)).await;
         assert!(matches!(read, Ok(Ok(_))), "{} has read nothing", self.notes.name);
     }
 
-    /// Stops it as a service is stopped.
+    /// Stops the consumer gracefully, as a service manager would.
     pub(super) async fn leave(mut self) {
         let process = self.process.id().and_then(|id| i32::try_from(id).ok());
         kill_process(process.and_then(Pid::from_raw).unwrap(), Signal::TERM).unwrap();
@@ -74,7 +74,7 @@ impl ConsumerProcess {
         assert!(ended.is_ok(), "{} does not end", self.notes.name);
     }
 
-    /// SIGKILL: its group hears nothing.
+    /// Kills the consumer with SIGKILL, so its group is not notified.
     pub(super) async fn die(mut self) {
         self.process.kill().await.unwrap();
     }
@@ -100,7 +100,7 @@ impl Drop for Notes {
     fn drop(&mut self) {
         let mut said = Vec::new();
         if std::thread::panicking() && self.file.rewind().is_ok() {
-            // What cannot be read is not worth another panic.
+            // A read error is not worth a second panic.
             let _ = self.file.read_to_end(&mut said);
             let end = &said[said.len().saturating_sub(SHOWN)..];
             eprintln!("--- {}, end of its notes\n{}", self.name, String::from_utf8_lossy(end));
@@ -117,7 +117,7 @@ async fn listen(output: ChildStdout, read: Read, count: watch::Sender<usize>) {
     }
 }
 
-/// Of a line of the programs here, `key value partition offset`, or of `waymark consume`.
+/// Parses a line from a test program (`key value partition offset`) or from `waymark consume`.
 fn position(line: &str) -> Option<RecordPosition> {
     if line.starts_with('{') {
         let record: Value = serde_json::from_str(line).ok()?;

@@ -1,8 +1,7 @@
-//! Kafka's own client libraries, unchanged, against real nodes. Where a library cannot be had, its
-//! test says so and goes on without it.
+//! Runs unmodified Kafka client libraries against real nodes. An unavailable library is reported
+//! and skipped.
 
-/// Says what is left out to whoever runs the tests: what `eprintln!` writes is shown only of tests
-/// that fail.
+/// Reports a skipped check. Avoids `eprintln!`, whose output is only shown for failed tests.
 macro_rules! skipped {
     ($($why:tt)*) => {{
         use std::io::Write as _;
@@ -41,8 +40,8 @@ const PER_SECOND: u32 = 100;
 fn installed(libraries: &[Library]) -> Vec<ClientProgram> {
     let install = |library: Library| move || ClientProgram::install(library);
     thread::scope(|scope| {
-        let all: Vec<_> = libraries.iter().map(|it| scope.spawn(install(*it))).collect();
-        all.into_iter().filter_map(|it| it.join().unwrap()).collect()
+        let all: Vec<_> = libraries.iter().map(|library| scope.spawn(install(*library))).collect();
+        all.into_iter().filter_map(|thread| thread.join().unwrap()).collect()
     })
 }
 
@@ -53,7 +52,8 @@ async fn a_program_on_any_library_works_by_a_change_of_address() {
     let (_cluster, address) = development_cluster(folder.path()).await;
     join_all(programs.iter().map(|program| resumes_after_a_restart(program, &address))).await;
     let on = |library: Library, name, text| {
-        let Some(program) = programs.iter().find(|it| it.package == library.package) else {
+        let Some(program) = programs.iter().find(|program| program.package == library.package)
+        else {
             return;
         };
         let (script, own) = (folder.path().join(name), topic_of(program));
@@ -69,11 +69,11 @@ async fn a_program_on_any_library_works_by_a_change_of_address() {
 async fn kafkas_scripts_and_kcat_do_their_daily_work() {
     let folder = tempfile::tempdir().unwrap();
     let (_cluster, address) = development_cluster(folder.path()).await;
-    installed(&[SCRIPTS]).iter().for_each(|it| tools::scripts_work(it, &address));
+    installed(&[SCRIPTS]).iter().for_each(|scripts| tools::scripts_work(scripts, &address));
     tools::kcat_works(&address);
 }
 
-/// A development cluster, and where its first node listens to Kafka's clients.
+/// Starts a development cluster and returns it with its first node's Kafka address.
 async fn development_cluster(folder: &Path) -> (Running, String) {
     let data = folder.join("data");
     let _turn = only_development_cluster();
@@ -83,12 +83,12 @@ async fn development_cluster(folder: &Path) -> (Running, String) {
     (cluster, kafka_address(&data))
 }
 
-/// What a program calls its topic, and its group.
+/// Returns the name of a program's topic and group.
 fn topic_of(program: &ClientProgram) -> String {
     program.package.replace(['/', ' ', '@', '='], "-")
 }
 
-/// Where the first node of a development cluster listens to Kafka's clients.
+/// Returns the Kafka address of a development cluster's first node.
 fn kafka_address(data: &Path) -> String {
     let page = std::fs::read_to_string(data.join("node-1.toml")).unwrap();
     let line = page.lines().find_map(|line| line.strip_prefix("kafka = ")).unwrap();
@@ -98,7 +98,7 @@ fn kafka_address(data: &Path) -> String {
 /// As in any tutorial: records are sent and read, and after a restart only new ones are read.
 async fn resumes_after_a_restart(program: &ClientProgram, address: &str) {
     let package = program.package;
-    // The development cluster creates the topic on the way.
+    // The development cluster creates the topic automatically.
     let topic = topic_of(program);
     let read = Read::default();
     for records in [200, 400] {
@@ -113,7 +113,7 @@ async fn resumes_after_a_restart(program: &ClientProgram, address: &str) {
     }
 }
 
-/// What starts the members of a group that speaks several protocols.
+/// Starts the members of a group that mixes several protocols.
 struct MixedGroup {
     programs: Vec<ClientProgram>,
     kafka: String,
@@ -121,8 +121,8 @@ struct MixedGroup {
 }
 
 impl MixedGroup {
-    /// Kafka's two protocols for groups and the cluster's own, mixed. A member that starts again
-    /// may speak another one.
+    /// Returns commands that mix Kafka's two group protocols with the native one. A restarted
+    /// member may switch protocol.
     fn commands(&self, again: bool) -> Vec<(&str, Command)> {
         let mut consume = Command::new(crate::cluster::Program::Current.path());
         consume.args(["consume", TOPIC, "--group", GROUP, "--output", "json"]);
@@ -190,14 +190,14 @@ async fn members_in_five_languages_share_a_group_through_restarts_and_deaths() {
         cluster.ready().await;
     }
     join_all(latecomers.iter_mut().map(ConsumerProcess::reads)).await;
-    // Kafka's own clients have short sessions here, so that others go on soon.
+    // The Kafka clients use short session timeouts, so other members take over quickly.
     for _ in 0..2 {
         members.pop().unwrap().die().await;
     }
     ends.store(true, Ordering::Relaxed);
     let sent = sending.await.unwrap();
     read.reaches(usize::try_from(sent).unwrap()).await;
-    // A member that is not told its committed offset begins at the log's start.
+    // A member that does not receive its committed offset would restart at the log start.
     let repeated = read.repeated();
     assert!(repeated.iter().all(|(_, offset)| *offset > 0), "a member began anew: {repeated:?}");
 }

@@ -1,4 +1,4 @@
-//! Kafka's Java library meets refusals, a live reset and the death of a leader. The scenarios share
+//! Tests Kafka's Java client against refusals, a live reset and a leader crash. The scenarios share
 //! one cluster and one JVM, which runs the steps of `Scenarios.java` on request.
 
 use std::io::Write as _;
@@ -141,8 +141,9 @@ async fn members_of_both_protocols_follow_a_reset_and_an_undo(cluster: &Cluster,
     for partition in after_reset["partitions"].as_array().unwrap() {
         let changes = history["changes"].as_array().unwrap().iter();
         let changes: Vec<_> =
-            changes.filter(|it| it["partition"] == partition["partition"]).collect();
-        let mut kinds: Vec<_> = changes.iter().map(|it| it["kind"].as_str().unwrap()).collect();
+            changes.filter(|change| change["partition"] == partition["partition"]).collect();
+        let mut kinds: Vec<_> =
+            changes.iter().map(|change| change["kind"].as_str().unwrap()).collect();
         // A member that rejoins between two records commits in between.
         kinds.dedup();
         assert_eq!(kinds, ["commit", "reset", "commit", "undo", "commit"], "{history}");

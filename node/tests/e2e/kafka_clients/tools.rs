@@ -8,7 +8,7 @@ use super::libraries::ClientProgram;
 const TOPIC: &str = "daily";
 const GROUP: &str = "scripts";
 
-/// What a command prints; an error fails the test.
+/// Runs a command that must succeed, and returns its output.
 fn printed(command: &mut Command, input: &str) -> String {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut process = command.spawn().unwrap();
@@ -59,7 +59,7 @@ pub(super) fn scripts_work(scripts: &ClientProgram, address: &str) {
     assert!(elected.contains("already elected"), "{elected}");
 }
 
-/// Says so where it cannot be had.
+/// Tests kcat, or reports a skip if it is unavailable.
 pub(super) fn kcat_works(address: &str) {
     let is_there = || Command::new("kcat").arg("-V").output().is_ok();
     let install = ["-qq", "install", "--no-install-recommends", "kcat"];
