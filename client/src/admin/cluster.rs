@@ -1,4 +1,4 @@
-//! The cluster as an administrator sees it: nodes, health, replicas compared, leaders moved.
+//! Cluster administration: nodes, health, upgrades, replica comparison and leader transfer.
 
 use waymark_proto::ids::ClusterId;
 use waymark_proto::v1 as wire;
@@ -15,7 +15,7 @@ use crate::rpc::{self, topic_ref};
 use crate::server_error::check;
 
 impl Admin {
-    /// What the node that answers says of itself.
+    /// Returns the identity and version of the responding node.
     ///
     /// # Errors
     /// When no node answers in time.
@@ -32,7 +32,7 @@ impl Admin {
         .await
     }
 
-    /// The cluster and its nodes.
+    /// Describes the cluster and its nodes.
     ///
     /// # Errors
     /// When no node answers in time.
@@ -48,7 +48,7 @@ impl Admin {
         .await
     }
 
-    /// Whether every node answers and every partition has a leader and all its replicas.
+    /// Checks that every node responds and every partition has a leader and all its replicas.
     ///
     /// # Errors
     /// When no node answers in time.
@@ -57,7 +57,7 @@ impl Admin {
             let call = link.call(wire::GetHealthRequest::default(), timeout);
             let answer = link.answer(service(&link).get_health(call).await)?;
             let in_words = |all: Vec<wire::HealthProblem>| {
-                all.into_iter().map(|it| (it.subject, it.message)).collect()
+                all.into_iter().map(|problem| (problem.subject, problem.message)).collect()
             };
             Ok(Health {
                 healthy: answer.healthy,
@@ -68,10 +68,10 @@ impl Admin {
         .await
     }
 
-    /// What each node runs, and which features wait for the end of an upgrade.
+    /// Returns each node's version, and the features that await the end of an upgrade.
     ///
     /// # Errors
-    /// When no node answers in time, or the one that does is too old to know.
+    /// When no node answers in time, or the responding node is too old to support the call.
     pub async fn describe_upgrade(&self) -> Result<UpgradeDescription> {
         self.call("reading the versions of the nodes", |link, timeout| async move {
             let call = link.call(wire::DescribeUpgradeRequest::default(), timeout);
@@ -84,8 +84,8 @@ impl Admin {
         .await
     }
 
-    /// Activates the features that the programs of all nodes know; returns all that are active.
-    /// From then on no node goes back to an older program.
+    /// Activates the features that all nodes support, and returns all active features. Afterwards
+    /// no node can be downgraded.
     ///
     /// # Errors
     /// When a node is down or runs a program that is too old; the error names it.
@@ -98,7 +98,8 @@ impl Admin {
         .await
     }
 
-    /// Compares the bytes of all replicas of topics' partitions; no topic named means all.
+    /// Compares the bytes of all replicas of the topics' partitions. An empty list means all
+    /// topics.
     ///
     /// # Errors
     /// When a partition cannot be compared or no node answers in time.
@@ -116,10 +117,10 @@ impl Admin {
         .await
     }
 
-    /// Compares what all replicas know beside records: topics, groups and committed offsets.
+    /// Compares the replicas' state other than records: topics, groups and committed offsets.
     ///
     /// # Errors
-    /// When no node answers in time, or the one that does is too old to compare them.
+    /// When no node answers in time, or the responding node is too old to support the call.
     pub async fn verify_state(&self) -> Result<Vec<StateVerdict>> {
         self.call("comparing replicas", |link, timeout| async move {
             let call = link.call(wire::VerifyStateRequest::default(), timeout);

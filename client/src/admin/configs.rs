@@ -1,4 +1,4 @@
-//! Topics' settings, by Kafka's key names; which keys and values are legal is the cluster's to say.
+//! Topic settings, under Kafka's key names. The cluster validates keys and values.
 
 use waymark_proto::v1 as wire;
 
@@ -10,7 +10,7 @@ use crate::rpc::topic_ref;
 use crate::server_error::check;
 
 impl Admin {
-    /// All settings of a topic, with their legal values.
+    /// Returns all settings of a topic, with their legal values.
     ///
     /// # Errors
     /// When the topic does not exist or no node answers in time.
@@ -29,11 +29,11 @@ impl Admin {
         only(outcome)
     }
 
-    /// Changes settings of a topic, all or none. With `expected_version`, only if nobody has
-    /// changed them since they were read.
+    /// Changes settings of a topic atomically. With `expected_version`, the change applies only if
+    /// the settings are still at that version.
     ///
     /// # Errors
-    /// For a key or value that is not legal, another version, a missing topic, or when no node
+    /// When a key or value is invalid, the version differs, the topic does not exist, or no node
     /// answers in time.
     pub async fn alter_configs(
         &self,

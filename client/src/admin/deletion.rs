@@ -1,6 +1,5 @@
-//! Deleting topics. A topic is deleted by the id that its name had when the call set out: neither a
-//! repetition nor a copy that waited somewhere deletes a topic that was made anew under the name
-//! meanwhile.
+//! Topic deletion. A topic is deleted by the id that its name had when the call started, so neither
+//! a retry nor a delayed request deletes a topic that was recreated under the same name.
 
 use std::collections::VecDeque;
 
@@ -16,8 +15,8 @@ use crate::rpc::{cluster_service, topic_ref};
 use crate::server_error::check;
 
 impl Admin {
-    /// Deletes topics, with all their records. One that somebody else deletes meanwhile counts as
-    /// deleted. Looking the names up and deleting have the whole `api_timeout` each.
+    /// Deletes topics, with all their records. A topic that is deleted concurrently counts as
+    /// deleted. The name lookup and the deletion each get the full `api_timeout`.
     ///
     /// # Errors
     /// When no node answers in time; each topic has its own outcome.
@@ -40,7 +39,7 @@ impl Admin {
         Ok(ids.into_iter().map(|id| id.and_then(|_| gone(next()))).collect())
     }
 
-    /// What the names of topics mean at this moment: as new as the newest change that was
+    /// Resolves topic names to ids. The lookup is linearizable: it sees every change that was
     /// acknowledged before.
     async fn topic_ids(&self, names: Vec<String>) -> Result<Outcomes<TopicId>> {
         self.each("looking topics up", names, |link, timeout, names| async move {
@@ -72,8 +71,8 @@ impl Admin {
     }
 }
 
-/// The topic was there when the call set out. That it is gone, or another one has its name, is what
-/// was asked for: an earlier attempt whose answer was lost did it, or somebody else.
+/// Treats a missing or recreated topic as deleted. The topic existed when the call started, so
+/// either an earlier attempt whose response was lost or another client deleted it.
 fn gone(reported: Result<()>) -> Result<()> {
     match reported.as_ref().err().and_then(Error::code) {
         Some(FailureCode::TopicNotFound | FailureCode::TopicIdMismatch) => Ok(()),

@@ -1,4 +1,4 @@
-//! Takes every leadership from a node before it is stopped, with calls that each release answers.
+//! Moves all leaderships off a node before it is stopped, using calls that every release supports.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,13 +11,12 @@ use super::model::{LeaderTransfer, LeadersMoved, PartitionDescription};
 use crate::error::Result;
 use crate::record::TopicPartition;
 
-/// Until all nodes have heard of a new leader.
+/// The polling interval while a leader change propagates.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
 impl Admin {
-    /// Moves every leadership of partitions away from a node, each to a node whose replica is in
-    /// sync and which leads fewest. It leads them from then on, so that the node can be stopped
-    /// without a pause for anybody.
+    /// Transfers each of a node's leaderships to the in-sync node that leads the fewest partitions.
+    /// The new leaders keep them, so the node can be stopped without pausing any client.
     ///
     /// # Errors
     /// When no node answers in time.
@@ -26,7 +25,7 @@ impl Admin {
         loop {
             let all = self.all_partitions().await?;
             let is_left =
-                |it: &&Partition| it.about.leader == Some(node) && !done.left.contains(&it.at);
+                |led: &&Partition| led.about.leader == Some(node) && !done.left.contains(&led.at);
             let Some(next) = all.iter().find(is_left) else { return Ok(done) };
             let transfer = match least_busy(&all, next, node) {
                 Some(to) => LeaderTransfer { at: next.at.clone(), to_node: Some(to) },
@@ -43,7 +42,8 @@ impl Admin {
     }
 
     async fn all_partitions(&self) -> Result<Vec<Partition>> {
-        let names: Vec<String> = self.list_topics().await?.into_iter().map(|it| it.name).collect();
+        let names: Vec<String> =
+            self.list_topics().await?.into_iter().map(|topic| topic.name).collect();
         let described = self.describe_topics(names).await?;
         // A topic that was deleted meanwhile has no leaders.
         let topics = described.into_iter().filter_map(Result::ok);
@@ -57,13 +57,13 @@ impl Admin {
         Ok(partitions.collect())
     }
 
-    /// Waits until another node is said to lead. `false`: none is within the time of a call.
+    /// Waits until another node is reported as leader. Returns `false` after `api_timeout`.
     async fn has_left(&self, at: &TopicPartition, node: i32) -> Result<bool> {
         let deadline = Instant::now() + self.client.config().api_timeout;
         while Instant::now() < deadline {
             let topic = self.describe_topic(&*at.topic).await?;
-            let about = topic.partitions.iter().find(|it| it.partition == at.partition);
-            if about.is_none_or(|it| it.leader.is_some_and(|leader| leader != node)) {
+            let about = topic.partitions.iter().find(|about| about.partition == at.partition);
+            if about.is_none_or(|about| about.leader.is_some_and(|leader| leader != node)) {
                 return Ok(true);
             }
             sleep(LOOK_AGAIN).await;
@@ -79,7 +79,7 @@ struct Partition {
 
 fn least_busy(all: &[Partition], partition: &Partition, leaving: i32) -> Option<i32> {
     let mut leads: BTreeMap<i32, usize> = BTreeMap::new();
-    for leader in all.iter().filter_map(|it| it.about.leader) {
+    for leader in all.iter().filter_map(|other| other.about.leader) {
         *leads.entry(leader).or_default() += 1;
     }
     let in_sync = partition.about.in_sync.iter().copied();

@@ -1,15 +1,13 @@
-//! Administration: topics, their settings and records, groups' offsets, the cluster. Every call
-//! works on any node and is repeated until it has an answer or its deadline has passed (each step
-//! has one of its own, where there are several); repeating is harmless, because topics are created
-//! under ids made here and deleted by the ids that they had, partitions are given as totals, a
-//! group's offsets are moved only if they were not since somebody looked, and the rest says what to
-//! be, not what to change.
+//! Administration of topics, their settings and records, group offsets and the cluster. Every call
+//! works on any node and is retried until it gets a response or its deadline passes (each step of a
+//! multi-step call has its own deadline). Retries are safe: topics are created with
+//! client-generated ids and deleted by id, partition counts are totals, offset resets are
+//! conditional on the generation seen, and all other requests state a target, not a delta.
 //!
-//! - `topics`, `deletion`, `configs`, `offsets`, `groups` and `cluster` hold the calls; `model`
-//!   what they speak of.
-//! - `leader_transfer` empties a node of leaderships.
-//! - `explain` tells why a group did what it did, from what the calls on groups gave.
-//! - this file has what they share: a list of items, each with its own outcome.
+//! - `topics`, `deletion`, `configs`, `offsets`, `groups`, `cluster`: the calls; `model`: types.
+//! - `leader_transfer` moves all leaderships off a node.
+//! - `explain` explains a group's behaviour from the results of the group calls.
+//! - this file has the shared retry logic for a list of items, each with its own outcome.
 
 mod cluster;
 mod configs;
@@ -50,7 +48,7 @@ use crate::retry::{Repeat, RetryDecision, decide};
 
 /// Administration of a cluster. Cheap to clone.
 ///
-/// Calls on several items give one outcome each, in the order asked; the outer error is for the
+/// Calls on several items return one outcome each, in request order; the outer error is for the
 /// call as a whole.
 ///
 /// ```no_run
@@ -69,11 +67,11 @@ pub struct Admin {
     client: Client,
 }
 
-/// One outcome per item, in the order asked.
+/// One outcome per item, in request order.
 pub(crate) type Outcomes<T> = Vec<Result<T>>;
 
 impl Client {
-    /// Administration of this cluster.
+    /// Returns a handle for administering this cluster.
     #[must_use]
     pub fn admin(&self) -> Admin {
         Admin { client: self.clone() }
@@ -81,7 +79,7 @@ impl Client {
 }
 
 impl Admin {
-    /// A call to any node that may be repeated, even if its answer was lost.
+    /// Sends an idempotent request to any node, retrying even after a lost response.
     fn call<T, F: Future<Output = Result<T>>>(
         &self,
         what: &'static str,
@@ -137,7 +135,7 @@ fn may_repeat(error: &Error) -> bool {
     matches!(decide(error, Repeat::Harmless), RetryDecision::Again { .. })
 }
 
-/// The outcome of a call on one item.
+/// Returns the outcome of a single-item call.
 fn only<T>(outcomes: Outcomes<T>) -> Result<T> {
     let mut outcomes = outcomes.into_iter();
     outcomes.next().unwrap_or_else(|| Err(Error::protocol("no outcome")))

@@ -1,4 +1,4 @@
-//! Requests and answers of administration, as plain data.
+//! Requests and responses of administration, as plain data.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ impl NewTopic {
         self
     }
 
-    /// Sets one of Kafka's topic keys; which are legal is the cluster's to say.
+    /// Sets one of Kafka's topic keys. The cluster validates it.
     #[must_use]
     pub fn config(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.configs.insert(key.into(), value.into());
@@ -49,11 +49,11 @@ impl NewTopic {
 pub struct TopicListing {
     /// Its name.
     pub name: String,
-    /// Its id: another one when it is created again.
+    /// The topic id. A recreated topic gets a new id.
     pub id: TopicId,
-    /// How many partitions.
+    /// The number of partitions.
     pub partitions: i32,
-    /// How many replicas each.
+    /// The number of replicas per partition.
     pub replication: i32,
 }
 
@@ -64,7 +64,7 @@ pub struct TopicDescription {
     pub name: Arc<str>,
     /// Its id.
     pub id: TopicId,
-    /// By number.
+    /// The partitions, sorted by number.
     pub partitions: Vec<PartitionDescription>,
 }
 
@@ -75,13 +75,13 @@ pub struct PartitionDescription {
     pub partition: i32,
     /// The node that leads it; `None` during an election.
     pub leader: Option<i32>,
-    /// How often it has changed leaders.
+    /// The number of leader changes.
     pub leader_epoch: i32,
     /// Nodes with a vote.
     pub voters: Vec<i32>,
-    /// Those of them that keep up.
+    /// The voters that are in sync.
     pub in_sync: Vec<i32>,
-    /// Those of them that cannot be reached.
+    /// The voters that are unreachable.
     pub offline: Vec<i32>,
 }
 
@@ -90,13 +90,13 @@ pub struct PartitionDescription {
 pub struct ConfigEntry {
     /// Kafka's name.
     pub key: String,
-    /// What holds now.
+    /// The effective value.
     pub value: Option<String>,
-    /// Where it comes from, in the contract's words, for example `TOPIC` or `DEFAULT`.
+    /// The value's source as the protocol names it, for example `TOPIC` or `DEFAULT`.
     pub source: String,
     /// Cannot be changed.
     pub read_only: bool,
-    /// What is legal, and the unit.
+    /// The legal values and their unit.
     pub legal: String,
 }
 
@@ -105,14 +105,14 @@ pub struct ConfigEntry {
 pub struct TopicConfig {
     /// The topic.
     pub topic: String,
-    /// Rises with every change; give it back to change only what was seen.
+    /// Increases with every change. Pass it as the expected version for a conditional change.
     pub version: i64,
-    /// By key.
+    /// The entries, sorted by key.
     pub entries: Vec<ConfigEntry>,
 }
 
 impl TopicConfig {
-    /// The value of a key.
+    /// Returns the value of a key.
     #[must_use]
     pub fn value(&self, key: &str) -> Option<&str> {
         self.entries.iter().find(|entry| entry.key == key)?.value.as_deref()
@@ -122,26 +122,26 @@ impl TopicConfig {
 /// A change of one key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ConfigChange {
-    /// Give it this value.
+    /// Sets the value.
     Set(String, String),
-    /// Back to the default.
+    /// Restores the default.
     Delete(String),
-    /// Add to a list.
+    /// Adds an item to a list.
     Append(String, String),
-    /// Take from a list.
+    /// Removes an item from a list.
     Subtract(String, String),
 }
 
-/// Which records to delete.
+/// The records to delete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeleteRecordsBefore {
-    /// Those below this offset.
+    /// The records below this offset.
     Offset(i64),
-    /// All that are there.
+    /// All current records.
     HighWatermark,
 }
 
-/// What a node says of itself.
+/// A node's identity and version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerInfo {
     /// The cluster; `None` before it was founded.
@@ -164,119 +164,118 @@ pub struct ClusterDescription {
 /// A node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeDescription {
-    /// Its number.
+    /// The node id.
     pub node_id: i32,
-    /// Where it serves clients: `host:port`.
+    /// The address for clients: `host:port`.
     pub address: Option<String>,
-    /// Where it stands.
+    /// The node's rack.
     pub rack: String,
-    /// Whether the others hear it.
+    /// Whether the node is reachable by its peers.
     pub alive: bool,
-    /// How many partitions it leads.
+    /// The number of partitions that the node leads.
     pub leaders: i32,
-    /// How many replicas it has.
+    /// The number of replicas that the node hosts.
     pub replicas: i32,
     /// Its version, where known.
     pub version: String,
 }
 
-/// Whether all is well.
+/// The result of a health check.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Health {
     /// Every node answers, every partition has a leader and all its replicas.
     pub healthy: bool,
-    /// What is not well: subject and words.
+    /// The problems, each as subject and message.
     pub problems: Vec<(String, String)>,
-    /// What to know though nothing is wrong, such as an upgrade that is not finished: subject and
-    /// words.
+    /// Notes that are not problems, such as an unfinished upgrade, each as subject and message.
     pub notes: Vec<(String, String)>,
 }
 
-/// How far the upgrade of a cluster is.
+/// The progress of a cluster upgrade.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct UpgradeDescription {
-    /// What each node runs.
+    /// The version and features of each node.
     pub nodes: Vec<NodeProgram>,
-    /// The features that some node knows.
+    /// The features that at least one node supports.
     pub features: Vec<ClusterFeature>,
 }
 
-/// What a node runs.
+/// The version and features of a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeProgram {
-    /// Its number.
+    /// The node id.
     pub node_id: i32,
-    /// Whether it answered; nothing else is known of one that did not.
+    /// Whether the node responded. If not, its other details are unknown.
     pub alive: bool,
     /// The version of its program.
     pub version: String,
-    /// The features that its program knows.
+    /// The features that its program supports.
     pub features: Vec<String>,
-    /// Those that its disk needs: an older program does not start there any more.
+    /// The features that its data requires. A program without them refuses to start.
     pub needed_features: Vec<String>,
 }
 
-/// Something that a cluster does only once every node can, and for good.
+/// A feature that is activated irreversibly, and only once every node supports it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClusterFeature {
     /// Its name.
     pub name: String,
-    /// What it brings, in words.
+    /// A description for people.
     pub summary: String,
-    /// Whether the programs of all nodes know it.
+    /// Whether all nodes support the feature.
     pub supported: bool,
-    /// Whether the cluster does it.
+    /// Whether the feature is active.
     pub active: bool,
 }
 
 /// A comparison of a partition's replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaComparison {
-    /// Which partition.
+    /// The partition.
     pub at: TopicPartition,
     /// Whether all replicas have the same bytes.
     pub identical: bool,
-    /// The offsets compared: from the first to before the second.
+    /// The offsets compared: start inclusive, end exclusive.
     pub range: (i64, i64),
-    /// What each replica has.
+    /// The digest of each replica.
     pub replicas: Vec<ReplicaDigest>,
 }
 
-/// A comparison of what replicas know beside records: topics, groups and committed offsets.
+/// A comparison of replica state other than records: topics, groups and committed offsets.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StateVerdict {
-    /// Whose, as the nodes' log lines name it.
+    /// The part of the state that was compared, as the nodes' logs name it.
     pub part: String,
-    /// Whether all replicas know the same.
+    /// Whether all replicas have the same state.
     pub identical: bool,
-    /// What each replica has.
+    /// The digest of each replica.
     pub replicas: Vec<ReplicaDigest>,
 }
 
 /// One replica's digest.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReplicaDigest {
-    /// Whose.
+    /// The replica's node.
     pub node_id: i32,
-    /// Of all that was compared, in hex; empty when the replica could not answer.
+    /// The digest of the compared data, in hex; empty if the replica could not respond.
     pub digest: String,
 }
 
 /// A partition whose leadership is to move.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaderTransfer {
-    /// Which partition.
+    /// The partition.
     pub at: TopicPartition,
-    /// Where to; `None`: the cluster chooses.
+    /// The new leader; `None` lets the cluster choose.
     pub to_node: Option<i32>,
 }
 
-/// What became of the leaderships of a node that is to be stopped.
+/// The result of moving all leaderships off a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LeadersMoved {
-    /// One partition of each set that moved, and who leads it now: partitions that share a replica
-    /// set move together. Moved back to the node, they give it all that it led.
+    /// One partition of each set that moved, with its new leader: partitions that share a replica
+    /// set move together. Transferring these back restores all of the node's leaderships.
     pub moved: Vec<LeaderTransfer>,
-    /// Partitions that the node leads still: no other replica is in sync.
+    /// Partitions that the node still leads: no other replica is in sync, or the transfer failed.
     pub left: Vec<TopicPartition>,
 }

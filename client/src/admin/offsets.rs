@@ -1,4 +1,4 @@
-//! Offsets as an administrator sees them: of partitions, and those that groups have committed.
+//! Administration of offsets: partition offsets, and the committed offsets of groups.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ impl Admin {
         .await
     }
 
-    /// What a group has committed, of all partitions.
+    /// Returns a group's committed offsets for all partitions.
     ///
     /// # Errors
     /// When no node answers in time.
@@ -40,7 +40,7 @@ impl Admin {
         .await
     }
 
-    /// Commits offsets for a group from outside, all or none; the last to arrive stands. Refused
+    /// Commits offsets atomically from outside the group; the last commit to arrive wins. Rejected
     /// while the group has members.
     ///
     /// # Errors
@@ -81,7 +81,7 @@ impl Admin {
         }
     }
 
-    /// Forgets what a group has committed of these partitions.
+    /// Deletes a group's committed offsets for these partitions.
     ///
     /// # Errors
     /// When no node answers in time; each partition has its own outcome.

@@ -1,4 +1,4 @@
-//! Topics: create, list, describe, more partitions, fewer records.
+//! Creates, lists and describes topics, adds partitions, and deletes records.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::record::TopicPartition;
 use crate::rpc::{cluster_service, topic_ref};
 use crate::server_error::check;
 
-/// Topics of one page.
+/// Topics per page.
 const PAGE: i32 = 1000;
 
 pub(super) fn service(link: &NodeLink) -> TopicServiceClient<Channel> {
@@ -49,7 +49,7 @@ impl Admin {
         topics: impl IntoIterator<Item = NewTopic>,
     ) -> Result<Vec<Result<TopicId>>> {
         let random = &self.client.config().random;
-        // The ids are made here, so that a repetition creates nothing twice.
+        // The client generates the ids, so that retries are idempotent.
         let topics: Vec<_> = topics.into_iter().map(|new| to_wire(new, random.next_id())).collect();
         self.each("creating topics", topics, |link, timeout, topics| async move {
             let request = wire::CreateTopicsRequest {
@@ -68,7 +68,7 @@ impl Admin {
         .await
     }
 
-    /// All topics, by name.
+    /// Lists all topics, sorted by name.
     ///
     /// # Errors
     /// When no node answers in time.
@@ -98,7 +98,7 @@ impl Admin {
         }
     }
 
-    /// One topic in detail.
+    /// Describes one topic.
     ///
     /// # Errors
     /// When it does not exist or no node answers in time.
@@ -106,7 +106,7 @@ impl Admin {
         only(self.describe_topics([topic]).await?)
     }
 
-    /// Topics in detail.
+    /// Describes topics.
     ///
     /// # Errors
     /// When no node answers in time; each topic has its own outcome.
@@ -126,9 +126,8 @@ impl Admin {
         .await
     }
 
-    /// How many partitions a topic has at this moment; `None`: there is none of this name. As new
-    /// as the newest change that was acknowledged before the call, whichever node answers:
-    /// linearizable.
+    /// Returns a topic's partition count, or `None` if it does not exist. The read is linearizable
+    /// on any node: it sees every change that was acknowledged before the call.
     ///
     /// # Errors
     /// When no node answers in time.
@@ -150,7 +149,7 @@ impl Admin {
         .await
     }
 
-    /// Gives a topic more partitions; `total` counts those it has.
+    /// Adds partitions to a topic; `total` includes the existing ones.
     ///
     /// # Errors
     /// When the topic does not exist, has more already, or no node answers in time.
@@ -172,7 +171,7 @@ impl Admin {
         only(outcome)
     }
 
-    /// Deletes the oldest records of partitions; gives the first offset that each still has.
+    /// Deletes the oldest records of partitions, and returns each partition's new log start offset.
     ///
     /// # Errors
     /// When no node answers in time; each partition has its own outcome.

@@ -1,49 +1,49 @@
-//! The closed list of causes: how grave each is, and what to do about it.
+//! The closed list of causes, each with its severity and advice.
 
 use super::super::groups::{ExpelCause, GroupEventKind};
 
-/// What can be behind a change of a group, or wrong with it.
+/// The cause of a change in a group, or of a problem with it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[cfg_attr(feature = "cli", derive(serde::Serialize), serde(rename_all = "snake_case"))]
 #[non_exhaustive]
 pub enum Cause {
-    /// The group came to be.
+    /// The group was created.
     Created,
     /// A member joined.
     Joined,
-    /// A member left for good.
+    /// A member left permanently.
     Left,
-    /// A member left to return.
+    /// A member left temporarily.
     Away,
     /// A new process took over an instance that was away.
     Returned,
-    /// Expelled: connected, but silent.
+    /// Expelled: connected, but sent no heartbeats.
     Heartbeat,
-    /// Expelled: at work on the same records for too long.
+    /// Expelled: processed the same records for too long.
     Progress,
-    /// Expelled: its connection broke and it did not come back.
+    /// Expelled: lost its connection and did not reconnect.
     Crash,
     /// Expelled by an operator.
     Operator,
-    /// Expelled: left to return, and did not.
+    /// Expelled: left temporarily and did not return.
     DidNotReturn,
     /// Expelled: another process took over its instance.
     Replaced,
     /// Expelled, for a cause that this client does not know.
     Expelled,
-    /// A member wants other topics.
+    /// A member changed its subscription.
     SubscriptionChanged,
-    /// Topics came, went, or got more partitions.
+    /// Topics were created, deleted, or given more partitions.
     TopicsChanged,
-    /// Partitions are shared out in another way.
+    /// The group changed its assignor.
     AssignorChanged,
-    /// A partition was not given up in time.
+    /// A partition was not released in time.
     DrainOverdue,
-    /// A partition was given up in time, but slowly.
+    /// A partition was released in time, but slowly.
     SlowDrain,
-    /// An operator moved offsets.
+    /// An operator reset offsets.
     OffsetsReset,
-    /// An operator put offsets back.
+    /// An operator restored earlier offsets.
     OffsetsUndone,
     /// An operator removed offsets.
     OffsetsDeleted,
@@ -53,13 +53,13 @@ pub enum Cause {
     OffsetsExpired,
     /// Another node coordinates the group.
     CoordinatorChanged,
-    /// The same instance starts and ends again and again.
+    /// The same instance restarts repeatedly.
     CrashLoop,
-    /// A member will soon be expelled for its progress.
+    /// A member is approaching its processing timeout.
     SlowProgress,
-    /// A member will soon be expelled for its silence.
+    /// A member is approaching its session timeout.
     GoingSilent,
-    /// A member has been asked for partitions and still holds them.
+    /// A member still holds partitions that are being revoked.
     Draining,
     /// Members without partitions.
     IdleMembers,
@@ -67,28 +67,28 @@ pub enum Cause {
     Unowned,
     /// The lag grows.
     FallingBehind,
-    /// Retention will remove what is unread.
+    /// Retention will remove unread records.
     LossAhead,
-    /// Retention has removed what was unread.
+    /// Retention has removed unread records.
     RecordsLost,
-    /// How far it is behind is not known.
+    /// The lag is unknown.
     LagUnknown,
 }
 
-/// How grave something is; the gravest first.
+/// The severity of a finding. The most severe sorts first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[cfg_attr(feature = "cli", derive(serde::Serialize), serde(rename_all = "snake_case"))]
 pub enum Severity {
     /// Records are lost or not read.
     Urgent,
-    /// Work is repeated or slow; somebody should look.
+    /// Processing is repeated or slow, and needs attention.
     Warning,
-    /// Good to know.
+    /// For information only.
     Note,
 }
 
 impl Cause {
-    /// In the words that JSON and text share.
+    /// Returns the name used in both JSON and text output.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
@@ -128,7 +128,8 @@ impl Cause {
         }
     }
 
-    /// What began a change; `None` for what follows from one, such as a partition that moves.
+    /// Returns the cause for an event that triggers a change, or `None` for a consequence, such as
+    /// a partition move.
     pub(super) fn of(kind: GroupEventKind) -> Option<Self> {
         Some(match kind {
             GroupEventKind::Created => Self::Created,
@@ -165,7 +166,7 @@ impl Cause {
         }
     }
 
-    /// Whether partitions may change owners because of it.
+    /// Returns whether this cause can reassign partitions.
     pub(super) fn moves_partitions(self) -> bool {
         !matches!(
             self,
@@ -182,7 +183,7 @@ impl Cause {
         )
     }
 
-    /// How grave it is.
+    /// Returns the severity.
     #[must_use]
     pub fn gravity(self) -> Severity {
         match self {
@@ -206,14 +207,14 @@ impl Cause {
         }
     }
 
-    /// What to do about it.
+    /// Returns the advice for the operator.
     #[must_use]
     pub fn advice(self) -> &'static str {
         let known = self.about_members().or_else(|| self.about_the_group());
         known.or_else(|| self.about_now()).unwrap_or("nothing to do")
     }
 
-    /// Of members that come and go.
+    /// Returns the advice for membership changes.
     fn about_members(self) -> Option<&'static str> {
         Some(match self {
             Self::Created => "nothing to do",
@@ -251,7 +252,7 @@ impl Cause {
         })
     }
 
-    /// Of what is done to the group as a whole.
+    /// Returns the advice for changes to the group as a whole.
     fn about_the_group(self) -> Option<&'static str> {
         Some(match self {
             Self::SubscriptionChanged => {
@@ -288,7 +289,7 @@ impl Cause {
         })
     }
 
-    /// Of how it is now, and of what needs nothing.
+    /// Returns the advice for the group's current state, and for a coordinator change.
     fn about_now(self) -> Option<&'static str> {
         Some(match self {
             Self::CoordinatorChanged => {

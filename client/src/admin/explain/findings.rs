@@ -1,5 +1,4 @@
-//! Lessons from a group's past: each cause once for each member, with how often it happened and
-//! what to do.
+//! Findings from a group's history: one per cause and member, with a count and advice.
 
 use std::collections::BTreeMap;
 
@@ -7,13 +6,13 @@ use super::super::groups::{GroupEvent, GroupEventKind};
 use super::words::{count, millis, partitions, rfc3339, span};
 use super::{Cause, Facts, Finding, InstanceNames, PhaseName, Round, Severity};
 
-/// A member that took longer than this to give partitions up is worth a word.
+/// A member that takes at least this long to release partitions is reported.
 const SLOW_DRAIN_MS: i64 = 5_000;
-/// So many starts of one instance within [`LOOP_SPAN_MS`] are a crash loop.
+/// This many starts of one instance within [`LOOP_SPAN_MS`] count as a crash loop.
 const LOOP_STARTS: usize = 3;
 const LOOP_SPAN_MS: i64 = 10 * 60 * 1000;
 
-/// What is to be learnt from the changes of a group.
+/// Derives findings from the changes of a group.
 pub(super) fn of_rounds(
     facts: &Facts<'_>,
     names: &InstanceNames,
@@ -26,7 +25,7 @@ pub(super) fn of_rounds(
     findings
 }
 
-/// One finding per cause and member. Of what is only good to know, one per cause.
+/// Returns one finding per cause and member. Mere notes are merged into one per cause.
 fn triggers(facts: &Facts<'_>, rounds: &[Round]) -> Vec<Finding> {
     let mut found: BTreeMap<(Cause, Option<String>), Finding> = BTreeMap::new();
     for trigger in rounds.iter().flat_map(|round| &round.triggers) {
@@ -54,7 +53,7 @@ fn triggers(facts: &Facts<'_>, rounds: &[Round]) -> Vec<Finding> {
     findings
 }
 
-/// An announcement that a member has made void since.
+/// Returns whether this is an expiry announcement that a joining member has since cancelled.
 fn is_past(cause: Cause, facts: &Facts<'_>) -> bool {
     let void = |group: &super::GroupDescription| group.expires_time_ms.is_none();
     cause == Cause::ExpiryAnnounced && facts.description.is_some_and(void)
@@ -109,9 +108,9 @@ fn slow_drains(rounds: &[Round]) -> Vec<Finding> {
     slowest.into_values().collect()
 }
 
-/// Instances that started again and again. A member without a `group.instance.id` is known by its
-/// client id and its host, and a start of it only counts where the one before had gone: several
-/// processes of one host are no loop.
+/// Finds instances that restarted repeatedly. A member without a `group.instance.id` is identified
+/// by client id and host, and its start counts only if its predecessor had left: concurrent
+/// processes on one host are not a loop.
 fn crash_loops(facts: &Facts<'_>, names: &InstanceNames) -> Vec<Finding> {
     let mut starts: BTreeMap<String, Vec<i64>> = BTreeMap::new();
     let mut present: BTreeMap<String, Vec<String>> = BTreeMap::new();
@@ -147,7 +146,8 @@ fn crash_loops(facts: &Facts<'_>, names: &InstanceNames) -> Vec<Finding> {
     starts.into_iter().filter_map(finding).collect()
 }
 
-/// The most starts within the span of a loop, and from when to when; the latest of equals.
+/// Returns the count and time range of the starts in the busiest window, if they amount to a loop.
+/// The latest window wins a tie.
 fn busiest(starts: &[i64]) -> Option<(usize, (i64, i64))> {
     let window = |(index, first): (usize, &i64)| {
         let within: Vec<i64> =
@@ -158,7 +158,7 @@ fn busiest(starts: &[i64]) -> Option<(usize, (i64, i64))> {
     most.filter(|(times, _)| *times >= LOOP_STARTS)
 }
 
-/// Where a member without an instance starts: its client id and its host, without the port.
+/// Identifies a member without an instance id by its client id and host, ignoring the port.
 fn origin(event: &GroupEvent) -> Option<String> {
     let (client, address) = (event.actor.client_id.as_ref()?, event.actor.address.as_ref()?);
     let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);

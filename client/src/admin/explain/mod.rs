@@ -1,11 +1,11 @@
 //! Explains what happened to a group, from its events, its members and its lag, and gives advice.
 //! Pure: the same facts always give the same words. Never calls a node and never reads a clock.
 //!
-//! - `cause` names what can be behind a change, how grave it is and what to do about it
-//! - `rounds` cuts the events into changes of the group: what began one, what moved, who held it up
-//! - `sentence` says one event in words
-//! - `findings` draws the conclusions: from the rounds here, from members and lag in `present`
-//! - `text` writes it down, with the `words` for spans, times and lists
+//! - `cause` lists the causes of a change, with severity and advice
+//! - `rounds` groups the events into changes: trigger, moved partitions, slowest member
+//! - `sentence` describes one event
+//! - `findings` draws conclusions from the rounds, `present` from members and lag
+//! - `text` renders the result, using `words` for durations, times and lists
 
 mod cause;
 mod findings;
@@ -23,66 +23,66 @@ use std::collections::BTreeMap;
 use super::groups::{GroupDescription, GroupEvent, GroupLag};
 pub use cause::{Cause, Severity};
 
-/// What is known of a group.
+/// The input of an explanation.
 #[derive(Debug, Clone, Copy)]
 pub struct Facts<'a> {
     /// The group's name.
     pub group: &'a str,
-    /// What happened, oldest first.
+    /// The group's events, oldest first.
     pub events: &'a [GroupEvent],
-    /// How it is now, where known.
+    /// The group's current state, if known.
     pub description: Option<&'a GroupDescription>,
-    /// How far it is behind, where known.
+    /// The group's lag, if known.
     pub lag: Option<&'a GroupLag>,
 }
 
-/// Why a group did what it did.
+/// An account of a group's changes, with causes and advice.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[cfg_attr(feature = "cli", derive(serde::Serialize))]
 pub struct Explanation {
     /// The group's name.
     pub group: String,
-    /// How it is now, in a sentence.
+    /// The current state, in one sentence.
     pub summary: String,
     /// Each change of the group, oldest first.
     pub rounds: Vec<Round>,
-    /// What to know and what to do, gravest first.
+    /// Findings with advice, most severe first.
     pub findings: Vec<Finding>,
 }
 
-/// One change of a group, from what began it to the last partition that moved.
+/// One change of a group, from its trigger to the last partition move.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[cfg_attr(feature = "cli", derive(serde::Serialize))]
 pub struct Round {
-    /// When it began, Unix ms.
+    /// The start time, Unix ms.
     pub time_ms: i64,
-    /// The last generation that it brought.
+    /// The last generation that this change created.
     pub generation: i32,
-    /// What began it; empty where that happened before the first event that is known.
+    /// The triggers; empty if they precede the oldest known event.
     pub triggers: Vec<Trigger>,
     /// Partitions that got an owner.
     pub moved: Vec<Moved>,
-    /// Partitions that their owner has not given up yet.
+    /// Partitions that their owner has not released yet.
     pub pending: Vec<Pending>,
-    /// What took time, in order.
+    /// The timed phases, in order.
     pub phases: Vec<Phase>,
-    /// From its beginning to the last partition that moved; absent where none has.
+    /// The time from the start to the last partition move; absent if none has moved.
     pub took_ms: Option<i64>,
-    /// The member that took longest to give its partitions up.
+    /// The member that took longest to release its partitions.
     pub held_up_by: Option<String>,
 }
 
-/// What began a change.
+/// An event that started a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[cfg_attr(feature = "cli", derive(serde::Serialize))]
 pub struct Trigger {
-    /// Why.
+    /// The cause.
     pub cause: Cause,
-    /// When, Unix ms.
+    /// The time of the event, Unix ms.
     pub time_ms: i64,
-    /// Whom it concerns: the instance, or else the member id.
+    /// The affected member: its instance id, or else its member id.
     pub member: Option<String>,
-    /// The same in words.
+    /// A description for people.
     pub text: String,
 }
 
@@ -92,23 +92,23 @@ pub struct Trigger {
 pub struct Moved {
     /// `topic/partition`.
     pub partition: String,
-    /// Who had it; absent: nobody.
+    /// The previous owner, if any.
     pub owner_before: Option<String>,
-    /// Who has it now; absent: nobody.
+    /// The new owner, if any.
     pub owner: Option<String>,
-    /// From asking it back to the new owner; absent where nobody had to be asked.
+    /// The time from revocation to reassignment; absent if no revocation was needed.
     pub took_ms: Option<i64>,
 }
 
-/// A partition that was asked back and has not been given up.
+/// A partition that is being revoked and has not been released.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[cfg_attr(feature = "cli", derive(serde::Serialize))]
 pub struct Pending {
     /// `topic/partition`.
     pub partition: String,
-    /// Who has it.
+    /// The current owner.
     pub owner: Option<String>,
-    /// When it was asked back, Unix ms.
+    /// The time of the revocation, Unix ms.
     pub since_ms: i64,
 }
 
@@ -116,13 +116,13 @@ pub struct Pending {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[cfg_attr(feature = "cli", derive(serde::Serialize))]
 pub struct Phase {
-    /// Which part.
+    /// The kind of phase.
     pub name: PhaseName,
-    /// Whose.
+    /// The member that the group waited for.
     pub member: Option<String>,
-    /// How long.
+    /// The duration.
     pub took_ms: i64,
-    /// It took longer than it was allowed, and was ended.
+    /// Whether the phase was cut off by its timeout.
     pub overdue: bool,
 }
 
@@ -130,34 +130,34 @@ pub struct Phase {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[cfg_attr(feature = "cli", derive(serde::Serialize), serde(rename_all = "snake_case"))]
 pub enum PhaseName {
-    /// Until the group knew: a silence, an absence, work without an end.
+    /// The time to detect a silent, absent or stuck member.
     Noticing,
-    /// From asking partitions back until their new owner had them.
+    /// The time from revoking partitions until their new owner had them.
     HandingOver,
 }
 
-/// Something to know, and what to do about it.
+/// An observation about a group, with advice.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[cfg_attr(feature = "cli", derive(serde::Serialize))]
 pub struct Finding {
-    /// How grave it is.
+    /// The severity.
     pub gravity: Severity,
-    /// Why.
+    /// The cause.
     pub cause: Cause,
-    /// Whom it concerns: the instance, or else the member id.
+    /// The affected member: its instance id, or else its member id.
     pub member: Option<String>,
-    /// How often.
+    /// The number of occurrences.
     pub count: usize,
-    /// The last time, Unix ms; absent where it is so now.
+    /// The last occurrence, Unix ms; absent for a finding about the current state.
     pub last_time_ms: Option<i64>,
-    /// What was seen.
+    /// The observation.
     pub text: String,
-    /// What to do.
+    /// The recommended action.
     pub advice: String,
 }
 
 impl Finding {
-    /// A finding without a time of its own.
+    /// Creates a finding without a timestamp.
     fn new(cause: Cause, member: Option<String>, text: String) -> Self {
         Self {
             gravity: cause.gravity(),
@@ -172,7 +172,7 @@ impl Finding {
 }
 
 impl Explanation {
-    /// Finds out why. The same facts always give the same explanation.
+    /// Builds the explanation. The same facts always give the same explanation.
     #[must_use]
     pub fn of(facts: Facts<'_>) -> Self {
         let names = InstanceNames::of(&facts);
@@ -180,7 +180,7 @@ impl Explanation {
         let mut findings = findings::of_rounds(&facts, &names, &rounds);
         findings.extend(present::of_members(&facts));
         findings.extend(present::of_lag(&facts));
-        // Stable: of equal gravity, what was found first stays first.
+        // The sort is stable: findings of equal severity keep their order.
         findings.sort_by_key(|finding| finding.gravity);
         let summary = present::summary(&facts, &rounds);
         Self { group: facts.group.to_owned(), summary, rounds, findings }
@@ -210,7 +210,7 @@ impl InstanceNames {
         member_id.map(|id| self.name(id))
     }
 
-    /// Of the member that an event concerns.
+    /// Returns the name of the member that an event concerns.
     fn concerned(&self, event: &GroupEvent) -> Option<String> {
         event.instance_id.clone().or_else(|| self.maybe(event.member_id.as_ref()))
     }

@@ -1,5 +1,4 @@
-//! Warnings about a group's present: members that will be in trouble soon, partitions without an
-//! owner, lag.
+//! Warnings about a group's current state: members close to a timeout, unowned partitions, lag.
 
 use std::time::Duration;
 
@@ -8,14 +7,13 @@ use super::words::{count, duration, partitions, rfc3339};
 use super::{Cause, Facts, Finding, Round, Severity};
 use crate::record::TopicPartition;
 
-/// Loss that is nearer than this is urgent; further than [`LOSS_WARNING`] it is not worth a word.
+/// A loss expected within this time is urgent. A loss beyond [`LOSS_WARNING`] is not reported.
 const LOSS_URGENT: Duration = Duration::from_secs(3600);
 const LOSS_WARNING: Duration = Duration::from_secs(24 * 3600);
-/// A lag that grows is worth a word when it is older than this: shorter ones come and go with each
-/// batch.
+/// A growing lag is reported only from this age on: shorter lags fluctuate with each batch.
 const BEHIND: Duration = Duration::from_secs(10);
 
-/// How the group is, in a sentence.
+/// Summarizes the group's state in one sentence.
 pub(super) fn summary(facts: &Facts<'_>, rounds: &[Round]) -> String {
     let group = facts.group;
     let Some(now) = facts.description else {
@@ -46,7 +44,7 @@ pub(super) fn summary(facts: &Facts<'_>, rounds: &[Round]) -> String {
     }
 }
 
-/// What members tell.
+/// Derives findings from the current members.
 pub(super) fn of_members(facts: &Facts<'_>) -> Vec<Finding> {
     let Some(now) = facts.description else { return Vec::new() };
     let mut findings = Vec::new();
@@ -67,7 +65,7 @@ fn name(member: &GroupMember) -> String {
     member.instance_id.clone().unwrap_or_else(|| member.member_id.clone())
 }
 
-/// More than half of what it may.
+/// Returns `spent` if it exceeds half of `allowed`.
 fn nearly(spent: Option<Duration>, allowed: Duration) -> Option<Duration> {
     spent.filter(|spent| allowed > Duration::ZERO && *spent * 2 > allowed)
 }
@@ -118,7 +116,7 @@ fn idle(now: &GroupDescription) -> Option<Finding> {
     Some(Finding::new(Cause::IdleMembers, None, text))
 }
 
-/// What the lag tells.
+/// Derives findings from the lag.
 pub(super) fn of_lag(facts: &Facts<'_>) -> Vec<Finding> {
     let Some(lag) = facts.lag else { return Vec::new() };
     let mut findings = Vec::new();

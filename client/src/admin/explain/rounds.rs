@@ -1,8 +1,8 @@
-//! Cuts a group's events into changes: what began each, which partitions moved, how long that took
-//! and who held it up. Draws no conclusions.
+//! Splits a group's events into changes, each with its trigger, moved partitions, duration and
+//! slowest member. Draws no conclusions.
 //!
-//! A partition that is handed over belongs to the change that asked for it back, however many
-//! others began meanwhile.
+//! A hand-off belongs to the change that revoked the partition, even if other changes have started
+//! since.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use super::words::millis;
 use super::{Cause, Facts, InstanceNames, Moved, Pending, Phase, PhaseName, Round, Trigger};
 use crate::record::TopicPartition;
 
-/// The changes of a group, oldest first.
+/// Returns the changes of a group, oldest first.
 pub(super) fn rounds(facts: &Facts<'_>, names: &InstanceNames) -> Vec<Round> {
     let mut story = RoundBuilder { names, rounds: Vec::new(), mover: None, asked: BTreeMap::new() };
     for event in facts.events {
@@ -24,7 +24,7 @@ pub(super) fn rounds(facts: &Facts<'_>, names: &InstanceNames) -> Vec<Round> {
     story.end(facts.description)
 }
 
-/// A partition that was asked back.
+/// A partition that is being revoked.
 #[derive(Debug)]
 struct RevokedPartition {
     round: usize,
@@ -37,7 +37,7 @@ struct RevokedPartition {
 struct RoundBuilder<'a> {
     names: &'a InstanceNames,
     rounds: Vec<Round>,
-    /// The last change by which partitions may move.
+    /// The latest change that can move partitions.
     mover: Option<usize>,
     asked: BTreeMap<TopicPartition, RevokedPartition>,
 }
@@ -66,7 +66,7 @@ impl RoundBuilder<'_> {
         round.triggers.push(trigger);
     }
 
-    /// What came in the same generation, with nothing moved in between, is one change.
+    /// Triggers in the same generation, with no move between them, form one change.
     fn belongs_to(&self, last: usize, event: &GroupEvent) -> bool {
         let round = &self.rounds[last];
         let is_last = last + 1 == self.rounds.len();
@@ -83,7 +83,7 @@ impl RoundBuilder<'_> {
     fn follow(&mut self, event: &GroupEvent) {
         let latest = match self.mover {
             Some(at) => at,
-            // It began before the first event that is known.
+            // The change started before the oldest known event.
             None => self.new_round(event),
         };
         self.mover = Some(latest);
@@ -133,8 +133,8 @@ impl RoundBuilder<'_> {
     }
 
     fn end(mut self, description: Option<&GroupDescription>) -> Vec<Round> {
-        // A revoke that was called off has no event: what the group itself does not wait for is not
-        // pending.
+        // A cancelled revocation leaves no event, so a partition is pending only if the group still
+        // waits for it.
         let waits = |at: &TopicPartition| match description {
             Some(group) if group.state == GroupState::Moving => {
                 let revoking = group.members.iter().flat_map(|member| &member.revoking);
@@ -155,7 +155,7 @@ impl RoundBuilder<'_> {
     }
 }
 
-/// A member hands all over that it was asked for; the slowest of its partitions counts.
+/// Records a hand-off. Each member gets one phase, as long as its slowest partition took.
 fn handed_over(round: &mut Round, member: Option<String>, took_ms: i64, overdue: bool) {
     let same = |phase: &&mut Phase| phase.name == PhaseName::HandingOver && phase.member == member;
     match round.phases.iter_mut().find(same) {
@@ -170,7 +170,7 @@ fn handed_over(round: &mut Round, member: Option<String>, took_ms: i64, overdue:
     }
 }
 
-/// Who still holds a partition that is waited for; else who took longest.
+/// Returns the owner of the oldest pending partition, or else the member that took longest.
 fn slowest(round: &Round) -> Option<String> {
     let pending = round.pending.iter().min_by_key(|pending| pending.since_ms);
     if let Some(pending) = pending {

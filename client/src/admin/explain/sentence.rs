@@ -4,7 +4,7 @@ use super::super::groups::{Actor, GroupEvent};
 use super::words::{duration, partitions};
 use super::{Cause, InstanceNames};
 
-/// What happened, in words.
+/// Describes an event in one sentence.
 pub(super) fn sentence(cause: Cause, event: &GroupEvent, names: &InstanceNames) -> String {
     let who = names.concerned(event).unwrap_or_else(|| "a member".to_owned());
     let took = event.took.map(duration);
@@ -66,7 +66,7 @@ fn offsets(done: &str, event: &GroupEvent) -> String {
     format!("{which} were {done}{}", by(&event.actor, "by"))
 }
 
-/// Who a node says it was.
+/// Describes the caller, as the node recorded it.
 fn by(actor: &Actor, word: &str) -> String {
     match (&actor.client_id, &actor.address) {
         (Some(client), Some(address)) => format!(" {word} {client} from {address}"),

@@ -1,5 +1,5 @@
-//! Each cause as a cluster would tell it, and the whole story that is made of it, word for word
-//! (`golden.txt`).
+//! Builds the events that a cluster would report for each cause, and compares the explanation with
+//! `golden.txt`.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -19,7 +19,7 @@ fn locations(numbers: &[i32]) -> Vec<TopicPartition> {
     numbers.iter().map(|number| TopicPartition::new("orders", *number)).collect()
 }
 
-/// Events as they come, a tenth of a second apart unless said otherwise.
+/// A sequence of events, 100 ms apart by default.
 #[derive(Default)]
 struct Timeline {
     events: Vec<GroupEvent>,
@@ -172,7 +172,7 @@ fn two() -> Timeline {
     log
 }
 
-/// What follows when `b` is gone.
+/// Appends the reassignment that follows the departure of `b`.
 fn and_a_gets_all(mut log: Timeline) -> Timeline {
     log.assign("b", "a", &[2, 3]);
     log
@@ -184,7 +184,7 @@ fn expelled(cause: ExpelCause, took_ms: u64) -> Timeline {
     and_a_gets_all(log)
 }
 
-/// One story for each cause that events tell of.
+/// Returns one timeline for each cause that membership events reveal.
 fn told_by_events() -> Vec<(Cause, Timeline)> {
     let mut left = two();
     left.add(Kind::Left, "b");
@@ -235,7 +235,7 @@ fn told_by_events() -> Vec<(Cause, Timeline)> {
     ]
 }
 
-/// And for each that somebody outside of the group brings about.
+/// Returns one timeline for each cause that originates outside the group.
 fn told_from_outside() -> Vec<(Cause, Timeline)> {
     let with_detail = |kind, detail: &str| {
         let mut log = two();
@@ -285,7 +285,7 @@ fn the_injected_cause_is_the_gravest_finding() {
     for (cause, log) in told_by_events() {
         let explanation = log.explained();
         let first = &explanation.findings[0];
-        // A planned change is no graver than the joins before it.
+        // A planned change is no more severe than the joins before it.
         let planned =
             matches!(cause, Cause::Left | Cause::Returned | Cause::Operator | Cause::Replaced);
         assert!(planned || first.cause == cause, "{cause:?}: {explanation}");

@@ -1,4 +1,4 @@
-//! An explanation as text for people: how the group is, what happened, what to do.
+//! Renders an explanation as text: current state, history and advice.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -66,7 +66,7 @@ impl fmt::Display for Round {
     }
 }
 
-/// One line for all that went from the same owner to the same owner.
+/// Returns one line per pair of old and new owner.
 fn moves(round: &Round) -> Vec<String> {
     let mut ways: BTreeMap<(Option<&str>, Option<&str>), Vec<&str>> = BTreeMap::new();
     for moved in &round.moved {

@@ -1,11 +1,11 @@
-//! Spans of time, points in time and lists of partitions as people read them.
+//! Formats durations, timestamps and lists of partitions for people.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
 use crate::record::TopicPartition;
 
-/// A span of time with its two greatest units: `850 ms`, `12.3 s`, `4 min 10 s`, `2 d 5 h`.
+/// Formats a duration in its two largest units: `850 ms`, `12.3 s`, `4 min 10 s`, `2 d 5 h`.
 pub(crate) fn span(ms: i64) -> String {
     let ms = ms.max(0);
     let (seconds, minutes, hours) = (ms / 1000, ms / 60_000, ms / 3_600_000);
@@ -32,10 +32,10 @@ pub(crate) fn millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// Unix ms as RFC 3339, or as the number where it is no time after 1970.
+/// Formats Unix ms as RFC 3339, or as a plain number if it is before 1970.
 pub(crate) fn rfc3339(unix_ms: i64) -> String {
     match u64::try_from(unix_ms) {
-        // Beyond the year 9999 there is no RFC 3339.
+        // RFC 3339 ends with the year 9999.
         Ok(ms) if ms < 253_402_300_800_000 => {
             humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms)).to_string()
         }
@@ -49,7 +49,7 @@ pub(crate) fn count(number: impl Into<i128>, noun: &str) -> String {
     if number == 1 { format!("1 {noun}") } else { format!("{number} {noun}s") }
 }
 
-/// Partitions of the same topic together: `orders/0,1,2 and trades/4`. Of many only how many.
+/// Lists partitions by topic: `orders/0,1,2 and trades/4`. A long list becomes a count.
 pub(crate) fn partitions(all: &[TopicPartition]) -> String {
     const TOLD: usize = 8;
     let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();

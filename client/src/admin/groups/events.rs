@@ -1,4 +1,4 @@
-//! Reads a group's events: who came and went, what moved, and who decided it.
+//! Reads a group's events: membership changes, partition moves, and their originators.
 
 use std::time::Duration;
 
@@ -10,14 +10,14 @@ use crate::admin::Admin;
 use crate::error::Result;
 use crate::record::TopicPartition;
 
-/// Who did something: what a node knows of the caller.
+/// The originator of an action, as the node saw it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Actor {
-    /// `None`: an operator, or the cluster itself.
+    /// The member id; `None` for an operator or the cluster itself.
     pub member_id: Option<String>,
-    /// What it calls itself; `None`: the cluster itself.
+    /// The client id; `None` for the cluster itself.
     pub client_id: Option<String>,
-    /// Where it comes from.
+    /// The caller's network address.
     pub address: Option<String>,
 }
 
@@ -28,37 +28,37 @@ impl From<wire::Actor> for Actor {
     }
 }
 
-/// What happened.
+/// The kind of a group event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum GroupEventKind {
-    /// The group came to be.
+    /// The group was created.
     Created,
     /// A member joined.
     Joined,
-    /// A member left for good.
+    /// A member left permanently.
     Left,
-    /// A member left to return.
+    /// A member left temporarily.
     Away,
     /// A new process took over an instance that was away.
     Returned,
     /// A member was expelled.
     Expelled(ExpelCause),
-    /// A member wants other topics than before.
+    /// A member changed its subscription.
     SubscriptionChanged,
-    /// Topics came, went, or got more partitions.
+    /// Topics were created, deleted, or given more partitions.
     TopicsChanged,
-    /// Partitions are shared out in another way.
+    /// The group changed its assignor.
     AssignorChanged,
-    /// A partition was asked back from its owner.
+    /// An owner was asked to release a partition.
     RevokeAsked,
-    /// A partition changed hands; no member: nobody reads it now.
+    /// A partition changed owner. If the event names no member, the partition is now unowned.
     Assigned,
-    /// The owner did not give a partition up in time: it was fenced.
+    /// The owner did not release a partition in time and was fenced.
     DrainOverdue,
-    /// An operator moved offsets.
+    /// An operator reset offsets.
     OffsetsReset,
-    /// An operator put offsets back.
+    /// An operator restored earlier offsets.
     OffsetsUndone,
     /// An operator removed offsets.
     OffsetsDeleted,
@@ -76,15 +76,15 @@ pub enum GroupEventKind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ExpelCause {
-    /// Connected, yet no sign of life for the session timeout.
+    /// The member was connected, but sent no heartbeat within the session timeout.
     Heartbeat,
-    /// At work on the same records for longer than the processing timeout.
+    /// The member processed the same records for longer than the processing timeout.
     Progress,
-    /// Its connection broke and it did not come back within the session timeout.
+    /// The member lost its connection and did not reconnect within the session timeout.
     Crash,
-    /// An operator decided it.
+    /// An operator expelled the member.
     Operator,
-    /// Left to return, and did not.
+    /// The member left temporarily and did not return.
     DidNotReturn,
     /// Another process took over its instance.
     Replaced,
@@ -95,32 +95,32 @@ pub enum ExpelCause {
 /// Something that happened to a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupEvent {
-    /// Its place in the list.
+    /// The position in the group's list of events.
     pub sequence: i64,
-    /// When, Unix ms.
+    /// The time of the event, Unix ms.
     pub time_ms: i64,
-    /// The group's generation from then on.
+    /// The group's generation after the event.
     pub generation: i32,
-    /// What.
+    /// The kind of event.
     pub kind: GroupEventKind,
-    /// Who did it.
+    /// The originator.
     pub actor: Actor,
-    /// Whom it concerns; `None`: nobody.
+    /// The affected member, if any.
     pub member_id: Option<String>,
     /// The instance of that member, if it has one.
     pub instance_id: Option<String>,
-    /// Who owned the partitions before; `None`: nobody.
+    /// The previous owner of the partitions, if any.
     pub from_member: Option<String>,
-    /// Which partitions.
+    /// The affected partitions.
     pub partitions: Vec<TopicPartition>,
-    /// How long it took, where it took time: a hand-off, an absence, a silence.
+    /// The duration of the hand-off, absence or silence, if the event has one.
     pub took: Option<Duration>,
-    /// Words for people.
+    /// Details for people.
     pub detail: String,
 }
 
 impl Admin {
-    /// What happened to a group, oldest first; with a time, from then on.
+    /// Returns a group's events, oldest first, starting at `since_ms` if given.
     ///
     /// # Errors
     /// When the group does not exist or no node answers in time.

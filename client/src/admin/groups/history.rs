@@ -9,28 +9,28 @@ use crate::error::Result;
 use crate::record::TopicPartition;
 use crate::rpc::partition_ref;
 
-/// What moved an offset.
+/// The operation that changed an offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OffsetChangeKind {
     /// A commit of a member, or from outside of the group.
     Commit,
-    /// A commit with a partition that was given up.
+    /// The final commit of a released partition.
     Handoff,
-    /// An operator moved it.
+    /// An operator reset the offset.
     Reset,
-    /// An operator put it back.
+    /// An operator restored an earlier offset.
     Undo,
-    /// An operator removed it.
+    /// An operator deleted the offset.
     Delete,
-    /// Retention removed it.
+    /// The offset expired.
     Expiry,
     /// A kind that this client does not know.
     Unknown,
 }
 
 impl OffsetChangeKind {
-    /// In a word.
+    /// Returns the name in lower case.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
@@ -57,48 +57,48 @@ impl OffsetChangeKind {
     }
 }
 
-/// One fact of the ledger.
+/// One ledger entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OffsetChange {
-    /// Its place in the ledger.
+    /// The position in the ledger.
     pub sequence: i64,
-    /// When, Unix ms.
+    /// The time of the change, Unix ms.
     pub time_ms: i64,
-    /// Of which partition.
+    /// The partition.
     pub at: TopicPartition,
-    /// `None`: nothing was committed.
+    /// The previous offset; `None` if none was committed.
     pub before: Option<i64>,
-    /// `None`: nothing is committed any more.
+    /// The new offset; `None` if the offset was removed.
     pub after: Option<i64>,
-    /// What moved it.
+    /// The operation that changed the offset.
     pub kind: OffsetChangeKind,
-    /// How it was committed: `SYNC`, `ASYNC`, `AUTO`, `REVOKE` or `ADMIN`; `None` where it was no
-    /// commit.
+    /// The kind of commit: `SYNC`, `ASYNC`, `AUTO`, `REVOKE` or `ADMIN`; `None` for other
+    /// operations.
     pub cause: Option<&'static str>,
-    /// Who did it.
+    /// The originator.
     pub actor: Actor,
-    /// The group's generation then.
+    /// The group's generation at that time.
     pub generation: i32,
-    /// Why, as whoever did it said.
+    /// The reason that the originator gave.
     pub note: String,
-    /// Commits that this fact stands for: above 1 where older ones of one member were folded.
+    /// The number of commits in this entry: above 1 if older commits of one member were merged.
     pub count: i32,
-    /// Of the first of them, Unix ms.
+    /// The time of the first of those commits, Unix ms.
     pub first_time_ms: i64,
 }
 
-/// What the ledger knows.
+/// The contents of a group's ledger.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct OffsetHistory {
-    /// Oldest first.
+    /// The entries, oldest first.
     pub changes: Vec<OffsetChange>,
-    /// Facts before this time may have been folded or dropped, Unix ms.
+    /// Entries before this time may have been merged or dropped, Unix ms.
     pub exact_since_ms: i64,
 }
 
 impl Admin {
-    /// What moved the offsets of a group, oldest first. No partition named means all; no time, from
-    /// the beginning.
+    /// Returns the changes to a group's offsets, oldest first, starting at `since_ms` if given. An
+    /// empty `partitions` means all.
     ///
     /// # Errors
     /// When the group does not exist or no node answers in time.
@@ -127,7 +127,7 @@ impl Admin {
             for change in page.changes {
                 history.changes.push(read(change)?);
             }
-            // Folding goes on while pages are read: what the latest page is sure of holds for all.
+            // Entries may be merged between pages, so the latest bound applies to all pages.
             history.exact_since_ms = history.exact_since_ms.max(page.exact_since_ms);
             page_token = page.next_page_token;
             if page_token.is_empty() {

@@ -1,5 +1,5 @@
-//! Asks how far groups are behind, in records and in time. Measuring it is the coordinator's; here
-//! nothing is computed but sums, and what is not known stays unknown.
+//! Queries the lag of groups, in records and in time. The coordinator measures it; this module only
+//! computes sums, and unknown values stay unknown.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,32 +14,32 @@ use crate::error::{Error, Result};
 use crate::record::TopicPartition;
 use crate::server_error::check;
 
-/// How far a group is behind.
+/// The lag of a group.
 #[derive(Debug, Clone)]
 pub struct GroupLag {
-    /// Its name.
+    /// The group's name.
     pub group: String,
-    /// What state it is in.
+    /// The group's state.
     pub state: GroupState,
-    /// Each partition.
+    /// The lag of each partition.
     pub partitions: Vec<PartitionLag>,
-    /// Records behind, over the partitions that are known.
+    /// The total lag in records, over the partitions whose lag is known.
     pub records: i64,
-    /// The furthest behind of the partitions that are known.
+    /// The largest time lag among those partitions.
     pub behind: Duration,
-    /// When the leaders of its partitions were asked, Unix ms.
+    /// The time at which the partition leaders were queried, Unix ms.
     pub measured_time_ms: i64,
 }
 
 impl GroupLag {
-    /// Partitions whose lag is not known: their leader did not answer.
+    /// Counts the partitions whose lag is unknown because their leader did not respond.
     #[must_use]
     pub fn unknown(&self) -> usize {
         self.partitions.iter().filter(|partition| partition.records.is_none()).count()
     }
 
-    /// Records a second by which the lag shrinks, over the partitions where that is known;
-    /// negative: it grows.
+    /// Returns the rate at which the lag shrinks, in records per second, summed over the partitions
+    /// with a known rate. Negative if the lag grows.
     #[must_use]
     pub fn catching_up_per_second(&self) -> Option<f64> {
         let known: Vec<f64> =
@@ -47,26 +47,26 @@ impl GroupLag {
         if known.is_empty() { None } else { Some(known.iter().sum()) }
     }
 
-    /// Until retention first removes an unread record; zero: it has removed some. `None`: it will
-    /// not, or not known.
+    /// Returns the time until retention removes an unread record: zero if it already has, `None` if
+    /// it will not or the time is unknown.
     #[must_use]
     pub fn loss_in(&self) -> Option<Duration> {
         self.partitions.iter().filter_map(|partition| partition.loss_in).min()
     }
 
-    /// Unread records that retention has removed.
+    /// Counts the unread records that retention has removed.
     #[must_use]
     pub fn lost_records(&self) -> i64 {
         self.partitions.iter().map(|partition| partition.lost_records).sum()
     }
 }
 
-/// How far a group is behind in one partition.
+/// The lag of a group in one partition.
 #[derive(Debug, Clone)]
 pub struct PartitionLag {
-    /// Which partition.
+    /// The partition.
     pub at: TopicPartition,
-    /// `None`: never committed.
+    /// The committed offset, if any.
     pub committed: Option<i64>,
     /// The first offset of the log; `None`: its leader did not answer.
     pub log_start: Option<i64>,
@@ -74,28 +74,29 @@ pub struct PartitionLag {
     pub high_watermark: Option<i64>,
     /// Records not yet committed as read; `None`: the leader did not answer.
     pub records: Option<i64>,
-    /// Age of the oldest of them; zero where there is none, whatever producers do. `None`: not
-    /// known.
+    /// The age of the oldest unread record; zero if there is none, regardless of producer activity;
+    /// `None` if unknown.
     pub behind: Option<Duration>,
-    /// Records a second by which the lag shrinks; negative: it grows. `None`: not known yet.
+    /// The rate at which the lag shrinks, in records per second; negative if it grows; `None` if
+    /// not yet known.
     pub catching_up_per_second: Option<f64>,
-    /// Until retention removes the oldest unread record; zero: it has removed some. `None`: it will
-    /// not, or not known.
+    /// The time until retention removes the oldest unread record: zero if it has already removed
+    /// some, `None` if it will not or the time is unknown.
     pub loss_in: Option<Duration>,
     /// Unread records that retention has removed.
     pub lost_records: i64,
-    /// The owner; `None`: nobody.
+    /// The owner, if any.
     pub member_id: Option<String>,
-    /// What the owner calls itself.
+    /// The owner's client id.
     pub client_id: Option<String>,
-    /// Retention waits for this group here.
+    /// Whether this group holds back retention in the partition.
     pub held: bool,
-    /// Why it is not known.
+    /// The reason why the lag is unknown.
     pub error: Option<Error>,
 }
 
 impl Admin {
-    /// How far these groups are behind, in the order asked.
+    /// Returns the lag of these groups, in request order.
     ///
     /// # Errors
     /// When no node answers in time; each group has its own outcome.
@@ -105,7 +106,7 @@ impl Admin {
     ) -> Result<Vec<Result<GroupLag>>> {
         let groups: Vec<String> = groups.into_iter().map(Into::into).collect();
         if groups.is_empty() {
-            // No name means every group to a node: the caller has named none.
+            // A node would take an empty list to mean all groups.
             return Ok(Vec::new());
         }
         self.each("reading the lag of groups", groups, |link, timeout, groups| async move {
@@ -125,7 +126,7 @@ impl Admin {
         .await
     }
 
-    /// How far every group is behind, by name.
+    /// Returns the lag of every group, sorted by name.
     ///
     /// # Errors
     /// When no node answers in time; each group has its own outcome.
@@ -175,8 +176,8 @@ fn read(lag: wire::GroupLag) -> Result<GroupLag> {
 }
 
 fn read_partition(lag: wire::PartitionLag) -> Result<PartitionLag> {
-    // Start and end come from the leader, as the records do: without its answer they are zero on
-    // the wire, not in truth.
+    // Log start and high watermark come from the leader, like the record count. Without its
+    // response, the zeros on the wire are only defaults.
     let answered = lag.records.is_some();
     Ok(PartitionLag {
         at: at(lag.topic.as_ref(), lag.partition)?,

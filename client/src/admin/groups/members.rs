@@ -1,5 +1,4 @@
-//! Lists, describes and deletes groups, and expels members. Who may stay is the coordinator's
-//! decision.
+//! Lists, describes and deletes groups, and expels members. The coordinator decides membership.
 
 use waymark_proto::v1 as wire;
 
@@ -9,23 +8,23 @@ use crate::admin::{Admin, only};
 use crate::error::Result;
 use crate::server_error::check;
 
-/// Which members to expel.
+/// The members to expel.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MembersToRemove {
-    /// By member id.
+    /// Members selected by member id.
     pub member_ids: Vec<String>,
-    /// By instance id.
+    /// Members selected by instance id.
     pub instance_ids: Vec<String>,
-    /// Every one.
+    /// Whether to expel all members.
     pub all: bool,
-    /// Why; kept in the group's events.
+    /// The reason, recorded in the group's events.
     pub note: String,
 }
 
-/// What became of one member.
+/// The result of expelling one member.
 #[derive(Debug, Clone)]
 pub struct MemberRemoval {
-    /// Its member id; `None` where it was named by its instance and is not there.
+    /// The member id; `None` if the requested instance id was not found.
     pub member_id: Option<String>,
     /// Its instance id, if it has one.
     pub instance_id: Option<String>,
@@ -34,11 +33,11 @@ pub struct MemberRemoval {
 }
 
 impl Admin {
-    /// All groups that the filter lets through, by name.
+    /// Lists the groups that match the filter, sorted by name.
     ///
     /// # Errors
-    /// When the pattern is not legal or no node answers in time. Nodes that did not answer are no
-    /// error: the answer names them.
+    /// When the pattern is invalid or no node answers in time. Individual unresponsive nodes are
+    /// not an error: the result lists them.
     pub async fn list_groups(&self, filter: &GroupFilter) -> Result<GroupListings> {
         let mut all = GroupListings::default();
         let mut token = String::new();
@@ -61,7 +60,7 @@ impl Admin {
         }
     }
 
-    /// One group in detail.
+    /// Describes one group.
     ///
     /// # Errors
     /// When it does not exist or no node answers in time.
@@ -69,7 +68,7 @@ impl Admin {
         only(self.describe_groups([group]).await?)
     }
 
-    /// Groups in detail.
+    /// Describes groups.
     ///
     /// # Errors
     /// When no node answers in time; each group has its own outcome.
@@ -106,8 +105,8 @@ impl Admin {
         .await
     }
 
-    /// Expels members of a group; their partitions go to others. A process that still runs joins
-    /// anew: stop it first.
+    /// Expels members from a group and reassigns their partitions. A running process rejoins, so
+    /// stop it first.
     ///
     /// # Errors
     /// When the group does not exist or no node answers in time; each member has its own outcome.
@@ -123,8 +122,8 @@ impl Admin {
             all: members.all,
             note: members.note,
         };
-        // Every member once, even if the answer is lost: one that is gone already is told as not a
-        // member.
+        // A retry after a lost response expels no member twice: a member that is already gone is
+        // reported as not a member.
         let answer = self
             .call("expelling members", |link, timeout| async move {
                 let call = link.call(request.clone(), timeout);

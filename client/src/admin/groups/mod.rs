@@ -1,11 +1,9 @@
-//! Consumer groups as an operator sees them: who is in them, where they read, how far they are
-//! behind, and what was done to them. Any node answers. Never joins a group: that is the
-//! consumer's.
+//! Administration of consumer groups: members, offsets, lag and history. Any node serves these
+//! calls. Never joins a group: only the consumer does.
 //!
-//! - `members` lists, describes, deletes groups and expels members; `model` is what it speaks of
-//! - `moves` moves committed offsets, by place or back in time
-//! - `history` reads the ledger of offsets, `events` what happened to the group, `lag` how far
-//!   behind it is
+//! - `members` lists, describes and deletes groups and expels members; `model` has its types
+//! - `moves` resets committed offsets, or restores earlier ones
+//! - `history` reads the offset ledger, `events` the group's events, and `lag` its lag
 
 mod events;
 mod history;
@@ -35,7 +33,7 @@ use crate::connections::NodeLink;
 use crate::error::Error;
 use crate::record::TopicPartition;
 
-/// Items of one page.
+/// Items per page.
 const PAGE: i32 = 1000;
 
 fn service(link: &NodeLink) -> GroupServiceClient<Channel> {
@@ -43,7 +41,7 @@ fn service(link: &NodeLink) -> GroupServiceClient<Channel> {
         .max_decoding_message_size(waymark_proto::transport::MAX_MESSAGE)
 }
 
-/// A partition by its topic's name, or by its id where the topic is gone and only the id is left.
+/// Names a partition by its topic's name, or by the topic id if the topic was deleted.
 fn at(topic: Option<&wire::TopicRef>, partition: Option<i32>) -> Result<TopicPartition, Error> {
     let (Some(topic), Some(partition)) = (topic, partition) else {
         return Err(Error::protocol("an item that names no partition"));
@@ -58,12 +56,12 @@ fn at_ref(partition: &wire::PartitionRef) -> Result<TopicPartition, Error> {
     at(partition.topic.as_ref(), partition.partition)
 }
 
-/// A topic id as text, for a topic whose name is not known any more.
+/// Formats a topic id, for a topic whose name is no longer known.
 fn id_text(id: &[u8]) -> String {
     TopicId::from_slice(id).map_or_else(|_| "(unknown topic)".to_owned(), |id| id.to_string())
 }
 
-/// Text that may be missing: the wire says so by leaving it empty.
+/// Decodes optional text: on the wire, an empty string means absent.
 fn some(text: String) -> Option<String> {
     Some(text).filter(|text| !text.is_empty())
 }

@@ -1,4 +1,4 @@
-//! Groups and their members as data, and how they are read from messages. Never calls a node.
+//! Data types for groups and members, and their conversion from messages. Never calls a node.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,22 +12,22 @@ use crate::error::{Error, Result};
 use crate::record::TopicPartition;
 use crate::server_error::check;
 
-/// Whether a group has members, and whether each partition is where it should be.
+/// The state of a group's membership and assignment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum GroupState {
     /// No members; its offsets are kept.
     Empty,
-    /// Every partition is with the member that should have it.
+    /// Every partition is owned by its intended member.
     Stable,
-    /// Some partitions are on their way from one member to another; all others go on.
+    /// Some partitions are being handed off; the others are consumed as usual.
     Moving,
     /// A state that this client does not know.
     Unknown,
 }
 
 impl GroupState {
-    /// In the contract's words.
+    /// Returns the name used in the protocol.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
@@ -57,7 +57,7 @@ impl GroupState {
     }
 }
 
-/// Which groups to list. The default: all.
+/// Selects the groups to list. The default selects all.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct GroupFilter {
     /// Only groups in one of these states; empty: in any.
@@ -76,19 +76,19 @@ impl GroupFilter {
 /// A group in a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupListing {
-    /// Its name.
+    /// The group's name.
     pub group: String,
-    /// What state it is in.
+    /// The group's state.
     pub state: GroupState,
-    /// How often it has changed.
+    /// The generation, which counts the group's changes.
     pub generation: i32,
-    /// How many members.
+    /// The number of members.
     pub members: i32,
-    /// How many partitions with a committed offset.
+    /// The number of partitions with a committed offset.
     pub committed: i32,
-    /// How partitions are shared out; empty where nobody has joined yet.
+    /// The assignor; empty until a member has joined.
     pub assignor: String,
-    /// The node that looks after it, where known.
+    /// The coordinating node, if known.
     pub coordinator: Option<i32>,
 }
 
@@ -106,10 +106,10 @@ impl From<wire::GroupSummary> for GroupListing {
     }
 }
 
-/// All groups that a filter lets through.
+/// The groups that match a filter.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct GroupListings {
-    /// By name.
+    /// The groups, sorted by name.
     pub groups: Vec<GroupListing>,
     /// Nodes whose groups are missing here, because they did not answer.
     pub silent_nodes: Vec<i32>,
@@ -118,84 +118,84 @@ pub struct GroupListings {
 /// A group in detail.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupDescription {
-    /// Its name.
+    /// The group's name.
     pub group: String,
-    /// What state it is in.
+    /// The group's state.
     pub state: GroupState,
-    /// How often it has changed.
+    /// The generation, which counts the group's changes.
     pub generation: i32,
-    /// How partitions are shared out; empty where nobody has joined yet.
+    /// The assignor; empty until a member has joined.
     pub assignor: String,
-    /// The node that looks after it, where known.
+    /// The coordinating node, if known.
     pub coordinator: Option<i32>,
     /// Its members.
     pub members: Vec<GroupMember>,
-    /// Unix ms.
+    /// The creation time, Unix ms.
     pub created_time_ms: i64,
-    /// Since when it has no members, Unix ms; `None`: it has some.
+    /// The time at which the group became empty, Unix ms; `None` if it has members.
     pub empty_since_ms: Option<i64>,
-    /// When its offsets will be removed if it stays empty, Unix ms; `None`: never.
+    /// The time at which the offsets expire if the group stays empty, Unix ms; `None`: never.
     pub expires_time_ms: Option<i64>,
-    /// Partitions of its topics that nobody owns just now.
+    /// Subscribed partitions that currently have no owner.
     pub unowned: Vec<TopicPartition>,
 }
 
 /// A member of a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupMember {
-    /// One start of one process.
+    /// Identifies one run of one process.
     pub member_id: String,
-    /// `group.instance.id`, which it keeps over restarts, if it has one.
+    /// The `group.instance.id`, if set, which is stable across restarts.
     pub instance_id: Option<String>,
-    /// What it calls itself.
+    /// The client id.
     pub client_id: String,
-    /// Where it comes from, as its coordinator sees it.
+    /// The network address, as the coordinator sees it.
     pub address: String,
-    /// Where it stands.
+    /// The member's rack.
     pub rack: String,
-    /// The topics that it named.
+    /// The topics subscribed to by name.
     pub topics: Vec<String>,
-    /// And the pattern; empty: none.
+    /// The subscription pattern; empty if there is none.
     pub pattern: String,
-    /// When it joined, Unix ms.
+    /// The join time, Unix ms.
     pub joined_time_ms: i64,
-    /// Since its last sign of life; `None`: none since this coordinator began.
+    /// The time since the last sign of life; `None` if this coordinator has received none.
     pub silent: Option<Duration>,
-    /// How long it has been at work on the same records; `None`: it waits for records.
+    /// The time spent on the current records; `None` while the member waits for records.
     pub working: Option<Duration>,
-    /// Without a sign of life for this long, it is expelled.
+    /// The member is expelled after this long without a sign of life.
     pub session_timeout: Duration,
-    /// At work on the same records for this long, it is expelled.
+    /// The member is expelled after processing the same records for this long.
     pub processing_timeout: Duration,
-    /// How long it may take to give a partition up.
+    /// The time allowed for releasing a partition.
     pub drain_timeout: Duration,
-    /// What it owns.
+    /// The partitions that the member owns.
     pub assigned: Vec<MemberPartition>,
-    /// What it has been asked to give up.
+    /// The partitions that the member has been asked to release.
     pub revoking: Vec<Revocation>,
-    /// It has left to return; its partitions wait for it.
+    /// Whether the member has left temporarily. Its partitions stay reserved.
     pub away: bool,
-    /// It has a session open now.
+    /// Whether the member has an open session.
     pub connected: bool,
 }
 
 /// A partition that a member owns.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberPartition {
-    /// Which one.
+    /// The partition.
     pub at: TopicPartition,
-    /// Rises with each owner.
+    /// Increases with each new owner.
     pub fencing_epoch: i64,
 }
 
-/// A partition that a member has been asked to give up.
+/// A partition that a member has been asked to release.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Revocation {
-    /// Which one.
+    /// The partition.
     pub at: TopicPartition,
-    /// How long it still may take.
+    /// The time left until the deadline.
     pub left: Duration,
-    /// Why, for people.
+    /// The reason, for people.
     pub reason: String,
 }
 
@@ -223,7 +223,7 @@ pub(super) fn description(group: wire::GroupDescription) -> Result<GroupDescript
     })
 }
 
-/// Topics that some member owns a partition of: a revoke names its topic by id only.
+/// The names of assigned topics by id, because a revocation carries only the topic id.
 type Names = BTreeMap<Bytes, Arc<str>>;
 
 fn read_member(member: wire::GroupMember, names: &Names) -> Result<GroupMember> {
@@ -264,7 +264,7 @@ fn location(id: &Bytes, partition: Option<i32>, names: &Names) -> Result<TopicPa
     Ok(TopicPartition { topic, partition })
 }
 
-/// Milliseconds of the wire; less than none is none.
+/// Converts milliseconds from the wire. Negative values become zero.
 pub(super) fn span(ms: i64) -> Duration {
     Duration::from_millis(u64::try_from(ms).unwrap_or(0))
 }

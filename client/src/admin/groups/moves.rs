@@ -1,10 +1,9 @@
-//! Moves a group's committed offsets: to a place in the log, or back to where they stood at a time.
-//! Where a place is in the log is the cluster's to find.
+//! Resets a group's committed offsets to a position in the log, or restores their values from an
+//! earlier time. The cluster resolves positions to offsets.
 //!
-//! Each call carries the generation in which the group was seen before, and moves nothing where the
-//! group was moved since. So a copy that waited somewhere, and arrives after the call was repeated
-//! and answered, undoes nothing of what was read since. That holds within one life of a group: of
-//! one that was deleted meanwhile, nobody knows any more how often it was moved.
+//! Each request carries the last generation seen, and has no effect if the offsets were reset
+//! since. So a delayed request that arrives after its retry has succeeded cannot undo later
+//! progress. This holds only within one lifetime of a group: deleting it loses its generation.
 
 use waymark_proto::failure::FailureCode;
 use waymark_proto::v1 as wire;
@@ -17,10 +16,10 @@ use crate::retry::Repeat;
 use crate::rpc::{partition_ref, topic_ref};
 use crate::server_error::check;
 
-/// How often a group is looked at that somebody else moves in between.
+/// The maximum number of attempts when concurrent resets interfere.
 const LOOKS: u32 = 3;
 
-/// Where a group's offsets go.
+/// The target position of a reset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ResetTo {
     /// The first record that the log still has.
@@ -31,34 +30,34 @@ pub enum ResetTo {
     Offset(i64),
     /// The first record with this timestamp or a later one, Unix ms; the end where there is none.
     Time(i64),
-    /// As many records on; negative: back.
+    /// Forward by this many records, or back if negative.
     Shift(i64),
 }
 
-/// Which offsets go there.
+/// The partitions that a reset applies to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ResetScope {
-    /// Of every partition that the group has committed or owns.
+    /// Every partition that the group has committed or owns.
     Everything,
-    /// Of every partition of a topic.
+    /// Every partition of a topic.
     Topic(String),
-    /// Of one partition.
+    /// One partition.
     Partition(TopicPartition),
 }
 
-/// What to do to a group's offsets.
+/// A request to reset a group's offsets.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct GroupReset {
-    /// A later target of the same partition wins.
+    /// The targets. If several cover a partition, the last one wins.
     pub targets: Vec<(ResetScope, ResetTo)>,
-    /// Tell what would happen, change nothing.
+    /// Reports the effect without changing anything.
     pub dry_run: bool,
-    /// Why; kept in the ledger.
+    /// The reason, recorded in the ledger.
     pub note: String,
 }
 
 impl GroupReset {
-    /// All that the group reads, to one place.
+    /// Resets all of the group's partitions to one target.
     #[must_use]
     pub fn all(to: ResetTo) -> Self {
         Self { targets: vec![(ResetScope::Everything, to)], ..Self::default() }
@@ -71,14 +70,14 @@ impl GroupReset {
         self
     }
 
-    /// Only tells what would happen.
+    /// Reports the effect without changing anything.
     #[must_use]
     pub fn dry_run(mut self) -> Self {
         self.dry_run = true;
         self
     }
 
-    /// Whether doing it twice is doing it once: a shift counts from where the offset is.
+    /// Returns whether a retry is safe. A shift is relative, so it is not idempotent.
     fn repeat(&self) -> Repeat {
         let shifts = self.targets.iter().any(|(_, to)| matches!(to, ResetTo::Shift(_)));
         match (self.dry_run, shifts) {
@@ -89,62 +88,62 @@ impl GroupReset {
     }
 }
 
-/// Which offsets of a group go back to where they stood, and when that was.
+/// A request to restore a group's offsets to their values at an earlier time.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct GroupRestore {
-    /// The time whose committed offsets are put back, Unix ms.
+    /// The time whose committed offsets are restored, Unix ms.
     pub to_time_ms: i64,
-    /// Of these partitions; none named: of all that the ledger tells of.
+    /// The partitions to restore; empty means all that appear in the ledger.
     pub partitions: Vec<TopicPartition>,
-    /// Tell what would happen, change nothing.
+    /// Reports the effect without changing anything.
     pub dry_run: bool,
-    /// Why; kept in the ledger.
+    /// The reason, recorded in the ledger.
     pub note: String,
 }
 
-/// What became, or would become, of one partition's offset.
+/// The result of a reset or dry run for one partition.
 #[derive(Debug, Clone)]
 pub struct OffsetResetResult {
-    /// Which partition.
+    /// The partition.
     pub at: TopicPartition,
-    /// `None`: nothing was committed.
+    /// The previous offset; `None` if none was committed.
     pub before: Option<i64>,
-    /// `None`: nothing is committed any more.
+    /// The new offset; `None` if the offset was removed.
     pub after: Option<i64>,
     /// Records that will be read again, as far as the log still has them.
     pub replayed: i64,
     /// Records that will not be read.
     pub skipped: i64,
-    /// What was done instead of what was asked, where that was not possible.
+    /// Describes the adjustment, if the requested target could not be used.
     pub adjusted: Option<String>,
-    /// Whether it was moved.
+    /// Whether the offset was moved.
     pub outcome: Result<()>,
 }
 
-/// What became, or would become, of a group's offsets.
+/// The result of a reset or dry run for a group.
 #[derive(Debug, Clone)]
 pub struct GroupResetResult {
-    /// One for each partition.
+    /// One result per partition.
     pub moves: Vec<OffsetResetResult>,
     /// The generation that the group has from now on; `None` for a dry run.
     pub generation: Option<i32>,
-    /// Members that go on from the new places.
+    /// The number of members that resume from the new offsets.
     pub members: i32,
 }
 
 impl Admin {
-    /// Moves committed offsets of a group. On a group with members too: they go on from the new
-    /// places, and what they commit of before is refused.
+    /// Resets committed offsets of a group. The group may have members: they resume from the new
+    /// offsets, and their stale commits are rejected.
     ///
-    /// Repeated until it has an answer, but for a shift: there, an unknown outcome is
-    /// [`crate::ErrorClass::Ambiguous`]. A repetition after a lost answer moves the group again,
-    /// over what was committed in between; after the answer, nothing does. Each look at the group,
-    /// and each move of it, has the whole `api_timeout`.
+    /// Retries until a response arrives, except for a shift, whose unknown outcome is reported as
+    /// [`crate::ErrorClass::Ambiguous`]. A retry after a lost response resets the offsets again,
+    /// overwriting commits made in between; once the response has arrived, no attempt can. Each
+    /// lookup of the group and each reset gets the full `api_timeout`.
     ///
     /// # Errors
-    /// When the group does not exist, a target is not legal, or no node answers in time; each
-    /// partition has its own outcome. [`crate::ErrorClass::Ambiguous`] where an attempt whose
-    /// answer was lost may have moved it.
+    /// When the group does not exist, a target is invalid, or no node answers in time; each
+    /// partition has its own outcome. [`crate::ErrorClass::Ambiguous`] if an attempt whose response
+    /// was lost may have taken effect.
     pub async fn reset_group_offsets(
         &self,
         group: &str,
@@ -170,8 +169,8 @@ impl Admin {
         self.as_seen(group, reset.dry_run, send).await
     }
 
-    /// Puts committed offsets of a group back to where they stood at a time, by the ledger. Live as
-    /// [`Self::reset_group_offsets`].
+    /// Restores a group's committed offsets to their values at an earlier time, from the ledger.
+    /// Works on a group with members, like [`Self::reset_group_offsets`].
     ///
     /// # Errors
     /// When the group does not exist or no node answers in time; each partition has its own
@@ -203,7 +202,7 @@ impl Admin {
         self.as_seen(group, restore.dry_run, send).await
     }
 
-    /// As [`Self::restore_group_offsets`], by its former name; the tuple is `(dry_run, note)`.
+    /// The former name of [`Self::restore_group_offsets`]; the tuple is `(dry_run, note)`.
     ///
     /// # Errors
     /// As [`Self::restore_group_offsets`].
@@ -220,9 +219,9 @@ impl Admin {
         self.restore_group_offsets(group, &restore).await
     }
 
-    /// Looks at a group, and moves it if it was not moved since. If it was, by an earlier attempt
-    /// whose answer was lost or by somebody else, it is looked at and moved again: the last one
-    /// counts.
+    /// Reads the group's generation and sends a reset conditional on it. Starts over if another
+    /// client, or an earlier attempt whose response was lost, reset the group in between: the last
+    /// reset wins.
     async fn as_seen<F>(
         &self,
         group: &str,
@@ -249,7 +248,7 @@ impl Admin {
         }
     }
 
-    /// The generation of a group, 0 for one that a move would make.
+    /// Returns the group's generation, or 0 if the reset would create the group.
     async fn seen(&self, group: &str) -> Result<i32> {
         match self.describe_group(group).await {
             Err(error) if error.is(FailureCode::GroupNotFound) => Ok(0),
