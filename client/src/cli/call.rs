@@ -1,19 +1,19 @@
-//! Client commands as part of another binary's command line: each takes the shared options, before
-//! or after its own words, and the binary's own commands do not.
+//! Embeds the client commands in another binary's command line. Each accepts the shared options
+//! before or after its subcommand; the binary's own commands do not.
 
 use clap::{ArgMatches, Args, Command as Grammar, Error, FromArgMatches, Subcommand};
 
 use super::{Command, GlobalOptions};
 
-/// Client commands stand after a binary's own in its help.
+/// Help lists the client commands after the binary's own.
 const FIRST: usize = 100;
 
 /// A client command with its shared options; flatten it into the enum of a binary's commands.
 #[derive(Debug, Clone)]
 pub struct Call {
-    /// What to do.
+    /// The command to run.
     pub command: Command,
-    /// With which cluster, and how to tell.
+    /// The cluster to connect to, and the output format.
     pub global: GlobalOptions,
 }
 
@@ -44,7 +44,7 @@ impl Subcommand for Call {
 impl FromArgMatches for Call {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
         let command = Command::from_arg_matches(matches)?;
-        // The grammar has just found a command, so there is one.
+        // A subcommand exists, because it was just parsed.
         let options = matches.subcommand().map_or(matches, |(_, options)| options);
         Ok(Self { command, global: GlobalOptions::from_arg_matches(options)? })
     }

@@ -1,5 +1,5 @@
-//! `cluster describe|health|verify|info|transfer|upgrade`. Never judges: health and verdicts are
-//! the cluster's.
+//! `cluster describe|health|verify|info|transfer|upgrade`. Only reports: the cluster decides health
+//! and verdicts.
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use super::verify::{self, VerifyArguments};
 use crate::admin::{Admin, Health, LeaderTransfer};
 use crate::record::TopicPartition;
 
-/// How often health is asked for while waiting.
+/// The polling interval while waiting for the cluster to become healthy.
 const ASK_AGAIN: Duration = Duration::from_millis(200);
 
 /// The commands about the cluster.
@@ -146,7 +146,7 @@ async fn describe(admin: &Admin, context: &mut Context<'_>) -> Result<Exit, Fail
 struct HealthOutput {
     healthy: bool,
     problems: Vec<Problem>,
-    /// Nothing is wrong with these.
+    /// For information only.
     notes: Vec<Problem>,
 }
 

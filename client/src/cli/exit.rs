@@ -6,13 +6,13 @@ use std::process::ExitCode;
 
 use crate::error::{Error, ErrorCode};
 
-/// How a command ended, as the process tells it.
+/// The exit code of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Exit {
-    /// Done; all is well.
+    /// Success.
     Done = 0,
-    /// The cluster refused, or what was asked for could not be done.
+    /// The cluster rejected the request, or the operation failed.
     Refused = 1,
     /// The arguments, a setting or a file cannot be used. The same code as clap's.
     Unusable = 2,
@@ -45,7 +45,7 @@ impl From<Exit> for ExitCode {
     }
 }
 
-/// A command that did not do what it was asked.
+/// The failure of a command: an exit code and a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     exit: Exit,
@@ -65,7 +65,7 @@ impl Failure {
         Self { exit, message: message.into() }
     }
 
-    /// What the user gave cannot be used.
+    /// Creates a failure for invalid user input.
     pub(super) fn unusable(message: impl Into<String>) -> Self {
         Self::new(Exit::Unusable, message)
     }
@@ -74,29 +74,29 @@ impl Failure {
         Self::ended_by(Exit::Interrupted)
     }
 
-    /// There is nothing to say to whoever has ended the command.
+    /// Creates a silent failure for a command that a signal ended.
     pub(super) fn ended_by(signal: Exit) -> Self {
         Self::new(signal, "")
     }
 
-    /// An interrupted command knows only that; this is the signal that has asked.
+    /// Replaces the generic exit code of an interrupted command with that of the actual signal.
     pub(super) fn because_of(self, signal: Exit) -> Self {
         if self.exit == Exit::Interrupted { Self { exit: signal, ..self } } else { self }
     }
 
-    /// What the process should end with.
+    /// Returns the exit code for the process.
     #[must_use]
     pub fn exit(&self) -> Exit {
         self.exit
     }
 
-    /// There is nothing to say: the reader went away, or the user has stopped us.
+    /// Returns whether there is no message, as after a closed pipe or a signal.
     #[must_use]
     pub fn is_silent(&self) -> bool {
         self.message.is_empty()
     }
 
-    /// An error of a call about a topic.
+    /// Converts the error of a topic call, adding advice.
     pub(super) fn about_topic(topic: &str, error: &Error) -> Self {
         let advice = match error.code() {
             Some(ErrorCode::TopicNotFound) => format!(
@@ -122,7 +122,7 @@ impl From<&Error> for Failure {
         let advice = match error {
             Error::Config(_) => "; give it with -X key=value",
             Error::NoOffset { .. } => "; or begin at the first with -X auto.offset.reset=earliest",
-            // The cluster was found, or there would have been no record.
+            // The bootstrap address worked, or no record would have been sent.
             Error::Timeout { what: "delivering a record", .. } => {
                 "; see what is missing with: waymark cluster health"
             }
@@ -141,7 +141,7 @@ impl From<Error> for Failure {
     }
 }
 
-/// Standard output that nobody reads any more is how `head` says that it has enough: not an error.
+/// A broken pipe is not an error: `head` closes its input once it has read enough.
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Self {
         if error.kind() == io::ErrorKind::BrokenPipe {

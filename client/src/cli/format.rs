@@ -6,10 +6,10 @@ use serde::Serialize;
 
 use crate::record::ConsumerRecord;
 
-/// What help says of the tokens.
+/// The help text for the tokens.
 pub(super) const TOKENS: &str = "%t topic, %p partition, %o offset, %T time in Unix ms, %k key, %v or %s value, %K and %S their lengths (-1: absent), %h headers as a=b,c=d, %% percent; \\n \\t \\r \\0 \\\\ \\xHH as in C";
 
-/// A format string, read once.
+/// A parsed format string.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Format(Vec<Piece>);
 
@@ -28,7 +28,7 @@ enum Piece {
 }
 
 impl Format {
-    /// Reads a format string.
+    /// Parses a format string.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let mut pieces = Vec::new();
         let mut literal = String::new();
@@ -56,7 +56,7 @@ impl Format {
         Ok(Self(pieces))
     }
 
-    /// Writes a record after what is in `into`.
+    /// Appends the formatted record to `into`.
     pub(super) fn write(&self, record: &ConsumerRecord, into: &mut Vec<u8>) {
         for piece in &self.0 {
             match piece {
@@ -112,7 +112,7 @@ fn headers(into: &mut Vec<u8>, record: &ConsumerRecord) {
     }
 }
 
-/// Replaces the escapes of C by what they stand for.
+/// Decodes C escape sequences.
 pub(super) fn unescape(text: &str) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut chars = text.chars();
@@ -142,8 +142,8 @@ pub(super) fn unescape(text: &str) -> Result<Vec<u8>, String> {
     Ok(bytes)
 }
 
-/// A record as a line of JSON. Bytes that are not UTF-8 come in hexadecimal under another name;
-/// absent ones are null.
+/// A record as a line of JSON. Bytes that are not UTF-8 are written in hexadecimal to a separate
+/// field; absent keys and values are null.
 #[derive(Debug, Serialize)]
 pub(super) struct JsonRecord<'a> {
     topic: &'a str,
@@ -161,7 +161,7 @@ pub(super) struct JsonRecord<'a> {
 
 #[derive(Debug, Serialize)]
 struct JsonHeader<'a> {
-    /// As text that people can read, whatever its bytes are.
+    /// The key as text, converted lossily if it is not UTF-8.
     key: Cow<'a, str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     key_hex: Option<String>,

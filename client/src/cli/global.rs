@@ -1,5 +1,5 @@
-//! The options that every client command takes, and turns them into configurations of the client.
-//! Never prints a value of `-X`: it may be a secret.
+//! The options shared by all client commands, and their conversion to client configurations. Never
+//! prints a value of `-X`: it may be a secret.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,11 +11,10 @@ use super::exit::Failure;
 use crate::client::Client;
 use crate::config::{ClientConfig, ConsumerConfig, ProducerConfig};
 
-/// Where `waymark dev` listens first.
+/// The address of the first node of `waymark dev`.
 pub const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:7001";
 
-/// The longest one attempt of a call may take, unless `-X request.timeout.ms` says otherwise;
-/// Kafka's default.
+/// The timeout of one attempt, unless `-X request.timeout.ms` overrides it; Kafka's default.
 const ATTEMPT: Duration = Duration::from_secs(30);
 
 /// Options that every client command takes, before or after its name.
@@ -63,13 +62,13 @@ pub enum OutputFormat {
 }
 
 impl GlobalOptions {
-    /// A connection that needs no settings of a producer or consumer.
+    /// Connects without producer or consumer settings.
     pub(super) async fn connect(&self) -> Result<Client, Failure> {
         let config = ClientConfig::from_map(self.pairs(&[])).map_err(|e| unusable(&e))?;
         self.client(config).await
     }
 
-    /// A connection for producing; `defaults` hold unless `-X` says otherwise.
+    /// Connects for producing; `-X` overrides `defaults`.
     pub(super) async fn connect_producer(
         &self,
         defaults: &[(&str, String)],
@@ -81,7 +80,7 @@ impl GlobalOptions {
         Ok((self.client(client).await?, config))
     }
 
-    /// A connection for consuming; `defaults` hold unless `-X` says otherwise.
+    /// Connects for consuming; `-X` overrides `defaults`.
     pub(super) async fn connect_consumer(
         &self,
         defaults: &[(&str, String)],
@@ -98,7 +97,7 @@ impl GlobalOptions {
         Ok(Client::connect(config).await?)
     }
 
-    /// What was given last stands, so the user's own come last.
+    /// Lists all settings. The last value of a key wins, so the user's settings come last.
     fn pairs(&self, defaults: &[(&str, String)]) -> Vec<(String, String)> {
         let whole = self.timeout.as_millis().max(1);
         let attempt = whole.min(ATTEMPT.as_millis());
@@ -118,7 +117,7 @@ fn unusable(error: &crate::config::ConfigError) -> Failure {
     Failure::unusable(format!("setting {error}"))
 }
 
-/// `KEY=VALUE`; only the key is named when it is wrong.
+/// Parses `KEY=VALUE`. The error messages never include the value.
 pub(super) fn key_value(text: &str) -> Result<(String, String), String> {
     let (key, value) =
         text.split_once('=').ok_or("expected KEY=VALUE, with an equals sign between them")?;

@@ -1,5 +1,5 @@
-//! Counts and latencies of records on their way: filled by acknowledgements, read by summaries.
-//! Never sends.
+//! Counts and latencies of sent records: updated by acknowledgements, read by summaries. Never
+//! sends.
 
 use std::time::Duration;
 
@@ -7,8 +7,8 @@ use hdrhistogram::Histogram;
 use parking_lot::Mutex;
 use serde::Serialize;
 
-/// The longest latency that is told apart, µs; what took longer counts as this long. Two minutes,
-/// as Waymark's peers are measured.
+/// The largest recorded latency in µs; longer ones are clamped. Two minutes, as in the measurements
+/// of Waymark's peers.
 const LONGEST_MICROS: u64 = 120_000_000;
 
 /// Latencies to three significant digits, from 1 µs.
@@ -17,7 +17,7 @@ pub(super) struct Latencies(Option<Histogram<u64>>);
 
 impl Latencies {
     pub(super) fn new() -> Self {
-        // The bounds are constants that the histogram accepts; a test sees to it.
+        // The bounds are constants that the histogram accepts, as a test checks.
         Self(Histogram::new_with_bounds(1, LONGEST_MICROS, 3).ok())
     }
 
@@ -28,7 +28,7 @@ impl Latencies {
         }
     }
 
-    /// Milliseconds that this share of the records (0 to 1) did not exceed.
+    /// Returns the latency in milliseconds at this quantile (0 to 1).
     pub(super) fn quantile(&self, share: f64) -> f64 {
         self.0.as_ref().map_or(0.0, |h| as_millis(h.value_at_quantile(share)))
     }
@@ -43,13 +43,13 @@ fn as_millis(micros: u64) -> f64 {
     micros as f64 / 1000.0
 }
 
-/// A number of things per second.
+/// Returns a rate per second.
 #[allow(clippy::cast_precision_loss, reason = "for people: three digits are shown")]
 pub(super) fn per_second(count: u64, took: Duration) -> f64 {
     count as f64 / took.as_secs_f64().max(1e-9)
 }
 
-/// A rate without its fraction.
+/// Truncates a rate to an integer.
 #[allow(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
@@ -59,8 +59,8 @@ pub(super) fn whole(rate: f64) -> u64 {
     rate as u64
 }
 
-/// What became of the records of one `produce`. Filled by acknowledgements in the producer's task,
-/// read by the command.
+/// The outcomes of the records of one `produce`. Updated in the producer's task, read by the
+/// command.
 #[derive(Debug)]
 pub(super) struct ProduceTally(Mutex<ProduceCounts>);
 
@@ -69,7 +69,7 @@ struct ProduceCounts {
     records: u64,
     bytes: u64,
     failed: u64,
-    /// The first that failed: which line, and why.
+    /// The line number and error of the earliest failed record.
     first_failure: Option<(u64, crate::Error)>,
     latencies: Latencies,
 }
@@ -77,20 +77,20 @@ struct ProduceCounts {
 /// Records, rates and latencies for people and programs.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(super) struct Summary {
-    /// Acknowledged.
+    /// The number of acknowledged records.
     pub(super) records: u64,
-    /// Of their keys and values.
+    /// The total size of their keys and values.
     pub(super) bytes: u64,
     pub(super) failed: u64,
     pub(super) seconds: f64,
     pub(super) records_per_second: u64,
-    /// Of 10^6 bytes.
+    /// One megabyte is 10^6 bytes.
     pub(super) megabytes_per_second: f64,
     pub(super) latency_ms: Quantiles,
     pub(super) interrupted: bool,
 }
 
-/// From sending to the acknowledgement, in milliseconds.
+/// Latencies from send to acknowledgement, in milliseconds.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(super) struct Quantiles {
     p50: f64,
@@ -156,7 +156,7 @@ impl ProduceTally {
 }
 
 impl Summary {
-    /// One or two lines for people.
+    /// Renders the summary as text.
     pub(super) fn text(&self) -> String {
         let Quantiles { p50, p95, p99, max } = &self.latency_ms;
         let failed = match self.failed {

@@ -1,20 +1,18 @@
-//! The client commands of the `waymark` binary: what they are called, and the one way in for the
-//! binary and for tests. Built with the feature `cli` only. Never talks to a cluster but through
-//! the crate's public API.
+//! The client commands of the `waymark` binary, and their single entry point for the binary and for
+//! tests. Built only with the `cli` feature. Reaches a cluster only through the crate's public API.
 //!
 //! - a file (or folder) per family of commands: `topic`, `produce`, `consume`, `offsets`, `group`,
 //!   `cluster`, `bench`
-//! - `call` joins a command and the options that all share (`global`) for a binary's own command
-//!   line, `exit` what a process ends with, `output` the one way to standard output
-//! - `signals` says when a command has to end, `reach` that a node is not where the cluster says
-//! - `format`, `moment`, `offset_arg`, `measure` hold what several of them need: records into text,
-//!   points in time, places in a log, counts and latencies
+//! - `call` embeds a command and the shared options (`global`) in a binary's command line
+//! - `exit` defines exit codes, `output` is the only writer to standard output
+//! - `signals` handles termination signals, `reach` warns about unreachable nodes
+//! - `format`, `moment`, `offset_arg`, `measure`: record formats, times, log positions, statistics
 
-/// As `eprintln!`, which panics when nobody reads any more.
+/// Like `eprintln!`, but does not panic if standard error is closed.
 macro_rules! print_note {
     ($($text:tt)*) => {{
         use std::io::Write as _;
-        // Whoever has gone misses nothing.
+        // Ignore errors: no reader is left to report them to.
         let _ = writeln!(std::io::stderr(), $($text)*);
     }};
 }
@@ -51,8 +49,7 @@ pub use global::{DEFAULT_BOOTSTRAP, GlobalOptions, OutputFormat};
 pub use output::Output;
 pub use signals::Signals;
 
-/// How long a command may take to finish what it has begun: less than the 10 s after which
-/// containers are killed.
+/// The time allowed for a graceful shutdown: less than the 10 s after which containers are killed.
 const ORDERLY_END: Duration = Duration::from_secs(9);
 
 /// The client commands.
@@ -80,37 +77,37 @@ pub enum Command {
 }
 
 impl Command {
-    /// Whether the command finishes what it has begun when it is asked to end.
+    /// Returns whether the command finishes its in-flight work after a signal.
     fn ends_gracefully(&self) -> bool {
         matches!(self, Self::Produce(_) | Self::Consume(_))
     }
 }
 
-/// What a command works with.
+/// The environment of a running command.
 #[derive(Debug)]
 struct Context<'a> {
     global: &'a GlobalOptions,
     out: &'a mut Output,
-    /// Cancelled by the first signal that asks for the end.
+    /// Cancelled by the first termination signal.
     interrupt: CancellationToken,
 }
 
 impl Context<'_> {
-    /// Several topics or groups are several outcomes: those that went well have been printed, the
-    /// first that did not is the error.
+    /// Ends a command on several topics or groups: flushes the printed successes, and returns the
+    /// first failure, if any.
     fn finished(&mut self, failure: Option<Failure>) -> Result<Exit, Failure> {
         self.out.flush()?;
         failure.map_or(Ok(Exit::Done), Err)
     }
 }
 
-/// Runs a command to its end on a runtime of its own and says what the process should end with.
-/// Errors go to standard error, one line.
+/// Runs a command to completion on its own runtime and returns the exit code. An error is printed
+/// as one line on standard error.
 #[must_use]
 pub fn run(call: Call) -> ExitCode {
     let Call { command, global } = call;
-    // One thread: a record that passes from one to another waits for a wake-up each time, and one
-    // is enough for a gigabyte per second.
+    // One thread is enough for a gigabyte per second, and a record that crosses threads waits for a
+    // wake-up each time.
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
@@ -120,10 +117,10 @@ pub fn run(call: Call) -> ExitCode {
     };
     let mut out = Output::standard(global.output);
     let outcome = runtime.block_on(until_interrupted(command, &global, &mut out));
-    // What was told before a command failed or was ended.
+    // Flush any output buffered before a failure or an interrupt.
     let flushed = out.flush();
     let outcome = outcome.and_then(|exit| flushed.map(|()| exit));
-    // Work that is left, such as reading a terminal, must not keep the process.
+    // Leftover work, such as a read from a terminal, must not keep the process alive.
     runtime.shutdown_background();
     match outcome {
         Ok(exit) => exit.into(),
@@ -136,8 +133,8 @@ pub fn run(call: Call) -> ExitCode {
     }
 }
 
-/// The first signal asks a command to finish, or ends one that has nothing to finish; a later one
-/// ends any.
+/// Runs a command. The first signal starts a graceful shutdown, or ends a command that has none; a
+/// later signal ends any command.
 async fn until_interrupted(
     command: Command,
     global: &GlobalOptions,
@@ -171,7 +168,7 @@ async fn until_interrupted(
 /// `consume` finish early.
 ///
 /// # Errors
-/// Whatever the command could not do, in words, with the exit code that it deserves.
+/// When the command fails. The error has a message and an exit code.
 pub async fn execute(
     command: Command,
     global: &GlobalOptions,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, Local, LocalResult, NaiveDate, NaiveDateTime, NaiveTime, TimeZone};
 
-/// What help says of it.
+/// The help text for a time argument.
 pub(super) const MOMENTS: &str =
     "RFC 3339, local time without a zone, Unix seconds or ms, or a duration ago such as 90m";
 
@@ -19,14 +19,15 @@ const LOCAL_TIMES: [&str; 4] =
 pub(super) enum Moment {
     /// Unix ms.
     At(i64),
-    /// Unix ms of what was written without a zone.
+    /// Unix ms of a time that was given without a zone.
     Local(i64),
     Ago(Duration),
 }
 
 impl Moment {
-    /// Unix ms; `now_ms` is the clock's. Says on standard error how a time without a zone was read:
-    /// whoever meant another zone would not find out otherwise.
+    /// Resolves the time to Unix ms, relative to `now_ms`. Prints on standard error how a time
+    /// without a zone was interpreted, since a user who meant another zone would not notice
+    /// otherwise.
     pub(super) fn unix_ms(self, now_ms: i64) -> i64 {
         match self {
             Self::At(ms) => ms,
@@ -43,8 +44,8 @@ impl Moment {
     }
 }
 
-/// Seconds, milliseconds, microseconds or nanoseconds, told apart by their size: the first three
-/// overlap only in years before 1974 and after 5138.
+/// Converts a Unix time to ms, inferring the unit (s, ms, µs or ns) from its magnitude. The first
+/// three overlap only in years before 1974 and after 5138.
 pub(super) fn unix_time(number: i64) -> i64 {
     const SECONDS: i64 = 100_000_000_000;
     match number {
@@ -77,7 +78,7 @@ impl FromStr for Moment {
     }
 }
 
-/// As RFC 3339 says, and `+0100` without a colon, as `date +%z` prints it.
+/// Parses RFC 3339, and also `+0100` without a colon, as `date +%z` prints it.
 fn with_zone(text: &str) -> Option<i64> {
     let formats = ["%Y-%m-%dT%H:%M:%S%.f%z", "%Y-%m-%d %H:%M:%S%.f%z", "%Y-%m-%d %H:%M:%S%.f %z"];
     let loose = || formats.iter().find_map(|format| DateTime::parse_from_str(text, format).ok());
@@ -91,7 +92,7 @@ fn without_zone(text: &str) -> Option<NaiveDateTime> {
     times.copied().find_map(|format| NaiveDateTime::parse_from_str(text, format).ok()).or_else(day)
 }
 
-/// The first time that the clocks showed this, so that nothing after it is left out.
+/// Resolves a local time. An ambiguous time takes the earlier instant, so that nothing is skipped.
 fn local(text: &str, naive: NaiveDateTime) -> Result<i64, String> {
     let at = Local.from_local_datetime(&naive).earliest();
     at.map(|at| at.timestamp_millis()).ok_or_else(|| {

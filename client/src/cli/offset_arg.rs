@@ -1,5 +1,5 @@
-//! Parses a place in a log: `beginning`, `end`, `committed`, an offset, a time. Never asks the
-//! cluster.
+//! Parses a position in a log: `beginning`, `end`, `committed`, an offset or a time. Never calls
+//! the cluster.
 
 use std::str::FromStr;
 
@@ -7,10 +7,10 @@ use super::moment::Moment;
 use crate::consumer::StartAt;
 use crate::record::OffsetSpec;
 
-/// What help says of it.
+/// The help text for a position.
 pub(super) const SPOTS: &str = "beginning, end, committed, N or offset:N, time:T where T is RFC 3339, local time without a zone, Unix seconds or ms, or a duration ago such as 90m";
 
-/// A place in a log.
+/// A position in a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum OffsetArg {
     Beginning,
@@ -42,7 +42,7 @@ impl FromStr for OffsetArg {
 }
 
 impl OffsetArg {
-    /// Where a consumer begins.
+    /// Returns the start position for a consumer.
     pub(super) fn start(self, now_ms: i64) -> StartAt {
         match self {
             Self::Beginning => StartAt::Beginning,
@@ -53,8 +53,8 @@ impl OffsetArg {
         }
     }
 
-    /// What to ask the cluster for to find the offset: an offset is known already, a committed one
-    /// is not in the log.
+    /// Returns the query that resolves this position, or `None` for an explicit offset (already
+    /// known) and a committed offset (not in the log).
     pub(super) fn lookup(self, now_ms: i64) -> Option<OffsetSpec> {
         match self {
             Self::Beginning => Some(OffsetSpec::Earliest),

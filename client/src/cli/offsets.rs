@@ -1,5 +1,5 @@
-//! `offsets list|show|commit`: offsets of partitions, and the table of what groups have committed.
-//! Never reads records.
+//! `offsets list|show|commit`: partition offsets, and the committed offsets of groups. Never reads
+//! records.
 
 use std::collections::BTreeMap;
 
@@ -74,7 +74,7 @@ struct PartitionOffsets {
     partition: i32,
     earliest: Option<i64>,
     latest: Option<i64>,
-    /// Absent unless asked for; null where no record is that young.
+    /// Absent unless requested; null if no record is that recent.
     #[serde(skip_serializing_if = "Option::is_none")]
     at_time: Option<Option<i64>>,
 }
@@ -141,7 +141,7 @@ struct CommittedOffsetRow {
     topic: String,
     partition: i32,
     committed: i64,
-    /// Absent where the partition could not be asked: unknown is not zero.
+    /// Absent if the partition could not be queried: unknown is not zero.
     latest: Option<i64>,
     lag: Option<i64>,
     commit_time_ms: i64,
@@ -165,7 +165,7 @@ async fn show(
     let wanted = |at: &TopicPartition| arguments.topic.as_deref().is_none_or(|t| t == &*at.topic);
     let all = admin.list_group_offsets(&arguments.group).await?;
     let committed: Vec<GroupOffset> = all.into_iter().filter(|o| wanted(&o.at)).collect();
-    // A topic that was deleted has no lag; what was committed of it is shown all the same.
+    // A deleted topic has no lag, but its committed offsets are still shown.
     let lag = admin.group_lag([arguments.group.as_str()]).await?.pop().and_then(Result::ok);
     let lags = lag.into_iter().flat_map(|lag| lag.partitions);
     let lags: BTreeMap<TopicPartition, PartitionLag> =
@@ -263,7 +263,7 @@ async fn targets(
         return Ok(BTreeMap::new());
     };
     let mut offsets = found(&admin, partitions, spec).await?;
-    // No record is that young: the end stands in.
+    // Fall back to the end offset where no record is that recent.
     let missing: Vec<_> =
         partitions.iter().filter(|at| !offsets.contains_key(at)).cloned().collect();
     if !missing.is_empty() {

@@ -1,6 +1,6 @@
-//! Standard output: every result goes through [`Output`], as text or JSON, so that tests can read
-//! it and a closed pipe is met in one place. Never decides what is said. Progress and notes go to
-//! standard error.
+//! Standard output: every result goes through [`Output`], as text or JSON, so that tests can
+//! capture it and a closed pipe is handled in one place. Never decides the content. Progress and
+//! notes go to standard error.
 
 use std::fmt;
 use std::io::{self, IsTerminal as _, Write};
@@ -17,19 +17,19 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use super::exit::Failure;
 use super::global::OutputFormat;
 
-/// Bytes that are gathered before they are written, unless a person is watching.
+/// The buffer size in bytes. Output to a terminal is not buffered.
 const GATHERED: usize = 8 << 10;
 
-/// Where results go.
+/// The destination of results.
 #[derive(Debug)]
 pub struct Output {
     format: OutputFormat,
     sink: Sink,
-    /// Told, and not written yet.
+    /// Buffered output.
     gathered: Vec<u8>,
-    /// What [`Self::flush_async`] writes, beside the runtime.
+    /// The blocking write that [`Self::flush_async`] has in flight.
     writing: Option<JoinHandle<io::Result<()>>>,
-    /// A person is watching: lines go out at once, progress is shown.
+    /// Whether the output is a terminal: lines are written immediately, and progress is shown.
     terminal: bool,
 }
 
@@ -74,31 +74,31 @@ impl Output {
         self.format == OutputFormat::Json
     }
 
-    /// Whether a person is watching, so that a picture can be drawn over the one before.
+    /// Returns whether the output is a terminal, which can be redrawn.
     pub(super) fn is_terminal(&self) -> bool {
         self.terminal
     }
 
-    /// A line of text.
+    /// Writes a line of text.
     pub(super) fn line(&mut self, text: impl fmt::Display) -> Result<(), Failure> {
         writeln!(self.gathered, "{text}")?;
         self.flush_when_due()
     }
 
-    /// Bytes as they are.
+    /// Writes raw bytes.
     pub(super) fn bytes(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         self.gathered.extend_from_slice(bytes);
         self.flush_when_due()
     }
 
-    /// One value as one line of JSON.
+    /// Writes a value as one line of JSON.
     pub(super) fn json(&mut self, value: &impl Serialize) -> Result<(), Failure> {
         serde_json::to_writer(&mut self.gathered, value).map_err(io::Error::from)?;
         self.gathered.push(b'\n');
         self.flush_when_due()
     }
 
-    /// The value as JSON, or `text` of it.
+    /// Writes the value as JSON or through `text`, depending on the format.
     pub(super) fn either<T: Serialize>(
         &mut self,
         value: &T,
@@ -107,10 +107,10 @@ impl Output {
         if self.is_json() { self.json(value) } else { self.line(text(value)) }
     }
 
-    /// What was gathered goes out.
+    /// Writes the buffered output.
     pub(super) fn flush(&mut self) -> Result<(), Failure> {
         let gathered = std::mem::take(&mut self.gathered);
-        // Nothing may follow what was given up half written.
+        // Nothing may follow a cancelled write, which may be partial.
         if gathered.is_empty() || self.writing.is_some() {
             return Ok(());
         }
@@ -121,13 +121,13 @@ impl Output {
         if self.terminal || self.gathered.len() >= GATHERED { self.flush() } else { Ok(()) }
     }
 
-    /// Where records are gathered that [`Self::flush_async`] writes.
+    /// Returns the buffer that [`Self::flush_async`] writes.
     pub(super) fn gathered(&mut self) -> &mut Vec<u8> {
         &mut self.gathered
     }
 
-    /// As [`Self::flush`], but whoever reads may be slow, a program or a person at a pager: only
-    /// the caller waits. Given up, it is the last that is written.
+    /// Like [`Self::flush`], but a slow reader such as a pager blocks only the caller, not the
+    /// runtime. If the future is cancelled, all later output is discarded.
     #[allow(
         clippy::disallowed_methods,
         reason = "standard output has no other way beside the runtime"
@@ -144,29 +144,29 @@ impl Output {
         Ok(written.map_err(io::Error::other)??)
     }
 
-    /// Resolves when nobody reads standard output any more, which a write would notice only when
-    /// there is something to write. Never, where the system cannot tell.
+    /// Resolves when the reader closes standard output, which would otherwise go unnoticed until
+    /// the next write. Stays pending if the system cannot detect that.
     pub(super) fn abandoned(&self) -> impl Future<Output = ()> + use<> {
         let standard = matches!(self.sink, Sink::Standard);
         async move {
             let pipe = io::stdout().as_fd().try_clone_to_owned();
-            // Unchecked: it stays a blocking one, and nothing is ever written here.
+            // Unchecked, so that the descriptor stays blocking. Nothing is written through it.
             let pipe = pipe.and_then(Sender::from_owned_fd_unchecked).ok();
             let Some(pipe) = pipe.filter(|_| standard) else {
                 return std::future::pending().await;
             };
-            // Only an error is waited for: there is no other way for this to end.
+            // The result is irrelevant: only an error can end this wait.
             let _ = pipe.ready(Interest::ERROR).await;
         }
     }
 }
 
-/// What was written.
+/// Output captured in memory.
 #[derive(Debug, Clone, Default)]
 pub struct Captured(Arc<Mutex<Vec<u8>>>);
 
 impl Captured {
-    /// All of it, as text.
+    /// Returns all output as text.
     #[must_use]
     pub fn text(&self) -> String {
         let bytes = self.0.lock();
@@ -185,7 +185,7 @@ impl Write for Captured {
     }
 }
 
-/// A table without lines, as wide as it must be.
+/// Creates a table without borders or wrapping.
 pub(super) fn table<H: Into<String>>(header: impl IntoIterator<Item = H>) -> Table {
     let mut table = Table::new();
     table.load_preset(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
@@ -193,19 +193,19 @@ pub(super) fn table<H: Into<String>>(header: impl IntoIterator<Item = H>) -> Tab
     table
 }
 
-/// A table as text, without blanks at the ends of lines.
+/// Renders a table without trailing spaces.
 pub(super) fn rendered(table: &Table) -> String {
     let lines: Vec<String> =
         table.to_string().lines().map(|line| line.trim_end().to_owned()).collect();
     lines.join("\n")
 }
 
-/// A cell for what may be missing.
+/// Formats an optional value, with a dash for `None`.
 pub(super) fn or_dash<T: fmt::Display>(value: Option<T>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
-/// Nodes as `1,2,3`.
+/// Formats nodes as `1,2,3`.
 pub(super) fn listed(nodes: &[i32]) -> String {
     if nodes.is_empty() {
         return "-".to_owned();

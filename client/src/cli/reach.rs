@@ -1,5 +1,5 @@
-//! Warns that records are not delivered: because a node is not at the address that the cluster
-//! names, or because the cluster takes none. Never ends a command: either may pass.
+//! Warns when records are not delivered, because a node is unreachable at its advertised address or
+//! the cluster rejects writes. Never ends a command: both may be temporary.
 
 use std::collections::{BTreeSet, HashSet};
 use std::mem::discriminant;
@@ -12,7 +12,7 @@ use crate::producer::{Delay, Producer};
 
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
-/// Tells each address once, for as long as the handle lives.
+/// Reports each unreachable address once, until the handle is dropped.
 pub(super) fn warn_unreachable(client: &Client) -> AbortOnDropHandle<()> {
     let client = client.clone();
     AbortOnDropHandle::new(tokio::spawn(async move {
@@ -29,7 +29,7 @@ pub(super) fn warn_unreachable(client: &Client) -> AbortOnDropHandle<()> {
     }))
 }
 
-/// Tells each reason why records wait once, for as long as the handle lives.
+/// Reports each kind of delay once, until the handle is dropped.
 pub(super) fn warn_delays(producer: &Producer) -> AbortOnDropHandle<()> {
     let producer = producer.clone();
     AbortOnDropHandle::new(tokio::spawn(async move {
@@ -37,7 +37,7 @@ pub(super) fn warn_delays(producer: &Producer) -> AbortOnDropHandle<()> {
         loop {
             tokio::time::sleep(LOOK_AGAIN).await;
             for delay in producer.delays() {
-                // Not by its words, which may tell how full a disk is by now.
+                // Deduplicate by kind: the message may vary, for example with disk usage.
                 let kind = delay.last.as_ref().map(|error| (discriminant(error), error.code()));
                 if reported.insert(kind) {
                     print_note!("{}; the producer sends the records again", reason(&delay));
@@ -47,7 +47,7 @@ pub(super) fn warn_delays(producer: &Producer) -> AbortOnDropHandle<()> {
     }))
 }
 
-/// Which partition takes no records, and why.
+/// Describes which partition accepts no records, and why.
 pub(super) fn reason(delay: &Delay) -> String {
     let Delay { at, last, .. } = delay;
     match last {

@@ -1,5 +1,5 @@
-//! SIGINT, SIGTERM and SIGHUP: the first asks for an orderly end, a later one ends the command at
-//! once. Whoever stops a service or closes a terminal gets the same as with Ctrl-C.
+//! SIGINT, SIGTERM and SIGHUP: the first starts a graceful shutdown, and a later one ends the
+//! command immediately. Stopping a service or closing a terminal acts like Ctrl-C.
 
 use std::io;
 use std::time::Duration;
@@ -9,8 +9,8 @@ use tokio::time::Instant;
 
 use super::exit::Exit;
 
-/// Signals so soon after the first are the same wish: `timeout` and terminals tell a process and
-/// its group.
+/// Signals within this time of the first are duplicates: `timeout` and terminals signal both a
+/// process and its group.
 const ONE_WISH: Duration = Duration::from_millis(500);
 
 /// The signals that ask a process to end.
@@ -22,8 +22,7 @@ pub struct Signals {
 }
 
 impl Signals {
-    /// Listens from now on. What was ignored when the process began, as under `nohup`, stays
-    /// ignored.
+    /// Installs the handlers. Signals that were ignored at startup, as under `nohup`, stay ignored.
     pub(super) fn listen() -> io::Result<Self> {
         let ignored = ignored();
         let listen = |kind: SignalKind| {
@@ -80,7 +79,7 @@ async fn received(signal: &mut Option<Signal>) {
     }
 }
 
-/// The signals that this process ignores, a bit each; none where the system does not say.
+/// Returns the bit mask of ignored signals, or 0 if the system does not report it.
 fn ignored() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));

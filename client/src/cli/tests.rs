@@ -1,5 +1,5 @@
-//! The command line as a whole: every command parses, help stays as it is, shared options stand on
-//! either side.
+//! Tests of the whole command line: every command parses, help is stable, and shared options are
+//! accepted before and after a subcommand.
 
 use clap::{CommandFactory as _, Parser};
 

@@ -1,5 +1,4 @@
-//! `topic create|list|describe|alter|delete`. Which names and settings are legal is the cluster's
-//! to say.
+//! `topic create|list|describe|alter|delete`. The cluster validates names and settings.
 
 use clap::{Args, Subcommand};
 use regex::Regex;
@@ -109,11 +108,11 @@ pub(super) async fn run(command: TopicCommand, context: &mut Context<'_>) -> Res
     }
 }
 
-/// What became of one topic.
+/// The result for one topic.
 #[derive(Debug, Serialize)]
 struct TopicOutcome {
     topic: String,
-    /// For delete: it was there. For create: it was not. For alter: always.
+    /// Whether the topic was actually created or deleted. Always true for `alter`.
     changed: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     topic_id: Option<String>,

@@ -1,5 +1,5 @@
-//! `cluster upgrade`: what each node runs, and the one step of an upgrade that cannot be taken
-//! back. Never changes a program: operators do, one node after the other.
+//! `cluster upgrade`: shows each node's version, and performs the only irreversible step of an
+//! upgrade. Never replaces a binary: operators do that, node by node.
 
 use clap::Args;
 use serde::Serialize;
@@ -56,29 +56,29 @@ pub(super) async fn run(
 }
 
 fn reported(upgrade: UpgradeDescription) -> UpgradeOutput {
-    let node = |it| {
-        let NodeProgram { node_id, alive, version, features, needed_features } = it;
+    let node = |program| {
+        let NodeProgram { node_id, alive, version, features, needed_features } = program;
         UpgradeNode { node_id, alive, version, features, needed_features }
     };
-    let feature = |it| {
-        let ClusterFeature { name, summary, supported, active } = it;
+    let feature = |feature| {
+        let ClusterFeature { name, summary, supported, active } = feature;
         Feature { name, summary, supported, active }
     };
     UpgradeOutput {
-        finished: upgrade.features.iter().all(|it| it.active),
+        finished: upgrade.features.iter().all(|feature| feature.active),
         nodes: upgrade.nodes.into_iter().map(node).collect(),
         features: upgrade.features.into_iter().map(feature).collect(),
     }
 }
 
 fn shown(reported: &UpgradeOutput) -> String {
-    let names = |names: &[String]| or_dash(Some(names.join(", ")).filter(|it| !it.is_empty()));
+    let names = |names: &[String]| or_dash(Some(names.join(", ")).filter(|text| !text.is_empty()));
     let mut nodes = table(["node", "state", "program", "features it knows", "its disk needs"]);
     for node in &reported.nodes {
         nodes.add_row([
             node.node_id.to_string(),
             if node.alive { "alive" } else { "DOWN" }.to_owned(),
-            or_dash(Some(&node.version).filter(|it| !it.is_empty())),
+            or_dash(Some(&node.version).filter(|version| !version.is_empty())),
             names(&node.features),
             names(&node.needed_features),
         ]);
@@ -90,17 +90,17 @@ fn shown(reported: &UpgradeOutput) -> String {
             (false, true) => "ready",
             (false, false) => "not on all nodes",
         };
-        let summary = or_dash(Some(&feature.summary).filter(|it| !it.is_empty()));
+        let summary = or_dash(Some(&feature.summary).filter(|summary| !summary.is_empty()));
         features.add_row([feature.name.clone(), state.to_owned(), summary]);
     }
     format!("{}\n\n{}\n\n{}", rendered(&nodes), rendered(&features), next_step(reported))
 }
 
-/// What an operator does now.
+/// Returns the operator's next step.
 fn next_step(reported: &UpgradeOutput) -> &'static str {
     if reported.finished {
         "The upgrade is finished: every node does all that its program can."
-    } else if reported.features.iter().all(|it| it.active || it.supported) {
+    } else if reported.features.iter().all(|feature| feature.active || feature.supported) {
         "Every node runs the new program, and each may still go back to its old one. `waymark cluster upgrade --finish` activates \
          what is ready, for good."
     } else {

@@ -1,5 +1,5 @@
-//! `cluster verify`: whether all replicas have the same records, and know the same topics, groups
-//! and committed offsets. Never judges: verdicts are the cluster's.
+//! `cluster verify`: shows whether all replicas have the same records, topics, groups and committed
+//! offsets. Only reports: the cluster does the comparison.
 
 use clap::Args;
 use futures::join;
@@ -23,7 +23,7 @@ pub struct VerifyArguments {
 struct Verified {
     identical: bool,
     partitions: Vec<PartitionOutput>,
-    /// What replicas know beside records; only where no topic is named.
+    /// The state other than records; compared only if no topic is named.
     state: Vec<StateOutput>,
 }
 
@@ -39,7 +39,7 @@ struct PartitionOutput {
     topic: String,
     partition: i32,
     identical: bool,
-    /// The offsets compared: from this one to before `to_offset`.
+    /// The first offset compared. `to_offset` is exclusive.
     from_offset: i64,
     to_offset: i64,
     replicas: Vec<ReplicaOutput>,
@@ -98,7 +98,7 @@ pub(super) async fn run(
     Ok(if identical { Exit::Done } else { Exit::Different })
 }
 
-/// Nothing where it is not wanted, or of nodes that are too old to compare it.
+/// Compares the state. Returns nothing if not `wanted`, or if the nodes are too old to compare it.
 async fn verify_state(admin: &Admin, wanted: bool) -> Result<Vec<StateOutput>, Failure> {
     if !wanted {
         return Ok(Vec::new());
@@ -140,7 +140,7 @@ fn verified(reported: &Verified) -> String {
     text
 }
 
-/// Enough of a digest to compare by eye; JSON has all of it.
+/// Abbreviates a digest for comparison by eye. The JSON output has the full digest.
 fn shown(replica: &ReplicaOutput) -> String {
     let digest = replica.digest.as_deref().unwrap_or("no answer");
     format!("{}:{}", replica.node_id, digest.get(..16).unwrap_or(digest))

@@ -1,5 +1,5 @@
-//! The measure `commit`: groups at once, each commits one offset at a time, over the partitions in
-//! turn.
+//! The `commit` benchmark: concurrent groups each commit one offset at a time, cycling through the
+//! partitions.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -39,13 +39,13 @@ pub struct CommitArguments {
     secs: u32,
 }
 
-/// What all groups have in common.
+/// State shared by all groups.
 #[derive(Debug)]
 struct Commits {
     admin: Admin,
     topic: Arc<str>,
     partitions: i32,
-    /// Between two commits of one group; zero: none.
+    /// The interval between one group's commits; zero means no pacing.
     pause: Duration,
     warm: Instant,
     end: Instant,
@@ -76,7 +76,7 @@ pub(super) async fn run(
     });
     let mut groups = JoinSet::new();
     for group in 0..arguments.groups {
-        // Spread over the time between two commits of one group.
+        // Stagger the groups across one commit interval.
         let first = commits.pause / arguments.groups * group;
         groups.spawn(Arc::clone(&commits).one_group(format!("g{group}"), first));
     }

@@ -1,5 +1,5 @@
-//! The measure `disk`: what a disk takes from as many writers as there are nodes on it, each
-//! syncing every write, as journals do. No cluster there acknowledges more, or sooner.
+//! The `disk` benchmark: one writer per node on the disk, each syncing every write as a journal
+//! does. The result bounds the throughput and latency of any cluster on that disk.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -23,9 +23,9 @@ use crate::cli::measure::{Latencies, per_second};
 /// Bytes of a journal's largest write, and of its smallest.
 const LARGE: usize = 1 << 20;
 const SMALL: usize = 4 << 10;
-/// Bytes of each file, as a journal has them.
+/// The size of each file in bytes, as in a journal.
 const FILE: u64 = 64 << 20;
-/// Direct writes begin at a multiple of it, in memory too.
+/// The alignment of direct writes, in the file and in memory.
 const ALIGNMENT: usize = 4096;
 
 #[derive(Debug, Clone, Args)]
@@ -42,19 +42,19 @@ pub struct DiskArguments {
     secs: u32,
 }
 
-/// A writer, and what it has done.
+/// The results of one writer.
 struct DiskWriter {
     bytes: u64,
     latencies: Latencies,
 }
 
-/// MB/s for each of the writers with large writes, and how long a small one takes that is alone.
+/// Measures MB/s per writer with large writes, then the latency of uncontended small writes.
 pub(super) async fn run(arguments: DiskArguments) -> Result<Measured, Failure> {
     let DiskArguments { folder, writers, secs } = arguments;
     let time = seconds(secs);
     let together = (0..writers).map(|_| write_synced(folder.clone(), LARGE, time));
     let together: Vec<DiskWriter> = try_join_all(together).await?;
-    let each = together.iter().map(|it| it.bytes).sum::<u64>() / u64::from(writers);
+    let each = together.iter().map(|writer| writer.bytes).sum::<u64>() / u64::from(writers);
     let alone = write_synced(folder, SMALL, time).await?;
     Ok(measured([
         ("MBs", megabytes(per_second(each, time), 1)),
@@ -96,7 +96,7 @@ fn write_for(folder: &Path, size: usize, time: Duration) -> io::Result<DiskWrite
     Ok(written)
 }
 
-/// A file whose space is reserved. It has no name, and is gone with its writer.
+/// Creates a preallocated file and unlinks it, so that it disappears with its writer.
 fn new_file(folder: &Path, random: &Random) -> io::Result<File> {
     let path = folder.join(format!(".waymark-bench-{:016x}", random.next_u64()));
     let open = |flags: OFlags| {

@@ -1,5 +1,6 @@
-//! The measure `failover`: a steady trickle to one partition, its leader killed after a third, and
-//! the longest time between two acknowledgements. Kills a process only where it was told which.
+//! The `failover` benchmark: writes steadily to one partition, kills its leader a third of the way
+//! in, and reports the longest gap between acknowledgements. Kills only a process named by
+//! `--kill`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,7 +40,7 @@ fn node_and_process(text: &str) -> Result<(i32, u32), String> {
     Ok((node.parse().map_err(|_| wrong())?, process.ok_or_else(wrong)?))
 }
 
-/// Acknowledgements as they came. Filled in the producer's task.
+/// Acknowledgement statistics, updated in the producer's task.
 #[derive(Debug)]
 struct Acks {
     last: Instant,
@@ -95,7 +96,7 @@ fn count_ack(acks: &Mutex<Acks>, ok: bool) {
     acks.last = now;
 }
 
-/// The node that led partition 0.
+/// Kills the leader of partition 0 and returns its node id.
 async fn kill_leader(load: &Load, processes: &[(i32, u32)]) -> Result<i32, Failure> {
     let topic = load.client.admin().describe_topic(&*load.topic).await?;
     let leader = topic.partitions.iter().find(|p| p.partition == 0).and_then(|p| p.leader);

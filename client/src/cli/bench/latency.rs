@@ -1,4 +1,4 @@
-//! The measure `latency`: a record, its acknowledgement, the next. Nothing waits for company.
+//! The `latency` benchmark: one record in flight at a time, without linger.
 
 use std::time::Duration;
 

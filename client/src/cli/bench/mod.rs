@@ -1,6 +1,6 @@
-//! The measures of `bench`, and what they share: the topic, the load's records, settings of the
-//! client, the line of the result. The loads are those that measured Waymark's peers, number for
-//! number, so that results stand side by side; a change of a default here ends that.
+//! The benchmarks, and their shared topic, records, client settings and result line. The loads are
+//! exactly those used to measure Waymark's peers; changing a default here makes the results
+//! incomparable.
 //!
 //! The result is one line of JSON, whatever `--output` says. Latencies are in ms.
 
@@ -28,15 +28,16 @@ use crate::error::ErrorCode;
 use crate::producer::Producer;
 use waymark_proto::environment::Random;
 
-/// Different values of a load, used in turn; a power of two.
+/// The number of distinct values, used in turn; a power of two.
 const VALUES: usize = 1024;
-/// Different keys of a load, used in turn.
+/// The number of distinct keys, used in turn.
 const KEYS: usize = 100_000;
-/// Bytes of each.
+/// The length of a key in bytes.
 const KEY: usize = "key-000000".len();
-/// Most bytes of a batch, as the peers' client has it.
+/// The maximum batch size in bytes, as in the peers' client.
 const BATCH: usize = 1_000_000;
-/// Records that the producer may hold back before sending waits, whatever their number in flight.
+/// The number of records that the producer buffers before a send blocks, regardless of the
+/// in-flight limit.
 const BUFFERED: usize = 100_000;
 
 /// The measures.
@@ -129,7 +130,7 @@ struct Load {
     client: Client,
     topic: std::sync::Arc<str>,
     partitions: i32,
-    /// All keys, one after the other: made beforehand, so that making them is not measured.
+    /// All keys, concatenated. Generated in advance, so that generating them is not measured.
     keys: Bytes,
     values: Vec<Bytes>,
 }
@@ -162,15 +163,15 @@ impl Load {
         })
     }
 
-    /// A producer beside the load; `linger`, the size of batches and room for the records in flight
-    /// unless `-X` says otherwise.
+    /// Creates the load and a producer. `-X` overrides `linger`, the batch size and the buffer
+    /// size.
     async fn with_producer(
         arguments: &LoadArguments,
         linger: Duration,
         context: &Context<'_>,
     ) -> Result<(Self, Producer), Failure> {
-        // Key, headers of the record and of its batch: generous, since it is a bound and not an
-        // allocation.
+        // The allowance for the key and the record and batch headers is generous, because this is a
+        // limit and not an allocation.
         let room = (BUFFERED * (arguments.size + 128)).max(1 << 20);
         let settings = [
             ("linger.ms", linger.as_millis().to_string()),
@@ -222,7 +223,7 @@ fn seconds(arguments: u32) -> Duration {
     Duration::from_secs(u64::from(arguments))
 }
 
-/// MB/s of 10^6 bytes, as text with one digit.
+/// Formats MB/s (10^6 bytes) with one decimal.
 #[allow(clippy::cast_precision_loss, reason = "for people: one digit is shown")]
 fn megabytes(records_per_second: f64, size: usize) -> Value {
     json!(format!("{:.1}", records_per_second * size as f64 / 1e6))

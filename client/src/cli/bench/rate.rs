@@ -1,6 +1,6 @@
-//! The measure `rate`, an open loop: records are due at fixed times, and a late one counts from
-//! when it was due. The timer has a grain of 1 ms: a record may leave that much late, which counts
-//! as latency.
+//! The `rate` benchmark, an open loop: records are due at fixed times, and latency counts from the
+//! due time. The timer has a resolution of 1 ms, so a record may be sent that much late, which
+//! counts as latency.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use super::{Load, LoadArguments, Measured, seconds};
 use crate::cli::Context;
 use crate::cli::exit::Failure;
 
-/// Closer than this to its time, a record goes at once.
+/// A record that is due within this time is sent immediately.
 const CLOSE: Duration = Duration::from_micros(50);
 
 #[derive(Debug, Clone, Args)]
@@ -57,7 +57,7 @@ pub(super) async fn run(
     Ok(account.result(counted, arguments.load.size))
 }
 
-/// When a record is due, without an error that adds up.
+/// Returns a record's due time relative to the start, without accumulating rounding errors.
 fn after(turn: u64, rate: u32) -> Duration {
     let nanos = u128::from(turn) * 1_000_000_000 / u128::from(rate.max(1));
     Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))

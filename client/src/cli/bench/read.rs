@@ -1,4 +1,4 @@
-//! The measure `read`: every record of all partitions from the start, until none has come for half
+//! The `read` benchmark: reads all partitions from the start, until no record has arrived for half
 //! a second.
 
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::cli::exit::Failure;
 use crate::cli::measure::{per_second, whole};
 use crate::consumer::StartAt;
 
-/// Nothing for this long, after something: the end.
+/// After the first record, this much idle time ends the run.
 const IDLE: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Clone, Args)]

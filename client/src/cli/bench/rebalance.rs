@@ -1,7 +1,6 @@
-//! The measure `rebalance`: records flow at a fixed rate through a group while members join, leave
-//! and crash. What was read twice, what was not read, who read a partition that was another's, and
-//! how long each partition stood still are counted from the records themselves. Ends with failure
-//! when a promise is broken.
+//! The `rebalance` benchmark: records flow at a fixed rate through a group while members join,
+//! leave and crash. Duplicates, missed records, reads by a stale owner and each partition's stalls
+//! are counted from the delivered records. Fails if a guarantee is violated.
 
 mod delivery_checker;
 
@@ -28,11 +27,11 @@ use crate::consumer::Consumer;
 use crate::record::OffsetSpec;
 use waymark_proto::environment::Random;
 
-/// How long a member waits for records at a time.
+/// A member's poll timeout.
 const POLL: Duration = Duration::from_millis(100);
 /// How long the last records may take to be read.
 const LAST_READS: Duration = Duration::from_secs(60);
-/// Records that a reset goes back.
+/// The number of records that a reset rewinds.
 const RESET_BY: i64 = 1_000;
 const CLOSE_WITHIN: Duration = Duration::from_secs(30);
 
@@ -98,14 +97,14 @@ impl BenchMember {
         Ok(Self { consumer, reading })
     }
 
-    /// Leaves as a program does that is stopped in an orderly way.
+    /// Leaves the group gracefully.
     async fn leave(self) -> Result<(), Failure> {
         self.consumer.close(CLOSE_WITHIN).await?;
         self.reading.abort();
         Ok(())
     }
 
-    /// Ends without a word.
+    /// Stops without notifying the group.
     async fn crash(self) {
         self.reading.abort();
         let _ = self.reading.await;
@@ -145,7 +144,7 @@ pub(super) async fn run(
     result(&arguments, &book, began, sent)
 }
 
-/// The planned changes, then the crashes.
+/// Performs the planned changes, then the crashes, then the resets.
 async fn changes(
     arguments: &RebalanceArguments,
     load: &Load,
@@ -172,7 +171,7 @@ async fn changes(
     for _ in 0..arguments.resets {
         let pause = Instant::now() + arguments.pause;
         reset(&load.client, &arguments.group, book).await?;
-        // One after the other: a reset upon a reset says nothing about either.
+        // Wait for each reset to finish: overlapping resets cannot be checked.
         let is_over = || book.lock().reset.as_ref().is_none_or(LiveReset::is_over);
         while !is_over() && Instant::now() < pause + LAST_READS {
             sleep(POLL).await;
@@ -183,14 +182,15 @@ async fn changes(
     Ok(members)
 }
 
-/// Moves the running group back.
+/// Rewinds the running group.
 async fn reset(client: &Client, group: &str, book: &BenchShared) -> Result<(), Failure> {
     let asked = Instant::now();
     book.lock().reset = Some(LiveReset { asked, targets: None, went_on: BTreeMap::new() });
     let back = GroupReset::all(ResetTo::Shift(-RESET_BY));
     let done = client.admin().reset_group_offsets(group, &back).await?;
-    let target =
-        |it: &crate::admin::OffsetResetResult| (it.at.partition, it.after.unwrap_or_default());
+    let target = |moved: &crate::admin::OffsetResetResult| {
+        (moved.at.partition, moved.after.unwrap_or_default())
+    };
     if let Some(reset) = &mut book.lock().reset {
         reset.targets = Some(done.moves.iter().map(target).collect());
     }
@@ -202,7 +202,7 @@ fn choose(random: &Random, among: usize) -> usize {
     usize::try_from(random.next_u64() % among).unwrap_or_default()
 }
 
-/// Sends at the rate until it is told to stop; how many were sent. Every one of them must be
+/// Sends at `rate` until stopped, and returns the number of records sent. Fails unless all are
 /// acknowledged.
 async fn send(
     load: Arc<Load>,
@@ -243,7 +243,7 @@ async fn read_to_the_end(
     let all = (0..load.partitions).map(|partition| (&*load.topic, partition));
     let listed = admin.list_offsets(all, OffsetSpec::Latest).await?;
     let ends: BTreeMap<i32, i64> =
-        listed.into_iter().map(|it| (it.at.partition, it.offset.unwrap_or_default())).collect();
+        listed.into_iter().map(|end| (end.at.partition, end.offset.unwrap_or_default())).collect();
     loop {
         let behind = ends.iter().any(|(partition, end)| {
             *end > book.lock().partitions.get(partition).map_or(0, |page| page.next)
@@ -288,7 +288,7 @@ fn result(
         line.insert("astray".to_owned(), json!(book.astray));
         line.insert("reset_ms".to_owned(), in_words(&reset_took));
     }
-    // A crash may repeat what was not committed; nothing else may, and nothing may be missed.
+    // Only a crash may repeat records (the uncommitted ones), and no record may be missed.
     let planned = arguments.kills == 0;
     let broken = missed > 0 || stale > 0 || book.astray > 0 || (planned && repeated > 0);
     if broken {

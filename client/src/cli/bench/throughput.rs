@@ -1,5 +1,5 @@
-//! The measure `throughput`, a closed loop: a record is sent as soon as one of those in flight has
-//! its acknowledgement; and the account of acknowledgements that `rate` shares.
+//! The `throughput` benchmark, a closed loop: each acknowledgement releases the next record. Also
+//! has the acknowledgement statistics, which `rate` shares.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -34,7 +34,7 @@ pub struct ThroughputArguments {
     linger: Duration,
 }
 
-/// What was acknowledged while it counts. Filled in the producer's task.
+/// Acknowledgement statistics for the measured interval, updated in the producer's task.
 #[derive(Debug)]
 pub(super) struct Account {
     from: Instant,
@@ -100,7 +100,7 @@ pub(super) async fn run(
     let counted = seconds(arguments.secs);
     let account = Account::new(Instant::now(), counted);
     for turn in 0_u64.. {
-        // Never closed: the permit comes when an acknowledgement does.
+        // The semaphore is never closed. Each acknowledgement releases a permit.
         let Ok(permit) = Arc::clone(&room).acquire_owned().await else { break };
         let due = Instant::now();
         if account.is_over(due) {

@@ -61,7 +61,7 @@ pub struct ConsumeArguments {
 }
 
 impl ConsumeArguments {
-    /// The group shares the partitions out; nobody named them.
+    /// Returns whether the group assigns the partitions, rather than the user.
     pub(super) fn is_member(&self) -> bool {
         self.group.is_some() && self.partition.is_empty()
     }
@@ -70,9 +70,9 @@ impl ConsumeArguments {
         self.commit || (self.is_member() && !self.no_commit)
     }
 
-    /// Settings of the consumer; `-X` stands over them.
+    /// Returns the consumer's settings, which `-X` overrides.
     pub(super) fn settings(&self) -> Vec<(&'static str, String)> {
-        // Only what was printed may be committed, which the consumer cannot know: we commit.
+        // Commit manually: the consumer cannot know which records have been printed.
         let mut settings = vec![("enable.auto.commit", "false".to_owned())];
         settings.push(("max.poll.records", "1000".to_owned()));
         settings.push(("auto.offset.reset", "earliest".to_owned()));

@@ -1,5 +1,5 @@
-//! `consume --group`: reading as a member, saying what comes and goes, leaving in an orderly way.
-//! The group shares the partitions out; printing is the reader's.
+//! `consume --group`: reads as a member, reports assignment changes, and leaves gracefully. The
+//! group assigns the partitions, and `reader` prints the records.
 
 use async_trait::async_trait;
 
@@ -27,7 +27,7 @@ pub(super) async fn run(
             "a member begins at the committed offsets of its group: move them with waymark group reset {group} --to WHERE, or name --partition; a group without offsets begins at the end with -X auto.offset.reset=latest"
         )));
     }
-    // A name that is misspelt would be waited for in silence.
+    // Look the topic up first: a subscription would wait silently for a misspelt name.
     let all = match arguments.topic {
         Some(_) => partitions(client, &arguments).await?,
         None => Vec::new(),
@@ -42,14 +42,14 @@ pub(super) async fn run(
     let printer = RebalancePrinter { printed: reader.printed.clone(), commits, quiet };
     reader.consumer.subscribe_with(subscription, printer).await?;
     let read = reader.read(context).await;
-    // Leaving tells the listener, which commits what was printed.
+    // Closing notifies the listener, which commits the printed offsets.
     let left = reader.consumer.close(LAST_COMMIT).await;
     read?;
     left?;
     ended(context)
 }
 
-/// Says what comes and goes, and commits what goes.
+/// Reports assignment changes, and commits the offsets of revoked partitions.
 #[derive(Debug)]
 struct RebalancePrinter {
     printed: Printed,
@@ -58,8 +58,8 @@ struct RebalancePrinter {
 }
 
 impl RebalancePrinter {
-    /// A reader that is started again before its first record goes on where it began, and skips
-    /// nothing.
+    /// Commits the start positions, so that a restart before the first record resumes there and
+    /// skips nothing.
     async fn commit_beginnings(&self, context: &RebalanceContext, partitions: &[OwnedPartition]) {
         let all: Vec<TopicPartition> = partitions.iter().map(|owned| owned.at.clone()).collect();
         let Ok(known) = context.committed(all.clone()).await else { return };
@@ -78,7 +78,7 @@ impl RebalancePrinter {
     }
 }
 
-/// `assigned orders/0,2`.
+/// Formats a line such as `assigned orders/0,2`.
 fn sentence(what: &str, partitions: &[OwnedPartition]) -> String {
     let locations: Vec<TopicPartition> = partitions.iter().map(|owned| owned.at.clone()).collect();
     format!("{what} {}", words::partitions(&locations))
@@ -87,7 +87,7 @@ fn sentence(what: &str, partitions: &[OwnedPartition]) -> String {
 #[async_trait]
 impl RebalanceListener for RebalancePrinter {
     async fn assigned(&self, context: &RebalanceContext, partitions: &[OwnedPartition]) {
-        // After a reset, what was printed before is not where the group is.
+        // After a reset, the offsets printed earlier are stale.
         self.printed.take(partitions.iter().map(|owned| &owned.at));
         self.print("assigned", partitions);
         if self.commits {
@@ -101,7 +101,7 @@ impl RebalanceListener for RebalancePrinter {
             && !offsets.is_empty()
             && let Err(error) = context.commit_offsets(offsets).await
         {
-            // Not to be silenced: records will be printed twice.
+            // Reported even with `--quiet`: records will be printed twice.
             print_note!("not committed, will be printed again: {error}");
         }
         self.print("revoked", partitions);

@@ -1,9 +1,8 @@
-//! The command `consume`: prints records from an offset on. Fetching is the consumer's.
+//! The `consume` command: prints records from an offset on. The consumer does the fetching.
 //!
-//! - `arguments` are the command's own, `partitions` those that it reads
-//! - `reader` prints and commits what it printed
-//! - `member` reads as a member of a group, which shares the partitions out; here they are named by
-//!   hand
+//! - `arguments` defines the options, `partitions` finds the partitions to read
+//! - `reader` prints records and commits their offsets
+//! - `member` reads as a group member; this file reads manually assigned partitions
 
 mod arguments;
 mod member;
@@ -53,8 +52,8 @@ pub(super) async fn run(
     }
     let mut reader = Reader::new(consumer, arguments, ends);
     let read = reader.read(context).await;
-    // What was printed is committed even where reading failed or the pipe was closed, or it would
-    // be printed twice.
+    // Commit the printed records even after a read error or a closed pipe, or they would be printed
+    // twice.
     let committed = reader.commit_last().await;
     read?;
     committed?;
@@ -70,8 +69,8 @@ async fn commit_starts(consumer: &Consumer) -> Result<(), Failure> {
     Ok(consumer.commit_offsets(starts).await?)
 }
 
-/// Names the offsets that exist, because the user may have mistyped this one. The consumer's notice
-/// then names the offset where reading goes on.
+/// Prints the valid offset range, because the user may have mistyped the offset. The consumer's
+/// notice then names the offset at which reading resumes.
 async fn warn_out_of_range(
     client: &Client,
     partitions: &[TopicPartition],

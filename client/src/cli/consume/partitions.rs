@@ -17,7 +17,7 @@ pub(super) async fn partitions(
     partition_count(client, topic).await.map(|count| (0..count).map(at).collect())
 }
 
-/// How many partitions a topic has.
+/// Returns a topic's partition count.
 pub(in crate::cli) async fn partition_count(client: &Client, topic: &str) -> Result<i32, Failure> {
     let allowed = client.config().api_timeout;
     let found = client.topic(&topic.into(), allowed).await;

@@ -1,5 +1,5 @@
-//! Printing records and committing what was printed, whoever chose the partitions. Never chooses
-//! any.
+//! Prints records and commits their offsets, under manual or group assignment. Never chooses
+//! partitions.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -17,22 +17,21 @@ use crate::consumer::Consumer;
 use crate::error::{Error, ErrorCode};
 use crate::record::{ConsumerRecord, OffsetAndMetadata, TopicPartition};
 
-/// How long one look for records waits before it looks at the end and the clock.
+/// The poll timeout, after which the end condition and the commit timer are checked.
 const LOOK: Duration = Duration::from_millis(200);
-/// Bytes that are handed on at once: as much as a pipe holds, so that little is printed twice when
-/// its reader stops reading.
+/// Bytes written per flush: a pipe's capacity, so that little is printed twice if the pipe's reader
+/// stops.
 const HANDED_ON: usize = 64 << 10;
-/// How long whoever reads the output may still take for the last lines: one that reads at all needs
-/// less.
+/// The time allowed for the last write after an interrupt. An active reader needs less.
 const LAST_LINES: Duration = Duration::from_millis(500);
-/// How often offsets are committed while records come.
+/// The commit interval while records arrive.
 const COMMIT_EVERY: Duration = Duration::from_secs(1);
-/// How long the last commit may take, and a member's leaving.
+/// The timeout for the final commit, and for leaving the group.
 pub(super) const LAST_COMMIT: Duration = Duration::from_secs(8);
 
 pub(super) type PrintedOffsets = BTreeMap<TopicPartition, OffsetAndMetadata>;
 
-/// The places after the last printed records, of partitions with something to commit.
+/// The offset after the last printed record, for each partition with uncommitted output.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Printed(Arc<Mutex<PrintedOffsets>>);
 
@@ -49,7 +48,7 @@ impl Printed {
         std::mem::take(&mut *self.0.lock())
     }
 
-    /// Takes out what is known of these partitions.
+    /// Removes and returns the offsets of these partitions.
     pub(super) fn take<'a>(
         &self,
         partitions: impl IntoIterator<Item = &'a TopicPartition>,
@@ -64,11 +63,11 @@ impl Printed {
 pub(super) struct Reader {
     pub(super) consumer: Consumer,
     arguments: ConsumeArguments,
-    /// Where to stop; used with --exit-at-end only.
+    /// The offsets to stop at; used only with `--exit-at-end`.
     ends: Vec<(TopicPartition, i64)>,
     count: u64,
     pub(super) printed: Printed,
-    /// When what was printed is committed next.
+    /// The time of the next commit.
     commit_at: Instant,
 }
 
@@ -114,16 +113,15 @@ impl Reader {
         Ok(())
     }
 
-    /// A reader that is no member has no listener to print them.
+    /// Prints pending notices. Only group members have a listener that does so.
     fn print_notices(&self) {
         for notice in self.consumer.take_notices() {
             print_note!("{notice}");
         }
     }
 
-    /// Hands on what is gathered, after which it counts as printed. While whoever reads it takes
-    /// their time, what was printed before is committed. `false`: the command was asked to end
-    /// before it was all read.
+    /// Writes the buffered output, which then counts as printed. While the write blocks, earlier
+    /// output is still committed. Returns `false` if an interrupt cut the write short.
     async fn flush(
         &mut self,
         next: &mut PrintedOffsets,
@@ -155,12 +153,12 @@ impl Reader {
         Ok(true)
     }
 
-    /// The consumer hands out some more than --count asks for.
+    /// Returns whether `--count` is reached. A poll may return more records than that.
     fn is_enough(&self) -> bool {
         self.arguments.count.is_some_and(|count| self.count >= count)
     }
 
-    /// And records past the end as it was.
+    /// Filters out records beyond the initial end offset, with `--exit-at-end`.
     fn wants(&self, record: &ConsumerRecord) -> bool {
         let here =
             |at: &TopicPartition| at.partition == record.partition && *at.topic == *record.topic;
@@ -172,15 +170,15 @@ impl Reader {
         self.is_enough() || (self.arguments.exit_at_end && self.is_at_end())
     }
 
-    /// All partitions that are ours now have been read to their end. Before there are any, nothing
-    /// is at its end.
+    /// Returns whether all currently assigned partitions have been read to their end; `false` while
+    /// none is assigned.
     fn is_at_end(&self) -> bool {
         if self.consumer.is_starting() {
             return false;
         }
         let mut ours = 0;
         for (at, end) in &self.ends {
-            // What is not ours any more, or not yet, is for another member to read.
+            // Skip partitions that are not currently assigned: another member reads them.
             let Ok(position) = self.consumer.position(at.clone()) else { continue };
             if position < *end {
                 return false;
@@ -197,7 +195,7 @@ impl Reader {
             return Ok(());
         }
         match self.consumer.commit_offsets(offsets).await {
-            // Another member prints these records again; the others go on.
+            // Another member prints these records again; the remaining partitions continue.
             Err(error @ (Error::PartitionLost { .. } | Error::MemberFenced { .. })) => {
                 if !self.arguments.quiet {
                     print_note!("not committed: {error}");
@@ -226,7 +224,7 @@ impl Reader {
     }
 }
 
-/// Stopped by the user or finished by itself.
+/// Returns the exit status: interrupted by the user, or done.
 pub(super) fn ended(context: &Context<'_>) -> Result<Exit, Failure> {
     if context.interrupt.is_cancelled() { Err(Failure::interrupted()) } else { Ok(Exit::Done) }
 }

@@ -1,5 +1,5 @@
-//! `group describe`: a group's head and a line for each partition. Its JSON can be given to `group
-//! reset --from-file`.
+//! `group describe`: a summary of the group and a line for each partition. The JSON output is valid
+//! input for `group reset --from-file`.
 
 use clap::Args;
 use regex::Regex;

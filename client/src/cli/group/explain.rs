@@ -25,7 +25,7 @@ pub(super) async fn run(
     let (admin, group) = (client.admin(), arguments.group.as_str());
     let since = arguments.since.map(|since| since.unix_ms(client.config().clock.now_ms()));
     let events = admin.group_events(group, since).await.map_err(|error| about(group, &error))?;
-    // What happened is worth telling where the present is not known.
+    // The history is worth explaining even if the current state is unavailable.
     let description = admin.describe_group(group).await.ok();
     let lag = admin.group_lag([group]).await.ok().and_then(|lags| lags.into_iter().next()?.ok());
     let facts =

@@ -1,12 +1,12 @@
-//! Reading offsets from a file: CSV or JSON lines of topic, partition and offset, or what `group
-//! describe` wrote as JSON. Every line is right or none is used.
+//! Reads offsets from a file: CSV or JSON lines of topic, partition and offset, or the JSON output
+//! of `group describe`. One invalid line rejects the whole file.
 
 use serde::Deserialize;
 
 use crate::admin::{ResetScope, ResetTo};
 use crate::record::TopicPartition;
 
-/// What help says of it.
+/// The help text for the file formats.
 pub(super) const FILES: &str = "a line each, as CSV topic,partition,offset or as JSON {\"topic\":…,\"partition\":…,\"offset\":…}; or the JSON of group describe";
 
 #[derive(Debug, Deserialize)]
@@ -20,12 +20,12 @@ enum Line {
 struct Item {
     topic: String,
     partition: i32,
-    /// `group describe` calls it committed; null: nothing was.
+    /// Named `committed` by `group describe`; null if nothing was committed.
     #[serde(alias = "committed")]
     offset: Option<i64>,
 }
 
-/// The targets that a file names.
+/// Parses the reset targets in a file.
 pub(super) fn targets(text: &str) -> Result<Vec<(ResetScope, ResetTo)>, String> {
     let mut targets = Vec::new();
     for (number, line) in text.lines().enumerate() {

@@ -1,4 +1,4 @@
-//! `group lag`: groups in a line each, or the partitions of those that are named.
+//! `group lag`: one line per group, or one per partition for named groups.
 
 use clap::Args;
 use regex::Regex;
@@ -36,7 +36,7 @@ pub(super) struct LagOutput {
 }
 
 impl LagOutput {
-    /// With a line for each partition.
+    /// Renders one line per partition.
     pub(super) fn text(&self) -> String {
         let head = format!("group {}  state {}  {}", self.group, self.state, self.totals.text());
         format!("{head}\n{}", rows::text(&self.partitions))
@@ -53,7 +53,7 @@ pub(super) fn reported(lag: &GroupLag, partitions: bool) -> LagOutput {
     }
 }
 
-/// The lag of the groups named, or of all if none is.
+/// Queries the lag of the named groups, or of all groups if none is named.
 pub(super) async fn query_lag(
     admin: &Admin,
     groups: Vec<String>,
@@ -98,7 +98,7 @@ pub(super) async fn run(
     context.finished(failure)
 }
 
-/// A line for each group.
+/// Renders one line per group.
 pub(super) fn summary(all: &[LagOutput]) -> String {
     let mut lines =
         table(["group", "state", "lag", "lag time", "catching up/s", "time to loss", "unknown"]);

@@ -70,7 +70,7 @@ pub(super) async fn run(
     };
     let reported = reported(admin.list_groups(&filter).await?);
     context.out.either(&reported, text)?;
-    // A list that lacks groups must not look like one that is whole.
+    // The exit code must reveal an incomplete list.
     Ok(if reported.silent_nodes.is_empty() { Exit::Done } else { Exit::Different })
 }
 

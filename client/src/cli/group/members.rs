@@ -154,7 +154,7 @@ fn state(member: &MemberRow) -> String {
     }
 }
 
-/// How much of what is allowed is spent.
+/// Formats the time spent against its limit.
 fn of(spent: Option<i64>, allowed: i64) -> String {
     or_dash(spent.map(|spent| format!("{} of {}", span(spent), span(allowed))))
 }

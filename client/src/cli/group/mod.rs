@@ -1,9 +1,7 @@
-//! `group …`: consumer groups on the command line. What may be done to a group is the cluster's to
-//! say.
+//! `group …`: the commands for consumer groups. The cluster decides which operations are allowed.
 //!
-//! - `list`, `describe`, `members`, `lag`, `watch` show; `explain` and `history` tell what was
-//! - `moves` moves offsets (`reset`, `seek`, `undo`), with places from `reset_target` and files
-//!   from `file`
+//! - `list`, `describe`, `members`, `lag`, `watch` show the state; `explain`, `history` the past
+//! - `moves` has `reset`, `seek` and `undo`; `reset_target` and `file` parse their targets
 //! - `removal` deletes groups and expels members
 //! - `rows` holds the rows of partitions that several of them print
 
@@ -74,7 +72,7 @@ pub(super) async fn run(command: GroupCommand, context: &mut Context<'_>) -> Res
     }
 }
 
-/// The groups that were named, and those whose names match.
+/// Returns the named groups, and those that match the pattern.
 async fn select_groups(
     admin: &Admin,
     named: &[String],
@@ -90,7 +88,7 @@ async fn select_groups(
     Ok(chosen)
 }
 
-/// An error of a call about a group.
+/// Converts the error of a group call, adding advice.
 fn about(group: &str, error: &Error) -> Failure {
     let advice = match error.code() {
         Some(ErrorCode::GroupNotFound) => {

@@ -1,4 +1,4 @@
-//! `group reset`, `group seek` and `group undo`: what they are given, and how what moved is told.
+//! `group reset`, `group seek` and `group undo`: their arguments and output.
 
 use clap::{ArgGroup, Args};
 use serde::Serialize;
@@ -87,7 +87,7 @@ pub(super) async fn reset(
     context: &mut Context<'_>,
 ) -> Result<Exit, Failure> {
     let ResetArguments { group, topic, to, shift, from_file, dry_run, note } = arguments;
-    // A file that cannot be used needs no cluster.
+    // Reject an invalid file before connecting.
     let from_file = from_file.as_deref().map(read).transpose()?;
     let client = context.global.connect().await?;
     let to = to.map(|to| to.target(client.config().clock.now_ms()));

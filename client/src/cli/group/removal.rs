@@ -1,5 +1,5 @@
-//! `group delete` and `group remove-member`. Neither asks for confirmation: the cluster refuses
-//! what would hurt a group that runs, and an expelled process joins again.
+//! `group delete` and `group remove-member`. Neither asks for confirmation: the cluster refuses to
+//! delete a running group, and an expelled process rejoins.
 
 use clap::Args;
 use serde::Serialize;
@@ -27,7 +27,7 @@ pub struct DeleteArguments {
 #[derive(Debug, Serialize)]
 struct Deleted {
     group: String,
-    /// It was there.
+    /// Whether the group existed.
     changed: bool,
     dry_run: bool,
 }

@@ -1,4 +1,4 @@
-//! Parses partitions and the places that offsets go to. Never asks where a place is.
+//! Parses partition selections and reset targets. Never resolves a target to an offset.
 
 use std::str::FromStr;
 
@@ -9,7 +9,7 @@ use crate::admin::{ResetScope, ResetTo};
 use crate::client::Client;
 use crate::record::TopicPartition;
 
-/// What help says of a place.
+/// The help text for a reset target.
 pub(super) const PLACES: &str = "earliest, latest, an offset from 0, or a time: RFC 3339, local time without a zone, a duration ago such as 90m, or time:T with T in Unix seconds or ms";
 
 /// A topic, or some partitions of it: `orders`, `orders:0,2`.
@@ -46,7 +46,7 @@ impl Selection {
     }
 }
 
-/// What a reset of these covers; of nothing named, everything.
+/// Returns the reset scopes of these selections. No selection means everything.
 pub(super) fn scopes(selections: &[Selection]) -> Vec<ResetScope> {
     if selections.is_empty() {
         return vec![ResetScope::Everything];
@@ -58,7 +58,8 @@ pub(super) fn scopes(selections: &[Selection]) -> Vec<ResetScope> {
     selections.iter().flat_map(of).collect()
 }
 
-/// Each partition by name, for calls that know no whole topics; of nothing named, none.
+/// Expands selections to partitions, for calls that do not accept whole topics. No selection gives
+/// an empty list.
 pub(super) async fn partitions_of(
     client: &Client,
     selections: &[Selection],
@@ -76,7 +77,7 @@ pub(super) async fn partitions_of(
     Ok(all)
 }
 
-/// Where offsets go, as `reset` takes it: a bare number is an offset.
+/// A target in the syntax of `reset`: a bare number is an offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ResetTarget {
     Earliest,
@@ -117,8 +118,8 @@ impl FromStr for ResetTarget {
     }
 }
 
-/// Where offsets go, as rpk takes it: a bare number is a time, in seconds, milliseconds or
-/// nanoseconds by its length.
+/// A target in rpk's syntax: a bare number is a Unix time, whose length gives the unit (seconds to
+/// nanoseconds).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SeekTarget(pub(super) ResetTarget);
 
@@ -129,7 +130,7 @@ impl FromStr for SeekTarget {
         let Ok(number) = text.parse::<i64>() else {
             return text.parse().map(Self);
         };
-        // A shorter one is more likely an offset than a time of the last century.
+        // A shorter number is more likely an offset than a time in the last century.
         if number < 0 || ![10, 13, 16, 19].contains(&text.len()) {
             return Err(format!(
                 "{text:?} is no Unix time: 10 digits are seconds, 13 milliseconds, 16 microseconds, 19 nanoseconds; for an offset write offset:{text}"

@@ -1,5 +1,4 @@
-//! The rows of partitions that `describe`, `lag` and `watch` print: zero and not known are told
-//! apart.
+//! The partition rows that `describe`, `lag` and `watch` print. Unknown is distinct from zero.
 
 use serde::Serialize;
 
@@ -14,11 +13,11 @@ pub(super) struct PartitionRow {
     pub(super) partition: i32,
     member: Option<String>,
     client_id: Option<String>,
-    /// Absent: nothing committed.
+    /// Absent if nothing is committed.
     committed: Option<i64>,
     log_start: Option<i64>,
     log_end: Option<i64>,
-    /// Absent: not known, as in all that follows.
+    /// Absent if unknown, like the optional figures below.
     lag: Option<i64>,
     lag_ms: Option<i64>,
     catching_up_per_second: Option<f64>,
@@ -48,10 +47,10 @@ pub(super) fn row(lag: &PartitionLag) -> PartitionRow {
     }
 }
 
-/// How far a group is behind as a whole.
+/// The total lag of a group.
 #[derive(Debug, Serialize)]
 pub(super) struct Totals {
-    /// Over the partitions that are known.
+    /// The sum over the partitions whose lag is known.
     pub(super) lag: i64,
     pub(super) lag_ms: i64,
     pub(super) catching_up_per_second: Option<f64>,
@@ -74,7 +73,7 @@ pub(super) fn totals(lag: &GroupLag) -> Totals {
 }
 
 impl Totals {
-    /// For the head of a table of partitions.
+    /// Renders the heading of a partition table.
     pub(super) fn text(&self) -> String {
         let unknown = match self.unknown_partitions {
             0 => String::new(),
@@ -83,7 +82,7 @@ impl Totals {
         format!("lag {}  {} behind{unknown}", self.lag, span(self.lag_ms))
     }
 
-    /// For a line of a table of groups.
+    /// Returns the cells for a row of a group table.
     pub(super) fn cells(&self) -> [String; 5] {
         [
             self.lag.to_string(),

@@ -1,5 +1,5 @@
-//! `group watch`: a look at the lag every moment, redrawn on a terminal, one after the other
-//! elsewhere. A look that fails is told and tried again: a view must outlive a change of leader.
+//! `group watch`: polls the lag, redrawing on a terminal and appending elsewhere. A failed poll is
+//! reported and retried, so that the view survives a leader change.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use super::{EXIT_CODES, Exit, Failure, about};
 use crate::admin::Admin;
 use crate::admin::words::rfc3339;
 
-/// Home, and clear to the end: the old picture is written over.
+/// Moves the cursor home and clears to the end, so that the next frame replaces the last.
 const HOME: &[u8] = b"\x1b[H\x1b[J";
 const CLEAR: &[u8] = b"\x1b[2J";
-/// Slower is a picture of the past, faster is a load on the cluster.
+/// The minimum interval: a trade-off between a stale view and load on the cluster.
 const SHORTEST: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Clone, Args)]
@@ -46,7 +46,7 @@ pub(super) async fn run(
     loop {
         let shown = fetch_lag(&admin, arguments.group.as_deref()).await;
         match shown {
-            // There was nothing to see yet: a wrong name, no cluster.
+            // A failure of the first poll is fatal: a wrong name, or no cluster.
             Err(failure) if looks == 0 => return Err(failure),
             shown => show(&shown, looks == 0, client.config().clock.now_ms(), context)?,
         }
@@ -70,7 +70,7 @@ async fn fetch_lag(admin: &Admin, group: Option<&str>) -> Result<Vec<LagOutput>,
         match lag {
             Ok(lag) => all.push(reported(&lag, one)),
             Err(error) if one => return Err(about(&name, &error)),
-            // Of many, one that cannot be asked now is missing until it can.
+            // When watching all groups, omit a group while its query fails.
             Err(_) => {}
         }
     }

@@ -1,5 +1,5 @@
-//! The input of `produce`: standard input as it was handed over, or a file, and where one record's
-//! bytes end in it. Never looks for keys.
+//! The input of `produce`: splits the inherited standard input or a file into records. Never
+//! extracts keys.
 
 use std::io::Seek as _;
 use std::os::fd::AsFd as _;
@@ -14,12 +14,12 @@ use super::super::exit::Failure;
 /// Bytes read from the input at once.
 const READ_AHEAD: usize = 256 << 10;
 
-/// What ends a record.
+/// The record delimiter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum RecordEnd {
-    /// These bytes, which belong to no record; the end of the input does too. Never empty.
+    /// A non-empty separator, which is stripped. The end of the input also ends a record.
     Bytes(Vec<u8>),
-    /// The end of the input alone: all of it is one record.
+    /// No separator: the whole input is one record.
     OfInput,
 }
 
@@ -32,9 +32,9 @@ impl RecordEnd {
 pub(super) struct RecordInput {
     reader: BufReader<File>,
     end: RecordEnd,
-    /// The longest record, bytes: what is longer is refused before it fills the memory.
+    /// The maximum record size in bytes. A longer record is rejected before it exhausts memory.
     longest: usize,
-    /// Bytes that were still to be read at the start, where that is known.
+    /// The number of bytes left when the input was opened, if known.
     pub(super) size: Option<u64>,
     /// Bytes read.
     pub(super) read: u64,
@@ -46,8 +46,8 @@ impl RecordInput {
         let unusable =
             |error| Failure::unusable(format!("cannot read {}: {error}", path.display()));
         let file = if path == Path::new("-") {
-            // Not by its name: it may be a socket, a file that this user may not open, or one that
-            // was read halfway.
+            // Duplicate the descriptor instead of reopening by path: it may be a socket, a file
+            // that this user may not open, or a partly read file.
             std::io::stdin().as_fd().try_clone_to_owned().map(std::fs::File::from)
         } else {
             std::fs::File::open(path)
@@ -63,7 +63,7 @@ impl RecordInput {
         Ok(Self { reader, end, longest, size, read: 0, records: 0 })
     }
 
-    /// The bytes of the next record.
+    /// Reads the bytes of the next record.
     pub(super) async fn next(&mut self) -> Result<Option<Bytes>, Failure> {
         let mut bytes = Vec::new();
         let ended = self.read_to_end_of_record(&mut bytes).await;
@@ -88,7 +88,8 @@ impl RecordInput {
         Ok(Some(Bytes::from(bytes)))
     }
 
-    /// Whether the record has ended before the input, and before it grew too long.
+    /// Reads one record. Returns whether a separator ended it, rather than the end of the input or
+    /// the size limit.
     async fn read_to_end_of_record(&mut self, bytes: &mut Vec<u8>) -> std::io::Result<bool> {
         let RecordEnd::Bytes(end) = &self.end else {
             let room = self.longest as u64 + 1;
@@ -109,7 +110,7 @@ impl RecordInput {
         self.end == RecordEnd::Bytes(RecordEnd::LINE_FEED.to_vec())
     }
 
-    /// What a record is called where it is a line.
+    /// Names a record for error messages: `line 3` or `record 3`.
     pub(super) fn location(&self, number: u64) -> String {
         let what = if self.is_by_line() { "line" } else { "record" };
         format!("{what} {number}")
@@ -125,8 +126,8 @@ impl RecordInput {
         ))
     }
 
-    /// In UTF-16 a line feed has two bytes: its lines would come out shifted by one, and no key
-    /// would be the same twice.
+    /// Rejects UTF-16: its two-byte line feed would shift the lines by one byte, and equal keys
+    /// would no longer match.
     fn check_encoding(&self, first: &[u8]) -> Result<(), Failure> {
         if self.end == RecordEnd::OfInput || !is_utf_16(first) {
             return Ok(());
@@ -138,7 +139,7 @@ impl RecordInput {
     }
 }
 
-/// By its byte-order mark, or because there is a zero beside each of some ASCII letters.
+/// Detects UTF-16 by its byte-order mark, or by ASCII characters that alternate with zero bytes.
 fn is_utf_16(text: &[u8]) -> bool {
     let every_other = |from: usize, is: fn(&u8) -> bool| text.iter().skip(from).step_by(2).all(is);
     let zero = |byte: &u8| *byte == 0;

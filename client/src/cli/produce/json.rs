@@ -10,12 +10,12 @@ use serde::{Deserialize, Deserializer};
 use super::keys::BYTE_ORDER_MARK;
 use crate::record::{Header, ProducerRecord};
 
-/// A record as it is written. A name that is not known is refused: of a value whose name was
-/// misspelt, nothing would be left.
+/// The JSON form of a record. Unknown fields are rejected, because a misspelt field would silently
+/// lose its value.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Written {
-    /// Where it was read, which says nothing of where it goes.
+    /// The source topic and offset are ignored: they do not determine the destination.
     #[serde(default, rename = "topic")]
     _topic: IgnoredAny,
     #[serde(default, rename = "offset")]
@@ -40,12 +40,12 @@ struct WrittenHeader {
     value_hex: Option<String>,
 }
 
-/// Null has to be written: serde takes an `Option` that is missing for null.
+/// Requires the field, even if null: by default serde treats a missing `Option` as null.
 fn present<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
     Option::deserialize(from)
 }
 
-/// The record of a line; `None` where the line is blank.
+/// Parses a line into a record. Returns `None` for a blank line.
 pub(super) fn record(topic: &Arc<str>, line: &[u8]) -> Result<Option<ProducerRecord>, String> {
     let line = line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line);
     if line.iter().all(u8::is_ascii_whitespace) {

@@ -1,6 +1,6 @@
-//! Splits a line into key and value. A value is the line's bytes, unchanged. A key has neither a
-//! byte-order mark nor a carriage return at its ends: a file that Windows or a spreadsheet has
-//! saved gives a customer one key, not two.
+//! Splits a line into key and value. The value keeps its bytes unchanged. The key excludes a
+//! leading byte-order mark and a trailing carriage return, so that a file saved by Windows or a
+//! spreadsheet yields the same keys as any other.
 
 use bytes::Bytes;
 use regex::bytes::Regex;
@@ -8,15 +8,15 @@ use regex::bytes::Regex;
 use super::super::exit::Failure;
 use super::super::format::unescape;
 
-/// What Windows writes before a text in UTF-8.
+/// The prefix that Windows writes before UTF-8 text.
 pub(super) const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// How lines are taken apart.
+/// The rule for splitting a line into key and value.
 #[derive(Debug, Clone)]
 pub(super) enum Split {
     /// The whole line is the value; the key, if any, is always the same.
     Whole(Option<Bytes>),
-    /// What is before the first separator is the key.
+    /// The key is the text before the first separator.
     Separator(Vec<u8>),
     /// The key is the group `key`, or the first group, or the whole match; the line stays whole.
     Pattern(Regex),
@@ -30,7 +30,7 @@ pub(super) struct KeyAndValue {
 }
 
 impl Split {
-    /// From what was given; clap sees to it that it is one at most.
+    /// Builds the rule from the options, of which clap allows at most one.
     pub(super) fn new(
         key: Option<&str>,
         separator: Option<&str>,
@@ -52,8 +52,7 @@ impl Split {
         }
     }
 
-    /// Key and value of a line; without the separator, or where the pattern does not match, there
-    /// is no key.
+    /// Splits a line. There is no key if the separator is missing or the pattern does not match.
     pub(super) fn parts(&self, line: Bytes) -> KeyAndValue {
         match self {
             Self::Whole(key) => KeyAndValue { key: key.clone(), value: line },
@@ -85,7 +84,8 @@ fn find(line: &[u8], separator: &[u8]) -> Option<usize> {
     line.windows(separator.len()).position(|window| window == separator)
 }
 
-/// Where the line's text begins. Not only on the first line: files are joined with `cat`.
+/// Returns the index after a byte-order mark, or 0. Any line may have one, because files get joined
+/// with `cat`.
 fn after_mark(line: &[u8]) -> usize {
     if line.starts_with(BYTE_ORDER_MARK) { BYTE_ORDER_MARK.len() } else { 0 }
 }

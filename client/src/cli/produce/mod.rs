@@ -1,7 +1,7 @@
-//! `produce`: the input becomes records, with an honest account of what was acknowledged. Batching,
-//! retries and order are the producer's.
+//! `produce`: sends the input as records and reports exactly how many were acknowledged. The
+//! producer handles batching, retries and ordering.
 //!
-//! - `input` opens the input and tells where a record's bytes end
+//! - `input` opens the input and splits it into records
 //! - `keys` takes key and value out of a line, `json` a whole record
 
 mod input;
@@ -30,12 +30,12 @@ use crate::record::{Header, ProducerRecord};
 use input::{RecordEnd, RecordInput};
 use keys::Split;
 
-/// After it was asked to end, how long records on their way may still take to be acknowledged.
+/// The time allowed for in-flight records to be acknowledged after an interrupt.
 const LAST_ACKS: Duration = Duration::from_secs(5);
-/// Records between two looks at progress and failures: often for a person, seldom for a processor.
+/// The number of records between progress updates and failure checks: responsive, yet cheap.
 const LOOK_EVERY: u64 = 256;
-/// A byte of a record has at most six in JSON, as `\u0000`, and its names and numbers have this
-/// much room.
+/// A byte takes at most six bytes in JSON, as `\u0000`. `JSON_ROOM` allows for field names and
+/// numbers.
 const JSON_BYTE: usize = 6;
 const JSON_ROOM: usize = 4 << 10;
 
@@ -82,7 +82,7 @@ pub struct ProduceArguments {
     acks: Option<String>,
 }
 
-/// What the input is made of.
+/// The format of the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum InputFormat {
     /// A record for each line
@@ -122,14 +122,14 @@ impl ProduceArguments {
     }
 }
 
-/// How a record is taken out of its bytes in the input.
+/// The way to parse a record from its input bytes.
 #[derive(Debug)]
 enum Parting {
     Key(Split),
     Json,
 }
 
-/// What every record needs.
+/// The state shared by all sends.
 #[derive(Debug)]
 struct Sender {
     producer: Producer,
@@ -170,7 +170,7 @@ pub(super) async fn run(
     send_and_report(&sender, &mut input, context).await
 }
 
-/// Sends the input and says what became of it, whatever ended it.
+/// Sends the input and reports the outcome, even after an error or an interrupt.
 async fn send_and_report(
     sender: &Sender,
     input: &mut RecordInput,
@@ -206,7 +206,7 @@ async fn send_and_report(
     last.map(|()| Exit::Done)
 }
 
-/// Every record gets its verdict, but when the command was asked to end, only those that come soon.
+/// Waits for the outcome of every record, but only briefly after an interrupt.
 async fn finish(sender: &Sender, context: &Context<'_>) -> Result<(), Failure> {
     let flushed = tokio::select! {
         flushed = sender.producer.flush() => flushed,
@@ -251,8 +251,8 @@ async fn send_all(
 }
 
 impl Sender {
-    /// What the options say of all records, and what the input says of this one. `None` for a blank
-    /// line between records.
+    /// Builds a record from its input bytes and the command's options. Returns `None` for a blank
+    /// line between JSON records.
     fn record(&self, bytes: Bytes) -> Result<Option<ProducerRecord>, String> {
         let mut record = match &self.parting {
             Parting::Key(split) => {
@@ -292,8 +292,8 @@ impl Sender {
     }
 }
 
-/// A bar where a person watches standard error, nothing elsewhere. Without a size, and while lines
-/// are typed, it would be in the way.
+/// Creates a progress bar, hidden unless standard error is a terminal and the input size is known.
+/// A bar would disturb typed input.
 fn progress(size: Option<u64>) -> ProgressBar {
     let Some(size) = size.filter(|_| std::io::stderr().is_terminal()) else {
         return ProgressBar::hidden();

@@ -1,5 +1,5 @@
-//! Checks the records that members of the measure `rebalance` read: repeated, missed, read by an
-//! old owner, and how long each partition stood still. Never reads anything itself.
+//! Checks the deliveries of the `rebalance` benchmark for duplicates, missed records, reads by a
+//! stale owner, and stalls of each partition. Never reads anything itself.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,26 +9,26 @@ use tokio::time::Instant;
 use crate::cli::measure::Latencies;
 use crate::record::ConsumerRecord;
 
-/// What was read, by whom, when.
+/// Tracks the deliveries of all partitions.
 #[derive(Debug, Default)]
 pub(super) struct DeliveryChecker {
     pub(super) partitions: BTreeMap<i32, PartitionDeliveries>,
-    /// The reset under way.
+    /// The reset in progress.
     pub(super) reset: Option<LiveReset>,
-    /// From the reset to the first record from its target.
+    /// The times from a reset to each partition's first record after it.
     pub(super) reset_took: Vec<Duration>,
-    /// Partitions that went on elsewhere, or not at all.
+    /// The number of partitions that resumed at the wrong offset, or not at all.
     pub(super) astray: u64,
 }
 
-/// A live reset. Members may go on before its answer tells where to: what they did is judged when
-/// both are known.
+/// A live reset. Members may resume before the response names the target offsets, so the check
+/// waits until both are known.
 #[derive(Debug)]
 pub(super) struct LiveReset {
     pub(super) asked: Instant,
-    /// `None` until the answer is there.
+    /// The target offsets; `None` until the response arrives.
     pub(super) targets: Option<BTreeMap<i32, i64>>,
-    /// Where a partition went on first, and when.
+    /// The offset and time at which each partition resumed.
     pub(super) went_on: BTreeMap<i32, (i64, Instant)>,
 }
 
@@ -41,7 +41,7 @@ impl LiveReset {
     }
 }
 
-/// One partition's reading.
+/// The deliveries of one partition.
 #[derive(Debug)]
 pub(super) struct PartitionDeliveries {
     pub(super) next: i64,
@@ -54,7 +54,7 @@ pub(super) struct PartitionDeliveries {
     pub(super) gaps: Vec<Gap>,
 }
 
-/// Time between two readings of a partition.
+/// The time between two deliveries from a partition.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Gap {
     pub(super) ended: Instant,
