@@ -1,5 +1,5 @@
 //! The cluster of a chaos run: machines, their network, and the configuration that all nodes share.
-//! Never decides what happens to them, nor what their settings are.
+//! Never chooses faults or settings.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -12,10 +12,10 @@ use std::process::Command;
 use super::machine::NodeHost;
 use super::network::HostNetwork;
 
-/// Room of a small file system: for a journal, a checkpoint and segments of a run.
+/// The size of a small file system: enough for a run's journal, checkpoint and segments.
 const SMALL_DISK_MIB: u32 = 768;
 
-/// Where a node serves clients, peers, and whoever watches it.
+/// A node's listen addresses.
 #[derive(Debug)]
 struct Addresses {
     client: String,
@@ -23,10 +23,10 @@ struct Addresses {
     metrics: String,
 }
 
-/// What the nodes of a run are like.
+/// The node setup of a run.
 #[derive(Debug, Clone)]
 pub(super) struct Make {
-    /// So many nodes have a disk that is small and their own, where that can be made.
+    /// The number of nodes that get a small private disk, if the host permits that.
     pub(super) small_disks: u32,
     /// Sections of the configuration, the same for all nodes.
     pub(super) settings: String,
@@ -38,15 +38,15 @@ pub(super) struct ChaosCluster {
     program: PathBuf,
     machines: Vec<NodeHost>,
     addresses: Vec<Addresses>,
-    /// Links of the run's own, where they could be made.
+    /// The run's private network, if it could be created.
     pub(super) network: Option<HostNetwork>,
-    /// The nodes whose disks are small and their own: none where those cannot be made.
+    /// The nodes with a small private disk; empty if the host does not permit them.
     pub(super) small_disks: Vec<u32>,
 }
 
 impl ChaosCluster {
     /// # Errors
-    /// When a folder, a link or a port cannot be had.
+    /// When a folder, a link or a port cannot be set up.
     pub(super) fn build(
         program: &Path,
         folder: &Path,
@@ -87,17 +87,17 @@ impl ChaosCluster {
         self.network.as_ref().ok_or_else(|| io::Error::other("this run has no links of its own"))
     }
 
-    /// Where clients begin.
+    /// Returns the bootstrap addresses for clients.
     pub(super) fn bootstrap(&self) -> Vec<String> {
-        self.addresses.iter().map(|it| it.client.clone()).collect()
+        self.addresses.iter().map(|node| node.client.clone()).collect()
     }
 
-    /// Where a node shows its metrics.
+    /// Returns a node's metrics address.
     pub(super) fn metrics(&self, node: u32) -> &str {
         &self.addresses[node as usize - 1].metrics
     }
 
-    /// Starts a node, unless it runs.
+    /// Starts a node unless it is running.
     pub(super) fn start(&mut self, node: u32) -> io::Result<()> {
         let program = match &self.network {
             Some(network) => network.on(node, &self.program.to_string_lossy()),
@@ -106,7 +106,7 @@ impl ChaosCluster {
         self.machine(node).start(program)
     }
 
-    /// The shipped program, as an operator would call it.
+    /// Builds an operator's command line for the shipped program.
     pub(super) fn operator(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(&self.program);
         command.args(arguments).args(["--bootstrap", &self.bootstrap().join(",")]);
@@ -138,13 +138,13 @@ fn on_own_host(node: u32) -> Addresses {
     Addresses { client, peer, metrics }
 }
 
-/// Ports that are free now: taken together, so that they differ.
+/// Picks free ports. Binding them all at once keeps them distinct.
 fn on_loopback(nodes: u32) -> io::Result<Vec<Addresses>> {
     let taken: Vec<TcpListener> =
         (0..3 * nodes).map(|_| TcpListener::bind(("127.0.0.1", 0))).collect::<Result<_, _>>()?;
     let addresses: Vec<String> = taken
         .iter()
-        .map(|it| it.local_addr().map(|at| at.to_string()))
+        .map(|listener| listener.local_addr().map(|at| at.to_string()))
         .collect::<Result<_, _>>()?;
     let of_node = |three: &[String]| Addresses {
         client: three[0].clone(),

@@ -1,6 +1,5 @@
-//! Counts the damage that nodes have to detect: bits flipped in so many files, and so many damaged
-//! places that nodes then reported. Owns the sums of a run, and whether damage went undetected; the
-//! runner waits for the repair.
+//! Counts the files corrupted in a run and the damaged ranges that nodes reported, and decides
+//! whether damage went undetected. The runner waits for the repair.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,25 +9,25 @@ use super::faults::Rotten;
 use super::metrics::{page, value};
 use super::rot::Kind;
 
-/// Damaged places that a node found since it was started: in segments and checkpoints, and in its
+/// The counters of damage found since a node started: in segments and checkpoints, and in the
 /// journal.
 const FOUND: [&str; 2] = ["waymark_damaged_ranges_total", "waymark_journal_damaged_parts_total"];
 
-/// Of a whole run.
+/// The totals of a run.
 #[derive(Debug, Default)]
 pub(super) struct DetectionStats {
     flipped: BTreeMap<Kind, usize>,
-    /// Strikes at segments, and those of them after which no node had found anything.
+    /// The number of faults that corrupted segments; `unseen` counts those that no node detected.
     strikes: usize,
     unseen: usize,
     found: u64,
 }
 
-/// What each node had found at some moment.
+/// Each node's damage count before a fault.
 #[derive(Debug)]
 pub(super) struct Before(BTreeMap<u32, u64>);
 
-/// Asks all nodes; one that gives no answer has found nothing.
+/// Scrapes each node's damage count. An unresponsive node counts as zero.
 async fn found(cluster: &ChaosCluster) -> BTreeMap<u32, u64> {
     let mut found = BTreeMap::new();
     for node in cluster.nodes() {
@@ -45,7 +44,7 @@ impl Before {
 }
 
 impl DetectionStats {
-    /// Bits flipped after that moment, and everything is whole again.
+    /// Records the corruption injected since `before`. Call it once the cluster has recovered.
     pub(super) async fn note_damage(
         &mut self,
         cluster: &ChaosCluster,
@@ -74,8 +73,8 @@ impl DetectionStats {
         }
     }
 
-    /// Bits of segments flipped, and nobody ever found any of them. Of single strikes that may be:
-    /// what was hurt may be written again from the journal, or given up, before anyone reads it.
+    /// Reports a violation if no segment corruption was ever detected. A single one may go
+    /// unnoticed: the data may be rewritten from the journal, or deleted, before it is read.
     pub(super) fn unseen_damage(&self) -> Option<String> {
         let all = self.strikes > 0 && self.unseen == self.strikes;
         all.then(|| format!("no node found any damage: {self}"))

@@ -1,6 +1,5 @@
-//! The faults that strike real nodes, one after the other, and how each is undone. Owns the list;
-//! when, to whom and for how long follows from the seed, what comes of it does not: real processes
-//! run as they like.
+//! The faults injected into real nodes, one at a time, and how each is undone. The seed determines
+//! time, target and duration, but not the outcome: real processes are nondeterministic.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,15 +16,15 @@ use super::network::Endpoint;
 use super::rot::{self, Kind, Part};
 use crate::named_enum::named_enum;
 
-/// A node that cannot read who it is says so within this time.
+/// A node with a damaged identity must refuse to start within this time.
 const REFUSES_WITHIN: Duration = Duration::from_secs(30);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
-/// What a full majority has left, bytes: too little for records, enough for the rest, by the
-/// settings of these runs.
+/// The free bytes left on a full majority. With these runs' settings, that is too little for
+/// records but enough for other writes.
 const LEFT_OF_A_MAJORITY: u64 = 144 << 20;
 
 named_enum! {
-    /// A kind of harm.
+    /// A kind of fault.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
     pub enum ChaosFault {
         /// SIGKILL of one process.
@@ -36,13 +35,13 @@ named_enum! {
         KillAll = "kill-all",
         /// SIGSTOP, and SIGCONT.
         Freeze = "freeze",
-        /// A node reaches nobody.
+        /// A node is isolated in both directions.
         Cut = "cut",
-        /// What a node sends is lost; what it is sent arrives.
+        /// A node's outgoing packets are dropped; incoming packets arrive.
         Mute = "mute",
-        /// Two nodes do not reach each other; everybody else does.
+        /// The link between two nodes is cut; all other links work.
         CutLink = "cut-link",
-        /// What a node is sent comes late, or through a narrow pipe.
+        /// A node's incoming traffic is delayed or throttled.
         SlowLink = "slow-link",
         /// A node's file system has no byte left.
         FullDisk = "full-disk",
@@ -53,13 +52,13 @@ named_enum! {
         Rot = "rot",
         /// Bits flip in segments of two nodes that run, never in the same half of a file.
         RotTwo = "rot-two",
-        /// Bits flip in a node's identity, so that it refuses to start; and as it says then, its
-        /// data directory goes, and it starts on an empty one.
+        /// Bits flip in a node's identity, so that it refuses to start. As its error advises, its
+        /// data directory is removed, and it restarts with an empty one.
         LostDisk = "lost-disk",
     }
 }
 
-/// What must be undone.
+/// An injected fault, with the information needed to undo it.
 #[derive(Debug)]
 pub(super) enum Undo {
     Dead(Vec<u32>),
@@ -70,7 +69,7 @@ pub(super) enum Undo {
     Rotten(Rotten),
 }
 
-/// In how many files of each kind bits flipped, by node.
+/// The number of corrupted files, by node and kind.
 #[derive(Debug, Default)]
 pub(super) struct Rotten(pub(super) BTreeMap<u32, BTreeMap<Kind, usize>>);
 
@@ -85,7 +84,7 @@ impl FromStr for ChaosFault {
 }
 
 impl ChaosFault {
-    /// Whether it can be done on this ground.
+    /// Returns whether this cluster supports the fault.
     pub(super) fn can_be_done(self, cluster: &ChaosCluster) -> bool {
         match self {
             Self::Cut | Self::Mute | Self::CutLink | Self::SlowLink => cluster.network.is_some(),
@@ -94,7 +93,7 @@ impl ChaosFault {
         }
     }
 
-    /// How long it lasts.
+    /// Draws the fault's duration.
     pub(super) fn lasts(self, random: &mut SmallRng) -> Duration {
         let (shortest, longest) = match self {
             Self::Kill | Self::KillMajority | Self::KillAll => (100, 3_000),
@@ -102,19 +101,19 @@ impl ChaosFault {
             Self::Freeze | Self::Cut | Self::Mute | Self::CutLink => (300, 8_000),
             Self::SlowLink => (2_000, 8_000),
             Self::FullDisk => (3_000, 8_000),
-            // Long enough by what is looked at meanwhile.
+            // The checks during this fault already make it last long enough.
             Self::FullMajority => (0, 1_000),
         };
         Duration::from_millis(random.random_range(shortest..=longest))
     }
 
-    /// Whether something else may only happen once all of it is whole again: the same on a second
-    /// node at the same time is more than three replicas can bear.
+    /// Returns whether the cluster must recover before the next fault: three replicas cannot
+    /// survive the same fault on a second node at the same time.
     pub(super) fn takes_a_copy(self) -> bool {
         matches!(self, Self::Rot | Self::RotTwo | Self::LostDisk)
     }
 
-    /// Does it.
+    /// Injects the fault.
     pub(super) async fn strike(
         self,
         cluster: &mut ChaosCluster,
@@ -175,7 +174,7 @@ impl ChaosFault {
 }
 
 impl Undo {
-    /// Undoes it.
+    /// Undoes the fault.
     pub(super) fn undo(&self, cluster: &mut ChaosCluster) -> io::Result<()> {
         match self {
             Self::Dead(nodes) => nodes.iter().try_for_each(|node| cluster.start(*node)),
@@ -236,7 +235,7 @@ impl fmt::Display for Rotten {
 }
 
 fn another(cluster: &ChaosCluster, node: u32, random: &mut SmallRng) -> u32 {
-    let others: Vec<u32> = cluster.nodes().filter(|it| *it != node).collect();
+    let others: Vec<u32> = cluster.nodes().filter(|other| *other != node).collect();
     others[random.random_range(0..others.len())]
 }
 
@@ -245,7 +244,7 @@ fn fill(cluster: &mut ChaosCluster, nodes: Vec<u32>, free: u64) -> io::Result<Un
     Ok(Undo::Full(nodes))
 }
 
-/// A node ends by itself and says why.
+/// Checks that a node exits by itself and logs the reason.
 async fn refuses(cluster: &mut ChaosCluster, node: u32, why: &str) -> io::Result<()> {
     let refused = async {
         while cluster.machine(node).ended()?.is_none() {
@@ -266,9 +265,9 @@ fn kill(cluster: &mut ChaosCluster, nodes: Vec<u32>) -> io::Result<Undo> {
     Ok(Undo::Dead(nodes))
 }
 
-/// The ways from a node to everybody, and from everybody to it.
+/// Returns a node's outgoing links if `out` is set, and its incoming links if `back` is set.
 fn ways(cluster: &ChaosCluster, node: u32, out: bool, back: bool) -> Vec<(Endpoint, Endpoint)> {
-    let others = cluster.nodes().filter(|it| *it != node).map(Endpoint::Node);
+    let others = cluster.nodes().filter(|other| *other != node).map(Endpoint::Node);
     let here = Endpoint::Node(node);
     let all = others.chain([Endpoint::Clients]);
     let both = all.flat_map(|other| [(out, (here, other)), (back, (other, here))]);

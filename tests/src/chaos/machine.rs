@@ -1,6 +1,5 @@
-//! One machine of a chaos run: a real node process, its folder, and the file system below it where
-//! that is a small one of its own. Owns what is done to a process and to its disk from outside.
-//! Never looks into either.
+//! One machine of a chaos run: a real node process, its folder, and optionally a small private file
+//! system. Manipulates the process and its disk from outside, and never inspects either.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -11,15 +10,15 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::namespaces::call;
 
-/// Filled up by a fault, away from the node's own files.
+/// The file that fills the disk, outside the node's data directory.
 const FILLER: &str = "filler";
-/// Written at once while a disk is filled.
+/// The write size while filling a disk.
 const CHUNK: usize = 1 << 20;
 
 /// A machine.
 #[derive(Debug)]
 pub(super) struct NodeHost {
-    /// With the configuration, the log and, below `disk`, everything that a node keeps.
+    /// Holds the configuration, the log and, under `disk`, all of the node's data.
     folder: PathBuf,
     process: Option<Child>,
     frozen: bool,
@@ -27,7 +26,7 @@ pub(super) struct NodeHost {
 
 impl NodeHost {
     /// # Errors
-    /// When the folder, or its own file system of so many mebibytes, cannot be made.
+    /// When the folder or its private file system cannot be created.
     pub(super) fn new(folder: PathBuf, own_disk_mib: Option<u32>) -> io::Result<Self> {
         let disk = folder.join("disk");
         fs::create_dir_all(&disk)?;
@@ -37,22 +36,22 @@ impl NodeHost {
         Ok(Self { folder, process: None, frozen: false })
     }
 
-    /// Below which a node keeps its data.
+    /// Returns the node's data directory.
     pub(super) fn data(&self) -> PathBuf {
         self.folder.join("disk/data")
     }
 
-    /// Its configuration.
+    /// Returns the path of the configuration file.
     pub(super) fn config(&self) -> PathBuf {
         self.folder.join("node.toml")
     }
 
-    /// What the node said.
+    /// Returns the path of the log file.
     pub(super) fn log(&self) -> PathBuf {
         self.folder.join("node.log")
     }
 
-    /// Starts the node, unless it runs.
+    /// Starts the node unless it is running.
     ///
     /// # Errors
     /// When the program cannot be started.
@@ -67,7 +66,7 @@ impl NodeHost {
         Ok(())
     }
 
-    /// SIGKILL: nothing is flushed, nothing is said.
+    /// Sends SIGKILL: the node flushes nothing and notifies no one.
     ///
     /// # Errors
     /// When there is no such process any more.
@@ -78,7 +77,7 @@ impl NodeHost {
         process.wait().map(drop)
     }
 
-    /// SIGSTOP: it stands still, its connections stay open.
+    /// Sends SIGSTOP: the node pauses, and its connections stay open.
     ///
     /// # Errors
     /// When there is no such process any more.
@@ -87,7 +86,7 @@ impl NodeHost {
         self.signal(Signal::STOP)
     }
 
-    /// It goes on where it stood.
+    /// Sends SIGCONT: the node resumes.
     ///
     /// # Errors
     /// When there is no such process any more.
@@ -96,10 +95,10 @@ impl NodeHost {
         self.signal(Signal::CONT)
     }
 
-    /// How it ended, if it did so by itself.
+    /// Returns the exit status if the node exited by itself.
     ///
     /// # Errors
-    /// When that cannot be asked.
+    /// When the status cannot be queried.
     pub(super) fn ended(&mut self) -> io::Result<Option<String>> {
         let Some(process) = &mut self.process else { return Ok(None) };
         let status = process.try_wait()?;
@@ -109,10 +108,10 @@ impl NodeHost {
         Ok(status.map(|status| status.to_string()))
     }
 
-    /// Takes every free byte of its file system but so many.
+    /// Fills the file system, leaving `free` bytes.
     ///
     /// # Errors
-    /// When the disk says anything else than that it is full.
+    /// On any I/O error other than a full disk.
     pub(super) fn fill(&self, free: u64) -> io::Result<()> {
         use io::Write as _;
         let mut filler = File::create(self.filler())?;
@@ -129,23 +128,23 @@ impl NodeHost {
         }
     }
 
-    /// Gives them back.
+    /// Frees the space that `fill` took.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// When the filler file cannot be removed.
     pub(super) fn make_room(&self) -> io::Result<()> {
         fs::remove_file(self.filler())
     }
 
-    /// Everything that the node kept is gone.
+    /// Deletes all of the node's data.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// When the data directory cannot be removed.
     pub(super) fn lose_data(&self) -> io::Result<()> {
         fs::remove_dir_all(self.data())
     }
 
-    /// The last lines that the node said.
+    /// Returns the last lines of the node's log.
     pub(super) fn last_words(&self, lines: usize) -> String {
         let log = fs::read_to_string(self.log()).unwrap_or_default();
         let all: Vec<&str> = log.lines().collect();
@@ -157,7 +156,7 @@ impl NodeHost {
     }
 
     fn signal(&self, signal: Signal) -> io::Result<()> {
-        let pid = self.process.as_ref().and_then(|it| i32::try_from(it.id()).ok());
+        let pid = self.process.as_ref().and_then(|child| i32::try_from(child.id()).ok());
         let Some(pid) = pid.and_then(Pid::from_raw) else { return Ok(()) };
         kill_process(pid, signal).map_err(io::Error::from)
     }
@@ -165,7 +164,7 @@ impl NodeHost {
 
 impl Drop for NodeHost {
     fn drop(&mut self) {
-        // A process that stands still cannot end by itself.
+        // A stopped process cannot exit by itself.
         let _ = self.kill();
     }
 }

@@ -1,4 +1,4 @@
-//! Reads the page of metrics of a node, and finds a value on it. Never decides what a value means.
+//! Fetches a node's metrics page and extracts values from it. Never interprets them.
 
 use std::io;
 use std::time::Duration;
@@ -7,13 +7,13 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// A node that is down or stands still gives no page.
+/// The scrape timeout: a node that is down or frozen does not respond.
 const WITHIN: Duration = Duration::from_millis(300);
 
-/// The page of the node that shows it at this address.
+/// Fetches the metrics page at this address.
 ///
 /// # Errors
-/// When there is none within a moment.
+/// When the request fails or times out.
 pub(super) async fn page(address: &str) -> io::Result<String> {
     let asked = async {
         let mut stream = TcpStream::connect(address).await?;
@@ -25,7 +25,7 @@ pub(super) async fn page(address: &str) -> io::Result<String> {
     timeout(WITHIN, asked).await.map_err(io::Error::other)?
 }
 
-/// The value of a metric without labels; `None`: it is not on the page.
+/// Returns the value of an unlabelled metric, or `None` if the page lacks it.
 pub(super) fn value(page: &str, name: &str) -> Option<u64> {
     let mut lines = page.lines().filter_map(|line| line.strip_prefix(name));
     lines.find_map(|rest| rest.trim().parse().ok())

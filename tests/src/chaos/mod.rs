@@ -1,15 +1,15 @@
-//! Chaos: real node processes on real disks and links, killed, stopped, cut off and filled up while
-//! real clients work, and judged like a simulation. What a simulation cannot show is here: sockets,
-//! file systems and schedulers as they are. A run does not repeat, its order of harm does.
+//! Chaos runs: real node processes are killed, frozen, isolated and run out of disk space under
+//! real clients, and the history is checked as in a simulation. This covers the real sockets, file
+//! systems and schedulers that a simulation lacks. Only the order of faults is reproducible.
 //!
 //! | file | owns |
 //! |---|---|
-//! | `namespaces` | what this machine lets a run do |
+//! | `namespaces` | the isolation that this machine permits |
 //! | `network`, `machine`, `cluster` | links, processes and disks of the cluster |
-//! | `faults`, `rot` | what is done to them |
-//! | `detection_stats`, `metrics` | whether nodes noticed that they were hurt |
-//! | `runner` | the order of things |
-//! | `catch_up` | another story: a node that was away catches up, through interruptions |
+//! | `faults`, `rot` | the injected faults |
+//! | `detection_stats`, `metrics` | whether nodes detected the corruption |
+//! | `runner` | the sequence of a run |
+//! | `catch_up` | a second scenario: a lagging node catches up through interruptions |
 
 mod catch_up;
 mod cluster;
@@ -41,47 +41,47 @@ use crate::scenarios::profile::Profile;
 /// Nodes of the cluster.
 const NODES: u32 = 3;
 
-/// What happens to the cluster.
+/// The scenario of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ChaosScenario {
-    /// One harm after the other.
+    /// One fault after another.
     Harm {
-        /// These alone; any, when there are none.
+        /// The faults to inject; empty means all.
         only: Vec<ChaosFault>,
-        /// For so long.
+        /// The duration of the fault phase.
         time: Duration,
     },
-    /// A node is away while so many bytes arrive, and catches up.
+    /// A node is down while this many bytes are written, and then catches up.
     Away(u64),
 }
 
-/// What a run came to.
+/// The result of a run.
 #[derive(Debug)]
 struct ChaosEnded {
-    /// For people, line by line.
+    /// The report, line by line.
     summary: Vec<String>,
-    /// A promise was.
+    /// Whether a guarantee was violated.
     is_broken: bool,
-    /// Everything that clients were told, and when.
+    /// The clients' history, with timestamps.
     events: Vec<(Duration, Event)>,
 }
 
-/// What to run.
+/// The parameters of a chaos run.
 #[derive(Debug, Clone)]
 pub struct Chaos {
-    /// The program of a node; made from this source when there is none.
+    /// The node binary; built from this source tree if `None`.
     pub program: Option<PathBuf>,
-    /// Decides the order of harm.
+    /// Determines the order of faults.
     pub seed: u64,
-    /// What happens.
+    /// The scenario.
     pub story: ChaosScenario,
-    /// Among everybody's processes, though namespaces could be made.
+    /// Whether to run without private namespaces, even if they are available.
     pub shared: bool,
 }
 
 impl Chaos {
-    /// Runs it, and says what it came to: 0, every promise held; 1, one was broken; 3, a node fell
-    /// over or nothing was served any more.
+    /// Runs the scenario and returns the exit code: 0 if every guarantee held, 1 if one was
+    /// violated, 3 if a node crashed or the cluster stopped serving.
     #[must_use]
     pub fn run(&self) -> ExitCode {
         match self.try_run() {
@@ -102,7 +102,7 @@ impl Chaos {
         let is_own = match namespaces {
             Namespaces::Ran(status) => {
                 return Ok(ExitCode::from(
-                    status.code().and_then(|it| u8::try_from(it).ok()).unwrap_or(3),
+                    status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(3),
                 ));
             }
             Namespaces::Own => true,
@@ -147,7 +147,7 @@ impl Chaos {
                 }
                 Ok(ExitCode::from(u8::from(ended.is_broken)))
             }
-            // Nothing is worth a look.
+            // An interrupted run leaves no evidence worth keeping.
             Err(error) if error.kind() == io::ErrorKind::Interrupted => Err(error),
             Err(error) => {
                 save_evidence(folder, &[])?;
@@ -166,7 +166,7 @@ impl Chaos {
     }
 }
 
-/// Logs and data of a run that broke are worth a look, and everything that its clients were told.
+/// Keeps the logs, data and client history of a failed run.
 fn save_evidence(folder: TempDir, events: &[(Duration, Event)]) -> io::Result<()> {
     let folder = folder.keep();
     let mut file = BufWriter::new(File::create(folder.join("history"))?);
@@ -177,7 +177,7 @@ fn save_evidence(folder: TempDir, events: &[(Duration, Event)]) -> io::Result<()
     file.flush()
 }
 
-/// The program as it is shipped.
+/// Builds the release binary.
 fn build() -> io::Result<PathBuf> {
     println!("building the node as it is shipped: `cargo build --release`");
     let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..");

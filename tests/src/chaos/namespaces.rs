@@ -1,6 +1,5 @@
-//! Starts a chaos run in namespaces of its own, in which every link, mount and process of the run
-//! lives, so that nothing of it is left when it ends, however it ends. Reports what this machine
-//! does not permit.
+//! Starts a chaos run in private namespaces, so that none of its links, mounts and processes
+//! outlives it, however it ends. Reports the reason if this machine does not permit that.
 
 use std::env;
 use std::io;
@@ -8,18 +7,18 @@ use std::process::{Command, ExitStatus, Stdio};
 
 /// Set for the process that runs inside.
 const INSIDE: &str = "WAYMARK_CHAOS_INSIDE";
-/// The namespaces of a run: links, mounts, processes. Who is not root needs one of users too.
+/// The namespaces of a run: network, mounts, processes. Non-root users also need a user namespace.
 const OWN: [&str; 3] = ["--net", "--mount", "--pid"];
 const AS_USER: [&str; 2] = ["--user", "--map-root-user"];
 
-/// Where a run takes place.
+/// The isolation of a run.
 #[derive(Debug)]
 pub(super) enum Namespaces {
     /// In namespaces of its own: links can be cut and slowed, file systems made.
     Own,
-    /// Among everybody's processes, on loopback; and why.
+    /// In the host's namespaces, on loopback; carries the reason.
     Shared(String),
-    /// A process inside has run, and ended so.
+    /// A child process did the run inside namespaces, and exited with this status.
     Ran(ExitStatus),
 }
 
@@ -36,7 +35,7 @@ pub(super) fn enter() -> io::Result<Namespaces> {
         Ok(way) => way,
         Err(reason) => return Ok(Namespaces::Shared(reason)),
     };
-    // Whoever ends this process ends all processes inside.
+    // Killing this process kills all processes inside.
     let inside = Command::new("unshare")
         .args(way)
         .args(["--fork", "--kill-child", "--mount-proc", "--"])
@@ -47,7 +46,7 @@ pub(super) fn enter() -> io::Result<Namespaces> {
     Ok(Namespaces::Ran(inside))
 }
 
-/// The arguments that make namespaces here; or why there are none.
+/// Returns the `unshare` arguments that work on this machine, or the reason why none do.
 fn way_in() -> Result<Vec<&'static str>, String> {
     let as_root = OWN.to_vec();
     let as_user = [&AS_USER[..], &OWN[..]].concat();
@@ -70,7 +69,7 @@ fn way_in() -> Result<Vec<&'static str>, String> {
 /// Runs a program to its end.
 ///
 /// # Errors
-/// When it cannot be started, or says no; with its own words.
+/// When the program cannot start, or fails; the error includes its standard error output.
 pub(super) fn call(line: &str) -> io::Result<()> {
     let mut words = line.split_whitespace();
     let program = words.next().unwrap_or_default();

@@ -1,7 +1,6 @@
-//! Real links that can be cut: a host for each node, in a network namespace of its own, on one
-//! bridge with the clients. A way is cut by a wrong hardware address for the receiver: what is sent
-//! gets lost without a word, as on a broken link, and the other way stays whole. Never decides
-//! which.
+//! Real links that can be cut: each node has its own network namespace, on one bridge with the
+//! clients. A wrong hardware address for the receiver cuts one direction: packets are silently
+//! dropped, as on a broken link, and the other direction still works. Never chooses the link.
 
 use std::io;
 use std::process::{Child, Command, Stdio};
@@ -11,11 +10,11 @@ use super::namespaces::call;
 /// The network of the run; nodes are .1, .2 and so on, clients are the last host.
 const PREFIX: &str = "10.77.0";
 const CLIENTS: u32 = 254;
-/// An address that nobody has.
+/// An unused hardware address.
 const NOBODY: &str = "02:00:00:00:00:ee";
 const BRIDGE: &str = "hub";
 
-/// Who sends or receives.
+/// A sender or receiver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Endpoint {
     Node(u32),
@@ -34,13 +33,14 @@ impl Endpoint {
 /// The hosts of a run.
 #[derive(Debug)]
 pub(super) struct HostNetwork {
-    /// A process of each node's namespace, which keeps it while the node is down.
+    /// One process per node, which keeps its namespace alive while the node is down.
     holders: Vec<Child>,
-    /// What makes a link slow here.
+    /// The queueing discipline that slows a link on this machine.
     slow: &'static str,
 }
 
-/// What makes a link slow, best first: late and uneven, or narrow, where the kernel cannot be late.
+/// Queueing disciplines that slow a link: delay with jitter, or a rate limit if the kernel lacks
+/// that.
 const SLOW: [&str; 2] = ["netem delay 80ms 60ms", "tbf rate 400kbit burst 4kb latency 2s"];
 
 impl HostNetwork {
@@ -78,35 +78,35 @@ impl HostNetwork {
         Ok(network)
     }
 
-    /// Where a node listens.
+    /// Returns a node's IP address.
     pub(super) fn address(node: u32) -> String {
         Endpoint::Node(node).address()
     }
 
-    /// A program on a node's host.
+    /// Builds a command that runs in a node's namespace.
     pub(super) fn on(&self, node: u32, program: &str) -> Command {
         let mut command = Command::new("nsenter");
         command.arg(self.namespace(node)).arg("--").arg(program);
         command
     }
 
-    /// What is sent this way gets lost from now on.
+    /// Drops all packets in this direction.
     pub(super) fn cut(&self, from: Endpoint, to: Endpoint) -> io::Result<()> {
         let wrong = format!("lladdr {NOBODY} nud permanent");
         self.neighbour(from, &format!("replace {} {wrong}", to.address()))
     }
 
-    /// It arrives again.
+    /// Restores this direction.
     pub(super) fn mend(&self, from: Endpoint, to: Endpoint) -> io::Result<()> {
         self.neighbour(from, &format!("delete {}", to.address()))
     }
 
-    /// What a node is sent arrives late.
+    /// Slows a node's incoming traffic.
     pub(super) fn slow_down(&self, node: u32) -> io::Result<()> {
         call(&format!("tc qdisc replace dev node{node} root {}", self.slow))
     }
 
-    /// What a node is sent arrives as ever.
+    /// Restores the speed of a node's incoming traffic.
     pub(super) fn restore_speed(&self, node: u32) -> io::Result<()> {
         call(&format!("tc qdisc delete dev node{node} root"))
     }
@@ -128,7 +128,7 @@ impl HostNetwork {
     }
 }
 
-/// The holder is in its own namespace once its name differs from ours.
+/// Waits until the holder's network namespace differs from ours.
 fn wait_for_namespace(pid: u32) -> io::Result<()> {
     let own = std::fs::read_link("/proc/self/ns/net")?;
     loop {
@@ -143,7 +143,7 @@ fn wait_for_namespace(pid: u32) -> io::Result<()> {
 impl Drop for HostNetwork {
     fn drop(&mut self) {
         for holder in &mut self.holders {
-            // It goes with the run's namespaces at the latest.
+            // If this fails, the holder still ends with the run's namespaces.
             let _ = holder.kill();
             let _ = holder.wait();
         }

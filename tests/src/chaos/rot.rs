@@ -1,5 +1,4 @@
-//! Bits that flip in the files of a node, behind its back. Owns where: one bit in a few files of
-//! each kind. Never repairs.
+//! Silently corrupts a node's files: flips one bit in a few files of each kind. Never repairs.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -10,9 +9,9 @@ use rand::Rng;
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom as _;
 
-/// Files of one kind that are hurt at once.
+/// The maximum number of files of one kind that are corrupted at once.
 const MOST: usize = 3;
-/// The journal is written in blocks of so many bytes; those after its end are zero.
+/// The journal's block size. Blocks beyond its end are zero.
 const BLOCK: usize = 4096;
 
 /// A kind of file.
@@ -25,7 +24,7 @@ pub(super) enum Kind {
     Identity,
 }
 
-/// Which part of a file: two nodes that rot at once keep what the other one loses.
+/// The part of a file to corrupt. Two nodes get different halves, so each can repair the other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Part {
     All,
@@ -34,7 +33,7 @@ pub(super) enum Part {
 }
 
 impl Kind {
-    /// Several files of it.
+    /// Returns the plural name.
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Segments => "segments",
@@ -57,7 +56,7 @@ impl Kind {
     }
 }
 
-/// All files of a kind.
+/// Lists all files of a kind.
 ///
 /// # Errors
 /// When a folder cannot be read, other than because the node has just removed it.
@@ -69,7 +68,7 @@ pub(super) fn files(data: &Path, kind: Kind) -> io::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// Flips a bit in some files of a kind; returns in how many.
+/// Flips a bit in some files of a kind, and returns their number.
 ///
 /// # Errors
 /// When a file cannot be read or written, other than because the node has just removed it.
@@ -113,10 +112,10 @@ fn flip(path: &Path, kind: Kind, part: Part, random: &mut SmallRng) -> io::Resul
     Ok(true)
 }
 
-/// How much of a journal file is not zero.
+/// Returns the length of a journal file without its trailing zero blocks.
 fn written(path: &Path) -> io::Result<u64> {
     let bytes = fs::read(path)?;
-    let blocks = bytes.chunks(BLOCK).rposition(|block| block.iter().any(|it| *it != 0));
+    let blocks = bytes.chunks(BLOCK).rposition(|block| block.iter().any(|byte| *byte != 0));
     Ok(blocks.map_or(0, |last| (last as u64 + 1) * BLOCK as u64).min(bytes.len() as u64))
 }
 
@@ -124,11 +123,11 @@ fn collect(folder: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
         match fs::metadata(&path) {
-            // What was damaged is kept there.
-            Ok(it) if it.is_dir() && !path.ends_with("damaged") => collect(&path, files)?,
-            Ok(it) if it.is_file() => files.push(path),
+            // The node keeps damaged files in `damaged`: skip it.
+            Ok(about) if about.is_dir() && !path.ends_with("damaged") => collect(&path, files)?,
+            Ok(about) if about.is_file() => files.push(path),
             Ok(_) => {}
-            // It went away meanwhile.
+            // The file was just removed.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(error),
         }

@@ -1,6 +1,5 @@
-//! The course of a chaos run: a cluster is born, clients work, harm comes and goes, and at the end
-//! everything is read back and judged like a simulated run. Owns the order of things; what was
-//! promised is the oracle's business.
+//! The sequence of a chaos run: bootstrap a cluster, start clients, inject and undo faults, then
+//! read everything back and check it like a simulated run. The oracle defines the guarantees.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -26,27 +25,27 @@ use crate::scenarios::disk_full::{check_full, commits};
 use crate::sim_cluster::real::RealClients;
 use crate::workload::{LastError, Load, Pace, prepare};
 
-/// Between two harms, milliseconds; sometimes the next one comes before the last one is over in its
-/// effects.
+/// The range of pauses between faults, in milliseconds. A fault may start before the effects of the
+/// previous one are over.
 const CALM_MS: (u64, u64) = (200, 5_000);
-/// A cluster on a busy machine, with a debug build, is born and heals in a fraction of it.
+/// Even a debug build on a busy machine bootstraps and recovers in a fraction of this time.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// Whether the clients have come to their end is looked at this often.
+/// The polling interval while waiting for the clients to finish.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
-/// And whether everything is whole again.
+/// The polling interval while waiting for the cluster to recover.
 const ASK_AGAIN: Duration = Duration::from_millis(500);
 const LAST_WORDS: usize = 12;
-/// Comparing all replicas is tried so often at least, before it is given up.
+/// The minimum number of attempts to compare all replicas.
 const TRIES: u32 = 3;
-/// A node looks at its disk every second, and tells its leaders with heartbeats.
+/// A node checks its disk every second, and reports to its leaders with heartbeats.
 const NOTICED: Duration = Duration::from_secs(3);
-/// No record is taken for so long while a majority of disks is full.
+/// The period in which no record may be accepted while a majority of disks is full.
 const REFUSED: Duration = Duration::from_secs(3);
 /// The largest legal `request.timeout.ms`.
 const LONGEST_CALL: Duration = Duration::from_secs(300);
 
-/// Small files, much scrubbing and many checkpoints, so that minutes show what days would; and
-/// little room to keep free, so that a small disk is enough.
+/// Small files and frequent scrubs and checkpoints compress days of operation into minutes. Low
+/// free-space reserves make a small disk sufficient.
 const SETTINGS: &str = r#"[journal]
 file_bytes = "16 MiB"
 [store]
@@ -59,12 +58,12 @@ scrub_interval = "1 s"
 checkpoint_interval = "1 s"
 "#;
 
-/// What nodes of such a run are like.
+/// Returns the node setup for a fault run.
 pub(super) fn make() -> Make {
     Make { small_disks: 2, settings: SETTINGS.to_owned() }
 }
 
-/// Clients are tasks of this one thread.
+/// Runs clients as local tasks on the current thread.
 struct Tasks(SmallRng);
 
 impl Hosts for Tasks {
@@ -77,7 +76,7 @@ impl Hosts for Tasks {
     }
 }
 
-/// Runs on one thread: the clients of the workload are made for it.
+/// Runs on one thread, as the workload's clients require.
 pub(super) async fn run(
     cluster: &mut ChaosCluster,
     seed: u64,
@@ -125,16 +124,18 @@ fn ended(
         stats.to_string(),
         format!("{acknowledged} records acknowledged, {broken} promises broken"),
     ];
-    summary.extend(violations.iter().map(|it| format!("violated {it}")));
-    summary.extend(unseen.iter().map(|it| format!("violated G6: {it}")));
-    summary.extend(violations.first().into_iter().flat_map(|it| around(&events, &it.evidence)));
+    summary.extend(violations.iter().map(|violation| format!("violated {violation}")));
+    summary.extend(unseen.iter().map(|damage| format!("violated G6: {damage}")));
+    summary
+        .extend(violations.first().into_iter().flat_map(|first| around(&events, &first.evidence)));
     ChaosEnded { summary, is_broken: !violations.is_empty() || unseen.is_some(), events }
 }
 
-/// What is to be done, of what can be done here.
+/// Returns the requested faults that this cluster supports.
 fn possible(cluster: &ChaosCluster, only: &[ChaosFault]) -> io::Result<Vec<ChaosFault>> {
-    let wanted = |it: &ChaosFault| only.is_empty() || only.contains(it);
-    let all = ChaosFault::ALL.into_iter().filter(|it| wanted(it) && it.can_be_done(cluster));
+    let wanted = |fault: &ChaosFault| only.is_empty() || only.contains(fault);
+    let all =
+        ChaosFault::ALL.into_iter().filter(|fault| wanted(fault) && fault.can_be_done(cluster));
     let possible: Vec<ChaosFault> = all.collect();
     match possible.is_empty() {
         true => Err(io::Error::other("none of these harms can be done here")),
@@ -142,7 +143,7 @@ fn possible(cluster: &ChaosCluster, only: &[ChaosFault]) -> io::Result<Vec<Chaos
     }
 }
 
-/// Does one harm after the other for so long; each is undone before the next one.
+/// Injects faults for the given time, undoing each before the next.
 async fn harm_for(
     cluster: &mut ChaosCluster,
     time: Duration,
@@ -152,7 +153,7 @@ async fn harm_for(
 ) -> io::Result<(BTreeMap<&'static str, u32>, DetectionStats)> {
     let begun = Instant::now();
     let (mut harms, mut stats) = (BTreeMap::new(), DetectionStats::default());
-    // Every one of them once, in an order of the seed's, then any.
+    // Inject each fault once, in an order that the seed determines, then choose at random.
     let mut first = possible.to_vec();
     while begun.elapsed() < time {
         sleep(Duration::from_millis(random.random_range(CALM_MS.0..CALM_MS.1))).await;
@@ -182,8 +183,8 @@ async fn harm_for(
     Ok((harms, stats))
 }
 
-/// While two of three disks have no room for records, none is taken, offsets are committed, and an
-/// operator is told which disks they are.
+/// Checks that, with two of three disks full, records are rejected, offset commits succeed, and the
+/// health check reports the disks.
 async fn refuses_records(cluster: &ChaosCluster, history: &History) -> io::Result<()> {
     sleep(NOTICED).await;
     let (records, commits) = (history.acknowledged(), commits(history));
@@ -197,8 +198,8 @@ async fn refuses_records(cluster: &ChaosCluster, history: &History) -> io::Resul
     }
 }
 
-/// Waits until an operator would say that nothing is wrong: every node and replica is there, and no
-/// byte differs.
+/// Waits until the operator's commands report that every node and replica is present and all
+/// replicas are identical.
 pub(super) async fn wait_until_whole(
     cluster: &mut ChaosCluster,
     patience: Duration,
@@ -222,31 +223,31 @@ pub(super) async fn wait_until_whole(
     }
 }
 
-/// Asks as an operator would; an answer that something is wrong comes with its words.
+/// Runs an operator's command. If it fails, the inner error carries its output.
 pub(super) async fn ask(
     cluster: &ChaosCluster,
     question: &[&str],
 ) -> io::Result<Result<(), String>> {
     let mut command = cluster.operator(question);
-    // Clients run on this thread, and go on meanwhile.
+    // Clients run on this thread, so it must not block.
     #[allow(clippy::disallowed_methods, reason = "a run of real processes does not repeat anyway")]
     let asked = spawn_blocking(move || command.output()).await;
     let output = asked.map_err(io::Error::other)??;
     if output.status.success() {
         return Ok(Ok(()));
     }
-    let [said, why] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
+    let [said, why] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
     Ok(Err(format!("`waymark {}`: {said}{why}", question.join(" "))))
 }
 
 /// # Errors
-/// When it takes longer than a cluster may take.
+/// When the future takes longer than `PATIENCE`.
 pub(super) async fn in_time<T>(otherwise: &str, what: impl Future<Output = T>) -> io::Result<T> {
     let late = || io::Error::other(format!("after {PATIENCE:?}: {otherwise}"));
     timeout(PATIENCE, what).await.map_err(|_| late())
 }
 
-/// A node ends when it is killed, and never by itself: also a full disk is no reason.
+/// Fails if a node has exited without being killed. Not even a full disk justifies that.
 pub(super) fn who_ended(cluster: &mut ChaosCluster) -> io::Result<()> {
     for node in cluster.nodes() {
         let machine = cluster.machine(node);

@@ -1,5 +1,5 @@
-//! Interrupts a node three times while it catches up with the others. Owns when and how: progress
-//! is measured by what lies on its disk of what it lacked when it came back.
+//! Interrupts a node three times while it catches up. Decides when and how: progress is the share
+//! of the initially missing bytes that has reached its disk.
 
 use std::fmt;
 use std::io;
@@ -13,16 +13,16 @@ use super::super::runner::{ask, who_ended};
 use super::progress::{Gauge, SegmentTraffic, held};
 
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
-/// Who gives most is asked over so long.
+/// The window over which the busiest source is determined.
 const RECENTLY: Duration = Duration::from_secs(1);
-/// No byte more on its disk for so long, and not level: the node has stopped short.
+/// A lagging node whose disk gains no byte for this long has stalled.
 const PATIENCE: Duration = Duration::from_secs(180);
 
-/// A node that is in sync has at least so much of what the others have: each writes its segments in
-/// its own time.
+/// The progress at which a node counts as caught up. Below 1, because each node writes its segments
+/// at its own pace.
 const LEVEL: f64 = 0.95;
 
-/// What is done, at which part of the way, and for how long.
+/// Each interruption: the progress that triggers it, its action, and its duration.
 const INTERRUPTIONS: [(f64, Act, Duration); 3] = [
     (0.20, Act::Kill, Duration::from_secs(1)),
     (0.45, Act::KillSource, Duration::from_secs(3)),
@@ -34,13 +34,13 @@ const INTERRUPTIONS: [(f64, Act, Duration); 3] = [
 enum Act {
     /// SIGKILL of the node that catches up.
     Kill,
-    /// SIGKILL of the node that gives it most.
+    /// SIGKILL of the busiest source.
     KillSource,
-    /// SIGSTOP of another one.
+    /// SIGSTOP of the other source.
     FreezeSource,
 }
 
-/// How it went.
+/// The result of a catch-up.
 #[derive(Debug)]
 pub(super) struct CaughtUp {
     /// Bytes of segments that were not on the node's disk.
@@ -52,14 +52,14 @@ pub(super) struct CaughtUp {
 }
 
 impl CaughtUp {
-    /// What was pulled for each byte that was lacking.
+    /// Returns the ratio of pulled bytes to missing bytes.
     #[allow(clippy::cast_precision_loss, reason = "a figure for people")]
     pub(super) fn share(&self) -> f64 {
         self.pulled as f64 / self.lacked.max(1) as f64
     }
 }
 
-/// What was done, and when.
+/// The record of one interruption.
 #[derive(Debug)]
 pub(super) struct Interruption {
     way: f64,
@@ -74,7 +74,7 @@ impl fmt::Display for Interruption {
     }
 }
 
-/// Watches a node on its way.
+/// Watches a node while it catches up.
 #[derive(Debug)]
 pub(super) struct Watch<'a> {
     cluster: &'a mut ChaosCluster,
@@ -82,17 +82,17 @@ pub(super) struct Watch<'a> {
     bar: ProgressBar,
     gauge: Gauge,
     begun: Instant,
-    /// Bytes of segments on its disk at the beginning, and at the last look.
+    /// Segment bytes on the node's disk at the start, and at the last poll.
     first: u64,
     now: u64,
-    /// When there was one more.
+    /// The last time that this count grew.
     moved: Instant,
-    /// The one that was killed: another one is to stand still.
+    /// The source that was killed, so that a different one is frozen.
     killed: Option<u32>,
 }
 
 impl<'a> Watch<'a> {
-    /// The node comes back.
+    /// Restarts the node.
     pub(super) fn begin(
         cluster: &'a mut ChaosCluster,
         node: u32,
@@ -126,7 +126,7 @@ impl<'a> Watch<'a> {
         Ok(CaughtUp { lacked, pulled: self.gauge.moved(self.node).pulled, took, interruptions })
     }
 
-    /// Interrupts, and undoes it after so long.
+    /// Applies an interruption and undoes it after `lasts`.
     async fn interrupt(&mut self, act: Act, lasts: Duration) -> io::Result<String> {
         let seconds = lasts.as_secs();
         match act {
@@ -158,10 +158,10 @@ impl<'a> Watch<'a> {
         self.cluster.start(node)
     }
 
-    /// Who of those that were not killed yet gives most, and how much of late.
+    /// Returns the busiest source that has not been killed yet, and its recent rate.
     async fn source(&mut self) -> io::Result<(u32, String)> {
         let before: Vec<(u32, SegmentTraffic)> =
-            self.others().map(|it| (it, self.gauge.moved(it))).collect();
+            self.others().map(|node| (node, self.gauge.moved(node))).collect();
         self.watch_for(RECENTLY).await?;
         let given = before.into_iter().map(|(node, before)| {
             (self.gauge.moved(node).given.saturating_sub(before.given), node)
@@ -202,21 +202,21 @@ impl<'a> Watch<'a> {
         Err(io::Error::other(why))
     }
 
-    /// Bytes of segments that the fullest of the others has.
+    /// Returns the largest count of segment bytes among the other nodes.
     fn full(&mut self) -> io::Result<u64> {
-        let folders: Vec<_> = self.others().map(|it| self.cluster.machine(it).data()).collect();
-        let held: io::Result<Vec<u64>> = folders.iter().map(|it| Ok(held(it)?.0)).collect();
+        let folders: Vec<_> = self.others().map(|node| self.cluster.machine(node).data()).collect();
+        let held: io::Result<Vec<u64>> = folders.iter().map(|data| Ok(held(data)?.0)).collect();
         Ok(held?.into_iter().max().unwrap_or(0))
     }
 
-    /// From 0 to 1.
+    /// Returns the progress, from 0 to 1.
     #[allow(clippy::cast_precision_loss, reason = "a share of very many")]
     fn progress(&mut self) -> io::Result<f64> {
         let lacked = self.full()?.saturating_sub(self.first).max(1);
         Ok(self.now.saturating_sub(self.first) as f64 / lacked as f64)
     }
 
-    /// Whether it has what the others have, and the cluster itself finds nothing wrong any more.
+    /// Returns whether the node has caught up and the cluster reports itself healthy.
     async fn is_level(&mut self) -> io::Result<bool> {
         Ok(self.progress()? >= LEVEL && ask(self.cluster, &["cluster", "health"]).await?.is_ok())
     }

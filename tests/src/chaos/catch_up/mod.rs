@@ -1,14 +1,13 @@
-//! A node that is away while much arrives, and catches up through three interruptions: it is
-//! killed, a node that gives it segments is killed, and another one stands still. Owns that story,
-//! and the judgement: nothing is lost, and nothing that was pulled is pulled again. Never steps in
-//! to help.
+//! A node misses a large amount of data and catches up through three interruptions: it is killed,
+//! one source of its segments is killed, and another is frozen. Checks that nothing is lost and
+//! that pulls resume instead of restarting. Never intervenes to help.
 //!
 //! | file | owns |
 //! |---|---|
-//! | `producer` | what arrives, before and while the node catches up |
-//! | `progress` | how far the node is, and what was moved for it |
-//! | `catching_up` | its way back, and the interruptions |
-//! | `verification` | everything read back and judged |
+//! | `producer` | the writes before and during the catch-up |
+//! | `progress` | the node's progress, and the bytes transferred |
+//! | `catching_up` | the catch-up and its interruptions |
+//! | `verification` | reading everything back and checking it |
 
 mod catching_up;
 mod producer;
@@ -33,28 +32,27 @@ use super::ChaosEnded;
 use super::cluster::{ChaosCluster, Make};
 use super::runner::{wait_until_whole, who_ended};
 
-/// Who is away.
+/// The node that is taken down.
 const AWAY: u32 = 3;
-/// The others have written their checkpoints by then, and let go of the entries below.
+/// The time for the other nodes to write checkpoints and purge the entries below them.
 const SETTLED: Duration = Duration::from_secs(3);
-/// Reading everything on three nodes, and a disk that they share.
+/// Allows for three nodes reading all their data from one shared disk.
 const WHOLE_WITHIN: Duration = Duration::from_secs(900);
-/// What a pull that starts over passes: three interruptions cost far less.
+/// A pull that restarts exceeds this ratio; three interruptions cost far less.
 const MOST_PULLED: f64 = 1.5;
-/// Below it the node was given entries instead, and nothing was shown.
+/// Below this ratio the node caught up from log entries instead, and the run proves nothing.
 const LEAST_PULLED: f64 = 0.5;
-/// A node gives as much to those who pull, a second, as it would take 40 seconds to give
-/// everything; there is time to interrupt. The limits are the least that is legal, and the default.
+/// The pull rate is set so that serving everything takes one node 40 seconds, which leaves time to
+/// interrupt. The rate is clamped between the legal minimum and the default.
 const PULL_SECONDS: u64 = 40;
 const PULL_RATE: (u64, u64) = (1 << 20, 128 << 20);
-/// Entries that a shard keeps for those who lag: less than what each of them misses.
+/// A shard keeps one part in this many of the data for lagging replicas: less than each misses.
 const KEPT_SHARE: u64 = 256;
 const LEAST_KEPT: u64 = 64 << 10;
-/// Free bytes of the disk beside three copies: for journals, and for what a node keeps free.
+/// The free bytes needed beyond three copies, for journals and the nodes' reserves.
 const SPARE: u64 = 4 << 30;
 
-/// What nodes of this story are like: many checkpoints, few entries, so that segments have to be
-/// pulled.
+/// Returns the node settings: frequent checkpoints and short logs, which force segment pulls.
 pub(super) fn make(bytes: u64) -> Make {
     let rate = (bytes / PULL_SECONDS).clamp(PULL_RATE.0, PULL_RATE.1);
     let kept = (bytes / KEPT_SHARE).max(LEAST_KEPT);
@@ -64,7 +62,7 @@ pub(super) fn make(bytes: u64) -> Make {
     Make { small_disks: 0, settings }
 }
 
-/// Refuses a disk that the story would fill.
+/// Fails if the scenario would fill the disk.
 pub(super) async fn has_room(folder: &Path, bytes: u64) -> io::Result<()> {
     let free = RealDisk::open(folder.join("room"))?.space().await?.free;
     let needed = bytes * 15 / 4 + SPARE;
@@ -152,7 +150,7 @@ fn reported(caught_up: &CaughtUp, trickle: Trickle) -> Vec<String> {
         speed(*lacked, *took),
         interruptions.len(),
     )];
-    reported.extend(interruptions.iter().map(|it| format!("  {it}")));
+    reported.extend(interruptions.iter().map(|interruption| format!("  {interruption}")));
     reported.push(format!(
         "it lacked {} and pulled {}: {:.2} times of it",
         HumanBytes(*lacked),
@@ -172,7 +170,7 @@ fn speed(bytes: u64, took: Duration) -> HumanBytes {
     HumanBytes(bytes.saturating_mul(1000) / millis)
 }
 
-/// Shown to people only.
+/// Creates a progress bar that is visible only on a terminal.
 fn progress(what: &'static str, bytes: u64) -> ProgressBar {
     if !io::stderr().is_terminal() {
         return ProgressBar::hidden();

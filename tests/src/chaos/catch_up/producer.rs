@@ -1,6 +1,6 @@
-//! Writes records while a node is away: every byte follows from the seed, the partition and the
-//! record's number. Owns how many each partition was given. All of them are acknowledged, or the
-//! run ends; it never reads one.
+//! Writes records while a node is down. Each value derives from the seed, the partition and the
+//! record's number. Counts the records per partition; an unacknowledged record ends the run. Never
+//! reads records.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -25,20 +25,18 @@ pub(super) const TOPIC: &str = "arrivals";
 pub(super) const PARTITIONS: u32 = 12;
 /// Bytes of a record's value.
 pub(super) const VALUE: usize = 4 << 10;
-/// Segments of each partition, so that many are there; not smaller than the smallest that there
-/// are.
+/// The target number of segments per partition, subject to the minimum segment size.
 const SEGMENTS: u64 = 24;
 const SMALLEST_SEGMENT: u64 = 64 << 10;
-/// Records of one partition on the way at once: two full batches for each that the client has in
-/// flight.
+/// Records in flight per partition: two full batches for each batch that the client has in flight.
 const WINDOW: usize = 512;
-/// Between two records of a partition while the node catches up.
+/// The interval between a partition's records during the catch-up.
 const PAUSE: Duration = Duration::from_millis(200);
-/// Until a record is given up: longer than any interruption.
+/// The delivery timeout: longer than any interruption.
 const DELIVERY: Duration = Duration::from_secs(180);
 const ASK_AGAIN: Duration = Duration::from_millis(200);
 
-/// The value of a record.
+/// Derives the value of a record.
 pub(super) fn value(seed: u64, partition: u32, number: u64) -> Vec<u8> {
     let mut value = number.to_be_bytes().to_vec();
     value.resize(VALUE, 0);
@@ -47,26 +45,26 @@ pub(super) fn value(seed: u64, partition: u32, number: u64) -> Vec<u8> {
     value
 }
 
-/// Who writes.
+/// The scenario's producer.
 #[derive(Debug)]
 pub(super) struct Post {
     pub(super) client: Client,
     producer: Producer,
     seed: u64,
-    /// Records that each partition was given.
+    /// The number of records sent to each partition.
     pub(super) given: Vec<u64>,
 }
 
-/// What was written while the node caught up.
+/// Statistics of the writes during the catch-up.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Trickle {
     pub(super) records: u64,
-    /// The longest that one of them waited for its acknowledgement.
+    /// The highest acknowledgement latency.
     pub(super) longest: Duration,
 }
 
 impl Post {
-    /// Makes the topic, as long as it takes the cluster to be born.
+    /// Creates the topic, retrying until the cluster has bootstrapped.
     pub(super) async fn open(bootstrap: Vec<String>, seed: u64, bytes: u64) -> io::Result<Self> {
         let opened = async {
             loop {
@@ -91,23 +89,23 @@ impl Post {
         Ok(Self { client, producer, seed, given: vec![0; PARTITIONS as usize] })
     }
 
-    /// Writes so many bytes, and returns once all are acknowledged.
+    /// Writes `bytes` of records, and returns once all are acknowledged.
     ///
     /// # Errors
-    /// When a record is not.
+    /// When a record is not acknowledged.
     pub(super) async fn write(&mut self, bytes: u64, bar: &ProgressBar) -> io::Result<()> {
         let each = bytes.div_ceil(u64::from(PARTITIONS) * VALUE as u64);
         try_join_all(self.lanes().map(|lane| lane.write(each, bar))).await.map(drop)
     }
 
-    /// Writes a little, and goes on until it is told to end.
+    /// Writes at a low rate until `is_over` is set.
     ///
     /// # Errors
     /// When a record is not acknowledged.
     pub(super) async fn trickle(&mut self, is_over: &Cell<bool>) -> io::Result<Trickle> {
         let trickles = try_join_all(self.lanes().map(|lane| lane.trickle(is_over))).await?;
-        let records = trickles.iter().map(|it| it.records).sum();
-        let longest = trickles.iter().map(|it| it.longest).max().unwrap_or_default();
+        let records = trickles.iter().map(|trickle| trickle.records).sum();
+        let longest = trickles.iter().map(|trickle| trickle.longest).max().unwrap_or_default();
         Ok(Trickle { records, longest })
     }
 

@@ -1,6 +1,5 @@
-//! Measures how far a node has caught up, and what that cost: bytes of segments on its disk, and
-//! bytes that nodes pulled from each other. Looks from outside, at files and metrics; what a node
-//! counted before it was killed is not forgotten.
+//! Measures a catch-up's progress (segment bytes on disk) and cost (bytes pulled between nodes).
+//! Observes only files and metrics, and carries counters over when a node is killed.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,7 +15,7 @@ use super::super::rot::{Kind, files};
 const PULLED: &str = "waymark_segments_pulled_bytes_total";
 const GIVEN: &str = "waymark_segments_given_bytes_total";
 
-/// Bytes of segments between a node and others.
+/// Segment bytes that a node has received and served.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct SegmentTraffic {
     pub(super) pulled: u64,
@@ -28,21 +27,21 @@ impl SegmentTraffic {
         Self { pulled: self.pulled + more.pulled, given: self.given + more.given }
     }
 
-    /// As a page of metrics says.
+    /// Parses a metrics page.
     fn parse(page: &str) -> Option<Self> {
         Some(Self { pulled: value(page, PULLED)?, given: value(page, GIVEN)? })
     }
 }
 
-/// Of all nodes, over all their lives.
+/// The segment traffic of all nodes, across restarts.
 #[derive(Debug, Default)]
 pub(super) struct Gauge {
-    /// By node: in lives that ended, and in this one.
+    /// Per node: the total of its earlier processes, and that of the current one.
     moved: BTreeMap<u32, (SegmentTraffic, SegmentTraffic)>,
 }
 
 impl Gauge {
-    /// Asks every node; one that gives no answer is as it was.
+    /// Scrapes every node. An unresponsive node keeps its previous values.
     pub(super) async fn scrape(&mut self, cluster: &ChaosCluster) {
         let ask = |node| async move { (node, page(cluster.metrics(node)).await) };
         for (node, page) in join_all(cluster.nodes().map(ask)).await {
@@ -53,7 +52,7 @@ impl Gauge {
         }
     }
 
-    /// A node was killed, and counts from zero when it is back.
+    /// Saves a killed node's counters, which restart from zero.
     pub(super) fn died(&mut self, node: u32) {
         let (past, now) = self.moved.entry(node).or_default();
         (*past, *now) = (past.plus(*now), SegmentTraffic::default());
@@ -64,14 +63,14 @@ impl Gauge {
     }
 }
 
-/// Bytes and number of the segments on a node's disk.
+/// Returns the total size and the number of the segments on a node's disk.
 ///
 /// # Errors
 /// When its folders cannot be read.
 pub(super) fn held(data: &Path) -> io::Result<(u64, usize)> {
     let segments = files(data, Kind::Segments)?;
-    // One that has just gone counts nothing.
-    let bytes = segments.iter().filter_map(|file| fs::metadata(file).ok()).map(|it| it.len());
+    // Skip files that were just removed.
+    let bytes = segments.iter().filter_map(|file| fs::metadata(file).ok()).map(|file| file.len());
     Ok((bytes.sum(), segments.len()))
 }
 

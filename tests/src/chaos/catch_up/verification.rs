@@ -1,5 +1,5 @@
-//! Reads everything back and judges it: each record once, in the order of its partition, every byte
-//! as it was written. Owns the verdict; what was written is `producer`'s.
+//! Reads everything back and checks that each record appears once, in partition order and
+//! unchanged. `producer` defines the expected records.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,22 +12,22 @@ use waymark_client::{Client, ConsumerConfig, OffsetReset, OffsetSpec, StartAt};
 use super::producer::{TOPIC, VALUE, number, value};
 use crate::sim_cluster::translation::failed;
 
-/// Without a record for so long, nothing is read any more.
+/// Reading fails after this long without a record.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// What was read, compared with what was acknowledged.
+/// The comparison of the records read with the records acknowledged.
 #[derive(Debug, Default)]
 pub(super) struct ReadOutcome {
     pub(super) records: u64,
     lost: u64,
     duplicated: u64,
-    /// After one that was written later.
+    /// Records read out of order.
     late: u64,
-    /// Never written so.
+    /// Records whose content was never written.
     wrong: u64,
-    /// Offsets that nobody has.
+    /// Skipped offsets.
     gaps: u64,
-    /// The first that is not as it should be.
+    /// A description of the first violation.
     first: Option<String>,
 }
 
@@ -53,21 +53,21 @@ impl fmt::Display for ReadOutcome {
     }
 }
 
-/// How far a partition was read.
+/// The read progress of a partition.
 #[derive(Debug, Default)]
 struct Seen {
-    /// The number after the highest one.
+    /// The highest record number seen, plus one.
     next: u64,
-    /// Below it, and not seen.
+    /// The numbers below `next` that have not been seen.
     missing: BTreeSet<u64>,
     offset: i64,
 }
 
-/// Takes records as they are read.
+/// Checks records as they are read.
 #[derive(Debug)]
 pub(super) struct Judge {
     seed: u64,
-    /// By partition.
+    /// The number of records sent to each partition.
     given: Vec<u64>,
     seen: Vec<Seen>,
     verdict: ReadOutcome,
@@ -123,7 +123,7 @@ impl Judge {
         self.verdict
     }
 
-    /// Reads until every partition has given as many records as it was given, or has no more.
+    /// Reads and checks every partition up to its end offset.
     ///
     /// # Errors
     /// When a partition cannot be read.
@@ -138,7 +138,7 @@ impl Judge {
         let all = (0..).zip(&self.given).map(|(partition, _)| (TOPIC, number(partition)));
         let admin = client.admin();
         let ends = admin.list_offsets(all.clone(), OffsetSpec::Latest).await.map_err(failed)?;
-        let total: i64 = ends.iter().filter_map(|it| it.offset).sum();
+        let total: i64 = ends.iter().filter_map(|end| end.offset).sum();
         consumer.assign_from(all, StartAt::Beginning).await.map_err(failed)?;
         let total = u64::try_from(total).unwrap_or(0);
         while self.verdict.records < total {
@@ -163,7 +163,7 @@ impl Judge {
 mod tests {
     use super::*;
 
-    /// Two partitions, of which the first was given four records; these of them are read.
+    /// Checks a read of `numbers` from the first of two partitions, which was sent four records.
     fn judged(numbers: &[u64]) -> ReadOutcome {
         let mut judge = Judge::new(7, vec![4, 0]);
         for (offset, number) in (0..).zip(numbers) {
