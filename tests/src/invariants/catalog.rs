@@ -1,6 +1,6 @@
-//! S14: a look at the catalog that asks for it is as of now: whether a topic exists and how many
-//! partitions it has fits the times of all calls that made, raised, deleted and looked at it. Each
-//! name is used for one topic.
+//! S14: catalog reads that request it are linearizable: a topic's existence and partition count are
+//! consistent with the timing of all calls that create, grow, delete and read it. Topic names are
+//! not reused.
 
 use std::collections::BTreeMap;
 
@@ -19,8 +19,8 @@ pub(super) fn check(events: &[Event]) -> Vec<String> {
     for (topic, calls) in topics {
         let operations: Vec<Operation> = calls.iter().map(|(operation, _)| *operation).collect();
         if let Some(call) = unexplained(None, &operations) {
-            let changes = calls.iter().filter(|(it, _)| !matches!(it.step, OperationKind::Read(_)));
-            let changes: Vec<String> = changes.map(|(it, span)| reported(it, span)).collect();
+            let changes = calls.iter().filter(|(op, _)| !matches!(op.step, OperationKind::Read(_)));
+            let changes: Vec<String> = changes.map(|(op, span)| reported(op, span)).collect();
             let (one, span) = &calls[call];
             evidence.push(format!(
                 "topic {topic}: no order of the calls explains {}; what changed it was {}",

@@ -1,7 +1,7 @@
-//! G4: a committed offset never moves back unless somebody asked for it; an unknown commit may
-//! count or not. Where several processes commit for a group and partition, or the only one asks for
-//! less than before, it may: those are judged by G4d alone. Whoever begins a partition anew begins
-//! no earlier than at what was committed.
+//! G4: a committed offset never moves back unless requested; a commit with an unknown outcome may
+//! or may not apply. If several processes commit for a group and partition, or the only one commits
+//! a lower offset, it may move back, and only G4d applies. A new owner of a partition starts no
+//! earlier than the committed offset.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,7 +59,7 @@ fn went_back(group: u32, partition: u32, from: u64, to: u64) -> String {
     format!("group {group} partition {partition} went back from {from} to {to}")
 }
 
-/// What clients without membership committed and were told.
+/// Checks the commits and reads of clients that are not members.
 fn of_calls(events: &[Event]) -> Vec<String> {
     let mut groups: BTreeMap<(u32, u32), Vec<Span>> = BTreeMap::new();
     for span in spans(events) {
@@ -73,10 +73,10 @@ fn of_calls(events: &[Event]) -> Vec<String> {
     let mut evidence = Vec::new();
     for ((group, partition), calls) in groups {
         let committers: BTreeSet<u32> = commits(&calls).map(|(client, _)| client).collect();
-        // Where somebody asks for less, or several ask, only the order of all calls tells what may
-        // be seen: G4d judges that.
+        // With a lower commit or several committers, only the order of all calls determines the
+        // legal reads: G4d checks that.
         let asked_back = !commits(&calls).map(|(_, offset)| offset).is_sorted();
-        let conditional = calls.iter().any(|it| matches!(it.what, Call::CommitIf { .. }));
+        let conditional = calls.iter().any(|call| matches!(call.what, Call::CommitIf { .. }));
         if committers.len() > 1 || asked_back || conditional {
             continue;
         }
@@ -94,15 +94,16 @@ fn of_calls(events: &[Event]) -> Vec<String> {
     evidence
 }
 
-/// Who committed what, in the order in which they asked for it.
+/// Returns the client and offset of each commit, in invocation order.
 fn commits(calls: &[Span]) -> impl Iterator<Item = (u32, u64)> {
-    calls.iter().filter_map(|it| match it.what {
-        Call::Commit { offset, .. } => Some((it.client, offset)),
+    calls.iter().filter_map(|call| match call.what {
+        Call::Commit { offset, .. } => Some((call.client, offset)),
         _ => None,
     })
 }
 
-/// Where it was told, and what the offset then was at least.
+/// Returns the history index of a call's response, and the lower bound on the offset that it
+/// proves.
 fn shown(call: &Span) -> Option<(usize, u64)> {
     match (&call.what, call.outcome) {
         (Call::Commit { offset, .. }, CallOutcome::Ok(_)) => Some((call.to, *offset)),

@@ -1,5 +1,5 @@
-//! G2f: a record that was sent for one offset stands there or nowhere, whatever its sender was
-//! told.
+//! G2f: a conditional append is stored at its requested offset or not at all, regardless of the
+//! response.
 
 use std::collections::BTreeMap;
 

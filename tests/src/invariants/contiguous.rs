@@ -1,5 +1,5 @@
-//! G3: the offsets of a partition follow each other without gaps. The first need not be zero:
-//! retention may have been there.
+//! G3: the offsets of a partition have no gaps. The first need not be zero: retention may have
+//! removed records.
 
 use super::settled;
 use crate::history::Event;

@@ -1,5 +1,5 @@
-//! G6: whatever rots on disks, nobody is given it for a record. That damage is noticed and repaired
-//! is the profile's business, which waits for it.
+//! G6: corrupted data is never delivered as a record. Detection and repair are checked by the
+//! profile, which waits for them.
 
 use crate::history::Event;
 

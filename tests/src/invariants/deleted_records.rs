@@ -1,5 +1,4 @@
-//! G2c: an offset before the beginning of its log is refused; no other record is given in its
-//! place.
+//! G2c: a read below the log start is rejected, and returns no other record instead.
 
 use crate::history::Event;
 

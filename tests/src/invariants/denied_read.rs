@@ -1,6 +1,6 @@
-//! G2e: a reader that goes on where it was is never told that there is no such place, by whichever
-//! node: whoever knows less than the reader has been replaced, and says nothing (S14). What
-//! retention has removed is gone for everybody.
+//! G2e: no node rejects a reader's current position as out of range: a node that knows less than
+//! the reader is a deposed leader and must not answer (S14). Offsets that retention has removed are
+//! exempt.
 
 use super::settled;
 use crate::history::Event;

@@ -1,6 +1,6 @@
-//! G1b: where a partition ends is told as of the moment of the question (S14): behind everything
-//! that was acknowledged, read or told as the end before the question was asked, and never behind
-//! more records than were sent by the time of the answer.
+//! G1b: a partition's end offset is linearizable (S14). It covers every record acknowledged or
+//! read, and every end reported, before the request; and it never exceeds the number of records
+//! sent before the response.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +8,10 @@ use super::settled;
 use crate::calls::{Call, Span, spans};
 use crate::history::Event;
 
-/// What is known of a partition at a place in the history.
+/// The bounds on a partition's end at a point in the history.
 #[derive(Debug, Default, Clone, Copy)]
 struct KnownEnd {
-    /// It ends here or further on.
+    /// The lower bound on the end offset.
     end: u64,
     /// Records sent so far that were not refused.
     sent: u64,
@@ -21,7 +21,7 @@ pub(super) fn check(events: &[Event]) -> Vec<String> {
     let questions: Vec<(u32, Span)> = spans(events).into_iter().filter_map(asked).collect();
     let mut known = HistoryReader::over(events);
     let settled = settled(events);
-    // The walk goes forward alone: beginnings and ends in the order of their places.
+    // The reader only moves forward, so visit invocations and responses in history order.
     let mut locations: Vec<(usize, bool, usize)> = Vec::new();
     for (number, (_, span)) in questions.iter().enumerate() {
         locations.extend([(span.from, false, number), (span.to, true, number)]);
@@ -65,7 +65,7 @@ fn asked(span: Span) -> Option<(u32, Span)> {
     span.offset().map(|_| (partition, span))
 }
 
-/// What is known, as the history goes on.
+/// Tracks the bounds while advancing through the history.
 struct HistoryReader<'a> {
     events: &'a [Event],
     next: usize,
@@ -82,7 +82,7 @@ impl<'a> HistoryReader<'a> {
         Self { events, next: 0, refused: refused.collect(), known: BTreeMap::new() }
     }
 
-    /// Up to a place, itself excluded.
+    /// Advances to `location`, exclusive, and returns the partition's bounds.
     fn at(&mut self, location: usize, partition: u32) -> KnownEnd {
         while self.next < location.min(self.events.len()) {
             match &self.events[self.next] {

@@ -1,6 +1,5 @@
-//! G7: after faults stop, all replicas of a partition hold the same bytes, and none of them is
-//! missing. That they come to hold everything in time is the profile's business, which waits for
-//! it.
+//! G7: after faults stop, all replicas of a partition are present and hold the same bytes. Timely
+//! convergence is checked by the profile, which waits for it.
 
 use std::collections::BTreeSet;
 

@@ -1,35 +1,35 @@
-//! The search for an order: whether calls on one thing could have taken effect one at a time, each
-//! at some moment between its beginning and its end, so that every answer is right. A call whose
-//! outcome nobody knows takes effect at any moment after its beginning, or never. Knows nothing of
-//! offsets and topics: a thing holds a number, or is not there.
+//! A linearizability checker for one register, which holds a number or is absent. Searches for an
+//! order in which each call takes effect between its invocation and its response, and every
+//! response is correct. A call with an unknown outcome takes effect at any time after its
+//! invocation, or never. Knows nothing of offsets and topics.
 //!
-//! It walks through beginnings and ends in order and keeps every state that the thing may be in,
-//! with those calls under way that have had their effect by then (Wing and Gong's search, taken
-//! just in time as Lowe does). Two rules keep it small: a read takes effect as soon as it is right,
-//! because it changes nothing; and a write of unknown outcome takes effect only right before a read
-//! that shows it, because an earlier moment would show to nobody.
+//! The search visits invocations and responses in order, and keeps every possible state with the
+//! pending calls that have taken effect (Wing and Gong's search, with Lowe's just-in-time
+//! linearization). Two rules keep it small: a read takes effect as soon as it matches, because it
+//! changes nothing; and a write with an unknown outcome takes effect only just before a read that
+//! observes it, because no call could observe it earlier.
 
 use std::collections::BTreeSet;
 
 use crate::calls::{CallOutcome, Span};
 
-/// States kept at a time. A history that needs more of them is of clients that no run has.
+/// The limit on states kept at a time. No run has enough concurrent clients to reach it.
 const MOST_STATES: usize = 50_000;
 
-/// What a call does.
+/// The effect of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum OperationKind {
-    /// Writes, whatever was there.
+    /// Writes unconditionally.
     Set(u64),
-    /// Writes the second over the first, and over nothing else.
+    /// Compare-and-set: replaces the first value with the second.
     Change(u64, u64),
-    /// Makes what was not there.
+    /// Creates an absent register.
     Create(u64),
-    /// Raises what is there.
+    /// Increases the existing value.
     Grow(u64),
-    /// Removes what is there.
+    /// Removes an existing register.
     Delete,
-    /// Shows what is there.
+    /// Reads, with this result.
     Read(Option<u64>),
 }
 
@@ -37,14 +37,14 @@ pub(super) enum OperationKind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Operation {
     pub(super) step: OperationKind,
-    /// Where it began.
+    /// The history index of the invocation.
     pub(super) from: usize,
-    /// Where it was told to be done; `None`: nobody knows whether it ever is.
+    /// The history index of the response; `None` if the outcome is unknown.
     pub(super) to: Option<usize>,
 }
 
 impl Operation {
-    /// What a call does that may have had its effect.
+    /// Builds the operation for a call, or `None` if the call definitely failed.
     pub(super) fn of(step: OperationKind, span: &Span) -> Option<Self> {
         let to = match span.outcome {
             CallOutcome::Ok(_) => Some(span.to),
@@ -55,20 +55,20 @@ impl Operation {
     }
 }
 
-/// What the thing holds, and which calls under way have had their effect.
+/// The register's value, and the pending calls that have taken effect.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Progress {
     value: Option<u64>,
     taken: BTreeSet<usize>,
 }
 
-/// The first call, by its place in the list, that no order explains.
+/// Returns the index of the first call that no order explains.
 pub(super) fn unexplained(initial: Option<u64>, operations: &[Operation]) -> Option<usize> {
     let start = Progress { value: initial, taken: BTreeSet::new() };
     let mut search = Search { operations, open: BTreeSet::new(), states: [start].into() };
-    let begins = operations.iter().enumerate().map(|(call, it)| (it.from, false, call));
+    let begins = operations.iter().enumerate().map(|(call, op)| (op.from, false, call));
     let ends = operations.iter().enumerate();
-    let ends = ends.filter_map(|(call, it)| Some((it.to?, true, call)));
+    let ends = ends.filter_map(|(call, op)| Some((op.to?, true, call)));
     let mut events: Vec<(usize, bool, usize)> = begins.chain(ends).collect();
     events.sort_unstable();
     for (_, is_end, call) in events {
@@ -93,7 +93,7 @@ struct Search<'a> {
 
 impl Search<'_> {
     fn begin(&mut self, call: usize) {
-        // A read without an answer says nothing.
+        // A read without a response constrains nothing.
         let silent = matches!(self.operations[call].step, OperationKind::Read(_));
         if silent && self.operations[call].to.is_none() {
             return;
@@ -130,7 +130,7 @@ impl Search<'_> {
             .collect();
     }
 
-    /// Every state that one more call leads to.
+    /// Returns every state reachable by applying one more call.
     fn after(&self, state: &Progress) -> Vec<Progress> {
         let Progress { value, taken } = state;
         let free = self.open.iter().filter(|call| !taken.contains(call));
@@ -148,7 +148,7 @@ impl Search<'_> {
         next.collect()
     }
 
-    /// Some read under way shows this, or something under way changes it.
+    /// Returns whether a pending read or compare-and-set expects this value.
     fn is_awaited(&self, value: Option<u64>, taken: &BTreeSet<usize>) -> bool {
         let mut free = self.open.iter().filter(|call| !taken.contains(call));
         free.any(|call| match self.operations[*call].step {
@@ -158,7 +158,7 @@ impl Search<'_> {
         })
     }
 
-    /// The reads under way that are right now have their effect.
+    /// Applies the pending reads that match the current value.
     fn shown(&self, mut state: Progress) -> Progress {
         let right = self
             .open
@@ -169,7 +169,7 @@ impl Search<'_> {
     }
 }
 
-/// What the thing holds afterwards; `None`: the call cannot be done there.
+/// Returns the register's new value, or `None` if the call is not legal in this state.
 #[allow(clippy::option_option, reason = "the inner one is what a thing that is not there holds")]
 fn effect(step: OperationKind, value: Option<u64>) -> Option<Option<u64>> {
     match (step, value) {
@@ -193,7 +193,7 @@ fn effect(step: OperationKind, value: Option<u64>) -> Option<Option<u64>> {
 mod tests {
     use super::*;
 
-    /// Told to be done.
+    /// Builds an acknowledged call.
     fn done(step: OperationKind, from: usize, to: usize) -> Operation {
         Operation { step, from, to: Some(to) }
     }
@@ -260,8 +260,8 @@ mod tests {
     #[test]
     fn many_unknown_writes_are_quickly_judged() {
         let mut calls: Vec<Operation> =
-            (1..200).map(|it| unknown(OperationKind::Set(it), 0)).collect();
-        calls.extend((1..200).zip(1..).map(|(it, at)| read(it, 2 * at, 2 * at + 1)));
+            (1..200).map(|value| unknown(OperationKind::Set(value), 0)).collect();
+        calls.extend((1..200).zip(1..).map(|(value, at)| read(value, 2 * at, 2 * at + 1)));
         assert!(holds(&calls));
         calls.push(read(5, 1_000, 1_001));
         assert!(!holds(&calls));

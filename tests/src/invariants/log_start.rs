@@ -1,6 +1,6 @@
-//! G2d: a log begins later than with its first record only where its limit lets it: only whole
-//! segments go, while there is more than the limit, and the newest one stays. Says nothing of which
-//! records are gone; whoever excuses a loss by the log start relies on this.
+//! G2d: the log start advances only as far as the retention limit allows: whole segments are
+//! removed while the log exceeds the limit, and the newest one stays. Does not check which records
+//! are gone. Checks that excuse a loss by the log start rely on this one.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ pub(super) fn check(events: &[Event]) -> Vec<String> {
         Event::LogsLimited { bytes } => Some(*bytes),
         _ => None,
     };
-    // Whichever of them was in force when something went.
+    // Any of the limits may have been in force when a segment was removed.
     let lowest = events.iter().filter_map(limit).min();
     let (mut written, mut with_large) = (BTreeSet::new(), BTreeSet::new());
     for event in events {
@@ -31,7 +31,7 @@ pub(super) fn check(events: &[Event]) -> Vec<String> {
     let mut evidence = Vec::new();
     for event in events {
         let Event::LogStart { partition, offset, kept } = event else { continue };
-        if settled.get(partition).is_some_and(|it| it.is_empty() && written.contains(partition)) {
+        if settled.get(partition).is_some_and(|log| log.is_empty() && written.contains(partition)) {
             evidence.push(format!("partition {partition} has taken records, and has none"));
         }
         if *offset == 0 {

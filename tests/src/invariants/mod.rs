@@ -1,6 +1,6 @@
-//! The table of promises: id, sentence, check. One file per promise; each check is a pure function
-//! from a history to its evidence, and each is shown to fail on a bad history made by hand. Nothing
-//! here knows how a cluster works.
+//! The table of guarantees: id, sentence and check, with one file per guarantee. Each check is a
+//! pure function from a history to its violations, and has a test with a constructed bad history.
+//! Nothing here knows how a cluster works.
 
 use std::collections::BTreeMap;
 
@@ -28,18 +28,18 @@ mod read_token;
 mod reading;
 mod repeated;
 
-/// A promise to clients.
+/// A guarantee to clients.
 #[derive(Debug)]
 pub struct Invariant {
-    /// That of the guarantee, or of the rule of safety, with a letter when one has several checks.
+    /// The id of the guarantee or safety rule, with a letter if it has several checks.
     pub id: &'static str,
-    /// The promise in one sentence.
+    /// The guarantee in one sentence.
     pub sentence: &'static str,
-    /// Evidence against it; empty when it held.
+    /// Returns the violations; empty if the guarantee held.
     pub check: fn(&[Event]) -> Vec<String>,
 }
 
-/// All promises that a history can show to be broken.
+/// All guarantees that can be checked against a history.
 pub const TABLE: [Invariant; 28] = [
     promise("G1", "an acknowledged record is readable at its offset", lost_ack::check),
     promise(
@@ -155,8 +155,8 @@ const fn promise(
     Invariant { id, sentence, check }
 }
 
-/// Where logs begin that were kept short; a log that nobody limited must begin with what was first
-/// in it.
+/// Returns the log start offsets if a retention limit was set. Otherwise returns none: an unlimited
+/// log must keep its first record.
 fn log_starts(events: &[Event]) -> BTreeMap<u32, u64> {
     if !events.iter().any(|event| matches!(event, Event::LogsLimited { .. })) {
         return BTreeMap::new();
@@ -168,8 +168,8 @@ fn log_starts(events: &[Event]) -> BTreeMap<u32, u64> {
     events.iter().filter_map(start).collect()
 }
 
-/// The settled content of every partition: offset to value. A later settling replaces an earlier
-/// one.
+/// Returns the final content of every partition, from offset to value. A later `Settled` event
+/// replaces an earlier one.
 fn settled(events: &[Event]) -> BTreeMap<u32, BTreeMap<u64, u64>> {
     let mut partitions = BTreeMap::new();
     for event in events {

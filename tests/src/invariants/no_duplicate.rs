@@ -1,6 +1,5 @@
-//! G3b: a record is stored once, however often and however late its producer had to send it again.
-//! Where retention has taken the first one, only those who were told of it or read it know that
-//! there are two.
+//! G3b: a record is stored once, however often and however late its producer retries. If retention
+//! removed the first copy, only acknowledgements and reads can reveal the duplicate.
 
 use std::collections::BTreeMap;
 

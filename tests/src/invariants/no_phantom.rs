@@ -1,5 +1,5 @@
-//! G2b: what is stored was sent to that partition, and what was refused is not stored. An unknown
-//! outcome may go either way.
+//! G2b: every stored record was sent to that partition, and no rejected record is stored. A record
+//! with an unknown outcome may or may not be stored.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,6 @@
-//! G4d: the committed offset of a group and partition is one register (S14): whoever asks is told
-//! the latest commit, by an order that fits the times of all calls. A commit whose outcome nobody
-//! knows may count later, or never; one with a condition counts only where that holds.
+//! G4d: the committed offset of a group and partition is a linearizable register (S14). A commit
+//! with an unknown outcome may apply later, or never; a conditional commit applies only if its
+//! condition holds.
 
 use std::collections::BTreeMap;
 
@@ -32,9 +32,9 @@ pub(super) fn check(events: &[Event]) -> Vec<String> {
         let operations: Vec<Operation> = calls.iter().map(|(operation, _)| *operation).collect();
         if let Some(call) = unexplained(Some(0), &operations) {
             let (from, step) = (calls[call].1.from, calls[call].0.step);
-            let latest = calls.iter().filter(|(it, _)| it.to.is_some_and(|to| to < from));
-            let latest = latest.filter(|(it, _)| !matches!(it.step, OperationKind::Read(_)));
-            let latest = latest.max_by_key(|(it, _)| it.to).map(|(it, _)| it.step);
+            let latest = calls.iter().filter(|(op, _)| op.to.is_some_and(|to| to < from));
+            let latest = latest.filter(|(op, _)| !matches!(op.step, OperationKind::Read(_)));
+            let latest = latest.max_by_key(|(op, _)| op.to).map(|(op, _)| op.step);
             evidence.push(format!(
                 "group {group} partition {partition}: no order of the calls explains {step:?}; the latest commit before it was {latest:?}"
             ));

@@ -1,4 +1,4 @@
-//! G3c: the records of one producer in one partition stand in the order in which it sent them.
+//! G3c: a partition stores each producer's records in the order in which they were sent.
 
 use std::collections::BTreeMap;
 

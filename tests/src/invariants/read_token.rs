@@ -1,5 +1,5 @@
-//! G1d: who shows the read token of an acknowledged record is told of an end behind it, whichever
-//! node it asks (S14).
+//! G1d: a request with the read token of an acknowledged record gets an end offset beyond that
+//! record, from any node (S14).
 
 use crate::history::Event;
 

@@ -1,5 +1,5 @@
-//! G3d: a reader is given the records of a partition one after the other, from where it sought;
-//! none is skipped but those that retention has removed by the end, and none comes twice.
+//! G3d: a reader receives a partition's records in order from its seek position. No record is
+//! repeated, and none is skipped unless retention has removed it by the end of the run.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use crate::history::Event;
 
 pub(super) fn check(events: &[Event]) -> Vec<String> {
     let settled = settled(events);
-    // Offsets below may be gone: retention took them, some time.
+    // Retention may have removed lower offsets at any time.
     let kept_from = |partition: &u32| {
         let first = settled.get(partition).and_then(|records| records.keys().next());
         first.copied().unwrap_or(u64::MAX)
@@ -53,7 +53,7 @@ mod tests {
     }
 
     fn end(first: u64) -> Event {
-        Event::Settled { partition: 0, records: (first..9).map(|it| (it, 100 + it)).collect() }
+        Event::Settled { partition: 0, records: (first..9).map(|at| (at, 100 + at)).collect() }
     }
 
     #[test]

@@ -1,7 +1,6 @@
-//! G5f: what was done is not denied when it is asked for again, because its answer was lost: a
-//! member that gave a partition up or left is told so each time. Commits and changes of topics are
-//! told the same, unless somebody else has changed what they are about since: then the caller is
-//! fenced, or behind.
+//! G5f: a request that succeeded also succeeds when it is retried after a lost response. This
+//! always holds for releasing a partition and for leaving. It holds for commits and topic changes
+//! unless another client has since changed their subject: then the caller is fenced, or stale.
 
 use waymark_proto::failure::FailureCode;
 use waymark_proto::v1::RetryClass;
@@ -14,15 +13,16 @@ pub(super) fn check(events: &[Event]) -> Vec<String> {
         Event::ToldAgain(reported) => Some(reported),
         _ => None,
     });
-    let denied = reported.filter(|it| is_denied(it));
-    let words =
-        |it: &RepeatedAnswer| format!("{:?}: told {:?}, then {:?}", it.ask, it.first, it.again);
+    let denied = reported.filter(|answer| is_denied(answer));
+    let words = |answer: &RepeatedAnswer| {
+        format!("{:?}: told {:?}, then {:?}", answer.ask, answer.first, answer.again)
+    };
     denied.map(words).collect()
 }
 
 fn is_denied(reported: &RepeatedAnswer) -> bool {
     let (None, Some(again)) = (reported.first, reported.again) else { return false };
-    // A later one of the same caller has come since: it is done, and more.
+    // A later request of the same caller superseded this one, so it counts as done.
     if again.retry() == RetryClass::Done {
         return false;
     }

@@ -1,7 +1,6 @@
-//! G5e: two members never work on one partition. Whoever is given a record of it begins only when
-//! nobody else has one in hand, however the partition came to it. Excused is the work of a member
-//! without which the group went on, as it knows itself or the group says in the end, or that took
-//! longer than it may; who dies works no more.
+//! G5e: two members never process one partition at the same time, however it changed owner. A
+//! member is exempt if the group expelled it (as the member noticed, or the group reports at the
+//! end), or if it exceeded its time limit. A crash ends a member's processing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,11 +8,11 @@ use super::of_group;
 use crate::group_history::GroupEvent;
 use crate::history::Event;
 
-/// What a member has in hand.
+/// A member's work in progress.
 #[derive(Default)]
 struct WorkInHand {
     partitions: BTreeSet<u32>,
-    /// What others were given of them meanwhile.
+    /// Concurrent deliveries from these partitions to other members.
     disturbed: Vec<String>,
 }
 
@@ -27,7 +26,8 @@ pub(in crate::invariants) fn check(events: &[Event]) -> Vec<String> {
             GroupEvent::Named { member, id } => drop(names.insert(*member, id)),
             GroupEvent::HandedOut { member, partition, offset, fence } => {
                 let others = at_work.iter_mut().filter(|(other, _)| *other != member);
-                for (other, work) in others.filter(|(_, it)| it.partitions.contains(partition)) {
+                for (other, work) in others.filter(|(_, work)| work.partitions.contains(partition))
+                {
                     work.disturbed.push(format!(
                         "partition {partition}: member {member} was given {offset} under {fence:#x} while member {other} was at work"
                     ));

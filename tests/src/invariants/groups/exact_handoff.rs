@@ -1,6 +1,6 @@
-//! G5b: when members come and go as planned, each record is handed out once and in its place, and
-//! what was finished is what is committed in the end. It judges only histories without any fault
-//! and without a reset.
+//! G5b: under planned membership changes, each record is delivered once and in order, and the final
+//! committed offsets match the processed records. Applies only to histories without faults or
+//! resets.
 
 use std::collections::BTreeMap;
 

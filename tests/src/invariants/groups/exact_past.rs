@@ -1,5 +1,5 @@
-//! G4e: where the ledger says that an offset stood exactly, it stood, however much of the ledger is
-//! gone by then, and whoever was started anew since.
+//! G4e: a past offset that the ledger reports as exact is correct, even after the ledger was
+//! trimmed or nodes restarted.
 
 use super::of_group;
 use crate::group_history::GroupEvent;

@@ -1,8 +1,8 @@
-//! G5d: a group throws out those who died, hung or were cut off, nobody else, and says why; what
-//! happens to its coordinator costs no member and no rebalance. Of a member that died the
-//! connection broke; one that is cut off may look silent, as long as nobody has pinged it in vain;
-//! one that hangs may be thrown out under the name that it hung by. Where the cluster may be away
-//! for longer than a session, members may lose it for that.
+//! G5d: a group expels only members that crashed, hung or were cut off, and reports the right
+//! cause; a coordinator fault causes no expulsion and no rebalance. A crash shows as a broken
+//! connection. A cut-off member may appear silent until a ping to it fails. A hung member may be
+//! expelled under the id that it had while hung. Histories whose cluster outages may outlast a
+//! session are exempt.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,13 +10,13 @@ use super::of_group;
 use crate::group_history::{ExpelledFor, GroupEvent};
 use crate::history::Event;
 
-/// What was done to members, by the names under which the group knows them.
+/// The faults injected into members, and their member ids.
 #[derive(Default)]
 struct Fates<'a> {
     named: BTreeMap<&'a str, u32>,
     died: BTreeSet<u32>,
     cut_off: BTreeSet<u32>,
-    /// Who hangs now, and under which names anybody ever did.
+    /// The members that currently hang; `hung` has every id under which a member has hung.
     stuck: BTreeSet<u32>,
     hung: BTreeSet<&'a str>,
 }
@@ -32,7 +32,7 @@ impl<'a> Fates<'a> {
             GroupEvent::CutOff { member } => drop(self.cut_off.insert(*member)),
             GroupEvent::Stuck { member } => {
                 self.stuck.insert(*member);
-                let own = self.named.iter().filter(|(_, it)| *it == member);
+                let own = self.named.iter().filter(|(_, owner)| *owner == member);
                 self.hung.extend(own.map(|(id, _)| *id));
             }
             GroupEvent::WentOn { member } => drop(self.stuck.remove(member)),
@@ -41,7 +41,8 @@ impl<'a> Fates<'a> {
     }
 
     fn may_be_expelled(&self, id: &str, cause: ExpelledFor) -> bool {
-        let is_in = |set: &BTreeSet<u32>| self.named.get(id).is_some_and(|it| set.contains(it));
+        let is_in =
+            |set: &BTreeSet<u32>| self.named.get(id).is_some_and(|member| set.contains(member));
         match cause {
             ExpelledFor::Crash => is_in(&self.died) || is_in(&self.cut_off),
             ExpelledFor::Silence => is_in(&self.cut_off),

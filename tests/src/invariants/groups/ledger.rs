@@ -1,6 +1,5 @@
-//! G4b: the ledger tells of every move of an offset: each fact begins where the one before it
-//! ended, and none but those that were asked for goes back. Members of the histories that it judges
-//! never seek.
+//! G4b: the ledger records every change of an offset: each entry starts where the previous one
+//! ended, and only requested changes move back. Members in the checked histories never seek.
 
 use super::of_group;
 use crate::group_history::{Fact, GroupEvent};
@@ -25,7 +24,8 @@ fn broken(facts: &[Fact]) -> impl Iterator<Item = String> + '_ {
         torn.then(|| format!("a move from {:?} to {:?} is not told of", one.after, next.before))
     });
     let back = facts.iter().filter(|fact| !fact.asked && fact.after < fact.before);
-    let back = back.map(|it| format!("a commit went back from {:?} to {:?}", it.before, it.after));
+    let back =
+        back.map(|fact| format!("a commit went back from {:?} to {:?}", fact.before, fact.after));
     torn.chain(back)
 }
 

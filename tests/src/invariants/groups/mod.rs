@@ -1,5 +1,5 @@
-//! Facts that several promises about groups look up in a history: where records are settled, which
-//! commits were told to count, and what resets make of that. Judges nothing itself.
+//! History lookups shared by the group invariants: group events, acknowledged commits, and the
+//! resets that void them. Checks nothing itself.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ pub(super) mod nothing_missed;
 pub(super) mod one_owner;
 pub(super) mod reset_target;
 
-/// Events of the group, with their places in the history.
+/// Returns the group's events with their history indexes.
 fn of_group(events: &[Event]) -> impl Iterator<Item = (usize, &GroupEvent)> {
     events.iter().enumerate().filter_map(|(location, event)| match event {
         Event::Group(event) => Some((location, event)),
@@ -30,11 +30,11 @@ struct PartitionResetRecord {
     asked: usize,
     to: u64,
     undo: bool,
-    /// `None`: nobody knows whether it is done.
+    /// `None` if the outcome is unknown.
     done: Option<FinishedReset>,
 }
 
-/// What was told of a reset that is done.
+/// The response to a completed reset.
 #[derive(Debug, Clone, Copy)]
 struct FinishedReset {
     location: usize,
@@ -75,8 +75,8 @@ impl Resets {
         before.into_iter().find(|reset| reset.asked <= location)
     }
 
-    /// Whether what was reached under an ownership, and told at this place, is certainly of after
-    /// every reset before.
+    /// Returns whether progress made under `fence` and reported at `location` certainly postdates
+    /// every earlier reset.
     pub(super) fn stands(&self, partition: u32, fence: u64, location: usize) -> bool {
         self.latest(partition, location).is_none_or(|reset| {
             let done = reset.done.filter(|done| done.location <= location);
@@ -85,19 +85,19 @@ impl Resets {
     }
 }
 
-/// A commit that a member was told to count, at the place where it was told.
+/// A commit that was acknowledged to a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Counted {
-    /// Where it set out.
+    /// The history index at which it was sent.
     pub(super) sent: usize,
     pub(super) partition: u32,
     pub(super) offset: u64,
     pub(super) fence: u64,
 }
 
-/// Commits that members were told to count, by the place where they were told. One that was told
-/// after a reset says nothing, unless its ownership is of after it: the client keeps quiet about
-/// commits that a reset has voided.
+/// Returns the acknowledged commits by the history index of their acknowledgement. After a reset,
+/// only commits under a newer ownership count: the client reports no error for commits that a reset
+/// voided.
 pub(super) fn counted(events: &[Event], resets: &Resets) -> BTreeMap<usize, Counted> {
     let mut sent = BTreeMap::new();
     let mut counted = BTreeMap::new();
@@ -109,8 +109,9 @@ pub(super) fn counted(events: &[Event], resets: &Resets) -> BTreeMap<usize, Coun
             }
             GroupEvent::Committed { commit } => {
                 let known = sent.get(commit).copied();
-                let stands = |it: &Counted| resets.stands(it.partition, it.fence, location);
-                counted.extend(known.filter(stands).map(|it| (location, it)));
+                let stands =
+                    |commit: &Counted| resets.stands(commit.partition, commit.fence, location);
+                counted.extend(known.filter(stands).map(|commit| (location, commit)));
             }
             _ => {}
         }

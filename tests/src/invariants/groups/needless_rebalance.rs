@@ -1,4 +1,4 @@
-//! G5g: partitions change hands because something has happened to the group, and then come to rest.
+//! G5g: partitions change owner only in response to an event, and the assignment then stabilizes.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +6,8 @@ use super::of_group;
 use crate::group_history::GroupEvent;
 use crate::history::Event;
 
-/// One thing that happens moves a partition several times at most: it is given up, given, and given
-/// again where a new coordinator begins.
+/// One event moves a partition only a few times: it is released, assigned, and assigned again by a
+/// new coordinator.
 const MOST: u32 = 16;
 
 pub(in crate::invariants) fn check(events: &[Event]) -> Vec<String> {
@@ -24,7 +24,7 @@ pub(in crate::invariants) fn check(events: &[Event]) -> Vec<String> {
                     ));
                 }
             }
-            // What members do with what they have.
+            // Ordinary activity does not justify a rebalance.
             GroupEvent::Lost { .. }
             | GroupEvent::HandedOut { .. }
             | GroupEvent::Finished { .. }

@@ -1,6 +1,6 @@
-//! G5c: whatever happens to members and nodes, every record is finished by some member, in the end.
-//! After a reset: every record from the target on that was told, after it was asked for. Except for
-//! what retention took before the group came to it: where a log may begin is what G2d judges.
+//! G5c: despite member and node faults, some member eventually processes every record. After a
+//! reset is requested, every record from the reported target on is processed again. Records that
+//! retention removed first are exempt: G2d checks the log start.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use super::of_group;
 use crate::group_history::GroupEvent;
 use crate::history::Event;
 
-/// What was finished of a partition.
+/// The processed offsets of a partition.
 #[derive(Default)]
 struct Finished {
     from: u64,

@@ -1,7 +1,7 @@
-//! G5: a member can commit a partition only while it owns it, and a partition has one owner at a
-//! time. So nothing that was sent under an ownership counts once a later one has been seen; and no
-//! record is handed out under an ownership after another member was told that the partition is its
-//! own. A member that is cut off stops by itself when its session ends.
+//! G5: a partition has one owner at a time, and only the owner can commit. So a commit fails if it
+//! is sent under an old ownership after a later one was observed, and no record is delivered to an
+//! old owner after the new owner was notified. A cut-off member stops by itself when its session
+//! expires.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use super::{Resets, counted, of_group};
 use crate::group_history::GroupEvent;
 use crate::history::Event;
 
-/// The latest ownership that anybody was told of.
+/// The latest ownership that any member has observed.
 #[derive(Debug, Clone, Copy)]
 struct Latest {
     fence: u64,
@@ -20,7 +20,7 @@ pub(in crate::invariants) fn check(events: &[Event]) -> Vec<String> {
     let resets = Resets::of(events);
     let counted = counted(events, &resets);
     let mut latest: BTreeMap<u32, Latest> = BTreeMap::new();
-    // What each commit could have known when it set out.
+    // The latest fencing epoch observed when each commit was sent.
     let mut known: BTreeMap<usize, u64> = BTreeMap::new();
     let mut silent: BTreeSet<u32> = BTreeSet::new();
     let mut evidence = Vec::new();

@@ -1,9 +1,9 @@
-//! G4c: after a reset, reading goes on at its target: the first record that anybody is given under
-//! the ownership that the reset gave, or under the next one where that was about to end, is the one
-//! at the target, or the first behind it that the log holds. The target that was told is the one
-//! that was asked for, or where the log began by then: at the latest where it begins in the end. An
-//! undo is looked up in the ledger, which folds older facts: where that may happen between the look
-//! and the undo, only what was told is judged.
+//! G4c: after a reset, reading resumes at its target. The first record delivered under the reset's
+//! ownership (or the next, if that was about to end) is at the target, or is the first after it
+//! that the log still holds. The reported target is the requested one or the log start at that
+//! time, which the final log start bounds. An undo's target comes from the ledger, which merges old
+//! entries: if that can happen between the lookup and the undo, only the reported target is
+//! checked.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::group_history::{GroupEvent, generation_of};
 use crate::history::Event;
 
 pub(in crate::invariants) fn check(events: &[Event]) -> Vec<String> {
-    // By partition and generation of the ownership: the first record, and where that was told.
+    // The first delivered offset and its history index, by partition and ownership generation.
     let mut first: BTreeMap<(u32, u64), (u64, usize)> = BTreeMap::new();
     let mut outages = false;
     for (location, event) in of_group(events) {
