@@ -1,4 +1,4 @@
-//! What tools ask of the cluster as a whole, and what is refused with Kafka's own codes.
+//! Cluster-wide requests, and the requests that are rejected with Kafka's error codes.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ fn what_needs_authentication_or_transactions_is_refused() {
         assert_eq!(client.ask(1, handshake, 1).await.error_code, 34);
         let create = CreateAclsRequest::default().with_creations(vec![AclCreation::default(); 2]);
         let refused = client.ask(1, create, 3).await.results;
-        assert_eq!(refused.iter().map(|it| it.error_code).collect::<Vec<_>>(), [54, 54]);
+        assert_eq!(refused.iter().map(|result| result.error_code).collect::<Vec<_>>(), [54, 54]);
         let delete = DeleteAclsRequest::default().with_filters(vec![DeleteAclsFilter::default()]);
         assert_eq!(client.ask(1, delete, 3).await.filter_results[0].error_code, 54);
         let transactions = FindCoordinatorRequest::default()
@@ -46,7 +46,8 @@ fn every_version_of_every_node_says_that_a_group_is_not_there() {
     on_one_node_and_on_three(async |mut client| {
         client.create_topic("founded", 1, &[]).await;
         let coordinator = client.coordinator("nobodys").await;
-        for (node, version) in (1..=client.nodes).flat_map(|node| (0..=6).map(move |it| (node, it)))
+        for (node, version) in
+            (1..=client.nodes).flat_map(|node| (0..=6).map(move |version| (node, version)))
         {
             let request =
                 DescribeGroupsRequest::default().with_groups(vec![GroupId(text("nobodys"))]);
@@ -103,7 +104,7 @@ fn a_topic_grows_and_places_its_replicas_itself() {
 #[test]
 fn two_thousand_connections_that_wait_and_then_vanish_hold_nobody_up() {
     on_one_node_and_on_three(async |mut client| {
-        // Of more partitions than nodes, two have the same leader.
+        // With more partitions than nodes, two partitions share a leader.
         client.create_topic("crowded", 4, &[]).await;
         let mut leaders = Vec::new();
         for partition in 0..4 {
@@ -114,7 +115,7 @@ fn two_thousand_connections_that_wait_and_then_vanish_hold_nobody_up() {
         let pair = leaders.windows(2).find(|pair| pair[0].0 == pair[1].0).unwrap();
         let ((node, idle), (_, busy)) = (pair[0], pair[1]);
 
-        // They connect at once, because tests share the simulated time. Turmoil's backlog is 4,096.
+        // Connect concurrently, because tests share the simulated time. Turmoil's backlog is 4,096.
         let mut crowd = join_all((0..2_000).map(async |_| {
             let mut connection = client.connect(node).await;
             let versions = connection.call(&ApiVersionsRequest::default(), 0).await.unwrap();
@@ -145,7 +146,7 @@ async fn a_new_connection_is_served(client: &Requester, node: u32, partition: i3
         let request = fetch("crowded", vec![from_offset(partition, 1)]).with_max_wait_ms(500);
         let read = connection.call(&request, 12).await.unwrap();
         let records = &read.responses[0].partitions[0].records;
-        assert!(records.as_ref().is_some_and(|it| !it.is_empty()), "{read:?}");
+        assert!(records.as_ref().is_some_and(|bytes| !bytes.is_empty()), "{read:?}");
     };
     // The clock is simulated, so the speed of the machine does not matter.
     timeout(Duration::from_secs(2), round_trip).await.expect("the crowd holds nobody up");

@@ -1,4 +1,4 @@
-//! What clients hear when the leader of a partition dies.
+//! The responses that clients get after a partition's leader crashes.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -19,14 +19,14 @@ const PATIENCE: Duration = Duration::from_secs(30);
 const PREFERRED_LEADER_NOT_AVAILABLE: i16 = 80;
 const ELECTION_NOT_NEEDED: i16 = 84;
 
-/// A cluster of three nodes that the test does things to.
+/// A private three-node cluster, for tests that inject faults.
 struct OwnCluster {
     cluster: Arc<SimCluster>,
     hosts: SimHosts,
 }
 
 impl OwnCluster {
-    /// What a client hears.
+    /// Runs `question` as a client and returns its result.
     fn ask<T: 'static>(&mut self, question: impl AsyncFnOnce(Requester) -> T + 'static) -> T {
         let client = Requester::new(Arc::clone(&self.cluster), 3);
         let heard = Rc::new(RefCell::new(None));
@@ -93,7 +93,7 @@ fn a_node_that_came_back_leads_again_once_an_operator_asks_for_it() {
         });
         own.hosts.restart(&[leader]);
         own.ask(async move |mut client| {
-            // Of the other two, one leads and one has to ask it.
+            // One of the other two nodes leads, and the other must forward the request to it.
             let others = [leader % 3 + 1, (leader + 1) % 3 + 1];
             client.entry_node = others[0];
             let (next, _) = client.leader("led", 0).await;
@@ -110,7 +110,7 @@ fn a_node_that_came_back_leads_again_once_an_operator_asks_for_it() {
     });
 }
 
-/// What a node answers when the preferred leader of a topic's only partition shall lead.
+/// Requests a preferred leader election for a topic's only partition, and returns the error code.
 async fn elect_leader(client: &mut Requester, node: u32, topic: &str) -> i16 {
     let partition =
         TopicPartitions::default().with_topic(topic_name(topic)).with_partitions(vec![0]);

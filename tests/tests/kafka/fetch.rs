@@ -1,4 +1,4 @@
-//! Records on their way out: where a reader may begin, how much it gets, and what a session saves.
+//! Fetch requests: valid start offsets, size limits, and incremental sessions.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::shared_cluster::on_one_node_and_on_three;
 
 const FETCH: i16 = 12;
 
-/// Three batches of two records each.
+/// Creates a topic with three batches of two records each.
 async fn six_records(client: &mut Requester, topic: &str) {
     client.create_topic(topic, 1, &[]).await;
     for values in [["0", "1"], ["2", "3"], ["4", "5"]] {

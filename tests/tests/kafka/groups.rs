@@ -1,5 +1,4 @@
-//! Consumer groups over Kafka's classic protocol: who is a member, what it is given, and which
-//! offsets it may commit.
+//! Consumer groups over Kafka's classic protocol: membership, assignment and offset commits.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use kafka_protocol::messages::consumer_protocol_subscription::TopicPartition;
@@ -21,7 +20,7 @@ use crate::shared_cluster::on_one_node_and_on_three;
 
 const SESSION_MS: i32 = 30_000;
 
-/// A member of the classic protocol that does what the test says.
+/// A member of the classic protocol, driven by the test.
 #[derive(Default)]
 struct ClassicMember {
     group: &'static str,
@@ -67,7 +66,7 @@ impl ClassicMember {
             .with_protocols(vec![protocol])
     }
 
-    /// Joins, first for its id where it has none, and hears what it may own.
+    /// Joins, first obtaining a member id if it has none, and syncs its assignment.
     async fn join(&mut self, client: &mut Requester) -> JoinGroupResponse {
         loop {
             let told = client.ask_coordinator(self.group, self.join_request(), 7).await;
@@ -94,7 +93,7 @@ impl ClassicMember {
         assert_eq!(told.error_code, 0);
         let mut bytes: Bytes = told.assignment.slice(2..);
         let given = ConsumerProtocolAssignment::decode(&mut bytes, 0).unwrap();
-        given.assigned_partitions.into_iter().flat_map(|it| it.partitions).collect()
+        given.assigned_partitions.into_iter().flat_map(|topic| topic.partitions).collect()
     }
 
     async fn heartbeat(&self, client: &mut Requester) -> i16 {
@@ -232,7 +231,8 @@ fn words_that_are_too_long_refuse_their_partition_alone() {
         request.topics[0].partitions.push(long);
         let request = request.with_group_id(GroupId(text("words")));
         let told = client.ask_coordinator("words", request, 8).await;
-        let codes: Vec<i16> = told.topics[0].partitions.iter().map(|it| it.error_code).collect();
+        let codes: Vec<i16> =
+            told.topics[0].partitions.iter().map(|part| part.error_code).collect();
         assert_eq!(codes, [0, 12]);
     });
 }

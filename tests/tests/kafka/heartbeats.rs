@@ -1,5 +1,5 @@
-//! Consumer groups over Kafka's newer protocol (KIP-848), in which a member says with each
-//! heartbeat what it owns.
+//! Consumer groups over Kafka's newer protocol (KIP-848), in which each heartbeat reports the
+//! member's partitions.
 
 use std::time::Duration;
 
@@ -16,13 +16,13 @@ const BETWEEN: Duration = Duration::from_millis(100);
 const LEAVES: i32 = -1;
 const LEAVES_TO_RETURN: i32 = -2;
 
-/// A member that does what the test says.
+/// A member driven by the test.
 #[derive(Debug, Clone, Default)]
 struct HeartbeatingMember {
     group: &'static str,
     id: &'static str,
     instance: Option<&'static str>,
-    /// What it reads: a topic, or those that match.
+    /// The subscription: a topic name or a pattern.
     topic: &'static str,
     is_pattern: bool,
     epoch: i32,
@@ -35,7 +35,7 @@ impl HeartbeatingMember {
         Self { group, id, topic, ..Self::default() }
     }
 
-    /// Says everything, and takes in what it hears; returns the error code.
+    /// Sends the full state, applies the response, and returns its error code.
     async fn heartbeat(&mut self, client: &mut Requester) -> i16 {
         let owned = TopicPartitions::default()
             .with_topic_id(self.topic_id)
@@ -54,7 +54,7 @@ impl HeartbeatingMember {
         let told = client.ask_coordinator(self.group, request, 1).await;
         if told.error_code == 0 {
             self.epoch = told.member_epoch;
-            for topic in told.assignment.into_iter().flat_map(|it| it.topic_partitions) {
+            for topic in told.assignment.into_iter().flat_map(|given| given.topic_partitions) {
                 (self.topic_id, self.owned) = (topic.topic_id, topic.partitions);
             }
         }
@@ -67,12 +67,12 @@ impl HeartbeatingMember {
         (self.epoch, self.owned) = (0, Vec::new());
     }
 
-    /// Beats until it owns so many partitions.
+    /// Sends heartbeats until the member owns `count` partitions.
     async fn owns(&mut self, client: &mut Requester, count: usize) {
         for _ in 0..100 {
             assert_eq!(self.heartbeat(client).await, 0);
             if self.owned.len() == count {
-                // Until it says so, nobody else gets what it has given up.
+                // Released partitions are reassigned only after the member reports their release.
                 self.heartbeat(client).await;
                 return;
             }

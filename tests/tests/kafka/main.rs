@@ -1,5 +1,5 @@
-//! How nodes answer Kafka's clients, request by request: real nodes on a simulated network, and a
-//! client that sends what the test says. Each behaviour holds on one node and on three.
+//! Request-level tests of the Kafka protocol: real nodes on a simulated network, and a client that
+//! the test drives. Each behaviour holds on one node and on three.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on must stop")]
 

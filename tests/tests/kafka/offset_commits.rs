@@ -12,7 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 use crate::requester::{Requester, text, topic_name};
 use crate::shared_cluster::on_one_node_and_on_three;
 
-/// A commit of one partition; who sends it names group and topic.
+/// Builds a commit for one partition. The sender fills in the group and the topic.
 pub(crate) fn commit(
     member: &StrBytes,
     generation: i32,
@@ -30,7 +30,7 @@ pub(crate) fn commit(
 }
 
 impl Requester {
-    /// The code of the one partition of a commit.
+    /// Sends a commit, and returns the error code of its only partition.
     pub(crate) async fn commit_offset(
         &mut self,
         group: &str,
@@ -44,7 +44,7 @@ impl Requester {
     }
 }
 
-/// The committed offset of a partition; −1: there is none.
+/// Returns a partition's committed offset, or −1 if there is none.
 pub(crate) async fn committed(
     client: &mut Requester,
     group: &str,

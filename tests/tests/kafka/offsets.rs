@@ -1,4 +1,4 @@
-//! Where logs begin and end, by time and by leader epoch.
+//! Offset lookups: log start and end, by time, and by leader epoch.
 
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};

@@ -1,4 +1,4 @@
-//! Records on their way in: what a partition takes, what it refuses, and how a repeat is known.
+//! Produce requests: accepted and rejected batches, and duplicate detection.
 
 use bytes::Bytes;
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
@@ -12,7 +12,7 @@ use crate::requester::{
 use crate::shared_cluster::on_one_node_and_on_three;
 
 const MAGIC: usize = 16;
-/// Their lower byte.
+/// The position of the low byte of a batch's attributes.
 const ATTRIBUTES: usize = 22;
 const TRANSACTIONAL: u8 = 1 << 4;
 
@@ -154,10 +154,10 @@ fn a_follower_refuses_a_batch_and_names_the_leader_with_its_epoch_and_address() 
         let (leader, epoch) = client.leader("redirected", 0).await;
         let id = i32::try_from(leader).unwrap();
         let brokers = client.ask(leader, MetadataRequest::default(), 12).await.brokers;
-        let broker = brokers.iter().find(|it| it.node_id.0 == id).unwrap();
+        let broker = brokers.iter().find(|broker| broker.node_id.0 == id).unwrap();
         let request = produce("redirected", 0, batch(WITHOUT_SEQUENCE, &["second"]));
         for follower in (1..=client.nodes).filter(|node| *node != leader) {
-            // The follower may hear of the topic later than the leader.
+            // The follower may learn of the topic later than the leader.
             client.entry_node = follower;
             client.leader("redirected", 0).await;
             let answer = client.ask(follower, request.clone(), 10).await;

@@ -1,4 +1,4 @@
-//! A client that does nothing by itself, and the requests that many tests need.
+//! A client without background activity, and builders for common requests.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ pub(crate) const NOT_LEADER: i16 = 6;
 const NOT_READY: [i16; 3] = [14, 15, 16];
 const TOPIC_EXISTS: i16 = 36;
 const PRODUCE: i16 = 9;
-/// When the records of the tests were written, Unix ms.
+/// The timestamp of test records, Unix ms.
 pub(crate) const WRITTEN_MS: i64 = 1_600_000_000_000;
 
 pub(crate) fn text(text: &str) -> StrBytes {
@@ -54,7 +54,7 @@ pub(crate) struct Sequenced {
 
 pub(crate) const WITHOUT_SEQUENCE: Sequenced = Sequenced { id: -1, epoch: -1, sequence: -1 };
 
-/// A batch with these values, written by another library than the product's.
+/// Encodes a batch with a library that is independent of the product's encoder.
 pub(crate) fn batch(by: Sequenced, values: &[&str]) -> Bytes {
     let records = values.iter().zip(0..).map(|(value, nth)| Record {
         transactional: false,
@@ -103,9 +103,9 @@ pub(crate) fn from_offset(partition: i32, offset: i64) -> FetchPartition {
         .with_partition_max_bytes(1 << 20)
 }
 
-/// What a coordinator answers.
+/// A response from a group coordinator.
 pub(crate) trait CoordinatorAnswer {
-    /// The code of the answer, or of the first thing in it.
+    /// Returns the error code of the response, or of its first item.
     fn code(&self) -> Option<i16>;
 }
 
@@ -121,23 +121,23 @@ macro_rules! coordinator_answers {
 }
 
 coordinator_answers! {
-    JoinGroupResponse: |it| Some(it.error_code);
-    SyncGroupResponse: |it| Some(it.error_code);
-    HeartbeatResponse: |it| Some(it.error_code);
-    ConsumerGroupHeartbeatResponse: |it| Some(it.error_code);
-    OffsetDeleteResponse: |it| Some(it.error_code);
-    LeaveGroupResponse: |it| it.members.first().map(|it| it.error_code);
-    DeleteGroupsResponse: |it| it.results.first().map(|it| it.error_code);
-    OffsetCommitResponse: |it| Some(it.topics.first()?.partitions.first()?.error_code);
-    OffsetFetchResponse: |it| Some(it.topics.first()?.partitions.first()?.error_code);
+    JoinGroupResponse: |answer| Some(answer.error_code);
+    SyncGroupResponse: |answer| Some(answer.error_code);
+    HeartbeatResponse: |answer| Some(answer.error_code);
+    ConsumerGroupHeartbeatResponse: |answer| Some(answer.error_code);
+    OffsetDeleteResponse: |answer| Some(answer.error_code);
+    LeaveGroupResponse: |answer| answer.members.first().map(|member| member.error_code);
+    DeleteGroupsResponse: |answer| answer.results.first().map(|result| result.error_code);
+    OffsetCommitResponse: |answer| Some(answer.topics.first()?.partitions.first()?.error_code);
+    OffsetFetchResponse: |answer| Some(answer.topics.first()?.partitions.first()?.error_code);
 }
 
-/// See the module.
+/// A Kafka client that the test drives.
 #[derive(Debug)]
 pub(crate) struct Requester {
     cluster: Arc<SimCluster>,
     pub(crate) nodes: u32,
-    /// Who is asked what any node knows.
+    /// The node that receives the requests that any node can serve.
     pub(crate) entry_node: u32,
     connections: BTreeMap<u32, KafkaConnection>,
 }
@@ -147,7 +147,7 @@ impl Requester {
         Self { cluster, nodes, entry_node: 1, connections: BTreeMap::new() }
     }
 
-    /// A connection that nobody else uses.
+    /// Opens a dedicated connection.
     pub(crate) async fn connect(&self, node: u32) -> KafkaConnection {
         let until = Instant::now() + PATIENCE;
         loop {
@@ -174,7 +174,7 @@ impl Requester {
         answer.expect("an answer in time").expect("an answer")
     }
 
-    /// Makes a topic, and returns once all of its partitions have a leader.
+    /// Creates a topic, and returns once all of its partitions have a leader.
     pub(crate) async fn create_topic(
         &mut self,
         name: &str,
@@ -195,7 +195,7 @@ impl Requester {
             let answer = self.ask(self.entry_node, request.clone(), 7).await;
             match answer.topics[0].error_code {
                 0 | TOPIC_EXISTS => break,
-                // The cluster is being founded.
+                // The cluster is still bootstrapping.
                 7 | -1 => sleep(LOOK_AGAIN).await,
                 code => panic!("{name}: error {code}, {:?}", answer.topics[0].error_message),
             }
@@ -215,13 +215,13 @@ impl Requester {
         self.ask(node, request, 12).await.topics.remove(0)
     }
 
-    /// Who leads a partition, and since which epoch.
+    /// Waits for a partition's leader, and returns it with its epoch.
     pub(crate) async fn leader(&mut self, topic: &str, partition: i32) -> (u32, i32) {
         let until = Instant::now() + PATIENCE;
         loop {
             let told = self.described(topic).await;
-            let found = told.partitions.iter().find(|it| it.partition_index == partition);
-            if let Some(found) = found.filter(|it| it.error_code == 0) {
+            let found = told.partitions.iter().find(|part| part.partition_index == partition);
+            if let Some(found) = found.filter(|part| part.error_code == 0) {
                 return (u32::try_from(found.leader_id.0).unwrap(), found.leader_epoch);
             }
             assert!(Instant::now() < until, "nobody leads {topic}/{partition}: {told:?}");
@@ -229,7 +229,7 @@ impl Requester {
         }
     }
 
-    /// What the leader of a partition says to a batch.
+    /// Sends a batch to the partition's leader.
     pub(crate) async fn produce(
         &mut self,
         topic: &str,
@@ -248,14 +248,14 @@ impl Requester {
         }
     }
 
-    /// Sends one record without a sequence; its offset.
+    /// Sends one record without a sequence, and returns its offset.
     pub(crate) async fn write(&mut self, topic: &str, partition: i32, value: &str) -> i64 {
         let told = self.produce(topic, partition, batch(WITHOUT_SEQUENCE, &[value])).await;
         assert_eq!(told.error_code, 0, "{told:?}");
         told.base_offset
     }
 
-    /// What the leader of a partition gives from there on.
+    /// Fetches from the partition's leader.
     pub(crate) async fn fetch(&mut self, topic: &str, wanted: FetchPartition) -> PartitionData {
         loop {
             let (leader, _) = self.leader(topic, wanted.partition).await;
@@ -275,7 +275,7 @@ impl Requester {
         Sequenced { id: answer.producer_id.0, epoch: answer.producer_epoch, sequence: 0 }
     }
 
-    /// Asks the coordinator of a group, until it is ready to answer.
+    /// Sends a request to a group's coordinator, retrying until it is ready.
     pub(crate) async fn ask_coordinator<R>(
         &mut self,
         group: &str,
@@ -296,7 +296,7 @@ impl Requester {
         }
     }
 
-    /// The node that coordinates a group.
+    /// Finds the node that coordinates a group.
     pub(crate) async fn coordinator(&mut self, group: &str) -> u32 {
         let until = Instant::now() + PATIENCE;
         loop {

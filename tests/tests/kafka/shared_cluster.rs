@@ -1,5 +1,5 @@
-//! The clusters that the tests share, one of a single node and one of three: birth costs more than
-//! most tests. Each test has topics and groups of its own.
+//! The one-node and three-node clusters that the tests share, because a bootstrap costs more than
+//! most tests. Each test uses its own topics and groups.
 
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
@@ -54,11 +54,11 @@ impl SharedCluster {
     }
 }
 
-/// Time passes only while tests run.
+/// Runs the cluster. Simulated time advances only while tests run.
 fn serve(nodes: u32, waiting: &Receiver<Waiting>) {
     let cluster = Arc::new(SimCluster::new(nodes, SEED));
     let mut hosts = SimHosts::start(Arc::clone(&cluster), nodes, SEED);
-    // Every test that runs holds one more.
+    // Each running test holds a clone.
     let running = Arc::new(());
     loop {
         let is_idle = Arc::strong_count(&running) == 1;
@@ -68,7 +68,7 @@ fn serve(nodes: u32, waiting: &Receiver<Waiting>) {
                 (Requester::new(Arc::clone(&cluster), nodes), Arc::clone(&running));
             hosts.client(async move {
                 let _runs = runs;
-                // One that fails leaves the cluster to the others.
+                // Catch panics, so that a failed test leaves the cluster running for the others.
                 ended.send(AssertUnwindSafe(begin(client)).catch_unwind().await).unwrap();
             });
         } else if is_idle {

@@ -1,4 +1,4 @@
-//! Topics as Kafka's tools make them.
+//! Topic creation, as Kafka's tools request it.
 
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
@@ -28,7 +28,7 @@ fn a_topic_is_made_once_with_the_clusters_defaults() {
         assert_eq!((made.error_code, made.replication_factor), (0, nodes), "{made:?}");
         assert!(made.num_partitions > 0);
         let settings = made.configs.expect("a new topic tells its settings");
-        let kept = settings.iter().find(|it| &*it.name == "retention.ms").expect("a setting");
+        let kept = settings.iter().find(|entry| &*entry.name == "retention.ms").expect("a setting");
         assert_eq!((kept.value.as_deref(), kept.config_source), (Some("604800000"), 5));
         assert_eq!(create(&mut client, topic("defaults")).await.error_code, 36);
     });
