@@ -1,7 +1,7 @@
-//! The simulation of whole nodes, seed by seed: that runs repeat, that the promises hold, and that
-//! planted bugs are caught. Every run is a process of its own; a failure prints the command that
-//! repeats it. Of storms, planted bugs and bugs that were found, only some are run unless
-//! `WAYMARK_SIMULATION=all` is set. More seeds than these are a command:
+//! Seeded simulations of whole nodes: runs are reproducible, guarantees hold, and planted bugs are
+//! caught. Each run is a separate process, and a failure prints the command that reproduces it.
+//! Only a sample of the storms, planted bugs and regressions runs unless `WAYMARK_SIMULATION=all`
+//! is set. To run more seeds:
 //! `cargo run --profile sim -p waymark-tests --bin sim -- --seeds 1..2001`.
 
 use std::ops::Range;
@@ -14,22 +14,22 @@ use waymark_tests::process::Simulation;
 use waymark_tests::regressions::scenarios;
 use waymark_tests::scenarios::profile::Profile;
 
-/// The seed of each story. Most are also what a planted bug is held against, and are run once for
-/// both.
+/// The seed of each scenario. Most runs are also the baseline for a planted bug, and run once for
+/// both purposes.
 const SEED: u64 = 1;
-/// Processes at the same time, of a test that runs many; another test may run beside it.
+/// The number of concurrent processes per test; another test may run at the same time.
 const JOBS: usize = 2;
 /// Storms that are long enough for faults to overlap.
 const LONG_STORMS: u64 = 2;
 const STORM_WITHOUT_A_GROUP: u64 = 2;
 const STORM_WITH_A_GROUP: u64 = 4;
 
-/// One in so many is run by those who only look at the project.
+/// By default, only one case in this many runs.
 const ONE_IN: usize = 8;
 
-/// All of them, or a share.
+/// Returns all cases or a sample, depending on `WAYMARK_SIMULATION`.
 fn share<T>(all: impl IntoIterator<Item = T>) -> Vec<T> {
-    let is_all = std::env::var_os("WAYMARK_SIMULATION").is_some_and(|it| it == "all");
+    let is_all = std::env::var_os("WAYMARK_SIMULATION").is_some_and(|value| value == "all");
     all.into_iter().step_by(if is_all { 1 } else { ONE_IN }).collect()
 }
 
@@ -40,8 +40,7 @@ fn held(plan: &Plan) -> Outcome {
     ended.outcome
 }
 
-/// As short as they can be: most of their cost is the bootstrap of a cluster, and reading back at
-/// the end.
+/// Runs the shortest possible storms: the bootstrap and the final read dominate their cost.
 fn promises_hold_through_short_storms(seeds: Range<u64>) {
     for seed in share(seeds) {
         held(&Plan { seconds: 1, ..Plan::new(Profile::Swarm, seed) });
@@ -64,7 +63,7 @@ fn another_seed_gives_other_events() {
     assert_ne!(of(1), of(2));
 }
 
-/// Stories of which nothing is asked but that every promise holds.
+/// Defines tests that check only that every guarantee holds in a scenario.
 macro_rules! promises_hold {
     ($($test:ident: $profile:ident,)*) => {$(
         #[test]
@@ -109,7 +108,7 @@ fn what_rot_takes_of_journals_is_fetched_from_peers_and_nothing_is_lost() {
 
 #[test]
 fn a_node_that_was_away_ends_with_everything_however_often_its_pull_is_interrupted() {
-    // The seed whose names of pulled files a machine would lose that did not make them durable.
+    // With this seed, a crash loses the names of pulled files unless they were made durable.
     held(&Plan::new(Profile::PullInterrupted, 2));
 }
 
@@ -147,7 +146,7 @@ fn a_member_that_asks_again_is_told_what_was_done_the_first_time() {
 #[test]
 fn the_scenarios_of_bugs_that_were_found_hold() {
     let all = scenarios().expect("every line is a scenario").into_iter();
-    let plans = share(all.filter_map(|it| it.plan));
+    let plans = share(all.filter_map(|scenario| scenario.plan));
     std::thread::scope(|scope| {
         for some in plans.chunks(plans.len().div_ceil(JOBS)) {
             scope.spawn(move || some.iter().for_each(|plan| drop(held(plan))));

@@ -1,5 +1,5 @@
-//! Checks the dependencies: licences, sources, and crates that must never come in. The same
-//! rules stand in `deny.toml` for those who have cargo-deny; here they need no tool and no network.
+//! Checks the dependencies: licences, sources and banned crates. `deny.toml` has the same rules for
+//! cargo-deny; this check needs no tool and no network.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -23,7 +23,7 @@ const ALLOWED: [&str; 12] = [
     "BSL-1.0",
     "Unlicense",
 ];
-/// A system package to build, or a second async runtime beside tokio.
+/// Crates that need a system package to build, or add a second async runtime beside tokio.
 const BANNED: [&str; 8] = [
     "openssl",
     "openssl-sys",
@@ -41,11 +41,11 @@ const REGISTRY: &str = "/crates.io-index";
 pub(crate) struct Package {
     pub(crate) name: String,
     pub(crate) licence: Option<String>,
-    /// Where it comes from; `None` for a member of the workspace.
+    /// The package's source; `None` for a member of the workspace.
     pub(crate) source: Option<String>,
 }
 
-/// Every package that this host builds, from the lock file, without the network.
+/// Lists every package that this host builds, from the lock file, without the network.
 pub(crate) fn packages() -> Vec<Package> {
     let version = run(Command::new(env!("CARGO")).arg("-vV"));
     let host =
@@ -74,8 +74,8 @@ pub(crate) fn packages() -> Vec<Package> {
         .collect()
 }
 
-/// The library with planted bugs is built from the node's sources, so it needs what the node's
-/// library needs, in the same words. A comment sets the dependencies of the commands apart.
+/// The library with planted bugs is built from the node's sources, so it must declare the node
+/// library's dependencies verbatim. A comment sets the dependencies of the commands apart.
 pub(crate) fn check_mutated(node: &str, mutated: &str) -> Vec<Finding> {
     let wanted = |manifest: &str| -> BTreeSet<String> {
         let from = manifest.split("\n[dependencies]\n").nth(1).unwrap_or_default();
@@ -138,8 +138,7 @@ fn is_allowed(expression: &str) -> bool {
     }
 }
 
-/// The parts between the operators that stand outside all parentheses; `None` when there is no
-/// operator.
+/// Splits at an operator outside all parentheses. Returns `None` if there is none.
 fn split(expression: &str, operator: &str) -> Option<Vec<String>> {
     let (mut depth, mut start, mut parts) = (0, 0, Vec::new());
     for (at, c) in expression.char_indices() {

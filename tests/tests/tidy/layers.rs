@@ -4,16 +4,16 @@
 
 use crate::source::{Finding, RustFile, is_ident};
 
-/// From the edge to the core; a layer uses what stands after it.
+/// The layers from the edge to the core. A layer may use only later ones.
 const LAYERS: [&str; 5] = ["api", "broker", "consensus", "storage", "state"];
-/// The folders of `consensus`, from what starts replicas to what talks to openraft.
+/// The folders of `consensus`, from replica supervision down to the openraft adapter.
 const CONSENSUS: [&str; 8] =
     ["supervisor", "status", "bootstrap", "repair", "node", "replica", "network", "raft"];
 /// Usable by every layer but `state`; they use each other and no layer.
 const LEAVES: [&str; 4] = ["env", "config", "metrics", "mutants"];
-/// See everything: the composition root and the command line.
+/// Modules that may use every layer: the composition root and the command line.
 const TOPS: [&str; 4] = ["node", "commands", "main", "lib"];
-/// What would make two replicas with the same log differ.
+/// Sources of nondeterminism, which could make replicas with the same log diverge.
 const IMPURE: [&str; 9] =
     ["tokio", "async", "await", "HashMap", "HashSet", "Instant", "SystemTime", "rand", "futures"];
 
@@ -32,7 +32,7 @@ pub(crate) fn check(file: &RustFile) -> Vec<Finding> {
     findings
 }
 
-/// Services of `api/` share by way of the broker, never by calling each other.
+/// Services of `api/` share code through the broker, never by calling each other.
 pub(crate) fn check_api_siblings(files: &[RustFile]) -> Vec<Finding> {
     let services: Vec<String> = files
         .iter()
@@ -59,7 +59,7 @@ pub(crate) fn check_api_siblings(files: &[RustFile]) -> Vec<Finding> {
     findings
 }
 
-/// Inside `consensus`, a folder uses what stands after it too.
+/// Checks that a folder of `consensus` uses only later folders.
 pub(crate) fn check_consensus(file: &RustFile) -> Vec<Finding> {
     let Some(module) = node_module(file.path()) else { return Vec::new() };
     let rank = |name: &str| CONSENSUS.iter().position(|folder| *folder == name);
@@ -85,8 +85,8 @@ pub(crate) fn check_consensus(file: &RustFile) -> Vec<Finding> {
         .collect()
 }
 
-/// Files of the client use one another in one direction. Only a folder's `mod.rs` and the files
-/// below it may know each other.
+/// Checks that the client's files have no import cycles, except between a folder's `mod.rs` and the
+/// files below it.
 pub(crate) fn check_circles(files: &[RustFile]) -> Vec<Finding> {
     let is_module = |file: &&RustFile| {
         let path = file.path();
@@ -97,7 +97,7 @@ pub(crate) fn check_circles(files: &[RustFile]) -> Vec<Finding> {
     let mut uses: Vec<(&RustFile, &RustFile)> = pairs
         .filter(|(user, used)| user.path() != used.path() && uses_module(user, used))
         .collect();
-    // What begins or ends a chain is in no circle: without it, the next one begins or ends it.
+    // The ends of a chain are in no cycle. Remove them repeatedly, until only cycles remain.
     loop {
         let all = uses.clone();
         uses.retain(|(user, used)| {
@@ -114,7 +114,7 @@ pub(crate) fn check_circles(files: &[RustFile]) -> Vec<Finding> {
     uses.into_iter().map(|(user, used)| user.finding(0, cure(used))).collect()
 }
 
-/// Whether a file of the client names the module of another, from the crate's root or beside it.
+/// Returns whether a client file refers to another's module, from the crate root or as a sibling.
 fn uses_module(user: &RustFile, used: &RustFile) -> bool {
     let module = used.path().trim_start_matches("client/src/").trim_end_matches(".rs");
     let (folder, name) = used.path().trim_end_matches(".rs").rsplit_once('/').unwrap_or_default();
@@ -127,7 +127,7 @@ fn uses_module(user: &RustFile, used: &RustFile) -> bool {
     is_named(&from_root) || (is_beside && is_named(&beside))
 }
 
-/// The path of a module of the node crate, without `mod.rs`.
+/// Returns the module path of a file of the node crate, without `mod.rs`.
 fn node_module(path: &str) -> Option<Vec<String>> {
     let inside = path.strip_prefix("node/src/")?.strip_suffix(".rs")?;
     let mut module: Vec<String> = inside.split('/').map(str::to_owned).collect();
@@ -156,8 +156,7 @@ fn forbidden(from: &str, to: &str) -> Option<String> {
             "`state` uses `{to}`: it is pure and may use `mutants` alone; pass the value in the command"
         )),
         (_, None) if LEAVES.contains(&to) => None,
-        // The environment is where the seams meet: it names the traits of the disk and of the
-        // tables.
+        // The environment holds the injected dependencies, so it names the disk and table traits.
         (None, Some(_)) if from == "env" && to == "storage" => None,
         _ => Some(format!(
             "`{from}` uses `{to}`, which is not to its right in {rule}: turn the dependency round"
@@ -165,7 +164,7 @@ fn forbidden(from: &str, to: &str) -> Option<String> {
     }
 }
 
-/// Every path that starts at the crate's root, as the first name after it, with its offset.
+/// Returns the offset and first segment of every path that starts at the crate root.
 fn paths_from_root(file: &RustFile, module: &[String]) -> Vec<(usize, String)> {
     let mut found = Vec::new();
     for offset in file.words("crate") {
@@ -178,8 +177,8 @@ fn paths_from_root(file: &RustFile, module: &[String]) -> Vec<(usize, String)> {
     found
 }
 
-/// Every path of `super`s that ends at the ancestor so many modules below the crate's root, as the
-/// first name after it, with its offset.
+/// Returns the offset and next segment of every `super` path that reaches the ancestor at the given
+/// depth below the crate root.
 fn paths_from_ancestor(
     file: &RustFile,
     module: &[String],
@@ -206,7 +205,7 @@ fn paths_from_ancestor(
     found
 }
 
-/// The names right after `::`, also those of a group in braces.
+/// Collects the names directly after `::`, including those in a brace group.
 fn names_after(code: &str, at: usize, found: &mut Vec<(usize, String)>) {
     let Some(rest) = code[at..].strip_prefix("::") else { return };
     let start = at + 2;
@@ -251,7 +250,7 @@ fn impurities(file: &RustFile) -> Vec<Finding> {
         .collect()
 }
 
-/// A crate, or a module of one, that a single place may name.
+/// A crate or module that only one part of the tree may use.
 struct Owned {
     name: &'static str,
     owner: &'static str,

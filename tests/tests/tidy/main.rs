@@ -1,6 +1,5 @@
-//! Style as a test: the rules that every file of this tree keeps, without exceptions. Each finding
-//! says where and what cures it. The rules only read; they never change a file. Each rule is shown
-//! to fail on a small bad example beside it.
+//! Style rules that every file must follow, without exceptions. Each finding gives a location and a
+//! fix. The rules never modify a file, and each has a test with a small bad example.
 
 mod dependencies;
 mod layers;

@@ -5,19 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::source::{Finding, RustFile, TextFile, is_ident};
 
-/// Where the safety rules stand, one heading each.
+/// The page that defines the safety rules, one heading each.
 pub(crate) const SAFETY: &str = "docs/safety.md";
-/// Types of one name in the whole tree; more make a search useless.
+/// The maximum number of types with the same name; more make a search useless.
 const DEFINITIONS: usize = 2;
-/// Words that say something only to who made them up, as parts of names of files and types.
+/// Private metaphors that must not appear in the names of files and types.
 const BANNED: [&str; 12] = [
     "door", "desk", "office", "place", "spot", "told", "stand", "look", "seat", "peril", "deed",
     "tale",
 ];
-/// Longest line of a comment, as `rustfmt.toml` has it for code.
+/// The maximum width of a comment, the same as for code in `rustfmt.toml`.
 const COLUMNS: usize = 100;
 
-/// Rules that comments and pages cite, and that have no heading in `docs/safety.md`.
+/// Finds cited rules that have no heading in `docs/safety.md`.
 pub(crate) fn check_rules(files: &[TextFile]) -> Vec<Finding> {
     let safety = files.iter().find(|file| file.path == SAFETY);
     let headings = safety.map_or("", |file| &file.text).lines().filter_map(|line| {
@@ -47,7 +47,7 @@ pub(crate) fn check_rules(files: &[TextFile]) -> Vec<Finding> {
     findings
 }
 
-/// Type names with more meanings than two.
+/// Finds type names with more than two definitions.
 pub(crate) fn check_types(files: &[RustFile]) -> Vec<Finding> {
     let mut definitions: BTreeMap<&str, Vec<(&RustFile, usize)>> = BTreeMap::new();
     for file in files {
@@ -67,7 +67,7 @@ pub(crate) fn check_types(files: &[RustFile]) -> Vec<Finding> {
         .collect()
 }
 
-/// Structs, enums, traits and aliases, but not the types of a trait that an impl names.
+/// Lists structs, enums, traits and aliases, but not associated types.
 fn types(file: &RustFile) -> impl Iterator<Item = (&str, usize)> {
     ["struct", "enum", "trait", "type"].into_iter().flat_map(move |keyword| {
         file.words(keyword).filter_map(move |offset| {
@@ -82,7 +82,7 @@ fn types(file: &RustFile) -> impl Iterator<Item = (&str, usize)> {
     })
 }
 
-/// Names of files and types that are private metaphors.
+/// Finds banned words in the names of files and types.
 pub(crate) fn check_words(file: &RustFile) -> Vec<Finding> {
     let stem = file.path().trim_end_matches(".rs");
     let path = stem.split(['/', '_']).map(|word| (word.to_owned(), 0));
@@ -97,7 +97,7 @@ pub(crate) fn check_words(file: &RustFile) -> Vec<Finding> {
         .collect()
 }
 
-/// The words of a name in camel case, in lower case.
+/// Splits a camel-case name into lower-case words.
 fn words_of(name: &str) -> Vec<String> {
     let mut words: Vec<String> = Vec::new();
     for letter in name.chars() {
@@ -109,7 +109,7 @@ fn words_of(name: &str) -> Vec<String> {
     words
 }
 
-/// Comments that are longer than code may be. Tables, code and addresses stay whole.
+/// Finds comments that are too wide. Tables, code and URLs are exempt.
 pub(crate) fn check_width(file: &RustFile) -> Vec<Finding> {
     let mut findings = Vec::new();
     let (mut offset, mut in_code) = (0, false);

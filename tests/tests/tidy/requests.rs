@@ -1,7 +1,6 @@
-//! Every field of every request of the public contract, and the code that heeds it. A field that
-//! nobody reads is a promise that nobody keeps: a new one has to be listed here, with the file that
-//! does what it asks for, or with the reason why it may be passed over. Never judges whether what
-//! is done is right; tests of the calls do.
+//! Maps every request field of the public API to the code that reads it, because an unread field is
+//! a broken promise. A new field must be listed here, with the file that implements it or the
+//! reason why it may be ignored. Never checks behaviour; the tests of the calls do.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +9,7 @@ use prost_types::{DescriptorProto, FileDescriptorSet};
 
 use crate::source::RustFile;
 
-/// Messages of requests, a file of `node/src/api`, and the fields that it reads there.
+/// Each row: a request message, a file in `node/src/api`, and the fields that the file reads.
 const HEEDED: &[(&str, &str, &str)] = &[
     ("GetMetadataRequest", "cluster.rs", "topics all_topics consistency"),
     ("TopicRef", "convert/fields.rs", "name topic_id"),
@@ -38,8 +37,8 @@ const HEEDED: &[(&str, &str, &str)] = &[
         "remove add pause resume credit_bytes control_seq max_wait_ms min_bytes max_bytes max_message_bytes isolation",
     ),
     ("FetchControl", "fetch_stream.rs", "consistency"),
-    // A cursor of a group's owner is refused: served without the check, a fenced owner would go on
-    // reading.
+    // A cursor of a group's owner is rejected: if it were served unchecked, a fenced owner could
+    // keep reading.
     ("CursorAdd", "convert/fetch.rs", "cursor position fencing_epoch group_id"),
     (
         "MemberUpdate",
@@ -123,7 +122,7 @@ const HEEDED: &[(&str, &str, &str)] = &[
     ("DeleteRecordsTo", "topics.rs", "topic partition before_offset target"),
 ];
 
-/// Fields that are accepted and change nothing, and why no promise is weaker for that.
+/// Fields that are accepted but ignored, with the reason why that weakens no guarantee.
 const HINTS: &[(&str, &str, &str)] = &[
     ("FetchRequest", "rack", "leaders alone serve fetches: there is no nearer replica to choose"),
     ("FetchRequest", "raw", "there are no control batches and no aborted ones to leave out"),
@@ -135,15 +134,15 @@ const HINTS: &[(&str, &str, &str)] = &[
 
 type FieldNames = BTreeSet<(String, String)>;
 
-/// What is wrong with the tables.
+/// Checks the tables against the API and the code.
 pub(crate) fn check(files: &[RustFile]) -> Vec<String> {
-    let listed = HEEDED
-        .iter()
-        .flat_map(|(message, file, fields)| fields.split(' ').map(move |it| (*message, *file, it)));
+    let listed = HEEDED.iter().flat_map(|(message, file, fields)| {
+        fields.split(' ').map(move |name| (*message, *file, name))
+    });
     let mut findings = Vec::new();
     for (message, file, field) in listed.clone() {
         let path = format!("node/src/api/{file}");
-        let source = files.iter().find(|it| it.path() == path);
+        let source = files.iter().find(|source| source.path() == path);
         if !source.is_some_and(|source| is_read(source, field)) {
             findings.push(format!("{message}.{field} is not read in {path}"));
         }
@@ -155,7 +154,7 @@ pub(crate) fn check(files: &[RustFile]) -> Vec<String> {
     findings
 }
 
-/// Whether code of the product reads a field of this name: behind a dot, or taking a message apart.
+/// Returns whether product code reads a field of this name, by access or by destructuring.
 fn is_read(source: &RustFile, field: &str) -> bool {
     source.words(field).any(|at| {
         let before = source.code[..at].trim_end();
@@ -180,7 +179,7 @@ fn compare(all: &FieldNames, table: &[(&str, &str)]) -> Vec<String> {
     findings
 }
 
-/// Every field of every message that a client can send.
+/// Lists every field of every message that a client can send.
 fn requests(descriptors: &[u8]) -> FieldNames {
     let set = FileDescriptorSet::decode(descriptors).expect("descriptors that the build wrote");
     let public = set.file.iter().filter(|file| file.package() == "waymark.v1");

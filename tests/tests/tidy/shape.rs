@@ -1,5 +1,5 @@
-//! Sizes, names and headers: every file says what it is, and none grows until nobody reads it. It
-//! never looks at meaning.
+//! Checks sizes, names and headers: every file describes itself and stays short enough to read.
+//! Never checks meaning.
 
 use crate::source::{Finding, RustFile, closing, is_ident};
 
@@ -7,7 +7,7 @@ use crate::source::{Finding, RustFile, closing, is_ident};
 const FILE_LINES: usize = 400;
 /// Lines of code between the braces of one function; the same as clippy's threshold.
 const FUNCTION_LINES: usize = 60;
-/// Names that mean "the rest".
+/// Catch-all names.
 const VAGUE: [&str; 12] = [
     "util", "utils", "helper", "helpers", "impl", "impls", "inner", "misc", "common", "stuff",
     "v2", "guts",
@@ -89,8 +89,7 @@ fn vague_names(file: &RustFile) -> Vec<Finding> {
     findings
 }
 
-/// The simulation stands between a thread and the C library in this one file; nothing else has a
-/// reason.
+/// The only file that may use `unsafe`: the simulation intercepts C library calls there.
 const UNSAFE: &str = "tests/src/deterministic_libc.rs";
 
 fn unchecked_code(file: &RustFile) -> Vec<Finding> {

@@ -1,14 +1,13 @@
-//! Reads the tree and tells code from comments, strings and tests, so that a rule never trips over
+//! Reads the tree and separates code from comments, strings and tests, so that a rule never matches
 //! a word in a string.
 //!
-//! It knows just enough of Rust for that: comments, literals, braces. It never judges; the rules
-//! do.
+//! The scanner understands only comments, literals and braces. It applies no rules itself.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::{fmt, fs};
 
-/// A rule that is broken: where, and what cures it.
+/// A rule violation, with its location and fix.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Finding {
     pub(crate) path: String,
@@ -40,9 +39,9 @@ impl TextFile {
 #[derive(Debug)]
 pub(crate) struct RustFile {
     pub(crate) file: TextFile,
-    /// The text with comments and the content of literals blanked; as long as the text.
+    /// The text with comments and the content of literals blanked; offsets are unchanged.
     pub(crate) code: String,
-    /// String literals: where they open, and what they hold.
+    /// The offset and content of each string literal.
     pub(crate) strings: Vec<(usize, String)>,
     /// Modules under `#[cfg(test)]`, from the attribute to the closing brace.
     pub(crate) tests: Vec<Range<usize>>,
@@ -64,7 +63,7 @@ impl RustFile {
         self.file.finding(offset, cure)
     }
 
-    /// Nothing in this file, or in this part of it, is part of the product.
+    /// Returns whether this offset is in test code.
     pub(crate) fn is_test(&self, offset: usize) -> bool {
         self.is_test_file() || self.tests.iter().any(|range| range.contains(&offset))
     }
@@ -73,12 +72,12 @@ impl RustFile {
         self.path().ends_with("/tests.rs") || self.path().contains("/tests/")
     }
 
-    /// In the sources of a crate that users run.
+    /// Returns whether the file belongs to the sources of a shipped crate.
     pub(crate) fn is_product(&self) -> bool {
         ["proto/src/", "node/src/", "client/src/"].iter().any(|dir| self.path().starts_with(dir))
     }
 
-    /// Talks to a person at a terminal: may print, and may read the files that the person names.
+    /// Returns whether this is command-line code, which may print and read the user's files.
     pub(crate) fn is_command_line(&self) -> bool {
         let folders = ["client/src/cli/", "client/examples/", "node/src/commands/"];
         folders.iter().any(|dir| self.path().starts_with(dir))
@@ -86,13 +85,13 @@ impl RustFile {
                 .contains(&self.path())
     }
 
-    /// Where this identifier stands in the code as a whole word.
+    /// Returns the offsets of this identifier in the code, as a whole word.
     pub(crate) fn words<'a>(&'a self, word: &'a str) -> impl Iterator<Item = usize> + 'a {
         whole_words(&self.code, word)
     }
 }
 
-/// Where `word` stands in `text` with no identifier character at either side.
+/// Returns the offsets of `word` in `text` with no identifier character on either side.
 pub(crate) fn whole_words<'a>(text: &'a str, word: &'a str) -> impl Iterator<Item = usize> + 'a {
     let bytes = text.as_bytes();
     text.match_indices(word).map(|(at, _)| at).filter(move |at| {
@@ -106,7 +105,7 @@ pub(crate) fn is_ident(byte: u8) -> bool {
     byte == b'_' || byte.is_ascii_alphanumeric()
 }
 
-/// The offset just after the brace that closes the one at `open`; the end when none does.
+/// Returns the offset just after the brace that matches `open`, or the end if there is none.
 pub(crate) fn closing(code: &str, open: usize) -> usize {
     let mut depth = 0_usize;
     for (at, byte) in code.bytes().enumerate().skip(open) {
@@ -165,8 +164,8 @@ fn blank_range(code: &mut [u8], range: Range<usize>) {
     }
 }
 
-/// What starts at `at`: where it ends, and for a string literal the range of its content.
-/// Anything that is neither comment nor literal is one byte long.
+/// Returns the end of the token at `at`, and for a string literal the range of its content.
+/// Anything other than a comment or a literal is one byte long.
 fn literal(bytes: &[u8], at: usize) -> (usize, Option<Range<usize>>) {
     let rest = &bytes[at..];
     let in_word = at > 0 && is_ident(bytes[at - 1]);
@@ -229,7 +228,7 @@ fn raw(bytes: &[u8], content: usize, hashes: usize) -> (usize, Option<Range<usiz
     ((end + close.len()).min(bytes.len()), Some(content..end))
 }
 
-/// The length of a character literal; 1 for the tick of a lifetime.
+/// Returns the length of a character literal, or 1 for the tick of a lifetime.
 fn character(rest: &[u8]) -> usize {
     if rest.get(1) == Some(&b'\\') {
         let close = rest.iter().skip(3).position(|byte| *byte == b'\'');
@@ -248,8 +247,8 @@ pub(crate) fn root() -> PathBuf {
     crate_dir.parent().expect("the tests crate lies in the workspace").to_owned()
 }
 
-/// Every text file of the project. What git ignores by name and what a tool writes (`Cargo.lock`)
-/// is not ours.
+/// Reads every text file of the project, except names that git ignores and generated files
+/// (`Cargo.lock`).
 pub(crate) fn text_files() -> Vec<TextFile> {
     let root = root();
     let ignored = fs::read_to_string(root.join(".gitignore")).unwrap_or_default();

@@ -1,6 +1,6 @@
-//! Words that have no place in the tree: leftovers, shortcuts that panic, prints, shouting log
-//! lines, talk about anything but the project. The words themselves are put together from halves,
-//! so that this file passes its own rules.
+//! Bans leftovers, panicking shortcuts, prints, capitalized log lines, and text that is not about
+//! the project. The banned words are concatenated from halves, so that this file passes its own
+//! rules.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ const UNFINISHED: [&str; 4] =
 /// Calls that must not stay in code of any kind.
 const LEFTOVER_CALLS: [&str; 3] =
     [concat!("to", "do!"), concat!("unimple", "mented!"), concat!("db", "g!")];
-/// One machine's paths and tools, and the making of the project instead of the project. Lower case.
+/// Machine-specific paths and tools, and references to the development process. Lower case.
 const FOREIGN: [&str; 15] = [
     concat!("/wo", "rk/"),
     concat!("/ro", "ot/"),
@@ -107,7 +107,7 @@ fn numbered_issues(lower: &str) -> Vec<usize> {
     found
 }
 
-/// A message starts in lower case and has no full stop; what varies is a field.
+/// A log message starts in lower case and has no full stop; variable data goes in fields.
 fn loud_log_lines(file: &RustFile) -> Vec<Finding> {
     let macros = ["trace!(", "debug!(", "info!(", "warn!(", "error!("];
     let mut findings = Vec::new();
@@ -147,15 +147,15 @@ pub(crate) fn check_mutants(files: &[RustFile]) -> Vec<Finding> {
     findings
 }
 
-/// Nodes answer with up to `transport::MAX_MESSAGE`; a generated client that is not told takes 4
-/// MiB, and fails on more.
+/// Responses may be as large as `transport::MAX_MESSAGE`, but a generated client rejects more than
+/// 4 MiB by default.
 pub(crate) fn check_answers(file: &RustFile) -> Vec<Finding> {
     if !file.path().starts_with("client/src/") {
         return Vec::new();
     }
     let made = file.code.match_indices("ServiceClient::new(");
     let untold = made.filter(|(at, _)| {
-        // To the end of the statement, or of the function that gives the client out.
+        // Search to the end of the statement, or of the function that returns the client.
         let after = file.code[*at..].split([';', '}']).next().unwrap_or_default();
         !after.contains("max_decoding_message_size")
     });
@@ -163,7 +163,7 @@ pub(crate) fn check_answers(file: &RustFile) -> Vec<Finding> {
     untold.map(|(at, _)| file.finding(at, cure)).collect()
 }
 
-/// A page that names a file of the tree by its path names one that exists.
+/// Checks that every path of the tree that a page mentions exists.
 pub(crate) fn check_paths(page: &TextFile, exists: impl Fn(&str) -> bool) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut offset = 0;
