@@ -38,7 +38,7 @@ pub struct Topic {
     pub partitions: i32,
     /// Its replication factor.
     pub replication: i32,
-    /// Raised by each change.
+    /// Incremented by each change.
     pub version: i64,
     /// Settings that differ from the defaults.
     pub configs: BTreeMap<String, String>,
@@ -49,7 +49,7 @@ pub struct Topic {
 pub struct NewTopic {
     /// Its name, already checked.
     pub name: String,
-    /// Made by the caller, so that the call can be repeated; `None`: made by the node.
+    /// Chosen by the caller, so that the call can be retried. If `None`, the node generates the id.
     pub id: Option<TopicId>,
     /// `None`: the cluster's default.
     pub partitions: Option<i32>,
@@ -59,12 +59,12 @@ pub struct NewTopic {
     pub configs: Vec<(String, String)>,
 }
 
-/// How a change is made.
+/// Options of a request that changes a topic.
 #[derive(Debug, Clone, Copy)]
 pub struct ConfigOperation {
-    /// Check all, change nothing.
+    /// Validates the request without applying it.
     pub validate_only: bool,
-    /// The outcome is told by then.
+    /// The deadline for the response.
     pub deadline: Instant,
 }
 
@@ -73,32 +73,32 @@ pub struct ConfigOperation {
 pub struct NewConfigs {
     /// The topic.
     pub topic: TopicId,
-    /// Key and value; `None`: back to the default.
+    /// Key and value; `None` restores the default.
     pub ops: Vec<(String, Option<String>)>,
-    /// Only if the topic has this version.
+    /// If set, the change applies only to this version of the topic.
     pub expected_version: Option<i64>,
 }
 
-/// Where a partition lives.
+/// The leader and replicas of a partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PartitionLocation {
-    /// Which.
+    /// The partition.
     pub partition: PartitionId,
-    /// `None`: not known, or none.
+    /// The leader; `None` if there is none or it is unknown.
     pub leader: Option<NodeId>,
-    /// As far as this node knows.
+    /// The latest leader epoch known to this node.
     pub leader_epoch: i32,
-    /// The voter that leads while nothing is wrong; `None`: not known.
+    /// The preferred leader, which leads in a healthy cluster; `None` if unknown.
     pub preferred: Option<NodeId>,
     /// All voting replicas.
     pub voters: Vec<NodeId>,
-    /// Those that are up to date.
+    /// The voters that are in sync.
     pub in_sync: Vec<NodeId>,
-    /// Those that cannot be reached.
+    /// The voters that are unreachable.
     pub offline: Vec<NodeId>,
 }
 
-/// A node, as clients are told of it.
+/// A node as advertised to clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeView {
     /// Its id.
@@ -109,31 +109,31 @@ pub struct NodeView {
     pub address: String,
 }
 
-/// How a node is.
+/// The liveness and load of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeState {
-    /// Which.
+    /// The node.
     pub view: NodeView,
-    /// Heard of lately.
+    /// Whether the node has been in contact recently.
     pub alive: bool,
-    /// Partitions that it leads.
+    /// The number of partitions that the node leads.
     pub leaders: i32,
-    /// Replicas of partitions that it holds.
+    /// The number of partition replicas that the node hosts.
     pub replicas: i32,
-    /// The version of its software; empty while it does not answer.
+    /// The node's software version; empty while the node is unreachable.
     pub version: String,
 }
 
-/// Something an operator should know of.
+/// A condition that needs an operator's attention.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
-    /// "topic/partition", "node 2".
+    /// The affected resource, such as "topic/partition" or "node 2".
     pub subject: String,
-    /// What is wrong.
+    /// A description of the problem.
     pub message: String,
 }
 
-/// Which offset is asked for.
+/// The target of an offset lookup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OffsetSpec {
     /// The log start.
@@ -146,12 +146,12 @@ pub enum OffsetSpec {
     MaxTimestamp,
 }
 
-/// An offset that was asked for.
+/// The result of an offset lookup.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct FoundOffset {
-    /// `None`: no record is that new.
+    /// The offset; `None` if no record is recent enough.
     pub offset: Option<i64>,
-    /// The record's timestamp, where one was looked for.
+    /// The record's timestamp, for lookups by timestamp.
     pub timestamp_ms: Option<i64>,
     /// The epoch of that record.
     pub leader_epoch: Option<i32>,
@@ -164,26 +164,26 @@ pub struct GroupCommit {
     pub at: TopicPartition,
     /// The next offset to read.
     pub offset: i64,
-    /// The epoch of the record before it.
+    /// The leader epoch of the record before `offset`.
     pub leader_epoch: Option<i32>,
-    /// The application's own words.
+    /// Application-defined metadata.
     pub metadata: Option<String>,
     /// When it was committed, Unix ms.
     pub commit_time_ms: i64,
-    /// The assignment that it was committed under.
+    /// The fencing epoch of the assignment under which the offset was committed.
     pub fencing_epoch: Option<i64>,
 }
 
-/// Where a leader epoch ended.
+/// The end of a leader epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EpochEnd {
-    /// The largest epoch not above the one asked about.
+    /// The largest epoch that does not exceed the requested epoch.
     pub epoch: i32,
     /// The offset after its last record.
     pub end_offset: i64,
 }
 
-/// What the replicas of a partition hold.
+/// The result of comparing the records of a partition's replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaComparison {
     /// The partition.
@@ -194,10 +194,10 @@ pub struct ReplicaComparison {
     pub replicas: Vec<(NodeId, Result<String, Failure>)>,
 }
 
-/// What replicas know beside records, as of one entry.
+/// The result of comparing the replicas' state, excluding records, at one log index.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StateComparison {
-    /// Whose, as log lines name it.
+    /// The compared shard, named as in log messages.
     pub part: String,
     /// The index of the entry.
     pub index: u64,
@@ -205,23 +205,22 @@ pub struct StateComparison {
     pub replicas: Vec<(NodeId, Result<String, Failure>)>,
 }
 
-/// Topics: found, created, changed, deleted.
+/// Topic lookup, creation, alteration and deletion.
 #[async_trait]
 pub trait TopicAdmin: Send + Sync + Debug + 'static {
-    /// A topic. That it does not exist is said only after a linearizable look at the catalog.
+    /// Looks up a topic. Reports it as missing only after a linearizable read of the catalog.
     async fn topic(&self, named: &NamedTopic) -> Result<Topic, Failure>;
 
-    /// Returns once what this node knows of the catalog has everything that was committed before
-    /// the call (S14).
+    /// Waits until the local catalog includes everything committed before the call (S14).
     async fn newest_catalog(&self, deadline: Instant) -> Result<(), Failure>;
 
-    /// The name of a topic that this node knows.
+    /// Returns a topic's name from the local catalog.
     fn topic_name(&self, topic: TopicId) -> Option<String>;
 
-    /// Topics by name, from the first one after `after`, at most `limit`.
+    /// Lists at most `limit` topics in name order, starting after `after`.
     async fn topics(&self, after: &str, limit: usize) -> Result<Vec<Topic>, Failure>;
 
-    /// Creates a topic; answers when every partition can be used.
+    /// Creates a topic and waits until every partition is usable.
     async fn create_topic(
         &self,
         topic: NewTopic,
@@ -235,7 +234,7 @@ pub trait TopicAdmin: Send + Sync + Debug + 'static {
         change: ConfigOperation,
     ) -> Result<Topic, Failure>;
 
-    /// Raises the number of partitions to a total.
+    /// Increases the partition count to `total`.
     async fn add_partitions(
         &self,
         topic: &NamedTopic,
@@ -251,10 +250,11 @@ pub trait TopicAdmin: Send + Sync + Debug + 'static {
     ) -> Result<Topic, Failure>;
 }
 
-/// Offsets: where partitions begin and end, and what groups have committed.
+/// Operations on partition offsets and on the committed offsets of groups.
 #[async_trait]
 pub trait OffsetAdmin: Send + Sync + Debug + 'static {
-    /// Raises a log start; `None`: to the high watermark. At the leader. Returns the log start.
+    /// Advances the log start to `before`, or to the high watermark if `None`, and returns the new
+    /// log start. Leader only.
     async fn delete_records(
         &self,
         at: TopicPartition,
@@ -262,7 +262,7 @@ pub trait OffsetAdmin: Send + Sync + Debug + 'static {
         deadline: Instant,
     ) -> Result<i64, Failure>;
 
-    /// Finds an offset. At the leader.
+    /// Looks up an offset. Leader only.
     async fn find_offset(
         &self,
         at: TopicPartition,
@@ -270,7 +270,8 @@ pub trait OffsetAdmin: Send + Sync + Debug + 'static {
         leader_epoch: Option<i32>,
     ) -> Result<FoundOffset, Failure>;
 
-    /// Where an epoch ended; `None`: before the log starts. At the leader.
+    /// Returns the end of a leader epoch, or `None` if the epoch precedes the log start. Leader
+    /// only.
     async fn epoch_end(
         &self,
         at: TopicPartition,
@@ -278,15 +279,15 @@ pub trait OffsetAdmin: Send + Sync + Debug + 'static {
         leader_epoch: Option<i32>,
     ) -> Result<Option<EpochEnd>, Failure>;
 
-    /// Commits offsets of a group. At its coordinator. The commit time is set below.
+    /// Commits offsets of a group. The implementation sets the commit time. Coordinator only.
     async fn commit_offsets(
         &self,
         commit: CommitOffsets,
         deadline: Instant,
     ) -> Result<Commits, Failure>;
 
-    /// A group's committed offsets: those asked for that exist, or all. Linearizable. At its
-    /// coordinator.
+    /// Returns a group's committed offsets for the partitions in `at` that have one, or for all
+    /// partitions if `None`. Linearizable. Coordinator only.
     async fn fetch_offsets(
         &self,
         group: &str,
@@ -294,7 +295,7 @@ pub trait OffsetAdmin: Send + Sync + Debug + 'static {
         deadline: Instant,
     ) -> Result<Vec<GroupCommit>, Failure>;
 
-    /// Forgets committed offsets; `None`: all of the group. At its coordinator.
+    /// Deletes the group's committed offsets for `at`, or all of them if `None`. Coordinator only.
     async fn delete_offsets(
         &self,
         group: &str,
@@ -304,60 +305,61 @@ pub trait OffsetAdmin: Send + Sync + Debug + 'static {
     ) -> Result<(), Failure>;
 }
 
-/// The cluster: its nodes, where partitions are, their health, upgrades and comparisons.
+/// Cluster operations: nodes, partition locations, health, upgrades and replica comparisons.
 #[async_trait]
 pub trait ClusterAdmin: Send + Sync + Debug + 'static {
-    /// Where the partitions of a topic live, in order.
+    /// Returns the locations of a topic's partitions, in partition order.
     fn locations(&self, topic: TopicId) -> Vec<PartitionLocation>;
 
-    /// As [`ClusterAdmin::locations`], for all topics of a request: it reads the shards only once.
+    /// Like [`ClusterAdmin::locations`], but reads the shards only once for all topics of a
+    /// request.
     fn locator(&self) -> Box<dyn Fn(TopicId) -> Vec<PartitionLocation> + '_>;
 
-    /// Where the partitions of topics stand, as their leaders tell: those that answer before the
-    /// deadline, and in any case soon.
+    /// Queries the leaders for the status of these topics' partitions. Omits leaders that do not
+    /// respond by the deadline or within a short timeout.
     async fn statuses(
         &self,
         topics: &[TopicId],
         deadline: Instant,
     ) -> BTreeMap<TopicPartition, PartitionStatus>;
 
-    /// Returns once every partition of these topics has a leader that answers, and at the deadline
-    /// in any case.
+    /// Waits until every partition of these topics has a responsive leader, or until the deadline.
     async fn until_led(&self, topics: &[TopicId], deadline: Instant);
 
-    /// Rises with each change of nodes, topics or leaders that this node knows of.
+    /// Watches a version that increases with each known change of nodes, topics or leaders.
     fn metadata_version(&self) -> watch::Receiver<i64>;
 
-    /// Whether every shard that this node leads is followed by a quorum, by the deadline at the
-    /// latest: until then others know better who leads.
+    /// Waits until a quorum follows every shard that this node leads; until then, its view of the
+    /// leaders may be stale. Returns `false` if the deadline passes first.
     async fn until_followed(&self, deadline: Instant) -> bool;
 
-    /// Whether a node that has this address for clients was heard of lately. Of others nothing is
-    /// known, and nothing bad.
+    /// Returns whether the node with this client address has been in contact recently. An unknown
+    /// address counts as alive.
     fn may_be_alive_at(&self, address: &str) -> bool;
 
-    /// All nodes of the cluster, this one included; before it is formed, those that are configured.
+    /// Returns all nodes, including this one. Before the cluster is formed, these are the
+    /// configured nodes.
     fn nodes(&self) -> Vec<NodeView>;
 
-    /// How large this node's disk is and what is free of it; `None` while it does not say.
+    /// Returns the size and free space of this node's disk, or `None` if the query fails.
     async fn disk_space(&self) -> Option<Space>;
 
-    /// How all nodes are.
+    /// Returns the state of every node.
     async fn node_states(&self) -> Result<Vec<NodeState>, Failure>;
 
-    /// The node that coordinates a group.
+    /// Returns the node that coordinates a group.
     async fn coordinator(&self, group: &str) -> Result<NodeView, Failure>;
 
-    /// What is wrong just now.
+    /// Returns the cluster's current problems.
     async fn problems(&self) -> Result<Vec<Problem>, Failure>;
 
-    /// What an operator should know though nothing is wrong.
+    /// Returns notices for the operator that do not indicate a fault.
     async fn notes(&self) -> Vec<Problem>;
 
-    /// What each node runs, asked now, and the features that are active.
+    /// Queries the program that each node runs. Also returns the active features.
     async fn programs(&self, deadline: Instant) -> (Programs, Features);
 
-    /// Activates the features that the programs of all nodes know; returns all that are active.
+    /// Activates the features that all nodes support, and returns all active features.
     async fn finish_upgrade(&self, deadline: Instant) -> Result<Features, Failure>;
 
     /// Compares the replicas of a topic's partitions.
@@ -367,11 +369,11 @@ pub trait ClusterAdmin: Send + Sync + Debug + 'static {
         deadline: Instant,
     ) -> Result<Vec<ReplicaComparison>, Failure>;
 
-    /// Compares what all replicas know beside records.
+    /// Compares the state of all replicas, excluding records.
     async fn verify_state(&self, deadline: Instant) -> Result<Vec<StateComparison>, Failure>;
 
-    /// Moves the leadership of a partition, and of those that share its replica set; without a
-    /// node, to one that is in sync.
+    /// Transfers the leadership of a partition, and of the partitions that share its replica set.
+    /// If `to` is `None`, picks an in-sync replica.
     async fn transfer_leader(
         &self,
         at: TopicPartition,
@@ -380,17 +382,17 @@ pub trait ClusterAdmin: Send + Sync + Debug + 'static {
     ) -> Result<(), Failure>;
 }
 
-/// All that the services of topics, offsets and the cluster ask for.
+/// All operations needed by the topic, offset and cluster services.
 pub trait Admin: TopicAdmin + OffsetAdmin + ClusterAdmin {}
 
 impl<T: TopicAdmin + OffsetAdmin + ClusterAdmin> Admin for T {}
 
-/// What became of the offsets of one call.
+/// The outcome of an offset commit request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Commits {
-    /// One for each, in order.
+    /// One result per offset, in request order.
     pub verdicts: Vec<Result<(), Failure>>,
-    /// For reads that must see them; opaque.
+    /// An opaque token for reads that must observe these commits.
     pub read_token: Bytes,
 }
 

@@ -1,4 +1,4 @@
-//! Admits batches by the bytes that already wait for the disks.
+//! Admission control for batches, based on the bytes already queued for the disks.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -10,14 +10,14 @@ use super::BrokerCore;
 use super::refusal::failure;
 use crate::coverage_marks::mark;
 
-/// Pause that a refusal for want of room asks for, ms.
+/// The retry delay suggested to clients when the node is overloaded, ms.
 const OVERLOAD_PAUSE_MS: i32 = 20;
 /// The journal and the segments do not signal that they have freed room, so a waiter polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 impl BrokerCore {
-    /// Whether one more batch of this many bytes may wait; if so they are counted. A node at rest
-    /// takes any batch.
+    /// Admits a batch of this size and counts its bytes as pending, if they fit. An idle node
+    /// admits any batch.
     pub(super) fn admit(&self, bytes: usize) -> Result<(), Failure> {
         let before = self.pending.fetch_add(bytes, Ordering::Relaxed);
         if self.fits(before, bytes) {
@@ -30,9 +30,9 @@ impl BrokerCore {
         Err(failure)
     }
 
-    /// Bytes that this node holds until its disks have taken them (S8). Batches that wait for their
-    /// outcome are in the journal's queue too, beside those that other leaders sent: only the
-    /// larger of the two counts.
+    /// Returns the bytes that this node buffers until they are written to disk (S8). Pending
+    /// batches are also in the journal's queue, along with batches from other leaders, so only the
+    /// larger of the two amounts counts.
     pub(super) fn waiting_bytes(&self, pending: usize) -> usize {
         let storage = self.consensus.waiting_bytes();
         pending.max(storage.journal) + storage.segments

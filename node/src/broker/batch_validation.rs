@@ -1,6 +1,5 @@
-//! Checks of a batch before anything is done with it (header only): it is whole, its checksum is
-//! good, its header keeps the rules, and it asks for nothing that is not offered. Owns also the
-//! stamp of the leader's time. Never looks at records.
+//! Validates an incoming batch by its header: length, checksum, header fields and supported
+//! attributes. Also stamps batches with the leader's time. Never decodes records.
 
 use bytes::{Bytes, BytesMut};
 use waymark_proto::batch::header::{
@@ -12,7 +11,7 @@ use super::refusal::failure;
 use crate::mutants;
 use crate::state::batch::BatchHeader;
 
-/// Compressions 0 to 4.
+/// The highest known compression codec; codecs are numbered from 0.
 const LAST_COMPRESSION: i16 = 4;
 
 fn attributes(batch: &[u8]) -> i16 {
@@ -28,14 +27,15 @@ fn invalid(why: &str) -> Failure {
     failure(FailureCode::InvalidBatch, why)
 }
 
-/// The header of what is one good batch.
+/// Checks that `batch` is exactly one valid batch, and returns its header.
 ///
 /// # Errors
-/// `CORRUPT_BATCH` for bytes that cannot be what was sent, `INVALID_BATCH` for what was sent
-/// against the rules.
+/// `CORRUPT_BATCH` if the bytes are damaged, `INVALID_BATCH` if the batch is intact but violates
+/// the protocol.
 pub(super) fn check(batch: &Bytes) -> Result<BatchHeader, Failure> {
-    let length = batch.get(field::LENGTH).and_then(|it| it.try_into().ok()).map(u32::from_be_bytes);
-    let whole = length.is_some_and(|it| it as usize + LENGTH_EXCLUDES == batch.len());
+    let length =
+        batch.get(field::LENGTH).and_then(|bytes| bytes.try_into().ok()).map(u32::from_be_bytes);
+    let whole = length.is_some_and(|length| length as usize + LENGTH_EXCLUDES == batch.len());
     if batch.len() < HEADER_LEN || !whole {
         return Err(corrupt("not exactly one whole batch"));
     }
@@ -60,8 +60,8 @@ pub(super) fn check(batch: &Bytes) -> Result<BatchHeader, Failure> {
     BatchHeader::read(batch).ok_or_else(|| invalid(why))
 }
 
-/// Refuses records from farther in the future than the topic allows, where their own time counts: a
-/// segment with such a time would never become old enough to go.
+/// Rejects producer timestamps that are further in the future than the topic allows. A segment with
+/// such a timestamp would never expire.
 pub(super) fn check_time(
     header: &BatchHeader,
     now_ms: i64,
@@ -80,7 +80,7 @@ pub(super) fn check_time(
     Err(failure)
 }
 
-/// The batch with the leader's time as the time of all its records.
+/// Returns a copy of the batch with the leader's time as the timestamp of all its records.
 pub(super) fn stamp_time(batch: &Bytes, time_ms: i64) -> Bytes {
     let mut stamped = BytesMut::from(&batch[..]);
     let attributes = attributes(batch);
@@ -111,7 +111,7 @@ mod tests {
         encode(&[record], Compression::None, None).unwrap()
     }
 
-    /// The good batch with other bytes in one place, and a checksum that fits again.
+    /// Returns the valid batch with `bytes` written at `at` and the checksum recomputed.
     fn changed(at: usize, bytes: &[u8]) -> Bytes {
         let mut batch = BytesMut::from(&batch()[..]);
         batch[at..at + bytes.len()].copy_from_slice(bytes);
@@ -145,7 +145,7 @@ mod tests {
         assert!(first_covered_byte_that_may_change().is_some());
     }
 
-    /// Length, format and checksum are right, so that the header is read.
+    /// Fixes up the length, format and checksum, so that the input reaches the header parser.
     #[test]
     fn no_bytes_make_the_validation_panic() {
         let _clean = clean();

@@ -1,10 +1,10 @@
-//! Gathers small produces: batches of one shard that arrive while an entry is on its way travel
-//! together in the next one. Order of arrival is order of append, for each partition. Never decides
-//! an outcome.
+//! Coalesces small produce requests: batches of one shard that arrive while an entry is in flight
+//! share the next entry. Each partition's batches are appended in arrival order. Never decides an
+//! outcome.
 //!
-//! While an entry is on its way, a next one waits until it is worth its cost: an entry costs every
-//! replica the same work whether it carries one small batch or a hundred. Entries of many bytes
-//! follow each other at once.
+//! While an entry is in flight, the next one waits until it is large enough, because an entry costs
+//! every replica the same work whether it carries one small batch or a hundred. Large entries are
+//! sent back to back.
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
@@ -29,20 +29,20 @@ use crate::state::{Command, Reply};
 
 pub(super) type AppendOutcome = Result<AppendReceipt, Failure>;
 
-/// An entry of this part of the largest goes at once, even while others are on their way.
+/// An entry of at least `1 / LARGE` of the maximum size is sent even while others are in flight.
 const LARGE: usize = 4;
-/// The next entry waits no longer than this for the last one: it may be on its way for as long as a
-/// leader without a quorum believes in itself, and what is sent after it is refused at once.
+/// The longest that an entry waits for its predecessor. A leader that has lost its quorum can hold
+/// an entry until it notices the loss, whereas later entries are rejected immediately.
 const STALE: Duration = Duration::from_millis(500);
 
-/// A batch that waits for its turn.
+/// A batch that waits to be proposed.
 #[derive(Debug)]
 pub(super) struct QueuedBatch {
     pub(super) item: ProduceItem,
     pub(super) log_append_time: bool,
-    /// When it was taken.
+    /// When the batch was admitted.
     pub(super) since: Instant,
-    /// Not sent after it.
+    /// The batch is not proposed after this time.
     pub(super) deadline: Instant,
     pub(super) tell: oneshot::Sender<AppendOutcome>,
 }
@@ -59,20 +59,20 @@ struct InFlightBatch {
 
 #[derive(Debug, Default)]
 struct Queue {
-    /// Each with its number; numbers rise.
+    /// The queued batches, each with an increasing sequence number.
     waiting: VecDeque<(u64, QueuedBatch)>,
-    /// The number of the next one.
+    /// The sequence number of the next batch.
     next: u64,
     /// Bytes of `waiting`.
     bytes: usize,
-    /// Entries on their way.
+    /// The number of entries in flight.
     in_flight: usize,
-    /// When the last of them was sent.
+    /// When the latest entry was sent.
     sent: Option<Instant>,
 }
 
 impl Queue {
-    /// Whether an entry should go now.
+    /// Returns whether an entry should be sent now.
     fn is_due(&self, options: &BrokerOptions) -> bool {
         if self.waiting.is_empty() || self.in_flight >= options.entries_in_flight {
             return false;
@@ -81,7 +81,7 @@ impl Queue {
         self.in_flight == 0 || large || self.sent.is_some_and(|sent| sent.elapsed() >= STALE)
     }
 
-    /// The batches of the next entry, at least one if any waits.
+    /// Dequeues the batches of the next entry: at least one, unless the queue is empty.
     fn take(&mut self, most: usize) -> Vec<QueuedBatch> {
         let mut bytes = 0;
         let fits = |(_, next): &&(u64, QueuedBatch)| {
@@ -90,17 +90,17 @@ impl Queue {
         };
         let count = self.waiting.iter().take_while(fits).count().max(1).min(self.waiting.len());
         let taken: Vec<QueuedBatch> = self.waiting.drain(..count).map(|(_, next)| next).collect();
-        self.bytes -= taken.iter().map(|it| it.item.batch.len()).sum::<usize>();
+        self.bytes -= taken.iter().map(|queued| queued.item.batch.len()).sum::<usize>();
         by_partition(taken)
     }
 }
 
-/// Batches of a partition stand together, as they came: so they reach its segment in one run.
+/// Groups batches by partition, keeping arrival order, so that they reach each segment in one run.
 fn by_partition(mut taken: Vec<QueuedBatch>) -> Vec<QueuedBatch> {
     if mutants::planted!("batches-swapped") {
         taken.reverse();
     }
-    taken.sort_by_key(|it| it.item.at);
+    taken.sort_by_key(|queued| queued.item.at);
     taken
 }
 
@@ -108,7 +108,7 @@ fn by_partition(mut taken: Vec<QueuedBatch>) -> Vec<QueuedBatch> {
 #[derive(Debug, Default)]
 pub(super) struct ShardBatcher {
     queue: Mutex<Queue>,
-    /// An entry is due.
+    /// Notified when an entry is due.
     due: Notify,
 }
 
@@ -138,7 +138,7 @@ impl ShardBatcher {
         number
     }
 
-    /// The batches of an entry that is due; it is on its way from now on.
+    /// Dequeues the batches of the next entry if it is due, and counts the entry as in flight.
     fn take(&self, options: &BrokerOptions) -> Option<Vec<QueuedBatch>> {
         let mut queue = self.queue();
         if !queue.is_due(options) {
@@ -149,7 +149,7 @@ impl ShardBatcher {
         Some(queue.take(options.entry_bytes))
     }
 
-    /// An entry has its outcome.
+    /// Records that an in-flight entry has completed.
     fn landed(&self, options: &BrokerOptions) {
         let mut queue = self.queue();
         queue.in_flight -= 1;
@@ -169,11 +169,11 @@ impl ShardBatcher {
         }
     }
 
-    /// The first batch of a partition that waits.
+    /// Returns the first queued batch of a partition.
     fn peek(&self, at: TopicPartition) -> Option<bytes::Bytes> {
         let queue = self.queue();
-        let found = queue.waiting.iter().find(|(_, it)| it.item.at == at);
-        found.map(|(_, it)| it.item.batch.clone())
+        let found = queue.waiting.iter().find(|(_, queued)| queued.item.at == at);
+        found.map(|(_, queued)| queued.item.batch.clone())
     }
 }
 
@@ -194,7 +194,7 @@ impl BrokerCore {
         QueueSlot { batcher, number }
     }
 
-    /// Takes a batch out again; `false`: it is on its way.
+    /// Removes a batch from its queue. Returns `false` if the batch was already dequeued.
     pub(super) fn withdraw(&self, location: &QueueSlot) -> bool {
         let mut queue = location.batcher.queue();
         let found = queue.waiting.binary_search_by_key(&location.number, |(number, _)| *number);
@@ -207,7 +207,7 @@ impl BrokerCore {
         true
     }
 
-    /// A batch of the partition that nobody has committed yet.
+    /// Returns a queued, and thus uncommitted, batch of the partition.
     pub(super) fn uncommitted(&self, shard: ShardId, at: TopicPartition) -> Option<bytes::Bytes> {
         let batchers = self.batchers.lock();
         batchers.get(&shard)?.peek(at)
@@ -222,12 +222,12 @@ impl BrokerCore {
         if let Ok(appended) = &outcome {
             self.count_appended(owed.at.topic, owed.bytes, appended, owed.since.elapsed());
         }
-        // A caller that went away does not need to know.
+        // The caller may have dropped the receiver.
         let _ = owed.tell.send(outcome);
     }
 }
 
-/// Sends one entry after the other for as long as the node lives.
+/// Proposes the shard's entries in order until the broker is dropped.
 async fn drive(core: Weak<BrokerCore>, shard: ShardId, batcher: Arc<ShardBatcher>) {
     let mut held = None;
     loop {
@@ -237,7 +237,7 @@ async fn drive(core: Weak<BrokerCore>, shard: ShardId, batcher: Arc<ShardBatcher
             batcher.turn().await;
             continue;
         }
-        // Before anything is taken: what waits can still be withdrawn.
+        // Wait before dequeuing, so that batches can still be withdrawn meanwhile.
         let replica = alive.writable(shard, &mut held).await;
         if let Some(taken) = batcher.take(&alive.options) {
             send(&alive, shard, replica, &batcher, taken).await;
@@ -267,14 +267,15 @@ async fn send(
     let command = Command::Produce(Produce { append_time_ms: now_ms, items });
     let (owner, batcher) = (Arc::clone(core), Arc::clone(batcher));
     let done = Box::new(move |outcome| {
-        // First: the next entry may be built beside the telling.
+        // Free the slot first, so that the next entry can be built while callers are notified.
         batcher.landed(&owner.options);
         tell(&owner, shard, owed, outcome);
     });
     replica.submit(command, done).await;
 }
 
-/// What is sent and what is owed for it. A batch whose time is over is neither.
+/// Splits batches into the items to propose and their pending responses. Fails expired batches
+/// instead.
 fn split(
     core: &BrokerCore,
     taken: Vec<QueuedBatch>,
@@ -298,12 +299,12 @@ fn split(
     (items, owed)
 }
 
-/// The deadline passed while the batch waited for its turn.
+/// Returns the failure for a batch whose deadline passed in the queue.
 pub(super) fn expired() -> Failure {
     failure(FailureCode::ExpiredUnsent, "the deadline passed before the batch was sent")
 }
 
-/// One answer for a whole entry, with each partition's own leader epoch.
+/// Fails all batches of an entry, each with the leader epoch of its own partition.
 fn refuse_all(core: &BrokerCore, shard: ShardId, owed: Vec<InFlightBatch>, failure: &Failure) {
     for owed in owed {
         let failure = core.with_epoch(shard, owed.at, failure.clone());
@@ -367,7 +368,7 @@ mod tests {
     }
 
     fn sizes(taken: Option<Vec<QueuedBatch>>) -> Option<Vec<usize>> {
-        taken.map(|taken| taken.iter().map(|it| it.item.batch.len()).collect())
+        taken.map(|taken| taken.iter().map(|queued| queued.item.batch.len()).collect())
     }
 
     #[tokio::test]
@@ -396,7 +397,7 @@ mod tests {
         assert_eq!(sizes(batcher.take(&options)), None, "nor does a stuck shard fill with entries");
     }
 
-    /// The sizes of an entry's batches, which came in this order for partitions 1, 0, 1 and 0.
+    /// Queues batches for partitions 1, 0, 1 and 0, and returns their sizes in entry order.
     fn ordered() -> Vec<usize> {
         let (batcher, options) = (ShardBatcher::default(), options());
         let mut queue = batcher.queue();

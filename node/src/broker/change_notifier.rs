@@ -1,6 +1,6 @@
-//! Wakes waiting fetches: each partition wakes its own waiters and nobody else's, so that a
-//! thousand idle readers cost nothing while one partition is written. A waiter looks again by
-//! itself: a wake-up too many costs a look, and one too few cannot happen.
+//! Wakes waiting fetches. Each partition wakes only its own waiters, so a thousand idle readers
+//! cost nothing while one partition is written. Waiters recheck their condition: a spurious wake-up
+//! costs one check, and no wake-up is lost.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,33 +13,33 @@ use waymark_proto::ids::{ShardId, TopicPartition};
 use crate::consensus::{ApplyObserver, Leadership, LedShard};
 use crate::state::Effect;
 
-/// Low bits of a metadata version: leaders; above them the catalog's own version.
+/// The low bits of a metadata version count leader changes; the high bits hold the catalog version.
 const LEADER_BITS: u32 = 32;
 
-/// What a partition's waiters share.
+/// State shared by the waiters of a partition.
 #[derive(Debug, Default)]
 struct PartitionWaiters {
     notify: Arc<Notify>,
     count: usize,
 }
 
-/// Who waits for what. Told by consensus, used by the broker.
+/// The registry of waiters. Consensus reports changes to it, and the broker waits on it.
 #[derive(Debug)]
 pub struct ChangeNotifier {
-    /// By shard, whose leadership concerns all who wait in it. Partitions that nobody waits for
-    /// have no entry.
+    /// Partition waiters, grouped by shard because a leadership change wakes a whole shard.
+    /// Partitions without waiters have no entry.
     waiting: Mutex<BTreeMap<ShardId, BTreeMap<TopicPartition, PartitionWaiters>>>,
-    /// Groups whose sessions wait here. The number rises with each change of the group, and of its
-    /// shard's leadership.
+    /// Groups with sessions waiting on this node. A group's counter increases with each change of
+    /// the group or of its shard's leadership.
     groups: Mutex<WaitedFor>,
-    /// Rises with each entry and each change of leader of the catalog: for who waits for its
-    /// changes, which are few.
+    /// Increases with each entry and each leader change of the catalog, both of which are rare.
     catalog: watch::Sender<u64>,
-    /// The last term heard of, by shard.
+    /// The latest known term of each shard.
     terms: Mutex<BTreeMap<ShardId, u64>>,
-    /// Rises the same way on every node, so that a client may compare what different nodes say.
+    /// The metadata version. Every node computes it the same way, so clients can compare versions
+    /// across nodes.
     metadata: watch::Sender<i64>,
-    /// Something that the metadata shows may have changed.
+    /// Notified when the metadata may have changed.
     due: Notify,
 }
 
@@ -47,20 +47,20 @@ pub struct ChangeNotifier {
 #[derive(Debug, Default)]
 struct WaitedFor {
     by_name: BTreeMap<String, watch::Sender<u64>>,
-    /// So many may be here before those are looked for that nobody waits for any more.
+    /// The size of `by_name` at which entries without receivers are evicted.
     room: usize,
 }
 
 impl WaitedFor {
-    /// Entries that stay though nobody waits for them.
+    /// The number of unused entries that are always tolerated.
     const SPARE: usize = 64;
 
     fn subscribe(&mut self, group: &str) -> watch::Receiver<u64> {
         if let Some(changes) = self.by_name.get(group) {
             return changes.subscribe();
         }
-        // Looked for at each doubling only, they cost whoever comes the same however many are here,
-        // and are never many more than were waited for at one time.
+        // Evicting only when the map has doubled keeps the amortized cost constant, and the size
+        // proportional to the peak number of watched groups.
         if self.by_name.len() >= self.room {
             self.by_name.retain(|_, changes| changes.receiver_count() > 0);
             self.room = 2 * self.by_name.len() + Self::SPARE;
@@ -85,7 +85,7 @@ impl Default for ChangeNotifier {
 }
 
 impl ChangeNotifier {
-    /// Begins to wait for changes of a partition.
+    /// Registers a waiter for changes of a partition.
     pub(super) fn wait(self: &Arc<Self>, shard: ShardId, at: TopicPartition) -> Waiter {
         let mut waiting = self.waiting.lock();
         let waiters = waiting.entry(shard).or_default().entry(at).or_default();
@@ -94,7 +94,7 @@ impl ChangeNotifier {
         Waiter { notifier: Arc::clone(self), shard, at, notify }
     }
 
-    /// Changes of a group, from now on.
+    /// Subscribes to future changes of a group.
     pub(super) fn group(&self, group: &str) -> watch::Receiver<u64> {
         self.groups.lock().subscribe(group)
     }
@@ -113,7 +113,7 @@ impl ChangeNotifier {
         waited.for_each(|changes| changes.send_modify(|count| *count += 1));
     }
 
-    /// Changes of the catalog here, and of its leader, from now on.
+    /// Subscribes to future changes of the local catalog and of its leader.
     pub(super) fn catalog(&self) -> watch::Receiver<u64> {
         self.catalog.subscribe()
     }
@@ -122,12 +122,13 @@ impl ChangeNotifier {
         self.metadata.subscribe()
     }
 
-    /// Resolves when the metadata has to be looked at again.
+    /// Resolves when the metadata version must be recomputed.
     pub(super) async fn metadata_due(&self) {
         self.due.notified().await;
     }
 
-    /// Peers told what they lead: all that is known of shards without a replica here.
+    /// Records the leaderships that peers reported. These reports are the only source for shards
+    /// without a local replica.
     pub(super) fn note_led(&self, led: &[LedShard]) {
         for led in led {
             self.note_term(led.shard, led.term * 2 + 1);
@@ -143,7 +144,8 @@ impl ChangeNotifier {
         }
     }
 
-    /// Sums what is known into one number that never falls while terms and the catalog only rise.
+    /// Combines the catalog version and the known terms into a metadata version that never
+    /// decreases.
     pub(super) fn note_metadata(&self, catalog_version: u64) {
         let terms = self.terms.lock();
         let leaders: u64 = terms.values().sum();
@@ -157,7 +159,7 @@ impl ChangeNotifier {
     }
 }
 
-/// One who waits for a partition, until it is dropped.
+/// A registration for changes of a partition, removed on drop.
 #[derive(Debug)]
 pub(super) struct Waiter {
     notifier: Arc<ChangeNotifier>,
@@ -185,7 +187,8 @@ impl Drop for Waiter {
     }
 }
 
-/// The partition that an effect changes for readers; `None`: none, or all of the shard.
+/// Returns the partition that an effect changes for readers, or `None` if it affects no partition
+/// or the whole shard.
 fn partition_of(effect: &Effect) -> Option<TopicPartition> {
     match effect {
         Effect::Append(batch) => Some(batch.at),
@@ -205,7 +208,7 @@ impl ApplyObserver for ChangeNotifier {
         self.notify_groups(effects);
         let waiting = self.waiting.lock();
         let Some(partitions) = waiting.get(&shard).filter(|all| !all.is_empty()) else { return };
-        // A new leader is a new leader epoch of every partition.
+        // A new leader changes the leader epoch of every partition.
         if effects.contains(&Effect::LeaderChanged) {
             partitions.values().for_each(|waiters| waiters.notify.notify_waiters());
             return;
@@ -215,13 +218,13 @@ impl ApplyObserver for ChangeNotifier {
     }
 
     fn leadership(&self, shard: ShardId, now: Leadership) {
-        // A leader that is known counts more than a term without one.
+        // Within a term, a known leader ranks above no leader.
         self.note_term(shard, now.term * 2 + u64::from(now.leader.is_some()));
         if shard == ShardId::CATALOG {
             self.catalog.send_modify(|changes| *changes += 1);
         }
-        // Which shard a group lives in is not known here; a look too many costs little, and leaders
-        // change seldom.
+        // Wake all groups, because their shards are not known here. Spurious wake-ups are cheap,
+        // and leader changes are rare.
         self.groups
             .lock()
             .by_name
@@ -256,7 +259,7 @@ mod tests {
         let waiters: Vec<_> = (0..1000).map(|number| notifier.wait(SHARD, at(number))).collect();
         let woken: Vec<_> = waiters.iter().map(Waiter::next).collect();
         notifier.applied(SHARD, 1, &[log_start(500), log_start(7)]);
-        let woken = woken.into_iter().map(|it| it.now_or_never().is_some());
+        let woken = woken.into_iter().map(|notified| notified.now_or_never().is_some());
         let woken: Vec<usize> =
             woken.enumerate().filter(|(_, woken)| *woken).map(|(number, _)| number).collect();
         assert_eq!(woken, [7, 500]);
@@ -299,9 +302,9 @@ mod tests {
         }
         let again = notifier.group("s7");
         notifier.applied(SHARD, 1, &[Effect::GroupChanged("s7".to_owned())]);
-        let woken = staying.iter().map(|it| it.has_changed().unwrap());
+        let woken = staying.iter().map(|changes| changes.has_changed().unwrap());
         assert_eq!(
-            woken.enumerate().filter(|(_, it)| *it).map(|(n, _)| n).collect::<Vec<_>>(),
+            woken.enumerate().filter(|(_, woken)| *woken).map(|(n, _)| n).collect::<Vec<_>>(),
             [7]
         );
         assert!(again.has_changed().unwrap());

@@ -1,5 +1,5 @@
-//! Refuses records while disks are full (S19), or holds them back while another node, which has
-//! space, is about to lead. Never looks at a disk itself.
+//! Rejects records while disks are full (S19), or delays them while the leadership moves to a node
+//! with free space. Never checks a disk itself.
 
 use std::time::Duration;
 
@@ -12,13 +12,14 @@ use super::refusal::failure;
 use crate::consensus::{DiskFull, Shard, WriteAdmission};
 use crate::coverage_marks::mark;
 
-/// Pause that a refusal asks for, ms: nodes look at their disks every second.
+/// The retry delay suggested to clients, ms. Nodes check their disks every second.
 const PAUSE_MS: i32 = 500;
-/// A leadership moves within milliseconds, unless nobody can take it.
+/// How long to wait for a leadership transfer. A transfer takes milliseconds, unless no node can
+/// take over.
 const MOVE_PATIENCE: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Said before anything is proposed, so the caller may repeat its records.
+/// Builds the failure for a full disk. Nothing has been proposed, so the caller can safely retry.
 fn storage_full(no_room: &DiskFull) -> Failure {
     mark!("no-room-for-records");
     let mut failure = failure(FailureCode::StorageFull, no_room.to_string());
@@ -27,8 +28,8 @@ fn storage_full(no_room: &DiskFull) -> Failure {
 }
 
 impl BrokerCore {
-    /// Whether records of the shard may come in: there is room for them here, or where its
-    /// leadership goes.
+    /// Checks that there is disk space for the shard's records, on this node or on the node that is
+    /// taking over the leadership.
     pub(super) fn check_room(&self, shard: &Shard) -> Result<(), Failure> {
         match self.consensus.records_gate(shard) {
             WriteAdmission::Open | WriteAdmission::Moving(_) => Ok(()),
@@ -36,9 +37,9 @@ impl BrokerCore {
         }
     }
 
-    /// The replica here as soon as it may write records, or why it may not: another one leads, or
-    /// nobody has room. `held` is since when a move is waited for; one that does not come is not
-    /// waited for again.
+    /// Returns the local replica once it may write records. Fails if another node leads or no node
+    /// has space. `held` records when the wait for a transfer began, so that a transfer that timed
+    /// out is not awaited again.
     pub(super) async fn writable(
         &self,
         shard: ShardId,

@@ -1,4 +1,4 @@
-//! Forgets producers that have appended nothing for long. Never looks at records.
+//! Expires producers that have been idle for a long time. Never reads records.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,11 +10,11 @@ use super::retention::PROPOSAL_TIME;
 use crate::consensus::Shard;
 use crate::state::Command;
 
-/// Forgetting idle producers a little late costs little; an entry of every idle shard each few
-/// minutes would not.
+/// The number of checks per idle timeout. Expiring producers a little late is cheaper than writing
+/// an entry to every idle shard every few minutes.
 const LOOKS_PER_IDLE_TIME: u32 = 24;
 
-/// Proposes it now and then.
+/// Proposes to expire the shard's idle producers, if a check is due.
 pub(super) async fn forget(
     shard: &Shard,
     now_ms: i64,

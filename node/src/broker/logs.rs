@@ -16,60 +16,60 @@ use crate::state::{PartitionView, Receipt};
 /// One batch to append.
 #[derive(Debug, Clone)]
 pub struct Append {
-    /// Where to.
+    /// The target partition.
     pub at: TopicPartition,
-    /// The caller's view of the leadership; another one is refused.
+    /// The leader epoch known to the caller; a mismatch is rejected.
     pub leader_epoch: Option<i32>,
     /// Append only at this offset.
     pub expected_base_offset: Option<i64>,
-    /// The outcome is told by then, known or not.
+    /// The deadline for the response, which may report an unknown outcome.
     pub deadline: Instant,
-    /// Exactly one whole batch, as it came.
+    /// Exactly one whole batch, as received.
     pub batch: Bytes,
 }
 
-/// A batch on a quorum of disks.
+/// The acknowledgement of a batch that is durable on a quorum.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AppendReceipt {
     /// The state's receipt.
     pub receipt: Receipt,
-    /// The leader's time stands in the batch.
+    /// Whether the batch was stamped with the leader's time.
     pub log_append_time: bool,
-    /// Replicas known to hold it durably: a lower bound.
+    /// A lower bound on the number of replicas that have stored the batch durably.
     pub durable_replicas: i32,
     /// Replicas of the partition.
     pub replicas: i32,
-    /// For reads that must see it; opaque.
+    /// An opaque token for reads that must observe this batch.
     pub read_token: Bytes,
 }
 
-/// Where to read.
+/// A request to read from a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReadAt {
     /// The partition.
     pub at: TopicPartition,
     /// The next offset to read.
     pub offset: i64,
-    /// The caller's view of the leadership; another one is refused.
+    /// The leader epoch known to the caller; a mismatch is rejected.
     pub leader_epoch: Option<i32>,
     /// The epoch of the last batch that the caller read.
     pub last_fetched_epoch: Option<i32>,
-    /// Most bytes; the first batch is whole whatever its size.
+    /// The size limit of the read. The first batch is returned whole even if it is larger.
     pub max_bytes: usize,
 }
 
-/// How new a read has to be, beside that everything in it is committed for good.
+/// The freshness that a read requires. Every level returns only committed records.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Freshness {
-    /// As it is here.
+    /// Includes the records that this replica has applied.
     Committed,
-    /// It shows whatever was acknowledged before it was asked for.
+    /// Includes every record acknowledged before the request.
     Newest,
-    /// It shows at least what these read tokens stand for.
+    /// Includes at least the writes that these read tokens identify.
     Since(Vec<Bytes>),
 }
 
-/// Where a partition stands.
+/// The offset range and leader epoch of a partition.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Watermarks {
     /// The first offset.
@@ -90,16 +90,16 @@ impl From<PartitionView<'_>> for Watermarks {
     }
 }
 
-/// What a partition remembers of an idempotent producer.
+/// A partition's state for one idempotent producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HeardProducer {
-    /// Who.
+    /// The producer's id.
     pub producer_id: i64,
     /// Its newest epoch.
     pub epoch: i16,
-    /// The sequence of the last record of it.
+    /// The sequence number of the producer's last record.
     pub last_sequence: i32,
-    /// When that was appended, Unix ms.
+    /// The append time of that record, Unix ms.
     pub last_append_ms: i64,
 }
 
@@ -108,54 +108,54 @@ pub struct HeardProducer {
 pub struct Batches {
     /// Whole batches, back to back, as stored.
     pub bytes: Bytes,
-    /// Where to go on reading.
+    /// The offset of the next read.
     pub next_offset: i64,
-    /// Where the partition stood.
+    /// The partition's watermarks at the time of the read.
     pub marks: Watermarks,
 }
 
-/// The outcome of a batch that was taken.
+/// The pending outcome of an accepted batch.
 pub type Appending = BoxFuture<'static, Result<AppendReceipt, Failure>>;
 
 /// The partitions that this node leads.
 #[async_trait]
 pub trait RecordLogs: Send + Sync + Debug + 'static {
-    /// Appends a batch. Batches of a partition are taken in the order of these calls, not of the
-    /// first polls; the outcome is decided even if the future is dropped.
+    /// Appends a batch. A partition's batches are ordered by these calls, not by the first poll of
+    /// their futures. Dropping the future does not cancel the append.
     ///
     /// # Errors
-    /// When the batch is not taken: said at once, so that the caller can refuse those that must not
-    /// overtake it.
+    /// Fails immediately if the batch is not accepted, so that the caller can reject later batches
+    /// that must not overtake it.
     fn append(&self, batch: Append) -> Result<Appending, Failure>;
 
     /// Waits, after an append was refused for overload, until a batch of this size would fit. It
     /// reserves nothing: the next append may be refused too.
     async fn until_room(&self, bytes: usize);
 
-    /// Returns once what is read here is as new as asked for.
+    /// Waits until local reads of the partition have the requested freshness.
     ///
     /// # Errors
     /// When this node does not lead the partition, or cannot be sure that it still does.
     async fn freshen(&self, at: TopicPartition, asked: &Freshness) -> Result<(), Failure>;
 
-    /// Reads below the high watermark; nothing at it. A leader that no quorum follows does not say
-    /// that it has nothing new.
+    /// Reads batches below the high watermark. A read at the high watermark is empty, but fails if
+    /// no quorum follows this leader.
     async fn read(&self, at: ReadAt) -> Result<Batches, Failure>;
 
     /// Resolves once the high watermark is above `seen`, or this node's leadership of the partition
     /// changed.
     fn changed(&self, at: TopicPartition, seen: Watermarks) -> BoxFuture<'static, ()>;
 
-    /// A producer id that was never given before.
+    /// Allocates a producer id that was never issued before.
     async fn new_producer_id(&self, deadline: Instant) -> Result<i64, Failure>;
 
-    /// The idempotent producers that a partition remembers, the latest first.
+    /// Lists the idempotent producers known to a partition, most recently active first.
     ///
     /// # Errors
     /// When this node does not lead the partition.
     async fn producers(&self, at: TopicPartition) -> Result<Vec<HeardProducer>, Failure>;
 
-    /// Where a partition stands, if this node leads it.
+    /// Returns a partition's watermarks, if this node leads it.
     fn marks(&self, at: TopicPartition) -> Option<Watermarks>;
 }
 

@@ -1,28 +1,28 @@
-//! Handles requests on this node, in domain types: finds out who leads, decides what may be taken,
-//! and wakes readers. Owns the interfaces that the services are written against. Never names a
-//! generated type, so that another listener can call it.
+//! Handles requests on this node, in domain types: routing, admission and waking readers. Owns the
+//! interfaces that the services are written against. Never names a generated type, so that another
+//! listener can call it.
 //!
 //! | file | owns |
 //! |---|---|
-//! | `logs`, `admin` | what the services ask for |
-//! | `routing` | which shard, and whether this node may serve it |
+//! | `logs`, `admin` | the interfaces for the services |
+//! | `routing` | shard lookup and leadership checks |
 //! | `batch_validation` | checks of a batch |
-//! | `startup` | what a node waits for that has no catalog yet |
-//! | `batcher` | coalescing: small batches of a shard travel in one entry |
+//! | `startup` | why a starting node cannot serve yet |
+//! | `batcher` | coalescing the small batches of a shard into one entry |
 //! | `records` | appending and reading |
 //! | `admission` | the limit on bytes that wait for the disks |
-//! | `disk_full` | what becomes of records while disks are full |
-//! | `topics` | finding and changing topics, and their way through the shards |
-//! | `offsets` | places in partitions, and what groups have committed |
+//! | `disk_full` | rejecting or delaying records while disks are full |
+//! | `topics` | topic lookup and changes, and their propagation to the shards |
+//! | `offsets` | offset lookups and committed offsets |
 //! | `groups` | consumer groups: members, hand-off, history |
-//! | `cluster` | who is alive and leads, what is wrong, whether replicas are the same |
-//! | `retention`, `old_timestamps` | which records go by age and by size, and saying so where that surprises |
-//! | `idle_producers` | forgetting producers that have gone |
-//! | `retention_holds` | how far groups hold retention up |
-//! | `read_barrier`, `read_token` | reads that must be fresh share their rounds, and how fresh one must be |
-//! | `change_notifier` | readers that wait |
-//! | `stats` | what the broker counts of itself |
-//! | `refusal` | the state's words as failures |
+//! | `cluster` | node liveness, leaders, health and replica comparison |
+//! | `retention`, `old_timestamps` | removal by age and size, and warnings about early removal |
+//! | `idle_producers` | expiry of idle producers |
+//! | `retention_holds` | the retention floors of groups |
+//! | `read_barrier`, `read_token` | shared read barriers and read freshness |
+//! | `change_notifier` | waking waiting readers |
+//! | `stats` | the broker's counters |
+//! | `refusal` | mapping refusals to failures |
 
 pub mod admin;
 mod admission;
@@ -73,30 +73,30 @@ use topics::Barrier;
 /// Limits of the broker.
 #[derive(Debug, Clone)]
 pub struct BrokerOptions {
-    /// Bytes of the whole node that wait: batches for their outcome, entries for the journal,
-    /// committed batches for their segments. More are refused.
+    /// The node-wide limit on buffered bytes: unacknowledged batches, entries queued for the
+    /// journal, and committed batches not yet in segments. Batches beyond the limit are rejected.
     pub pending_bytes: usize,
-    /// Most bytes of batches in one entry, unless a single batch is larger.
+    /// The maximum bytes of batches in one entry, unless a single batch is larger.
     pub entry_bytes: usize,
-    /// Large entries of one shard on the way at once. Small ones go one by one: meanwhile batches
-    /// gather for the next.
+    /// The maximum number of large entries in flight per shard. Small entries are sent one at a
+    /// time, while batches accumulate for the next.
     pub entries_in_flight: usize,
-    /// Partitions of a topic that does not say how many it wants.
+    /// The default partition count of a topic.
     pub default_partitions: i32,
-    /// Replicas of a topic that does not say how many it wants, never more than there are nodes.
+    /// The default replication factor of a topic, capped at the number of nodes.
     pub default_replication: u32,
-    /// Shards for each node in a pool that has to be made.
+    /// The number of shards per node in a new pool.
     pub shards_per_node: u32,
-    /// How often a leader looks whether segments may go.
+    /// The interval between a leader's retention checks.
     pub retention_interval: Duration,
     /// A producer that appended nothing for this long is forgotten.
     pub producer_idle: Duration,
-    /// Committed offsets of a group without members go after this long; `None`: they stay as long
-    /// as their topics.
+    /// How long the committed offsets of an empty group are kept. If `None`, they are kept as long
+    /// as their topics exist.
     pub offset_retention: Option<Duration>,
 }
 
-/// Requests of clients, on this node. A clone is the same.
+/// Handles client requests on this node. Clones share the same state.
 #[derive(Debug, Clone)]
 pub struct Broker {
     core: Arc<BrokerCore>,
@@ -110,24 +110,24 @@ struct BrokerCore {
     env: Env,
     options: BrokerOptions,
     notifier: Arc<ChangeNotifier>,
-    /// Bytes that were taken and have no outcome yet.
+    /// The bytes of admitted batches that have no outcome yet.
     pending: AtomicUsize,
     batchers: Mutex<BTreeMap<ShardId, Arc<ShardBatcher>>>,
     barriers: Arc<Barriers>,
-    /// What peers told last, by node.
+    /// The latest report of each peer.
     reported: Mutex<BTreeMap<NodeId, LastReport>>,
     /// Leader epochs of partitions without a replica here.
     epochs: Mutex<BTreeMap<TopicPartition, i32>>,
     barrier: Barrier,
     coordination: groups::Coordination,
-    /// The run of producer ids that this node hands out of: next, and the end.
+    /// The range of producer ids that this node allocates from: the next id and the exclusive end.
     producer_ids: tokio::sync::Mutex<(i64, i64)>,
     holds: RetentionHolds,
     stats: BrokerStats,
 }
 
 impl Broker {
-    /// A broker over the replicas of this node, which tell `notifier` of what they apply.
+    /// Creates a broker over this node's replicas, which must report applied entries to `notifier`.
     #[must_use]
     pub fn new(
         node: NodeId,
@@ -158,14 +158,14 @@ impl Broker {
         Self { core: Arc::new(core) }
     }
 
-    /// The name of a topic that this node knows.
+    /// Returns a topic's name from the local catalog.
     #[must_use]
     pub fn name_of(&self, topic: waymark_proto::ids::TopicId) -> Option<String> {
         self.core.topic_name(topic)
     }
 
-    /// Carries topics through the shards, asks around how replicas are, and gives old records up,
-    /// for as long as it is polled.
+    /// Runs the background tasks, such as topic changes, peer polling and retention, for as long as
+    /// the future is polled.
     pub async fn run(&self) {
         futures::join!(
             topics::driver::drive(&self.core),

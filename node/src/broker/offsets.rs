@@ -1,4 +1,4 @@
-//! Offsets: where a partition begins and ends, where a time stands, what a group has committed.
+//! Offset operations: partition bounds, lookups by timestamp, and the committed offsets of groups.
 
 use async_trait::async_trait;
 use tokio::time::Instant;
@@ -58,8 +58,8 @@ impl OffsetAdmin for Broker {
         leader_epoch: Option<i32>,
     ) -> Result<Option<EpochEnd>, Failure> {
         let shard = self.core.serving_known(at).await?;
-        // A deposed leader would tell an epoch that has ended as the newest, and its own end as the
-        // end (S14).
+        // A deposed leader would report a finished epoch as current, and its own stale log end as
+        // that epoch's end (S14).
         self.core.confirm_leader(&shard).await?;
         let (now, end) = shard.read(|state| {
             let now = state.partition(at).map(|view| view.leader_epoch);
@@ -67,7 +67,7 @@ impl OffsetAdmin for Broker {
         });
         let now = now.ok_or_else(not_open)?;
         self.core.check_epoch(leader_epoch, now)?;
-        Ok(end.map(|it| EpochEnd { epoch: it.leader_epoch, end_offset: it.end_offset }))
+        Ok(end.map(|end| EpochEnd { epoch: end.leader_epoch, end_offset: end.end_offset }))
     }
 
     async fn delete_records(
@@ -160,7 +160,7 @@ impl BrokerCore {
         let done = done.map_err(|error| moved_coordinator(self.unwritten(&error)))?;
         match done.reply {
             Reply::Committed(verdicts) => {
-                let verdict = |it: Result<(), _>| it.map_err(|refusal| refused(&refusal));
+                let verdict = |done: Result<(), _>| done.map_err(|refusal| refused(&refusal));
                 let verdicts = verdicts.into_iter().map(verdict).collect();
                 let token = ReadToken { shard: shard.id(), index: done.at.index };
                 Ok(Commits { verdicts, read_token: token.encode() })
@@ -171,7 +171,7 @@ impl BrokerCore {
     }
 }
 
-/// The first record in offset order that is at least as new, of those that are not deleted.
+/// Finds the first undeleted record, in offset order, with a timestamp of at least `time_ms`.
 async fn first_at(
     shard: &Shard,
     at: TopicPartition,
@@ -185,10 +185,12 @@ async fn first_at(
         let batch = shard.store().batch_at_time(at, time_ms, from, end).await;
         let batch = batch.map_err(|error| unread(&error))?;
         let Some(batch) = batch else { return Ok(FoundOffset::default()) };
-        let epoch = batch.get(12..16).and_then(|it| it.try_into().ok()).map(i32::from_be_bytes);
+        let epoch =
+            batch.get(12..16).and_then(|bytes| bytes.try_into().ok()).map(i32::from_be_bytes);
         let unreadable = |_| failure(FailureCode::Internal, "a stored batch cannot be decoded");
         let records = batch::decode(batch).map_err(unreadable)?;
-        let first = records.iter().find(|it| it.timestamp_ms >= time_ms && it.offset >= start);
+        let first =
+            records.iter().find(|record| record.timestamp_ms >= time_ms && record.offset >= start);
         if let Some(record) = first {
             return Ok(FoundOffset {
                 offset: Some(record.offset),
@@ -196,7 +198,7 @@ async fn first_at(
                 leader_epoch: epoch,
             });
         }
-        // What is new enough in this batch was deleted; what follows it is there.
+        // The matching records of this batch were deleted, so continue with the next batch.
         match records.last().filter(|last| last.offset >= from && !ends_below_start) {
             Some(last) => from = last.offset + 1,
             None => return Ok(FoundOffset::default()),

@@ -1,5 +1,5 @@
-//! Warns when retention removed records soon after they were appended, because their own timestamps
-//! are old. Never decides what goes.
+//! Warns when retention removes recently appended records because their own timestamps are old.
+//! Never decides which records are removed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,14 +12,14 @@ use crate::consensus::Note;
 
 const NOTED_FOR: Duration = Duration::from_secs(24 * 3600);
 
-/// Topics that lost records that way, and when last.
+/// The affected topics, each with the time of its latest such removal.
 #[derive(Debug, Default)]
 pub(super) struct OldTimestamps {
     topics: BTreeMap<TopicId, Instant>,
 }
 
 impl OldTimestamps {
-    /// Notes such a topic.
+    /// Records a removal, and logs a warning if the topic is not listed yet.
     pub(super) fn note(&mut self, core: &BrokerCore, topic: TopicId) {
         let is_new = self.topics.insert(topic, Instant::now()).is_none();
         if let Some(topic) = core.topic_name(topic).filter(|_| is_new) {
@@ -30,7 +30,7 @@ impl OldTimestamps {
         }
     }
 
-    /// Tells this node and its peers of topics that lost records lately, as long as they exist.
+    /// Publishes a note, visible to peers too, for each recently affected topic that still exists.
     pub(super) fn publish(&mut self, core: &BrokerCore) {
         self.topics.retain(|_, last| last.elapsed() < NOTED_FOR);
         let names = self.topics.keys().filter_map(|topic| core.topic_name(*topic));

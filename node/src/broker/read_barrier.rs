@@ -1,6 +1,6 @@
-//! Shares read barriers: callers that ask a shard for one while another is on its way share the
-//! next one. A barrier never counts for a caller who came after it began: it may have been
-//! confirmed by then.
+//! Batches read barriers: callers that arrive while a shard's barrier is in flight share the next
+//! one. A caller never joins a barrier that has started, because the quorum may already have
+//! confirmed it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,13 +18,13 @@ type Barrier = Box<dyn FnOnce() -> BoxFuture<'static, BarrierOutcome> + Send>;
 
 /// Callers of one shard that share its next barrier.
 struct SharedBarrier {
-    /// How to take it: the last caller's way, because that one knows the replica as it is now.
+    /// Runs the barrier. The latest caller supplies it, because its replica handle is the newest.
     barrier: Barrier,
     callers: Vec<oneshot::Sender<BarrierOutcome>>,
 }
 
-/// The barriers of all shards. A shard is in the map while one is on its way; its value gathers for
-/// the one after it.
+/// The barriers of all shards. A shard has an entry while a barrier is in flight; the value
+/// collects the callers for the next barrier.
 #[derive(Default)]
 pub(super) struct Barriers {
     running: Mutex<BTreeMap<ShardId, Option<SharedBarrier>>>,
@@ -37,10 +37,10 @@ impl std::fmt::Debug for Barriers {
 }
 
 impl Barriers {
-    /// Returns once a barrier of the shard was taken that began after this call.
+    /// Waits for a read barrier of the shard that starts after this call.
     ///
     /// # Errors
-    /// As [`Shard::read_barrier`], whose `patience` is this barrier's own.
+    /// Fails like [`Shard::read_barrier`]. `patience` is the timeout of the shared barrier.
     pub(super) async fn pass(
         self: &Arc<Self>,
         shard: &Shard,
@@ -67,7 +67,7 @@ impl Barriers {
         let (caller, reported) = oneshot::channel();
         let mut running = self.running.lock();
         if let Some(next) = running.get_mut(&shard) {
-            let mut callers = next.take().map(|it| it.callers).unwrap_or_default();
+            let mut callers = next.take().map(|shared| shared.callers).unwrap_or_default();
             callers.push(caller);
             *next = Some(SharedBarrier { barrier, callers });
             return reported;
@@ -75,19 +75,19 @@ impl Barriers {
         running.insert(shard, None);
         drop(running);
         let first = SharedBarrier { barrier, callers: vec![caller] };
-        // A task of its own: its first caller may go away, the others still wait.
+        // Use a separate task, because the first caller may be cancelled while others still wait.
         tokio::spawn(take(Arc::clone(self), shard, first));
         reported
     }
 }
 
-/// Takes one barrier after the other until nobody asks.
+/// Runs barriers in sequence until no caller is waiting.
 async fn take(barriers: Arc<Barriers>, shard: ShardId, first: SharedBarrier) {
     let mut now = first;
     loop {
         let outcome = (now.barrier)().await;
         for caller in now.callers {
-            // A caller that went away does not need to know.
+            // The caller may have dropped the receiver.
             let _ = caller.send(outcome.clone());
         }
         let mut running = barriers.running.lock();
@@ -127,8 +127,8 @@ mod tests {
         let (barriers, taken) = (Arc::new(Barriers::default()), Arc::new(AtomicUsize::new(0)));
         let reported: Vec<_> =
             (0..100).map(|_| barriers.ask(ShardId(1), counted(&taken))).collect();
-        assert!(join_all(reported).await.into_iter().all(|it| it == Ok(Ok(()))));
-        // The first began at once; the 99 that came while it was on its way share the second.
+        assert!(join_all(reported).await.into_iter().all(|outcome| outcome == Ok(Ok(()))));
+        // The first barrier started at once; the other 99 callers share the second.
         assert_eq!(taken.load(Ordering::SeqCst), 2);
     }
 

@@ -1,5 +1,5 @@
-//! Read tokens and reads as of now, for callers that ask for more than committed records. A token
-//! is a place in the log of a shard; callers see bytes without a meaning. Never reads a record.
+//! Read tokens and linearizable reads, for callers that need a freshness guarantee. A token is a
+//! position in a shard's log, opaque to callers. Never reads a record.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use waymark_proto::failure::Failure;
@@ -9,11 +9,11 @@ use super::BrokerCore;
 use super::logs::Freshness;
 use crate::mutants;
 
-/// The first byte of every token. One of another version, and an empty one as earlier nodes gave
-/// out, ask for all there is.
+/// The first byte of every token. A token of another version, or an empty token from an older node,
+/// forces a linearizable read.
 const VERSION: u8 = 1;
 
-/// What a read has to have applied to see something that was acknowledged.
+/// The log position that must be applied before a read can observe an acknowledged write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ReadToken {
     pub(super) shard: ShardId,
@@ -21,7 +21,7 @@ pub(super) struct ReadToken {
 }
 
 impl ReadToken {
-    /// As it is given to clients.
+    /// Encodes the token for clients.
     pub(super) fn encode(self) -> Bytes {
         let mut bytes = BytesMut::with_capacity(13);
         bytes.put_u8(VERSION);
@@ -38,8 +38,8 @@ impl ReadToken {
     }
 }
 
-/// Whether what is applied of a shard holds everything that these tokens stand for. Tokens of other
-/// shards alone say nothing of this one.
+/// Returns whether `applied` covers all tokens of the shard. Returns `false` if no token belongs to
+/// the shard, because the other tokens prove nothing about it.
 fn holds(tokens: &[Bytes], shard: ShardId, applied: Option<u64>) -> bool {
     let mut here = false;
     for token in tokens {
@@ -55,8 +55,8 @@ fn holds(tokens: &[Bytes], shard: ShardId, applied: Option<u64>) -> bool {
 }
 
 impl BrokerCore {
-    /// Returns once what this node reads of a partition is as new as asked for. A leader that was
-    /// replaced and does not know it has no quorum to say so.
+    /// Waits until local reads of a partition have the requested freshness. A deposed leader fails
+    /// the quorum check, even if it still believes that it leads.
     pub(super) async fn freshen(
         &self,
         at: TopicPartition,
@@ -88,8 +88,7 @@ mod tests {
         ReadToken { shard: ShardId(shard), index }.encode()
     }
 
-    /// Whether a read of what was applied up to nothing, to 11 and to 12 shows what a token of 12
-    /// stands for.
+    /// Returns whether a token at index 12 is covered at the applied indexes none, 11 and 12.
     fn new_enough() -> [bool; 3] {
         let tokens = [token(3, 10), token(4, 99), token(3, 12)];
         [None, Some(11), Some(12)].map(|applied| holds(&tokens, ShardId(3), applied))

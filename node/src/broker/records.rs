@@ -1,4 +1,4 @@
-//! Appending and reading, as the services ask for it. Owns the waiting of readers.
+//! Implements appends and reads for the services, including readers that wait for new records.
 
 use async_trait::async_trait;
 use futures::FutureExt;
@@ -26,9 +26,9 @@ use crate::state::producer::Producer;
 use crate::state::{Catalog, CatalogCommand, Command, EpochEnd, Receipt, Reply};
 use crate::storage::shard_store::StoreError;
 
-/// Producer ids that a node gets at a time.
+/// The number of producer ids that a node reserves at a time.
 const PRODUCER_IDS: i32 = 1000;
-/// Producers of a partition that an operator is shown.
+/// The maximum number of producers listed for a partition.
 const MOST_PRODUCERS: usize = 10_000;
 
 fn log_start(shard: &Shard, at: TopicPartition) -> Option<i64> {
@@ -44,7 +44,7 @@ struct AcceptedBatch {
 }
 
 impl BrokerCore {
-    /// Where the partition of a read stands, if its caller has the same log.
+    /// Returns the partition's watermarks, after checking the caller's epochs against this log.
     fn check_read(&self, shard: &Shard, at: &ReadAt) -> Result<Watermarks, Failure> {
         let (seen, ended) = shard.read(|state| {
             let seen = state.partition(at.at).map(Watermarks::from);
@@ -60,8 +60,8 @@ impl BrokerCore {
     }
 }
 
-/// The caller read records of an epoch that has none there: after a forced recovery, its log and
-/// this one differ.
+/// Returns a failure if the caller read records that this log does not have in that epoch. Logs can
+/// diverge after a forced recovery.
 fn diverged(epoch: i32, offset: i64, end: Option<EpochEnd>) -> Option<Failure> {
     let Some(end) = end else {
         let why = format!("leader epoch {epoch} has not begun here");
@@ -94,8 +94,7 @@ impl Broker {
             return Err(too_large(largest));
         }
         let now_ms = core.env.clock.now_ms();
-        // Records of the past are fine in every topic: only others cost one more look at the
-        // catalog.
+        // Every topic accepts past timestamps, so only future ones need a catalog lookup.
         if !log_append_time && header.max_timestamp > now_ms {
             let most_ahead_ms = core.catalog(|catalog| most_ahead_ms(catalog, batch.at.topic))?;
             batch_validation::check_time(&header, now_ms, most_ahead_ms)?;
@@ -113,13 +112,13 @@ impl Broker {
         Ok(AcceptedBatch { location: core.enqueue(shard.id(), waiting), shard, reported })
     }
 
-    /// Reads from the replica here, if it leads.
+    /// Reads from the local replica, if it leads.
     async fn read_here(&self, at: &ReadAt) -> Result<Batches, Failure> {
         let core = &self.core;
         let shard = core.serving_known(at.at).await?;
         let seen = core.check_read(&shard, at);
-        // A caller may know more than a leader that was replaced: only one that is confirmed may
-        // say that it does not.
+        // The caller may be ahead of a deposed leader, so confirm the leadership before rejecting
+        // its position.
         let is_final = match &seen {
             Ok(marks) => at.offset <= marks.high_watermark,
             Err(failure) => failure.code != FailureCode::LogDiverged,
@@ -169,7 +168,7 @@ impl Broker {
         }
     }
 
-    /// The answer to a batch of a partition that this node has not heard of.
+    /// Rejects a batch for a locally unknown partition, after a catalog barrier finds the reason.
     fn refused_later(&self, at: TopicPartition, deadline: Instant) -> Appending {
         let core = self.core.clone();
         async move {
@@ -181,12 +180,12 @@ impl Broker {
         .boxed()
     }
 
-    /// A planted bug's receipt: the offset that the batch would get if nothing else came before it.
+    /// Builds a premature receipt for a planted bug, assuming that the batch is appended next.
     fn early_receipt(&self, at: TopicPartition, header: Option<BatchHeader>) -> AppendReceipt {
         let now = self.marks(at).unwrap_or_default();
         let receipt = Receipt {
             base_offset: now.high_watermark,
-            record_count: header.map_or(0, |it| it.record_count),
+            record_count: header.map_or(0, |header| header.record_count),
             append_time_ms: self.core.env.clock.now_ms(),
             leader_epoch: now.leader_epoch,
             log_start_offset: now.log_start,
@@ -201,15 +200,15 @@ impl Broker {
         }
     }
 
-    /// A read as it is, unless a bug is planted: then what waits to be appended is shown behind the
-    /// last record.
+    /// Returns the read unchanged, unless a planted bug appends a queued, uncommitted batch to it.
     fn with_uncommitted(&self, shard: ShardId, at: TopicPartition, mut read: Batches) -> Batches {
         let ends = read.next_offset == read.marks.high_watermark;
         if !ends || !mutants::planted!("read-above-watermark") {
             return read;
         }
         let waits = self.core.uncommitted(shard, at);
-        let counted = waits.and_then(|it| Some((BatchHeader::read(&it)?.record_count, it)));
+        let counted =
+            waits.and_then(|batch| Some((BatchHeader::read(&batch)?.record_count, batch)));
         if let Some((count, batch)) = counted {
             let stamp = stamp(&batch, read.next_offset, read.marks.leader_epoch);
             read.bytes = [&read.bytes, &stamp[..], &batch[stamp.len()..]].concat().into();
@@ -219,7 +218,7 @@ impl Broker {
     }
 }
 
-/// How far ahead of the leader's clock records of a topic may be.
+/// Returns how far a topic's timestamps may be ahead of the leader's clock.
 fn most_ahead_ms(catalog: &Catalog, topic: TopicId) -> i64 {
     catalog.topic(topic).map_or(i64::MAX, |topic| topic.config.timestamp_after_max_ms)
 }
@@ -268,7 +267,7 @@ impl RecordLogs for Broker {
             }
             outcome.map_err(|mut failure| {
                 if failure.code == FailureCode::UnknownProducer {
-                    // By it a client tells records that retention took from those that are lost.
+                    // The log start lets the client distinguish retention from data loss.
                     failure.log_start_offset = log_start(&shard, at);
                 }
                 core.stats.not_produced(&failure);
@@ -300,13 +299,14 @@ impl RecordLogs for Broker {
             let waiter = broker.core.notifier.wait(shard, at);
             let mut waiting = None;
             loop {
-                // Before the look: what changes after it must not be missed.
+                // Register before checking, so that no later change is missed.
                 let change = waiter.next();
-                let same = broker.core.serving(shard).is_ok_and(|it| it.leadership().followed)
-                    && broker.marks(at).is_some_and(|now| {
-                        now.high_watermark <= seen.high_watermark
-                            && now.leader_epoch == seen.leader_epoch
-                    });
+                let same =
+                    broker.core.serving(shard).is_ok_and(|replica| replica.leadership().followed)
+                        && broker.marks(at).is_some_and(|now| {
+                            now.high_watermark <= seen.high_watermark
+                                && now.leader_epoch == seen.leader_epoch
+                        });
                 if !same {
                     return;
                 }
@@ -346,7 +346,7 @@ impl RecordLogs for Broker {
         let all: Option<Vec<HeardProducer>> =
             shard.read(|state| Some(state.producers(at)?.map(heard).collect()));
         let mut all = all.ok_or_else(not_open)?;
-        all.sort_by_key(|it| std::cmp::Reverse(it.last_append_ms));
+        all.sort_by_key(|producer| std::cmp::Reverse(producer.last_append_ms));
         all.truncate(MOST_PRODUCERS);
         Ok(all)
     }

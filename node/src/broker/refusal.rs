@@ -7,30 +7,30 @@ use crate::mutants;
 use crate::state::Refusal;
 use crate::storage::shard_store::StoreError;
 
-/// Pause that is asked for while a leader is being found, ms.
+/// The retry delay suggested during an election, ms.
 pub(super) const ELECTION_PAUSE_MS: i32 = 50;
 
-/// … and while another process sits on a seat, ms.
+/// The retry delay suggested while another process holds the instance id, ms.
 const INSTANCE_PAUSE_MS: i32 = 500;
 
 pub(super) fn failure(code: FailureCode, why: impl Into<String>) -> Failure {
     Failure::new(code, why)
 }
 
-/// Nobody serves for the moment.
+/// Returns the failure for a request that no leader can serve right now.
 pub(super) fn no_leader(why: impl Into<String>) -> Failure {
     let mut failure = failure(FailureCode::NoLeader, why);
     failure.retry_after_ms = ELECTION_PAUSE_MS;
     failure
 }
 
-/// The catalog knows a partition that its shard does not know yet.
+/// Returns the failure for a partition that is in the catalog but not yet open in its shard.
 pub(super) fn not_open() -> Failure {
     no_leader("the partition is not open yet")
 }
 
-/// This node leads, and no quorum has answered it for an election timeout: another one may lead by
-/// now.
+/// Returns the failure of a leader that has had no quorum contact for an election timeout, and may
+/// have been deposed.
 pub(super) fn unfollowed() -> Failure {
     let why = "no quorum answers this node, which led last: another one may lead by now";
     let mut failure = failure(FailureCode::ReplicaBehind, why);
@@ -97,8 +97,8 @@ fn words(refusal: &Refusal) -> String {
     refusal.to_string()
 }
 
-/// For proposals that consensus itself routes; where the caller routes, `routing` says who leads
-/// instead.
+/// Converts the error of a proposal that consensus routes itself. Where the caller routes,
+/// `routing` supplies a leader hint instead.
 pub(super) fn unproposed(error: &ProposeError) -> Failure {
     let text = error.to_string();
     match error {
@@ -115,16 +115,16 @@ pub(super) fn unproposed(error: &ProposeError) -> Failure {
     }
 }
 
-/// For reads that the state says must succeed: what is not stored then, this replica has lost, and
-/// what its disk refuses to read, another one can, or this one later. Never a bug, which would end
-/// the reader.
+/// Converts the storage error of a read that the state says is valid. This replica has either lost
+/// the data or cannot read it now, so another replica or a retry can succeed. Never reports an
+/// internal error, which would terminate the reader.
 pub(super) fn unread(error: &StoreError) -> Failure {
     let bug = mutants::planted!("unread-is-a-bug") && matches!(error, StoreError::Io { .. });
     let code = if bug { FailureCode::Internal } else { FailureCode::RangeDamaged };
     failure(code, error.to_string())
 }
 
-/// An offset outside of what a ready leader holds.
+/// Returns the failure for an offset outside a ready leader's log.
 pub(super) fn out_of_range(log_start: i64, high_watermark: i64) -> Failure {
     let range = format!("the log holds {log_start} to {high_watermark}");
     let mut failure = failure(FailureCode::OffsetOutOfRange, range);
@@ -146,7 +146,7 @@ mod tests {
     use super::super::tests::clean;
     use super::*;
 
-    /// Every refusal once. The match makes a new one fail to compile until it stands here.
+    /// Returns one refusal of each variant. The exhaustive match below flags a new variant.
     fn refusals() -> Vec<Refusal> {
         let all = vec![
             Refusal::NoTopic(TopicId([1; 16])),
@@ -219,13 +219,14 @@ mod tests {
 
     #[test]
     fn every_refusal_of_the_state_has_a_code_of_its_own() {
-        let codes: Vec<FailureCode> = refusals().iter().map(|it| refused(it).code).collect();
+        let codes: Vec<FailureCode> =
+            refusals().iter().map(|refusal| refused(refusal).code).collect();
         let different: BTreeSet<String> = codes.iter().map(|code| format!("{code:?}")).collect();
-        // Another version of a topic, another next offset and a move of the group are the same to a
-        // caller: look again, then decide. So are a partition that another member holds and one
-        // that it has written to since.
+        // A topic version mismatch, an unexpected next offset and a concurrent group reset share a
+        // code, because the caller rereads and decides again in each case. A partition that another
+        // member owns shares a code with one that another member has written to since.
         assert_eq!(different.len(), codes.len() - 3, "{codes:?}");
-        assert!(refusals().iter().all(|it| !refused(it).message.is_empty()));
+        assert!(refusals().iter().all(|refusal| !refused(refusal).message.is_empty()));
     }
 
     #[test]

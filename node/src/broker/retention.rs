@@ -1,8 +1,8 @@
-//! Removes records by age and by size: the leader of a partition proposes a higher log start, at
-//! the end of a segment, and never touches a file itself. By age only when the clocks of a majority
-//! of nodes agree (S18): a node whose clock is ahead must not delete what is not old. The newest
-//! segment goes by age alone, once nothing was appended to it for as long. What a group holds that
-//! the topic names (S20) stays, up to a limit of bytes.
+//! Removes records by age and by size. The partition's leader proposes a higher log start at a
+//! segment boundary, and never touches a file itself. Age is judged by the clocks of a majority of
+//! nodes (S18), so that one fast clock cannot delete recent records. The newest segment is removed
+//! only by age, once its last append is that old too. Records held by a group that the topic names
+//! (S20) are kept, up to a byte limit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,10 +21,11 @@ use crate::state::{Command, PartitionSettings, PartitionView, majority};
 use crate::storage::shard_store::SegmentInfo;
 
 pub(super) const PROPOSAL_TIME: Duration = Duration::from_secs(10);
-/// The largest time of a segment whose batches have none: they say -1, and a segment begins with 0.
+/// The maximum timestamp of a segment without timestamps: its batches carry -1, and the maximum
+/// starts at 0.
 pub(super) const NO_TIME: i64 = 0;
 
-/// Looks at the partitions that this node leads, for ever.
+/// Periodically applies retention to the partitions that this node leads. Never returns.
 pub(super) async fn run(core: &Arc<BrokerCore>) {
     let mut producers_seen: BTreeMap<ShardId, Instant> = BTreeMap::new();
     let mut reported = Warned::default();
@@ -43,14 +44,14 @@ pub(super) async fn run(core: &Arc<BrokerCore>) {
 }
 
 impl BrokerCore {
-    /// The time by which records are old, Unix ms (S18).
+    /// Returns the majority time against which record age is measured, Unix ms (S18).
     pub(super) fn agreed_clock(&self) -> Option<i64> {
         let own_ms = self.env.clock.now_ms();
         agreed_clock(own_ms, &self.consensus.peers(), self.nodes.len())
     }
 }
 
-/// What was said already.
+/// The warnings that were already issued.
 #[derive(Debug, Default)]
 struct Warned {
     beyond_hold: BTreeSet<TopicPartition>,
@@ -62,9 +63,10 @@ async fn retain(core: &BrokerCore, shard: &Shard, clock: Option<i64>, reported: 
         settings.retention_bytes.is_some() || settings.retention_ms.is_some()
     };
     let partitions: Vec<(TopicPartition, LogBounds, PartitionSettings)> = shard.read(|state| {
-        let all = state.partitions().filter(|(_, it)| limited(it.settings));
-        let log = |it: &PartitionView<'_>| LogBounds { start: it.log_start, floor: it.hold_floor };
-        all.map(|(at, it)| (at, log(&it), it.settings.clone())).collect()
+        let all = state.partitions().filter(|(_, view)| limited(view.settings));
+        let log =
+            |view: &PartitionView<'_>| LogBounds { start: view.log_start, floor: view.hold_floor };
+        all.map(|(at, view)| (at, log(&view), view.settings.clone())).collect()
     });
     let (mut items, mut early) = (Vec::new(), BTreeSet::new());
     for (at, log, settings) in partitions {
@@ -81,8 +83,8 @@ async fn retain(core: &BrokerCore, shard: &Shard, clock: Option<i64>, reported: 
         if was_appended_lately(shard, at, to, &segments, horizon).await {
             early.insert(at.topic);
         }
-        // A reset may lower a floor before the proposal is applied, which then must not remove what
-        // the reset was promised.
+        // A reset may lower the floor before this proposal is applied. The proposal must then keep
+        // the records that the reset relies on.
         items.push(LogStartRise { at, to, floor_seen: Some(log.floor.unwrap_or(i64::MAX)) });
     }
     if items.is_empty() {
@@ -102,9 +104,9 @@ async fn retain(core: &BrokerCore, shard: &Shard, clock: Option<i64>, reported: 
     }
 }
 
-/// Batches may come without a time: a segment of such batches alone is as old as its last append.
-/// And so is the newest one, whatever its records say: what was just written stays for a while.
-/// Newer ones are not looked at once one is found that stays.
+/// Replaces a segment's timestamp with its last append time if none of its batches has a timestamp.
+/// Does the same for the newest segment if its records have expired, so that fresh writes are kept
+/// for a while. Skips the lookups after the first segment that is retained.
 async fn date(
     shard: &Shard,
     at: TopicPartition,
@@ -112,16 +114,16 @@ async fn date(
     segments: &mut [SegmentInfo],
     horizon: i64,
 ) {
-    let newest = segments.last().map(|it| it.base_offset);
+    let newest = segments.last().map(|segment| segment.base_offset);
     let mut stays = false;
-    // What retention has given up is listed until the next checkpoint, and cannot be read any more.
-    for segment in segments.iter_mut().filter(|it| it.next_offset > log_start) {
+    // Segments below the log start stay listed until the next checkpoint, but are unreadable.
+    for segment in segments.iter_mut().filter(|segment| segment.next_offset > log_start) {
         let is_newest = Some(segment.base_offset) == newest;
         if segment.max_timestamp <= NO_TIME || (is_newest && segment.max_timestamp < horizon) {
             let last = segment.next_offset - 1;
             segment.max_timestamp = match stays {
                 true => i64::MAX,
-                // What cannot be read now is not old: the next look asks again.
+                // Keep a segment that is unreadable now; the next check retries.
                 false => {
                     shard.store().append_time(at, last).await.ok().flatten().unwrap_or(i64::MAX)
                 }
@@ -131,7 +133,7 @@ async fn date(
     }
 }
 
-/// Whether age removes what was appended within the time that the topic keeps records: their own
+/// Returns whether records appended within the retention time are being removed because their own
 /// timestamps are older.
 async fn was_appended_lately(
     shard: &Shard,
@@ -141,7 +143,7 @@ async fn was_appended_lately(
     horizon: Option<i64>,
 ) -> bool {
     let Some(horizon) = horizon else { return false };
-    let last = segments.iter().find(|it| it.next_offset == new_start);
+    let last = segments.iter().find(|segment| segment.next_offset == new_start);
     if last.is_none_or(|last| last.max_timestamp >= horizon) {
         return false;
     }
@@ -149,13 +151,13 @@ async fn was_appended_lately(
     appended.ok().flatten().is_some_and(|time| time >= horizon)
 }
 
-/// What is older goes.
+/// Returns the timestamp before which records have expired.
 fn horizon(settings: &PartitionSettings, clock: Option<i64>) -> Option<i64> {
     settings.retention_ms.zip(clock).map(|(keep, now)| now.saturating_sub(keep))
 }
 
-/// The latest time that a majority of all nodes has reached, by their own clocks; `None` while
-/// fewer are known.
+/// Returns the latest time that the clocks of a majority of all nodes have reached, or `None` if
+/// too few clocks are known.
 fn agreed_clock(own_ms: i64, peers: &[(NodeId, PeerInfo)], nodes: usize) -> Option<i64> {
     if mutants::planted!("retention-by-own-clock") {
         return Some(own_ms);
@@ -163,19 +165,19 @@ fn agreed_clock(own_ms: i64, peers: &[(NodeId, PeerInfo)], nodes: usize) -> Opti
     let mut clocks: Vec<i64> = peers.iter().map(|(_, heard)| heard.heartbeat.clock_ms).collect();
     clocks.push(own_ms);
     clocks.sort_unstable_by(|a, b| b.cmp(a));
-    // From the latest down: as many as a majority are at or beyond its last one.
+    // In descending order, a majority of the clocks is at or beyond this one.
     clocks.get(majority::least(nodes) - 1).copied()
 }
 
-/// Where a partition begins, and where what groups hold begins.
+/// A partition's log start, and the lowest offset that a group holds.
 #[derive(Debug, Clone, Copy)]
 struct LogBounds {
     start: i64,
     floor: Option<i64>,
 }
 
-/// The first offset that stays, if that is beyond the log start: what is due goes, but for what is
-/// held.
+/// Returns the log start after removing the expired segments that no group holds, or `None` if
+/// there are none.
 fn new_log_start(
     segments: &[SegmentInfo],
     log: LogBounds,
@@ -183,7 +185,7 @@ fn new_log_start(
     clock: Option<i64>,
 ) -> Option<i64> {
     let present: Vec<&SegmentInfo> =
-        segments.iter().filter(|it| it.next_offset > log.start).collect();
+        segments.iter().filter(|segment| segment.next_offset > log.start).collect();
     let due = due(&present, settings, clock);
     let going = match log.floor.filter(|_| !mutants::planted!("hold-ignored")) {
         Some(floor) => &due[..unheld(due, floor, settings.hold_max_bytes)],
@@ -192,8 +194,8 @@ fn new_log_start(
     going.last().map(|segment| segment.next_offset)
 }
 
-/// How many of the oldest segments that are due go although groups hold all from the floor on:
-/// those below it, and more while what is due and held exceeds the limit.
+/// Counts the expired segments to remove despite a hold at `floor`: all below the floor, and then
+/// the oldest while the remaining expired bytes exceed `limit`.
 fn unheld(due: &[&SegmentInfo], floor: i64, limit: Option<i64>) -> usize {
     let limit = limit.and_then(|limit| u64::try_from(limit).ok());
     let mut bytes: u64 = due.iter().map(|segment| segment.bytes).sum();
@@ -205,8 +207,8 @@ fn unheld(due: &[&SegmentInfo], floor: i64, limit: Option<i64>) -> usize {
     goes.count()
 }
 
-/// What age and size say must go, a run from the oldest on: while what is left still reaches the
-/// limit, as in Kafka, and while each is too old.
+/// Returns the expired prefix of the segments. A segment has expired if it is too old or, as in
+/// Kafka, if the segments after it still reach the size limit.
 fn due<'a, 'b>(
     held: &'b [&'a SegmentInfo],
     settings: &PartitionSettings,
@@ -426,9 +428,9 @@ mod tests {
             prop_assert!(start > from, "a log start only rises");
             let last = all.iter().find(|segment| segment.next_offset == start).unwrap();
             prop_assert!(floor.is_none_or(|floor| start <= floor), "without a limit all is held");
-            // The last one to go had a reason of its own.
-            let left = all.iter().filter(|it| it.base_offset > last.base_offset);
-            let left: u64 = left.map(|it| it.bytes).sum();
+            // The last removed segment must itself have expired.
+            let left = all.iter().filter(|segment| segment.base_offset > last.base_offset);
+            let left: u64 = left.map(|segment| segment.bytes).sum();
             let is_newest = last.next_offset == all.last().unwrap().next_offset;
             let too_large =
                 !is_newest && bytes.is_some_and(|limit| left >= u64::try_from(limit).unwrap());

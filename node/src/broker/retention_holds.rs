@@ -1,8 +1,8 @@
-//! Tells the shards of a group's partitions up to where the group has committed (S20), so that
-//! retention can wait for it. Never in the way of a commit, and a delay only keeps too much.
+//! Sends a group's committed offsets to the shards of its partitions as retention floors (S20).
+//! Never blocks a commit, and a delay only retains extra records.
 //!
-//! What a shard has been told is remembered here, so that only changes travel. A new coordinator
-//! remembers nothing: it sets every floor once, down as well as up.
+//! The floors already sent are cached, so that only changes are proposed. A new coordinator starts
+//! with an empty cache and sets every floor once, by lowering and then raising it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,42 +18,42 @@ use crate::consensus::Shard;
 use crate::state::catalog::TopicPhase;
 use crate::state::{Catalog, Command, Hold, Reply};
 
-/// Between two looks at what groups have committed.
+/// The interval between checks of the committed offsets.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Short: a reset waits for raises on the way.
+/// The proposal timeout. Kept short, because a reset waits for raises in flight.
 const PROPOSAL_TIME: Duration = Duration::from_secs(3);
-/// Floors in one entry.
+/// The maximum number of floors in one entry.
 const AT_ONCE: usize = 4096;
-/// A floor that was lowered for a reset stays for at least this long, longer than a reset takes to
-/// commit: until then the group's commits still tell the higher one.
+/// How long a floor stays lowered for a reset. This exceeds the time that a reset takes to commit,
+/// during which the old committed offsets would raise the floor again.
 const LOWERED_FOR: Duration = Duration::from_secs(60);
 
-/// What the shards have been told of the groups that this node coordinates.
+/// The floors sent to shards for the groups that this node coordinates.
 #[derive(Debug, Default)]
 pub(super) struct RetentionHolds {
     reported: Mutex<BTreeMap<String, BTreeMap<TopicPartition, SentHolds>>>,
-    /// Held while raises are on the way.
+    /// Held while raises are in flight.
     raising: tokio::sync::Mutex<()>,
 }
 
-/// What a shard has been told of a group.
+/// The floor sent for one group and partition.
 #[derive(Debug, Clone, Copy, Default)]
 struct SentHolds {
-    /// Absent: nothing, or nobody knows whether it arrived.
+    /// The acknowledged floor; `None` if none was sent or the outcome is unknown.
     floor: Option<i64>,
-    /// Not to be raised before.
+    /// The floor must not be raised before this time.
     lowered_until: Option<Instant>,
 }
 
 /// The floors that a group ought to have.
 #[derive(Debug)]
 struct Floors {
-    /// In which this node coordinates the group.
+    /// The term in which this node coordinates the group.
     term: u64,
     partitions: BTreeMap<TopicPartition, i64>,
 }
 
-/// Changes of floors, and which way.
+/// Floor changes, split by direction.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Changes {
     lower: Vec<Hold>,
@@ -61,8 +61,8 @@ struct Changes {
 }
 
 impl RetentionHolds {
-    /// What to tell of a group so that its floors are these. Forgets partitions that are not among
-    /// them.
+    /// Returns the changes needed to give a group these floors. Evicts all other partitions from
+    /// the cache.
     fn changes(&self, group: &str, Floors { term, partitions }: &Floors, now: Instant) -> Changes {
         let mut reported = self.reported.lock();
         let known = reported.entry(group.to_owned()).or_default();
@@ -89,7 +89,7 @@ impl RetentionHolds {
         reported.entry(hold.group.clone()).or_default().entry(hold.at).or_default().floor = floor;
     }
 
-    /// No raise until then, whatever is committed.
+    /// Prevents raising these floors before `until`, regardless of commits.
     fn pin(&self, group: &str, items: &[(TopicPartition, i64)], until: Instant) {
         let mut reported = self.reported.lock();
         let known = reported.entry(group.to_owned()).or_default();
@@ -101,7 +101,7 @@ impl RetentionHolds {
     fn is_pinned(&self, hold: &Hold, now: Instant) -> bool {
         let reported = self.reported.lock();
         let known = reported.get(&hold.group).and_then(|known| known.get(&hold.at));
-        known.and_then(|it| it.lowered_until).is_some_and(|until| now < until)
+        known.and_then(|sent| sent.lowered_until).is_some_and(|until| now < until)
     }
 
     /// Forgets groups that this node does not coordinate, or that hold nothing.
@@ -110,7 +110,7 @@ impl RetentionHolds {
     }
 }
 
-/// Tells shards how far groups have committed, for ever.
+/// Periodically sends the groups' committed offsets to the shards. Never returns.
 pub(super) async fn run(core: &Arc<BrokerCore>) {
     loop {
         sleep(INTERVAL).await;
@@ -119,17 +119,16 @@ pub(super) async fn run(core: &Arc<BrokerCore>) {
 }
 
 impl BrokerCore {
-    /// Whether retention of a topic waits for a group.
+    /// Returns whether a topic's retention waits for a group.
     pub(super) fn holds_retention(&self, group: &str, topic: TopicId) -> bool {
         let named = self.catalog(|catalog| {
             let groups = &catalog.topic(topic)?.config.hold_groups;
-            Some(groups.iter().any(|it| it == group))
+            Some(groups.iter().any(|name| name == group))
         });
         named.ok().flatten().unwrap_or(false)
     }
 
-    /// Tells the shards of what the groups that this node coordinates have committed since they
-    /// were told last.
+    /// Sends the changed floors of the groups that this node coordinates.
     async fn raise_holds(&self) {
         let floors = self.floors();
         self.holds.retain_groups(&floors.keys().cloned().collect());
@@ -141,7 +140,7 @@ impl BrokerCore {
             all.raise.extend(raise);
         }
         let deadline = now + PROPOSAL_TIME;
-        // Down, then up: together they set a floor of which nobody knows where it is.
+        // Lowering and then raising sets a floor whatever its current value.
         self.set_holds(all.lower, true, deadline).await;
         let _turn = self.holds.raising.lock().await;
         let now = Instant::now();
@@ -149,10 +148,10 @@ impl BrokerCore {
         self.set_holds(all.raise, false, deadline).await;
     }
 
-    /// Lowers a group's floors before it is reset to these offsets, and returns where each
-    /// partition begins. From then on retention leaves alone what lies behind, and the reset may be
-    /// committed. A partition whose shard does not answer in time is left out: its records may go
-    /// any time.
+    /// Lowers a group's floors ahead of a reset to these offsets, and returns each partition's log
+    /// start. Retention then keeps the records from the floors onwards, so the reset can be
+    /// committed. A partition whose shard does not respond in time is omitted, and its records are
+    /// unprotected.
     pub(super) async fn lower_holds(
         &self,
         group: &str,
@@ -162,7 +161,7 @@ impl BrokerCore {
         let (held, free): (Vec<_>, Vec<_>) =
             items.iter().partition(|(at, _)| self.holds_retention(group, at.topic));
         self.holds.pin(group, &held, Instant::now() + LOWERED_FOR);
-        // A raise that was sent before must not come after.
+        // Wait for raises in flight, so that none is applied after the lowering.
         let Ok(turn) = timeout_at(deadline, self.holds.raising.lock()).await else {
             return BTreeMap::new();
         };
@@ -178,7 +177,7 @@ impl BrokerCore {
         starts
     }
 
-    /// The floors that the groups coordinated here ought to have: their commits, and all of a
+    /// Returns the target floors of the groups coordinated here: the committed offset, or 0 for a
     /// partition without one.
     fn floors(&self) -> BTreeMap<String, Floors> {
         let mut floors = BTreeMap::new();
@@ -196,9 +195,8 @@ impl BrokerCore {
         floors
     }
 
-    /// The shard of a group that this node coordinates, and in which term. What is read of the
-    /// shard after this is no older than that term: floors of an older state must not pass for a
-    /// newer coordinator's.
+    /// Returns the shard and term of a group that this node coordinates. Read the shard only after
+    /// this call, so that floors from an older state are never sent under a newer term.
     fn coordinated(&self, group: &str) -> Option<(Shard, u64)> {
         let shard = self.coordinating(group).ok()?;
         let now = shard.leadership();
@@ -206,8 +204,7 @@ impl BrokerCore {
         leads.then_some((shard, now.term))
     }
 
-    /// Proposes floors to the shards of their partitions, all shards at once. Returns the log
-    /// starts that they told.
+    /// Proposes floors to their partitions' shards concurrently. Returns the reported log starts.
     async fn set_holds(
         &self,
         holds: Vec<Hold>,
@@ -235,7 +232,7 @@ impl BrokerCore {
         lower: bool,
         deadline: Instant,
     ) -> Vec<(TopicPartition, i64)> {
-        // Until the shard has said so, nobody knows where these floors are.
+        // These floors are unknown until the shard responds.
         holds.iter().for_each(|hold| self.holds.note(hold, None));
         let command = Command::SetHolds { items: holds.to_vec(), lower };
         let starts = match self.consensus.propose_anywhere(shard, command, deadline).await {
@@ -250,8 +247,7 @@ impl BrokerCore {
         };
         let mut reported = Vec::new();
         for (hold, start) in holds.iter().zip(starts) {
-            // Refused: the shard has yet to hear of the partition, or that retention waits for the
-            // group.
+            // A refusal means that the shard does not yet know the partition or the group's hold.
             if let Ok(start) = start {
                 self.holds.note(hold, Some(hold.floor));
                 reported.push((hold.at, start));
@@ -261,10 +257,10 @@ impl BrokerCore {
     }
 }
 
-/// The partitions of topics that name groups, by group; as if nothing were committed.
+/// Returns the partitions whose topics name each group for retention holds, all with floor 0.
 fn held_by_group(catalog: &Catalog) -> BTreeMap<String, BTreeMap<TopicPartition, i64>> {
     let mut held: BTreeMap<String, BTreeMap<TopicPartition, i64>> = BTreeMap::new();
-    for topic in catalog.topics().filter(|it| it.phase != TopicPhase::Deleting) {
+    for topic in catalog.topics().filter(|topic| topic.phase != TopicPhase::Deleting) {
         for group in &topic.config.hold_groups {
             let stats = (0_i32..).zip(&topic.partition_shards);
             let at = |number| TopicPartition { topic: topic.id, partition: PartitionId(number) };
@@ -302,7 +298,7 @@ mod tests {
             |floors: [(TopicPartition, i64); 2]| holds.changes("g", &floors_of(floors), now);
         let all = [hold(0, 5), hold(1, 0)];
         assert_eq!(changes([(at(0), 5), (at(1), 0)]), only(&all, &all));
-        all.iter().for_each(|it| holds.note(it, Some(it.floor)));
+        all.iter().for_each(|sent| holds.note(sent, Some(sent.floor)));
         assert_eq!(changes([(at(0), 5), (at(1), 0)]), only(&[], &[]));
         assert_eq!(changes([(at(0), 7), (at(1), 0)]), only(&[], &[hold(0, 7)]));
         assert_eq!(changes([(at(0), 2), (at(1), 0)]), only(&[hold(0, 2)], &[]));

@@ -1,4 +1,4 @@
-//! Finds the shard of a partition or a group, and tells whether this node may serve it now.
+//! Finds the shard of a partition or a group, and checks whether this node may serve it now.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::mutants;
 use crate::state::Catalog;
 use crate::state::catalog::TopicPhase;
 
-/// Time that a quorum has to confirm the leadership; a caller that is refused asks again.
+/// The timeout for a quorum to confirm the leadership. A rejected caller retries.
 const CONFIRM_PATIENCE: Duration = Duration::from_secs(2);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -51,7 +51,7 @@ pub(super) fn partition_leader(
 }
 
 impl BrokerCore {
-    /// Looks at the catalog as this node knows it.
+    /// Reads the local catalog.
     pub(super) fn catalog<T>(&self, look: impl FnOnce(&Catalog) -> T) -> Result<T, Failure> {
         let shard = self.consensus.shard(ShardId::CATALOG);
         let seen = shard.and_then(|shard| shard.read(|state| state.catalog().map(look)));
@@ -61,9 +61,8 @@ impl BrokerCore {
     pub(super) fn shard_of(&self, at: TopicPartition) -> Result<ShardId, Failure> {
         self.catalog(|catalog| {
             let Some(topic) = catalog.topic(at.topic) else {
-                // A replica of the catalog that is still catching up has not heard of it: only a
-                // linearizable look may say that it does not exist, and the caller's next lookup by
-                // name takes one.
+                // The local catalog may be lagging. Only a linearizable read may report that the
+                // topic does not exist, and the caller's next lookup by name performs one.
                 return Err(no_leader("the topic is not known to this node yet"));
             };
             if topic.phase == TopicPhase::Deleting {
@@ -74,7 +73,7 @@ impl BrokerCore {
         })?
     }
 
-    /// The replica here, if it leads and has applied an entry of its own term.
+    /// Returns the local replica, if it leads and has applied an entry of its own term.
     pub(super) fn serving(&self, shard: ShardId) -> Result<Shard, Failure> {
         let Some(replica) = self.consensus.shard(shard) else {
             return Err(self.elsewhere(shard, FailureCode::NotLeader));
@@ -88,7 +87,7 @@ impl BrokerCore {
         }
     }
 
-    /// Replicas here that lead their shards.
+    /// Returns the local replicas that lead their shards.
     pub(super) fn led_shards(&self) -> impl Iterator<Item = Shard> {
         self.consensus.shards().into_iter().filter(|shard| shard.leadership().ready)
     }
@@ -98,8 +97,8 @@ impl BrokerCore {
         self.serving(shard).map_err(|failure| self.with_epoch(shard, at, failure))
     }
 
-    /// As [`BrokerCore::serving_partition`]; that a partition does not exist is only said behind a
-    /// barrier, because this node may not have heard of it yet.
+    /// Like [`BrokerCore::serving_partition`], but reports a missing partition only after a read
+    /// barrier, because the local catalog may be lagging.
     pub(super) async fn serving_known(&self, at: TopicPartition) -> Result<Shard, Failure> {
         match self.serving_partition(at) {
             Err(_) if !self.knows(at) => Err(self.missing(at).await),
@@ -107,13 +106,13 @@ impl BrokerCore {
         }
     }
 
-    /// Whether the catalog here lists a partition; without a catalog nothing can be said.
+    /// Returns whether the local catalog lists a partition, or `true` if there is no catalog yet.
     pub(super) fn knows(&self, at: TopicPartition) -> bool {
         let listed = |catalog: &Catalog| catalog.topic(at.topic)?.shard_of(at.partition);
         self.catalog(|catalog| listed(catalog).is_some()).unwrap_or(true)
     }
 
-    /// Why a partition that is not in the catalog here cannot be served.
+    /// Returns the failure for a partition missing from the local catalog, after a read barrier.
     pub(super) async fn missing(&self, at: TopicPartition) -> Failure {
         if let Err(failure) = self.catalog_barrier(Instant::now() + CONFIRM_PATIENCE).await {
             return failure;
@@ -128,10 +127,9 @@ impl BrokerCore {
         }
     }
 
-    /// Returns once a quorum still follows this leader and it has applied all that was committed
-    /// before. One that was deposed and does not know it yet holds an older end of the log: told as
-    /// "out of range", a reset policy would repeat or skip records (S14). Callers of a shard share
-    /// its rounds.
+    /// Waits until a quorum confirms this leader and it has applied everything committed before the
+    /// call. A deposed leader has a stale log end; if it responded "out of range", the client's
+    /// reset policy would repeat or skip records (S14). Callers on one shard share quorum rounds.
     pub(super) async fn confirm_leader(&self, shard: &Shard) -> Result<(), Failure> {
         let deadline = Instant::now() + 2 * CONFIRM_PATIENCE;
         let confirmed = self.barriers.pass(shard, CONFIRM_PATIENCE, deadline).await;
@@ -159,8 +157,8 @@ impl BrokerCore {
         true
     }
 
-    /// As [`BrokerCore::confirm_leader`], for a group's coordinator and within the caller's own
-    /// time.
+    /// Like [`BrokerCore::confirm_leader`], but for a group's coordinator and with the caller's
+    /// deadline.
     pub(super) async fn confirm_coordinator(
         &self,
         shard: &Shard,
@@ -170,7 +168,7 @@ impl BrokerCore {
         confirmed.map_err(|error| moved_coordinator(unproposed(&error)))
     }
 
-    /// The failure, whose hint says under which epoch that leader leads the partition.
+    /// Adds the partition's leader epoch to the failure's leader hint.
     pub(super) fn with_epoch(
         &self,
         shard: ShardId,
@@ -179,10 +177,11 @@ impl BrokerCore {
     ) -> Failure {
         if let Some(hint) = &mut failure.leader {
             let replica = self.consensus.shard(shard);
-            let now = replica.and_then(|it| partition_leader(&it, it.leadership(), at));
-            hint.leader_epoch = now.map_or_else(|| self.epoch_elsewhere(at), |it| it.epoch);
-            // A third node may have taken over since the hint was made, and the epoch is its own.
-            if let Some(node) = now.and_then(|it| it.node)
+            let now =
+                replica.and_then(|replica| partition_leader(&replica, replica.leadership(), at));
+            hint.leader_epoch = now.map_or_else(|| self.epoch_elsewhere(at), |led| led.epoch);
+            // If a third node took over since the hint was made, the epoch belongs to that node.
+            if let Some(node) = now.and_then(|led| led.node)
                 && node != hint.node
                 && node != self.node
             {
@@ -192,7 +191,7 @@ impl BrokerCore {
         failure
     }
 
-    /// Why a proposal here was not written, or may have been.
+    /// Converts the error of a local proposal, adding a leader hint if the leader is known.
     pub(super) fn unwritten(&self, error: &ProposeError) -> Failure {
         match error {
             ProposeError::NotLeader { leader: Some(leader), .. } => {
@@ -202,7 +201,7 @@ impl BrokerCore {
         }
     }
 
-    /// The replica here that coordinates a group.
+    /// Returns the local replica of a group's shard, if this node coordinates the group.
     pub(super) fn coordinating(&self, group: &str) -> Result<Shard, Failure> {
         let shard = self.group_shard(group)?;
         self.serving(shard).map_err(moved_coordinator)
@@ -213,8 +212,8 @@ impl BrokerCore {
         shard.ok_or_else(|| no_leader("there are no shards for groups yet"))
     }
 
-    /// No replica is here: what the leader told of itself counts, else any replica knows more than
-    /// this node.
+    /// Redirects a request for a shard without a local replica to the reported leader, or else to a
+    /// voter, which knows more than this node.
     fn elsewhere(&self, shard: ShardId, code: FailureCode) -> Failure {
         let location = self.shard_locations().remove(&shard).unwrap_or_default();
         match location.leader.or_else(|| location.voters.first().copied()) {
@@ -230,11 +229,11 @@ impl BrokerCore {
     }
 
     pub(super) fn address(&self, node: NodeId) -> String {
-        let found = self.nodes.iter().find(|it| it.node == node);
-        found.map(|it| it.client_address.clone()).unwrap_or_default()
+        let found = self.nodes.iter().find(|peer| peer.node == node);
+        found.map(|peer| peer.client_address.clone()).unwrap_or_default()
     }
 
-    /// The caller's view of the leadership must be this node's, which leads.
+    /// Checks the caller's leader epoch against this leader's epoch.
     pub(super) fn check_epoch(&self, given: Option<i32>, now: i32) -> Result<(), Failure> {
         let code = match given {
             Some(epoch) if epoch < now => FailureCode::LeaderEpochOld,
@@ -250,7 +249,7 @@ impl BrokerCore {
     }
 }
 
-/// What a shard's leader is to partitions, its coordinator is to groups.
+/// Maps leader failure codes to their coordinator equivalents.
 pub(super) fn moved_coordinator(mut failure: Failure) -> Failure {
     match failure.code {
         FailureCode::NotLeader => failure.code = FailureCode::NotCoordinator,

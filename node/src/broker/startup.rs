@@ -1,5 +1,4 @@
-//! Says what a node waits for that has no catalog yet: it is new, or has just been started. Never
-//! waits itself.
+//! Explains why a new or restarted node has no catalog yet. Never waits itself.
 
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::ShardId;
@@ -8,10 +7,10 @@ use super::BrokerCore;
 use super::refusal::no_leader;
 
 impl BrokerCore {
-    /// Why the catalog cannot be read here yet.
+    /// Returns a failure that explains why the local catalog is not readable yet.
     pub(super) fn no_catalog(&self) -> Failure {
-        let others = self.nodes.iter().filter(|it| it.node != self.node);
-        let alive = others.clone().filter(|it| self.is_alive(it.node)).count();
+        let others = self.nodes.iter().filter(|peer| peer.node != self.node);
+        let alive = others.clone().filter(|peer| self.is_alive(peer.node)).count();
         let company = match others.count() {
             0 => String::new(),
             others => format!("; {alive} of the {others} other nodes answer it"),
@@ -25,7 +24,7 @@ impl BrokerCore {
         }
         let Some(replica) = self.consensus.shard(ShardId::CATALOG) else {
             let mut issues = self.consensus.health_issues().into_iter();
-            return match issues.find(|it| it.shard == ShardId::CATALOG) {
+            return match issues.find(|issue| issue.shard == ShardId::CATALOG) {
                 Some(issue) => {
                     format!("its replica of the catalog does not run: {}", issue.what)
                 }

@@ -1,6 +1,6 @@
-//! Counters of the broker: what was appended and read, by topic, what was refused, by code, and how
-//! long it took. Owns the meaning of its numbers; never decides by them. Topics that the catalog
-//! does not list any more are forgotten.
+//! The broker's counters: appends and reads by topic, failures by code, and latencies. Defines
+//! their meaning, but never bases a decision on them. Topics that have left the catalog are
+//! evicted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,43 +18,43 @@ use super::{Broker, BrokerCore};
 use crate::coverage_marks::mark;
 use crate::metrics::{Counter, Histogram};
 
-/// Counted since the node was started.
+/// The broker's counters since the node started.
 #[derive(Debug, Default)]
 pub struct BrokerStats {
-    /// What was appended and read.
+    /// Append and read counters by topic.
     topics: RwLock<BTreeMap<TopicId, Arc<TopicStats>>>,
-    /// From the moment that a batch was taken to its acknowledgement.
+    /// The latency from a batch's admission to its acknowledgement.
     pub produce: Histogram,
-    /// Batches that were not appended, or not known to be.
+    /// Batches that failed or have an unknown outcome.
     pub produce_failures: Failures,
     /// Batches refused because too many bytes waited.
     pub refused_for_room: Counter,
-    /// Reads, without what they waited for.
+    /// The latency of reads, excluding waits for new records.
     pub fetch: Histogram,
     /// Reads that were refused or failed.
     pub fetch_failures: Failures,
-    /// How long readers waited for something new.
+    /// How long readers waited for new records.
     pub fetch_waits: Histogram,
-    /// Readers that wait now.
+    /// The number of readers currently waiting.
     fetch_waiting: AtomicU64,
     /// Requests to commit offsets.
     pub commits: Counter,
-    /// Offsets that were not committed, by whole request or by partition.
+    /// Offset commit failures, of whole requests or of single partitions.
     pub commit_failures: Failures,
 }
 
-/// What was appended to the partitions of a topic and read from them, here.
+/// This node's append and read counters for one topic.
 #[derive(Debug, Default)]
 pub struct TopicStats {
-    /// Batches acknowledged; repeats of one are not counted again.
+    /// Acknowledged batches, excluding duplicates.
     pub produced_batches: Counter,
-    /// Their records.
+    /// Records in those batches.
     pub produced_records: Counter,
-    /// Their bytes as they came.
+    /// Bytes of those batches, as received.
     pub produced_bytes: Counter,
-    /// Reads, also those that found nothing.
+    /// Reads, including empty ones.
     pub fetches: Counter,
-    /// Records that readers passed.
+    /// Records read, measured by how far readers advanced.
     pub fetched_records: Counter,
     /// Bytes given to readers.
     pub fetched_bytes: Counter,
@@ -70,7 +70,7 @@ impl Failures {
         *known.entry(failure.code.as_str_name()).or_default() += 1;
     }
 
-    /// Each code that occurred, in lower case, with how often.
+    /// Returns the count of each code that occurred, by its lower-case name.
     #[must_use]
     pub fn read(&self) -> Vec<(String, u64)> {
         let known = self.0.lock();
@@ -79,23 +79,23 @@ impl Failures {
     }
 }
 
-/// Bytes that wait for the disks, and how many may.
+/// The bytes queued for the disks, and their limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Room {
-    /// Taken.
+    /// The bytes currently queued.
     pub waiting: usize,
-    /// At most.
+    /// The admission limit.
     pub limit: usize,
 }
 
 impl BrokerStats {
-    /// Topics of which something was counted.
+    /// Returns the counters of each topic that has any.
     #[must_use]
     pub fn topics(&self) -> BTreeMap<TopicId, Arc<TopicStats>> {
         self.topics.read().clone()
     }
 
-    /// Readers that wait now.
+    /// Returns the number of readers currently waiting.
     #[must_use]
     pub fn fetch_waiting(&self) -> u64 {
         self.fetch_waiting.load(Ordering::Relaxed)
@@ -108,12 +108,12 @@ impl BrokerStats {
         self.produce_failures.count(failure);
     }
 
-    /// Offsets were asked to be committed, and this came of it.
+    /// Counts an offset commit request and its failures.
     pub(super) fn committed(&self, outcome: &Result<Commits, Failure>) {
         self.commits.one();
         match outcome {
             Ok(commits) => {
-                let refused = commits.verdicts.iter().filter_map(|it| it.as_ref().err());
+                let refused = commits.verdicts.iter().filter_map(|verdict| verdict.as_ref().err());
                 refused.for_each(|failure| self.commit_failures.count(failure));
             }
             Err(failure) => self.commit_failures.count(failure),
@@ -122,13 +122,13 @@ impl BrokerStats {
 }
 
 impl Broker {
-    /// What it counted.
+    /// Returns the broker's counters.
     #[must_use]
     pub fn stats(&self) -> &BrokerStats {
         &self.core.stats
     }
 
-    /// How much more it could take.
+    /// Returns the queued bytes and the admission limit.
     #[must_use]
     pub fn room(&self) -> Room {
         let core = &self.core;
@@ -138,7 +138,7 @@ impl Broker {
 }
 
 impl BrokerCore {
-    /// A batch was acknowledged.
+    /// Counts an acknowledged batch.
     pub(super) fn count_appended(
         &self,
         topic: TopicId,
@@ -157,7 +157,7 @@ impl BrokerCore {
         stats.produced_bytes.add(bytes as u64);
     }
 
-    /// A read ended.
+    /// Counts a completed read.
     pub(super) fn count_read(&self, at: &ReadAt, read: &Result<Batches, Failure>, took: Duration) {
         self.stats.fetch.observe(took);
         match read {
@@ -179,9 +179,9 @@ impl BrokerCore {
                 return Arc::clone(stats);
             }
         }
-        // The moment of a new one is the moment to forget those that are gone: there are never more
-        // than once were listed.
-        let listed = self.catalog(|catalog| catalog.topics().map(|it| it.id).collect());
+        // Evict deleted topics whenever one is added, so that the map never outgrows the catalog's
+        // peak size.
+        let listed = self.catalog(|catalog| catalog.topics().map(|entry| entry.id).collect());
         let listed: Option<BTreeSet<TopicId>> = listed.ok();
         let mut known = self.stats.topics.write();
         if let Some(listed) = listed {
@@ -191,7 +191,7 @@ impl BrokerCore {
     }
 }
 
-/// A reader that waits; counted until it is dropped.
+/// A guard that counts a reader as waiting until it is dropped.
 #[derive(Debug)]
 pub(super) struct FetchWait {
     core: Arc<BrokerCore>,

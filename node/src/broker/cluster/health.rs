@@ -1,5 +1,5 @@
-//! Lists what is wrong, by name: nodes that are silent, full or have another time, and partitions
-//! without a leader or with replicas that do not keep up. Never repairs anything.
+//! Lists the cluster's problems: nodes that are unreachable, out of disk space or have a skewed
+//! clock, and partitions that are leaderless or under-replicated. Never repairs anything.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,22 +14,22 @@ use crate::consensus::{CatchUpProgress, DiskSpace, HealthIssue, Note, SpaceLevel
 use crate::state::catalog::Catalog;
 use crate::state::majority;
 
-/// Retention by age and timestamps go wrong by as much as clocks differ; what a peer told may have
-/// been on the way for long.
+/// The tolerated clock skew. Skew shifts timestamps and time-based retention by the same amount,
+/// but the limit must allow for a delayed heartbeat.
 const LARGEST_SKEW_MS: u64 = 2_000;
 
-/// What a node told of itself, as seen now.
+/// A node's health, derived from its latest heartbeat.
 #[derive(Debug, Clone)]
 struct Health {
-    /// Its clock's lead over this node's, ms.
+    /// How far the node's clock is ahead of the local clock, ms.
     skew_ms: i64,
-    /// Nothing before it has looked.
+    /// `None` until the node has checked its disk.
     disk: Option<Arc<DiskSpace>>,
 }
 
 impl BrokerCore {
-    /// What is wrong just now. Every node is asked: one that has restarted within a moment was
-    /// never missed, and may not serve yet.
+    /// Returns the current problems. Queries every node, because a node that restarted quickly
+    /// never timed out but may not be serving yet.
     pub(in crate::broker) async fn problems(&self) -> Result<Vec<Problem>, Failure> {
         let silent = self.unreachable_peers().await;
         let locations = self.shard_locations();
@@ -51,7 +51,7 @@ impl BrokerCore {
     }
 
     fn starting(&self, silent: &[NodeId]) -> Vec<Problem> {
-        let reported = self.recent_reports().into_iter().map(|(node, it)| (node, it.ready));
+        let reported = self.recent_reports().into_iter().map(|(node, report)| (node, report.ready));
         let all = reported.chain([(self.node, self.consensus.is_ready())]);
         let starting = all.filter(|(node, ready)| !ready && !silent.contains(node));
         let problem = |(node, _): (NodeId, bool)| Problem {
@@ -62,10 +62,10 @@ impl BrokerCore {
         starting.map(problem).collect()
     }
 
-    /// What an operator should know though nothing is wrong. Two nodes may tell the same of
-    /// partitions of one topic.
+    /// Returns notices for the operator that do not indicate a fault. Deduplicates by subject,
+    /// because two nodes may report the same notice for partitions of one topic.
     pub(in crate::broker) fn notes(&self) -> Vec<Problem> {
-        let reported = self.recent_reports().into_values().flat_map(|it| it.notes);
+        let reported = self.recent_reports().into_values().flat_map(|report| report.notes);
         let notes = self.consensus.notes().into_iter().chain(reported);
         let about: BTreeMap<String, String> =
             notes.map(|Note { subject, message }| (subject, message)).collect();
@@ -73,19 +73,19 @@ impl BrokerCore {
         self.unfinished_upgrade().into_iter().chain(about).collect()
     }
 
-    /// What is wrong with replicas of this node and, as they told last, of the others.
+    /// Returns the issues of the local replicas and those that peers last reported.
     fn issues(&self) -> Vec<(NodeId, HealthIssue)> {
         let reported = self.reported.lock();
         let others =
             reported.iter().map(|(node, reported)| (*node, reported.report.issues.clone()));
         let all = others.chain([(self.node, self.consensus.health_issues())]);
-        all.flat_map(|(node, issues)| issues.into_iter().map(move |it| (node, it))).collect()
+        all.flat_map(|(node, issues)| issues.into_iter().map(move |issue| (node, issue))).collect()
     }
 
-    /// How far replicas are that come instead of others, as the leaders of their shards told
-    /// lately.
+    /// Returns the catch-up progress of replacement replicas, as recently reported by their
+    /// leaders.
     fn catching(&self) -> Vec<CatchUpProgress> {
-        let reported = self.recent_reports().into_values().flat_map(|it| it.catching);
+        let reported = self.recent_reports().into_values().flat_map(|report| report.catching);
         self.consensus.catching().into_iter().chain(reported).collect()
     }
 
@@ -129,7 +129,7 @@ fn of_replicas(issues: &[(NodeId, HealthIssue)]) -> Vec<Problem> {
     issues.iter().map(problem).collect()
 }
 
-/// Shards that nothing but an operator helps: too few of their replicas will ever run again.
+/// Lists shards that need an operator because they have permanently lost their quorum.
 fn of_majorities(
     issues: &[(NodeId, HealthIssue)],
     locations: &BTreeMap<ShardId, ShardLocation>,
@@ -154,13 +154,14 @@ fn of_majorities(
     lost.into_iter().filter_map(problem).collect()
 }
 
-/// Replicas that are being replaced; nobody tells how far they are while their shard has no leader.
+/// Lists replicas that are being replaced. Their progress is unknown while the shard has no leader.
 fn of_swaps(swaps: &[(ShardId, NodeId)], catching: &[CatchUpProgress]) -> Vec<Problem> {
     let problem = |(shard, node): &(ShardId, NodeId)| {
-        let reported = catching.iter().find(|it| it.shard == *shard && it.node == *node);
+        let reported =
+            catching.iter().find(|learner| learner.shard == *shard && learner.node == *node);
         let how_far = reported.map_or_else(
             || "its shard's leader has not told how far it is".to_owned(),
-            |it| format!("learner, {} of {} entries", it.matched, it.last),
+            |learner| format!("learner, {} of {} entries", learner.matched, learner.last),
         );
         let subject = format!("shard {shard} on node {node}");
         Problem { subject, message: format!("its replica is being replaced: {how_far}") }
@@ -168,7 +169,7 @@ fn of_swaps(swaps: &[(ShardId, NodeId)], catching: &[CatchUpProgress]) -> Vec<Pr
     swaps.iter().map(problem).collect()
 }
 
-/// One problem for each topic and kind: a lost node concerns thousands of partitions.
+/// Lists one problem per topic and kind, because a lost node affects thousands of partitions.
 fn of_topics(catalog: &Catalog, locations: &BTreeMap<ShardId, ShardLocation>) -> Vec<Problem> {
     let mut problems = Vec::new();
     for topic in catalog.topics() {
@@ -202,7 +203,7 @@ mod tests {
     use crate::broker::tests::catalog::catalog_with;
 
     fn everywhere(catalog: &Catalog, location: &ShardLocation) -> BTreeMap<ShardId, ShardLocation> {
-        catalog.shards().map(|it| (it.shard, location.clone())).collect()
+        catalog.shards().map(|entry| (entry.shard, location.clone())).collect()
     }
 
     fn disk(level: SpaceLevel) -> Option<Arc<DiskSpace>> {
@@ -295,10 +296,10 @@ mod tests {
         let full = (NodeId(2), Health { skew_ms: 0, disk: disk(SpaceLevel::Entries) });
         let ahead = (NodeId(3), Health { skew_ms: 50_000, disk: None });
         let problems = of_nodes(&[NodeId(4)], &[full, ahead]);
-        let subjects: Vec<&str> = problems.iter().map(|it| it.subject.as_str()).collect();
+        let subjects: Vec<&str> = problems.iter().map(|problem| problem.subject.as_str()).collect();
         assert_eq!(subjects, ["node 4", "node 2", "node 3"]);
         let message = &problems[1].message;
         let named = ["5 bytes", "\"/data\"", "7 bytes (store.min_free_bytes)"];
-        assert!(named.iter().all(|it| message.contains(it)), "{message}");
+        assert!(named.iter().all(|part| message.contains(part)), "{message}");
     }
 }

@@ -1,6 +1,6 @@
-//! Tells where partitions live and who leads them. A shard is looked at once for all its
-//! partitions, so that a topic of a thousand partitions costs a dozen looks. Clients never hear of
-//! shards.
+//! Reports the replicas and leaders of partitions. Each shard is looked up once for all its
+//! partitions, so a topic of a thousand partitions costs a dozen lookups. Shards are never exposed
+//! to clients.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,12 +13,12 @@ use crate::broker::admin::PartitionLocation;
 use crate::broker::routing::{LeaderAndEpoch, partition_leader};
 use crate::consensus::LedShard;
 
-/// A leader that lives answers sooner.
+/// The time within which a live leader responds.
 const LEADER_ANSWERS: Duration = Duration::from_millis(300);
-/// Between two questions whether a partition has a leader, unless it is told before.
+/// The interval between checks for a leader, unless the metadata changes sooner.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Where a shard's replicas are, as far as this node knows.
+/// This node's view of a shard's leader and replicas.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(in crate::broker) struct ShardLocation {
     pub(in crate::broker) leader: Option<NodeId>,
@@ -28,21 +28,21 @@ pub(in crate::broker) struct ShardLocation {
 }
 
 impl BrokerCore {
-    /// Where the partitions of a topic live, in order; none for a topic that this node does not
-    /// know.
+    /// Returns the locations of a topic's partitions in order, or an empty list for an unknown
+    /// topic.
     pub(in crate::broker) fn locations(&self, topic: TopicId) -> Vec<PartitionLocation> {
         self.locations_in(&self.shard_locations(), topic)
     }
 
-    /// As [`BrokerCore::locations`], with shard locations that several topics share.
+    /// Like [`BrokerCore::locations`], but reuses shard locations across topics.
     pub(super) fn locations_in(
         &self,
         locations: &BTreeMap<ShardId, ShardLocation>,
         topic: TopicId,
     ) -> Vec<PartitionLocation> {
         let shards = self.catalog(|catalog| {
-            let preferred = |shard: ShardId| catalog.shard(shard).map(|it| it.initializer);
-            let shards = catalog.topic(topic).into_iter().flat_map(|it| &it.partition_shards);
+            let preferred = |shard: ShardId| catalog.shard(shard).map(|entry| entry.initializer);
+            let shards = catalog.topic(topic).into_iter().flat_map(|entry| &entry.partition_shards);
             shards.map(|shard| (*shard, preferred(*shard))).collect::<Vec<_>>()
         });
         let shards = shards.unwrap_or_default();
@@ -55,8 +55,8 @@ impl BrokerCore {
             let location = locations.get(shard).cloned().unwrap_or_default();
             PartitionLocation {
                 partition: at.partition,
-                leader: led.and_then(|it| it.node).or(location.leader),
-                leader_epoch: led.map_or(0, |it| it.epoch),
+                leader: led.and_then(|led| led.node).or(location.leader),
+                leader_epoch: led.map_or(0, |led| led.epoch),
                 preferred: *preferred,
                 voters: location.voters,
                 in_sync: location.in_sync,
@@ -66,8 +66,8 @@ impl BrokerCore {
         partitions.collect()
     }
 
-    /// Returns once every partition of these topics has a leader that answers, and at the deadline
-    /// in any case. Where one has died, a client may know it before this node does.
+    /// Waits until every partition of these topics has a responsive leader, or until the deadline.
+    /// A client may notice a dead leader before this node does.
     pub(in crate::broker) async fn until_led(&self, topics: &[TopicId], deadline: Instant) {
         let mut changes = self.notifier.metadata();
         loop {
@@ -76,8 +76,10 @@ impl BrokerCore {
             let answered = self.statuses(topics, soon).await;
             let shards = self.shard_locations();
             let is_led = |topic: &TopicId| {
-                let mut partitions =
-                    self.locations_in(&shards, *topic).into_iter().map(|it| it.partition);
+                let mut partitions = self
+                    .locations_in(&shards, *topic)
+                    .into_iter()
+                    .map(|location| location.partition);
                 partitions.all(|partition| {
                     answered.contains_key(&TopicPartition { topic: *topic, partition })
                 })
@@ -85,29 +87,30 @@ impl BrokerCore {
             if topics.iter().all(is_led) || Instant::now() >= deadline {
                 return;
             }
-            // Either way it looks again.
+            // Check again after either a change or the timeout.
             let _ =
                 timeout_at(deadline.min(Instant::now() + POLL_INTERVAL), changes.changed()).await;
         }
     }
 
-    /// Every shard of the catalog, and the catalog's own.
+    /// Returns the location of every shard, including the catalog shard.
     pub(in crate::broker) fn shard_locations(&self) -> BTreeMap<ShardId, ShardLocation> {
         let voters = self.catalog(|catalog| {
             let entries = catalog.shards();
             let nodes = |replicas: &[waymark_proto::ids::ReplicaId]| {
-                replicas.iter().map(|it| it.node).collect::<Vec<_>>()
+                replicas.iter().map(|replica| replica.node).collect::<Vec<_>>()
             };
-            entries.map(|it| (it.shard, nodes(&it.replicas))).collect::<BTreeMap<_, _>>()
+            entries.map(|entry| (entry.shard, nodes(&entry.replicas))).collect::<BTreeMap<_, _>>()
         });
         let mut voters = voters.unwrap_or_default();
-        let everyone = self.nodes.iter().map(|it| it.node).collect();
+        let everyone = self.nodes.iter().map(|peer| peer.node).collect();
         voters.insert(ShardId::CATALOG, everyone);
         let reported = self.recent_reports().into_iter();
         let mut led: BTreeMap<NodeId, Vec<LedShard>> =
-            reported.map(|(node, it)| (node, it.led)).collect();
+            reported.map(|(node, report)| (node, report.led)).collect();
         led.insert(self.node, self.consensus.led());
-        let known = |shard| self.consensus.shard(shard).and_then(|it| it.leadership().leader);
+        let known =
+            |shard| self.consensus.shard(shard).and_then(|replica| replica.leadership().leader);
         voters
             .into_iter()
             .map(|(shard, voters)| {
@@ -118,8 +121,8 @@ impl BrokerCore {
     }
 }
 
-/// A shard's place, from what its replica here knows and what every node that answered lately
-/// leads.
+/// Derives a shard's location from the leader known to the local replica and the leaderships that
+/// nodes recently reported.
 fn location(
     shard: ShardId,
     voters: Vec<NodeId>,
@@ -127,11 +130,11 @@ fn location(
     known: Option<NodeId>,
     led: &BTreeMap<NodeId, Vec<LedShard>>,
 ) -> ShardLocation {
-    let claims = led.iter().flat_map(|(node, all)| all.iter().map(move |it| (node, it)));
-    // An older leader may not know yet that it is none.
-    let claim = claims.filter(|(_, it)| it.shard == shard).max_by_key(|(_, it)| it.term);
+    let claims = led.iter().flat_map(|(node, all)| all.iter().map(move |claim| (node, claim)));
+    // A deposed leader may still claim the shard, so the highest term wins.
+    let claim = claims.filter(|(_, led)| led.shard == shard).max_by_key(|(_, led)| led.term);
     let leader = known.or_else(|| claim.map(|(node, _)| *node));
-    let reported = claim.filter(|(node, _)| Some(**node) == leader).map(|(_, it)| &it.in_sync);
+    let reported = claim.filter(|(node, _)| Some(**node) == leader).map(|(_, led)| &led.in_sync);
     let keeps_up = |node: &NodeId| reported.is_none_or(|reported| reported.contains(node));
     let in_sync =
         voters.iter().copied().filter(|node| keeps_up(node) && !offline.contains(node)).collect();

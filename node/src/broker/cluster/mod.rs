@@ -1,18 +1,18 @@
-//! The cluster as this node sees it: where everything is, how it feels, and whether its replicas
-//! are the same. Answers from what this node knows, which its peers refresh.
+//! This node's view of the cluster: partition locations, health and replica consistency. Responses
+//! use local knowledge, which peer reports refresh.
 //!
 //! | file | owns |
 //! |---|---|
-//! | `peer_reports` | asking peers; who is alive |
-//! | `leaders` | leaders, voters and who keeps up, by partition |
+//! | `peer_reports` | peer polling and liveness |
+//! | `leaders` | leaders, voters and in-sync replicas, by partition |
 //! | `nodes` | nodes and their load, coordinators |
-//! | `positions` | where offsets stand, how old and how safe what follows them is |
-//! | `partition_stats` | partitions here, for whoever watches the node |
-//! | `transfer` | moving a leadership |
-//! | `health` | what is wrong |
+//! | `positions` | the age of unread records and the time until their removal |
+//! | `partition_stats` | partition statistics for metrics |
+//! | `transfer` | leadership transfers |
+//! | `health` | the cluster's problems |
 //! | `upgrade` | features that wait for the end of an upgrade |
 //! | `verify` | comparing the records of replicas (S21) |
-//! | `verify_state` | comparing what they know beside records |
+//! | `verify_state` | comparing their state other than records |
 
 mod health;
 mod leaders;
@@ -77,12 +77,12 @@ impl ClusterAdmin for Broker {
     }
 
     fn may_be_alive_at(&self, address: &str) -> bool {
-        let node = self.core.nodes.iter().find(|it| it.client_address == address);
-        node.is_none_or(|it| self.core.is_alive(it.node))
+        let node = self.core.nodes.iter().find(|peer| peer.client_address == address);
+        node.is_none_or(|peer| self.core.is_alive(peer.node))
     }
 
     fn nodes(&self) -> Vec<NodeView> {
-        self.core.nodes.iter().map(|it| self.core.view(it.node)).collect()
+        self.core.nodes.iter().map(|peer| self.core.view(peer.node)).collect()
     }
 
     async fn disk_space(&self) -> Option<Space> {

@@ -1,5 +1,4 @@
-//! Describes nodes: who they are, whether they live, what they lead, and which one coordinates a
-//! group.
+//! Describes nodes: their identity, liveness and load, and the coordinator of each group.
 
 use std::collections::BTreeMap;
 
@@ -15,8 +14,8 @@ use crate::state::catalog::Catalog;
 
 impl BrokerCore {
     pub(in crate::broker) fn view(&self, node: NodeId) -> NodeView {
-        let found = self.nodes.iter().find(|it| it.node == node);
-        let rack = found.map(|it| it.rack.clone()).unwrap_or_default();
+        let found = self.nodes.iter().find(|peer| peer.node == node);
+        let rack = found.map(|peer| peer.rack.clone()).unwrap_or_default();
         NodeView { node, rack, address: self.address(node) }
     }
 
@@ -28,7 +27,9 @@ impl BrokerCore {
             let (leaders, replicas) = load(node, &locations, &sizes);
             let version = match node == self.node {
                 true => env!("CARGO_PKG_VERSION").to_owned(),
-                false => reported.get(&node).map(|it| it.version.clone()).unwrap_or_default(),
+                false => {
+                    reported.get(&node).map(|report| report.version.clone()).unwrap_or_default()
+                }
             };
             NodeState {
                 view: self.view(node),
@@ -38,15 +39,15 @@ impl BrokerCore {
                 version,
             }
         };
-        Ok(self.nodes.iter().map(|it| state(it.node)).collect())
+        Ok(self.nodes.iter().map(|peer| state(peer.node)).collect())
     }
 
-    /// The node that coordinates a group.
+    /// Returns the node that coordinates a group.
     pub(in crate::broker) fn coordinator(&self, group: &str) -> Result<NodeView, Failure> {
         let shard = self.group_shard(group)?;
-        // It would name itself for as long as it is cut off, and members would stay with it until
-        // they are expelled.
-        if self.serving(shard).is_ok_and(|it| !it.leadership().followed)
+        // An isolated leader would keep naming itself, and members would stay with it until they
+        // are expelled.
+        if self.serving(shard).is_ok_and(|replica| !replica.leadership().followed)
             && !mutants::planted!("coordinates-unfollowed")
         {
             return Err(unfollowed());
@@ -63,7 +64,7 @@ impl BrokerCore {
     }
 }
 
-/// Partitions of each shard.
+/// Counts the partitions of each shard.
 fn shard_sizes(catalog: &Catalog) -> BTreeMap<ShardId, i32> {
     let mut sizes: BTreeMap<ShardId, i32> = BTreeMap::new();
     for shard in catalog.topics().flat_map(|topic| &topic.partition_shards) {
@@ -72,7 +73,7 @@ fn shard_sizes(catalog: &Catalog) -> BTreeMap<ShardId, i32> {
     sizes
 }
 
-/// Partitions that a node leads, and replicas that it holds.
+/// Counts the partitions that a node leads and the replicas that it hosts.
 fn load(
     node: NodeId,
     locations: &BTreeMap<ShardId, ShardLocation>,

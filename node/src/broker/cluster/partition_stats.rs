@@ -1,6 +1,6 @@
-//! Statistics of partitions for metrics: those with a replica here, the led ones, and how many of
-//! the cluster have no leader. A look at a shard covers some partitions only, so that apply is
-//! never held up for long, however many there are.
+//! Partition statistics for metrics: hosted partitions, led partitions, and the number of
+//! leaderless partitions in the cluster. A shard's state is read in chunks, so that apply is never
+//! blocked for long, however many partitions there are.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,51 +13,51 @@ use crate::broker::logs::Watermarks;
 use crate::consensus::Shard;
 use crate::state::catalog::TopicPhase;
 
-/// Partitions that are looked at under one hold of a shard's state.
+/// The number of partitions read per lock of a shard's state.
 const PARTITIONS_PER_READ: usize = 512;
 
-/// A led partition.
+/// A partition that this node leads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LedPartition {
-    /// Where it stands.
+    /// The partition's watermarks.
     pub marks: Watermarks,
-    /// Its replicas.
+    /// The number of replicas.
     pub replicas: usize,
-    /// Those that keep up.
+    /// The number of in-sync replicas.
     pub in_sync: usize,
 }
 
-/// A partition with a replica here.
+/// A partition with a local replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostedPartition {
     /// Its topic's name.
     pub topic: Arc<str>,
     /// Its number.
     pub partition: PartitionId,
-    /// Bytes of its segments here.
+    /// The size of the local segments, in bytes.
     pub bytes: u64,
-    /// How it stands, if this node leads it.
+    /// The leader's statistics, if this node leads the partition.
     pub led: Option<LedPartition>,
 }
 
-/// Partitions as this node knows them.
+/// This node's partition statistics.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PartitionStats {
-    /// With a replica here.
+    /// The partitions with a local replica.
     pub hosted: Vec<HostedPartition>,
-    /// Of the whole cluster, those without a leader that this node knows of.
+    /// The number of partitions in the cluster without a known leader.
     pub offline: usize,
     /// The names of all topics.
     pub topics: BTreeMap<TopicId, Arc<str>>,
 }
 
 impl PartitionStats {
-    /// Those that this node leads.
+    /// Returns the partitions that this node leads.
     pub fn led(&self) -> impl Iterator<Item = (&HostedPartition, LedPartition)> {
-        self.hosted.iter().filter_map(|it| Some((it, it.led?)))
+        self.hosted.iter().filter_map(|hosted| Some((hosted, hosted.led?)))
     }
 
-    /// Those of them that have fewer replicas in sync than they have.
+    /// Counts the led partitions that have a replica out of sync.
     #[must_use]
     pub fn under_replicated(&self) -> usize {
         self.led().filter(|(_, led)| led.in_sync < led.replicas).count()
@@ -65,7 +65,7 @@ impl PartitionStats {
 }
 
 impl Broker {
-    /// Partitions as this node knows them now.
+    /// Collects the current partition statistics.
     #[must_use]
     pub fn census(&self) -> PartitionStats {
         let core = &self.core;
@@ -73,7 +73,7 @@ impl Broker {
         let mut by_shard: BTreeMap<ShardId, Vec<TopicPartition>> = BTreeMap::new();
         // Before the cluster is formed there is nothing to count.
         let _ = core.catalog(|catalog| {
-            for topic in catalog.topics().filter(|it| it.phase != TopicPhase::Deleting) {
+            for topic in catalog.topics().filter(|topic| topic.phase != TopicPhase::Deleting) {
                 census.topics.insert(topic.id, topic.name.as_str().into());
                 for (number, shard) in (0..).zip(&topic.partition_shards) {
                     let at = TopicPartition { topic: topic.id, partition: PartitionId(number) };
@@ -108,7 +108,7 @@ fn count(
             some.iter().map(|at| state.partition(*at).map(Watermarks::from)).collect()
         });
         for (at, marks) in some.iter().zip(marks) {
-            // One that is about to be opened, or a topic that left this moment.
+            // Skip a partition that is not open yet, or whose topic was just deleted.
             let (Some(marks), Some(topic)) = (marks, census.topics.get(&at.topic)) else {
                 continue;
             };

@@ -1,6 +1,5 @@
-//! Asks the other nodes what they are and lead, and concludes who is alive and that metadata
-//! changed. A peer is alive while it was heard of lately by this node's own timer; what its clock
-//! shows plays no part.
+//! Polls peers for their status and leaderships, to detect liveness and metadata changes. A peer is
+//! alive if it was in contact recently by this node's own timer; the peer's clock plays no part.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,36 +12,37 @@ use waymark_proto::ids::{NodeId, ShardId, TopicId, TopicPartition};
 use crate::broker::BrokerCore;
 use crate::consensus::{NodeReport, PartitionStatus, StatusRequest};
 
-/// Between two rounds while all is known …
+/// The polling interval while all leaders are known.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
-/// … and while a shard's leader is not: shards without a replica here are known by surveys alone.
+/// The polling interval while a leader is unknown. Only polling reveals the leader of a shard
+/// without a local replica.
 const ASK_SOON: Duration = Duration::from_millis(100);
 const ANSWER_TIME: Duration = Duration::from_secs(1);
-/// A node that was silent for longer is taken for dead. Each round asks it, and heartbeats come in
-/// between.
+/// A node that is silent for longer is considered dead. Both poll responses and heartbeats count as
+/// contact.
 const SILENCE: Duration = Duration::from_secs(3);
 
-/// What a peer told last. Leaderships that were told long ago are not gone: their shards may be led
-/// elsewhere now, which the terms show.
+/// A peer's latest report. Old reports are kept, so a leadership in one may be stale; a higher term
+/// in another report reveals that.
 #[derive(Debug, Clone)]
 pub(in crate::broker) struct LastReport {
     at: Instant,
-    /// Without statuses of partitions: they are for who asked.
+    /// The report without its partition statuses, which only the requester receives.
     pub(super) report: NodeReport,
 }
 
-/// What has no replica here: its topics, and how far their shards' leaderships are known. While
-/// that stays the same, so do their leader epochs.
+/// The topics and known terms of the shards without a local replica. While these are unchanged, so
+/// are the partitions' leader epochs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Elsewhere {
     topics: Vec<TopicId>,
     terms: BTreeMap<ShardId, u64>,
 }
 
-/// Asks peers what they lead, for ever.
+/// Polls peers for their leaderships, forever.
 pub(in crate::broker) async fn ask_peers(core: &Arc<BrokerCore>) {
     let mut cluster = core.consensus.cluster_id();
-    // A node whose consensus ended learns nothing more.
+    // Stop if consensus has shut down.
     if cluster.wait_for(Option::is_some).await.is_err() {
         return;
     }
@@ -63,7 +63,7 @@ pub(in crate::broker) async fn ask_peers(core: &Arc<BrokerCore>) {
     }
 }
 
-/// Publishes the version of metadata whenever something that it shows may have changed, for ever.
+/// Republishes the metadata version whenever the metadata may have changed. Never returns.
 pub(in crate::broker) async fn publish_metadata_version(core: &Arc<BrokerCore>) {
     loop {
         let version = core.catalog(crate::state::Catalog::metadata_version).unwrap_or(0);
@@ -73,7 +73,7 @@ pub(in crate::broker) async fn publish_metadata_version(core: &Arc<BrokerCore>) 
 }
 
 impl BrokerCore {
-    /// Asks every peer how it is now. Returns those that do not answer.
+    /// Queries every peer and returns the peers that do not respond.
     pub(super) async fn unreachable_peers(&self) -> Vec<NodeId> {
         let question = StatusRequest::default();
         let answers = self.peer_ids().map(|node| {
@@ -85,7 +85,7 @@ impl BrokerCore {
     }
 
     fn peer_ids(&self) -> impl Iterator<Item = NodeId> {
-        self.nodes.iter().map(|it| it.node).filter(|node| *node != self.node)
+        self.nodes.iter().map(|peer| peer.node).filter(|node| *node != self.node)
     }
 
     async fn ask_all_peers(&self, question: &StatusRequest, deadline: Instant) -> Vec<NodeReport> {
@@ -93,7 +93,7 @@ impl BrokerCore {
         join_all(asked).await.into_iter().flatten().collect()
     }
 
-    /// Asks a node, and notes what it tells.
+    /// Queries a node and records its report.
     pub(in crate::broker) async fn ask_peer(
         &self,
         node: NodeId,
@@ -120,15 +120,15 @@ impl BrokerCore {
         let reported = self.reported.lock();
         let mut terms = BTreeMap::new();
         let led = reported.values().flat_map(|last| &last.report.led);
-        for led in led.filter(|it| !here.contains(&it.shard)) {
+        for led in led.filter(|led| !here.contains(&led.shard)) {
             let known = terms.entry(led.shard).or_insert(led.term);
             *known = led.term.max(*known);
         }
         Elsewhere { topics: topics.unwrap_or_default(), terms }
     }
 
-    /// Notes leader epochs elsewhere. An older answer never lowers one, and a leader that is silent
-    /// takes none away.
+    /// Records the leader epochs of remote partitions. A stale response never lowers an epoch, and
+    /// a missing response never removes one.
     fn note_epochs<'a>(
         &self,
         topics: &[TopicId],
@@ -142,12 +142,12 @@ impl BrokerCore {
         }
     }
 
-    /// The leader epoch of a partition without a replica here, as its leader told last.
+    /// Returns the last reported leader epoch of a partition without a local replica.
     pub(in crate::broker) fn epoch_elsewhere(&self, at: TopicPartition) -> i32 {
         self.epochs.lock().get(&at).copied().unwrap_or(0)
     }
 
-    /// Where the partitions of topics stand at their leaders, of all leaders that answer in time.
+    /// Returns the status of these topics' partitions from all leaders that respond in time.
     pub(in crate::broker) async fn statuses(
         &self,
         topics: &[TopicId],
@@ -160,7 +160,7 @@ impl BrokerCore {
         let mut statuses = BTreeMap::new();
         for status in own.into_iter().chain(others).flat_map(|survey| survey.statuses) {
             let known = statuses.entry(status.at).or_insert(status);
-            // A leader that does not know yet that it is none has the lower epoch.
+            // A deposed leader that still claims the partition has the lower epoch.
             if status.leader_epoch > known.leader_epoch {
                 *known = status;
             }
@@ -168,28 +168,28 @@ impl BrokerCore {
         statuses
     }
 
-    /// What peers told lately, by node.
+    /// Returns the recent peer reports, by node.
     pub(super) fn recent_reports(&self) -> BTreeMap<NodeId, NodeReport> {
         let reported = self.reported.lock();
-        let lately = reported.iter().filter(|(_, it)| it.at.elapsed() <= SILENCE);
-        lately.map(|(node, it)| (*node, it.report.clone())).collect()
+        let lately = reported.iter().filter(|(_, last)| last.at.elapsed() <= SILENCE);
+        lately.map(|(node, last)| (*node, last.report.clone())).collect()
     }
 
     pub(in crate::broker) fn is_alive(&self, node: NodeId) -> bool {
         node == self.node || self.silent_for(node).is_some_and(|silence| silence <= SILENCE)
     }
 
-    /// How long ago a peer was last heard of; `None`: never.
+    /// Returns the time since the last contact with a peer, or `None` if there was no contact.
     fn silent_for(&self, node: NodeId) -> Option<Duration> {
-        let beats = self.consensus.peers().into_iter().find(|(it, _)| *it == node);
+        let beats = self.consensus.peers().into_iter().find(|(peer, _)| *peer == node);
         let reported = self.reported.lock();
-        let last = beats.map(|(_, heard)| heard.at).max(reported.get(&node).map(|it| it.at));
+        let last = beats.map(|(_, heard)| heard.at).max(reported.get(&node).map(|last| last.at));
         last.map(|at| at.elapsed())
     }
 
     fn knows_all_leaders(&self) -> bool {
         let locations = self.shard_locations();
         locations.contains_key(&ShardId::CATALOG)
-            && locations.values().all(|it| it.leader.is_some())
+            && locations.values().all(|location| location.leader.is_some())
     }
 }

@@ -1,6 +1,6 @@
-//! Measures the records that a group has not read: how many there are, how old the first one is,
-//! and how long retention leaves it. Asks the leaders of the partitions, all at once; one that is
-//! silent is left out.
+//! Measures a group's unread records: their number, the age of the oldest, and the time until
+//! retention removes it. Queries the partition leaders concurrently and omits those that do not
+//! respond.
 
 use std::collections::BTreeMap;
 
@@ -13,27 +13,27 @@ use crate::broker::retention::NO_TIME;
 use crate::consensus::{MOST_POSITIONS, OffsetStatus, RemovalForecast};
 use crate::state::PartitionSettings;
 
-/// Where an offset stands in its partition.
+/// The position of an offset within its partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::broker) struct Position {
     /// The partition's leader epoch.
     pub(in crate::broker) leader_epoch: i32,
-    /// Its first offset.
+    /// The partition's first offset.
     pub(in crate::broker) log_start: i64,
-    /// Its first offset that is not committed.
+    /// The partition's first uncommitted offset.
     pub(in crate::broker) high_watermark: i64,
-    /// When the first record at the offset or after it was appended, Unix ms; `None`: there is
-    /// none.
+    /// The append time of the first record at or after the offset, Unix ms; `None` if there is no
+    /// such record.
     pub(in crate::broker) append_time_ms: Option<i64>,
-    /// Until retention removes that record, ms. `None`: it will not, or nobody can tell. 0: it has
-    /// removed what stood at the offset.
+    /// The time until retention removes that record, ms. `None` means never or unknown; 0 means
+    /// that the record at the offset is already removed.
     pub(in crate::broker) loss_in_ms: Option<i64>,
-    /// A group's floor keeps retention from removing that record.
+    /// Whether a group's floor keeps retention from removing that record.
     pub(in crate::broker) held: bool,
 }
 
 impl BrokerCore {
-    /// Where offsets stand. What no leader tells in time is not in the answer.
+    /// Returns the positions of offsets, omitting those whose leader does not respond in time.
     pub(in crate::broker) async fn positions(
         &self,
         asked: &[(TopicPartition, i64)],
@@ -57,7 +57,7 @@ impl BrokerCore {
         reported.collect()
     }
 
-    /// What to ask each node, page by page.
+    /// Groups the offsets by leader and splits them into request-sized pages.
     fn by_leader(
         &self,
         asked: &[(TopicPartition, i64)],
@@ -123,8 +123,8 @@ fn position(
     }
 }
 
-/// How long a record that is still there stays, at least 1 ms: by age or by size, whichever comes
-/// first.
+/// Returns the time until retention removes an existing record by age or by size, whichever is
+/// sooner. The result is at least 1 ms.
 fn loss_in_ms(
     outlook: &RemovalForecast,
     settings: &PartitionSettings,
@@ -138,13 +138,14 @@ fn loss_in_ms(
     [by_age, by_size].into_iter().flatten().min()
 }
 
-/// Records without a time age by when they were appended, which is not known here.
+/// Returns the time until a segment expires by age. Records without a timestamp age from their
+/// append time, which is not known here.
 fn until_too_old(outlook: &RemovalForecast, keep: i64, now: i64) -> Option<i64> {
     let left = outlook.newest_ms.saturating_add(keep).saturating_sub(now).saturating_add(1);
     (outlook.newest_ms > NO_TIME).then_some(left.max(1))
 }
 
-/// A segment goes once what follows it reaches the limit.
+/// Returns the time until a segment expires by size: when the data after it reaches the limit.
 fn until_too_large(outlook: &RemovalForecast, limit: i64, segment_bytes: i64) -> Option<i64> {
     let unsigned = |bytes: i64| u64::try_from(bytes).unwrap_or(0);
     let after = outlook.bytes_from.saturating_sub(outlook.segment_bytes);
@@ -156,9 +157,10 @@ fn until_too_large(outlook: &RemovalForecast, limit: i64, segment_bytes: i64) ->
     until_grown(missing.saturating_add(full), outlook.growth)
 }
 
-/// How long a record stays that is held and would go by age or size when it is due: until what is
-/// held beyond what retention keeps exceeds its limit. What retention keeps is the limit of bytes,
-/// or what comes in the time that it keeps.
+/// Returns the time until a held record is removed, given that it would otherwise expire after
+/// `due`. The hold ends when the bytes held beyond normal retention exceed the hold limit. Normal
+/// retention keeps the size limit or the bytes produced during the retention time, whichever is
+/// less.
 fn until_hold_ends(
     outlook: &RemovalForecast,
     settings: &PartitionSettings,
@@ -173,10 +175,10 @@ fn until_hold_ends(
     let kept = [settings.retention_bytes.map(unsigned), settings.retention_ms.map(in_time)];
     let kept = kept.into_iter().flatten().min().unwrap_or(0);
     let room = most.saturating_add(kept).saturating_add(1).saturating_sub(outlook.bytes_from);
-    until_grown(room, outlook.growth).map(|it| it.max(due))
+    until_grown(room, outlook.growth).map(|left| left.max(due))
 }
 
-/// How long a partition takes to grow by so many bytes; `None`: it does not, or nobody knows.
+/// Returns the time for a partition to grow by `bytes`, or `None` if its growth is zero or unknown.
 fn until_grown(bytes: u64, growth: Option<u64>) -> Option<i64> {
     if bytes == 0 {
         return Some(1);
@@ -202,13 +204,13 @@ mod tests {
         TopicConfig { segment_bytes: 1_000, ..retention }.settings(1)
     }
 
-    /// A full segment, with one more behind it.
+    /// A full segment, followed by one more segment.
     fn sealed(newest_ms: i64, growth: Option<u64>) -> RemovalForecast {
         let (segment_bytes, bytes_from) = (1_000, 1_500);
         RemovalForecast { newest_ms, newest_segment: false, segment_bytes, bytes_from, growth }
     }
 
-    /// The segment that grows.
+    /// The active segment.
     fn newest(newest_ms: i64, growth: Option<u64>) -> RemovalForecast {
         let (segment_bytes, bytes_from) = (400, 400);
         RemovalForecast { newest_ms, newest_segment: true, segment_bytes, bytes_from, growth }
@@ -241,7 +243,7 @@ mod tests {
         assert_eq!(loss_in_ms(&sealed(0, Some(0)), &by_size(1_500), None), None, "it rests");
         assert_eq!(loss_in_ms(&sealed(0, None), &by_size(1_500), None), None, "not known yet");
         assert_eq!(loss_in_ms(&sealed(0, Some(0)), &by_size(500), None), Some(1), "due");
-        // 600 bytes fill the segment that grows, whatever the limit.
+        // The active segment needs 600 more bytes to fill up, whatever the limit.
         assert_eq!(loss_in_ms(&newest(0, Some(100)), &by_size(0), None), Some(6_000));
         assert_eq!(loss_in_ms(&newest(0, Some(100)), &by_size(400), None), Some(10_000));
     }
@@ -289,8 +291,8 @@ mod tests {
             let settings = PartitionSettings { hold_max_bytes, ..settings(keep, Some(500)) };
             position(&status(growth), Some(&settings), Some(1_600)).loss_in_ms
         };
-        // It is due. 1,500 bytes from it on are there, of which retention alone keeps 50: those of
-        // the last 500 ms.
+        // The record has expired. The log has 1,500 bytes from it onwards, of which normal
+        // retention keeps the 50 from the last 500 ms.
         assert_eq!(loss(Some(100), Some(2_449), None), Some(10_000));
         assert_eq!(loss(Some(100), Some(2_449), Some(25)), Some(9_750), "or fewer by size");
         assert_eq!(loss(Some(100), Some(1_000), None), Some(1), "more is held than may be");
@@ -312,7 +314,7 @@ mod tests {
             let bytes_from = segment_bytes + after;
             let outlook = RemovalForecast { newest_ms, newest_segment, segment_bytes, bytes_from, growth };
             let loss = loss_in_ms(&outlook, &settings(bytes, ms), clock);
-            prop_assert!(loss.is_none_or(|it| it > 0));
+            prop_assert!(loss.is_none_or(|left| left > 0));
             prop_assert!(loss.is_none() || bytes.is_some() || ms.is_some());
         }
     }

@@ -1,5 +1,5 @@
-//! Moves a leadership on request (S13). The target prefers to lead from then on, so that balancing
-//! leaves it there.
+//! Transfers a leadership on request (S13). The target becomes the preferred leader, so that
+//! balancing does not undo the transfer.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +14,8 @@ use crate::consensus::ProposeError;
 use crate::state::CatalogCommand;
 
 impl BrokerCore {
-    /// Moves the leadership of a partition, and of those that share its replica set. At the leader,
-    /// which chooses another node where none is asked for.
+    /// Transfers the leadership of a partition, and of the partitions that share its replica set.
+    /// Runs on the leader, which picks the target if `to` is `None`.
     pub(in crate::broker) async fn transfer(
         &self,
         at: TopicPartition,
@@ -42,7 +42,7 @@ impl BrokerCore {
             match timeout_at(deadline, shard.transfer_to(to)).await {
                 Ok(Ok(())) => {}
                 Ok(Err(ProposeError::NotLeader { leader, .. })) if leader == Some(to) => {}
-                // It leads still: the target did not catch up while proposals paused.
+                // This node still leads: the target did not catch up while proposals were paused.
                 Ok(Err(ProposeError::NotLeader { .. })) if shard.leadership().ready => {
                     let message = format!("node {to} lags behind");
                     return Err(failure(FailureCode::ReplicaBehind, message));
@@ -60,20 +60,22 @@ impl BrokerCore {
         self.prefer(hosting, to, deadline).await
     }
 
-    /// Of the other replicas that are in sync, the one whose node leads fewest.
+    /// Picks, among the other in-sync replicas, the node that leads the fewest shards.
     fn least_busy(
         &self,
         location: &ShardLocation,
         others: &BTreeMap<ShardId, ShardLocation>,
     ) -> Option<NodeId> {
-        let leads = |node: &NodeId| others.values().filter(|it| it.leader == Some(*node)).count();
+        let leads =
+            |node: &NodeId| others.values().filter(|other| other.leader == Some(*node)).count();
         let fits = |node: &&NodeId| **node != self.node && !location.offline.contains(node);
         let fit = location.in_sync.iter().filter(fits);
         fit.min_by_key(|node| (leads(node), **node)).copied()
     }
 
     async fn prefer(&self, shard: ShardId, node: NodeId, deadline: Instant) -> Result<(), Failure> {
-        let preferred = self.catalog(|catalog| catalog.shard(shard).map(|it| it.initializer))?;
+        let preferred =
+            self.catalog(|catalog| catalog.shard(shard).map(|entry| entry.initializer))?;
         if preferred == Some(node) {
             return Ok(());
         }

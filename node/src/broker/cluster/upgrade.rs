@@ -1,5 +1,4 @@
-//! Reports an upgrade that is not finished, and finishes it on request. The steps are consensus'
-//! own.
+//! Reports an unfinished upgrade, and finishes it on request. Consensus performs the steps.
 
 use tokio::time::Instant;
 use waymark_proto::failure::{Failure, FailureCode};

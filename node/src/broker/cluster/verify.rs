@@ -1,5 +1,5 @@
-//! Comparing the replicas of partitions, byte by byte through digests (S21), over what all of them
-//! have. Reads only what is committed, so produce may go on meanwhile.
+//! Compares the replicas of partitions by digests of their bytes (S21), over the range that they
+//! all have. Reads only committed records, so producers can continue meanwhile.
 
 use std::time::Duration;
 
@@ -14,15 +14,15 @@ use crate::broker::admin::{ReplicaComparison, Topic};
 use crate::broker::refusal::failure;
 use crate::consensus::{PeerError, ReplicaStatus, ReplicaStatusRequest};
 
-/// Partitions compared at a time: each makes its replicas read all that they hold.
+/// The number of partitions compared concurrently. Each comparison reads all data of every replica.
 const AT_ONCE: usize = 4;
-/// Replicas are compared anew while one of them has not applied enough.
+/// The retry interval while a replica has not applied enough entries.
 const COMPARE_AGAIN: Duration = Duration::from_millis(50);
-/// How long followers may take to reach what the leader had when it was first looked at: they hear
-/// of a commit with the next entries. One that takes longer catches up, and what it has is
-/// compared.
+/// How long followers may take to reach the leader's initial high watermark; they learn of a commit
+/// only with the next entries. A slower follower is still catching up, and only the range that it
+/// has is compared.
 const FOLLOWERS_ARRIVE: Duration = Duration::from_secs(2);
-/// A comparison that has less time left than this is the last one.
+/// Retries stop when less than this time is left before the deadline.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
 
 impl BrokerCore {
@@ -40,8 +40,8 @@ impl BrokerCore {
         verdicts.into_iter().collect()
     }
 
-    /// Compares over what all replicas have: from the greatest log start to the least high
-    /// watermark (S21), once all of them have what the first of them had at the beginning.
+    /// Compares the range that all replicas have, from the greatest log start to the least high
+    /// watermark (S21). First waits for all replicas to reach the highest initial high watermark.
     async fn compare(
         &self,
         at: TopicPartition,
@@ -54,26 +54,28 @@ impl BrokerCore {
         loop {
             let look = ReplicaStatusRequest { shard, at, digest_of: None };
             let seen = self.ask_all(voters, look, deadline).await;
-            let here = seen.iter().filter_map(|(_, it)| it.as_ref().ok().filter(|it| it.here));
+            let here = seen
+                .iter()
+                .filter_map(|(_, reply)| reply.as_ref().ok().filter(|status| status.here));
             let extents: Vec<(i64, i64)> =
-                here.map(|it| (it.log_start, it.high_watermark)).collect();
+                here.map(|status| (status.log_start, status.high_watermark)).collect();
             if extents.len() < voters.len() && Instant::now() + COMPARE_AGAIN < deadline {
                 sleep(COMPARE_AGAIN).await;
                 if Instant::now() + ANSWER_TIME < deadline {
                     continue;
                 }
             }
-            let to = extents.iter().map(|it| it.1);
+            let to = extents.iter().map(|extent| extent.1);
             let newest = *newest.get_or_insert(to.clone().max().unwrap_or(0));
-            if to.clone().any(|it| it < newest) && Instant::now() + COMPARE_AGAIN < arrived {
+            if to.clone().any(|end| end < newest) && Instant::now() + COMPARE_AGAIN < arrived {
                 sleep(COMPARE_AGAIN).await;
                 continue;
             }
-            let from = extents.iter().map(|it| it.0).max().unwrap_or(0);
+            let from = extents.iter().map(|extent| extent.0).max().unwrap_or(0);
             let to = to.min().unwrap_or(0).max(from);
             let look = ReplicaStatusRequest { shard, at, digest_of: Some((from, to)) };
             let digests = self.ask_all(voters, look, deadline).await;
-            let replicas = digests.into_iter().map(|(node, it)| (node, digest(it))).collect();
+            let replicas = digests.into_iter().map(|(node, reply)| (node, digest(reply))).collect();
             return Ok(ReplicaComparison { at, range: (from, to), replicas });
         }
     }

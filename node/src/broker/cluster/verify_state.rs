@@ -1,5 +1,5 @@
-//! Comparing what replicas know beside records: topics, groups and committed offsets, as of one
-//! entry. Writes nothing: it waits for entries that come anyway.
+//! Compares the replicas' state (topics, groups and committed offsets, but not records) at one log
+//! index. Writes nothing: it relies on entries that are proposed anyway.
 
 use std::time::Duration;
 
@@ -14,13 +14,13 @@ use crate::broker::admin::StateComparison;
 use crate::broker::refusal::{failure, unproposed};
 use crate::consensus::PeerError;
 
-/// Shards compared at a time: each holds a copy of its state on every replica.
+/// The number of shards compared concurrently. Each comparison copies the state on every replica.
 const AT_ONCE: usize = 4;
-/// How far ahead of the newest entry all replicas are asked to stop and look. Where nothing is
-/// written they all come to the newest one itself; where much is, the first of them must not be
-/// past the entry before the last is asked.
+/// How far beyond the newest entry the replicas take their digest, per attempt. On an idle shard,
+/// all replicas stop at the newest entry. On a busy shard, no replica may pass the chosen index
+/// before it receives the request.
 const AHEAD: [u64; 4] = [0, 8, 64, 512];
-/// Replicas that have not come to an entry by then wait for one that nobody writes.
+/// The timeout of one attempt. An index that is not reached by then may never be written.
 const ROUND: Duration = Duration::from_millis(500);
 
 impl BrokerCore {

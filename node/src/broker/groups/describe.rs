@@ -46,7 +46,7 @@ impl GroupCoordinator for Broker {
         let mut present = self.core.coordination.present.lock();
         let now = Instant::now();
         let groups = present.entry(shard).or_default();
-        // Its end is told to whom knew of its beginning.
+        // Only the opening of a session creates liveness state for the group.
         if begins && !groups.contains_key(group) {
             groups.insert(group.to_owned(), GroupLiveness::new(now));
         }
@@ -101,18 +101,18 @@ impl GroupCoordinator for Broker {
         deadline: Instant,
     ) -> Result<ResetOutcome, Failure> {
         let shard = self.core.coordinating(group)?;
-        // Asked again by the entry itself; a late copy that is known here should not hold retention
-        // first.
-        let unmoved = shard.read(|state| state.group(group).map(|it| it.check_unmoved(seen)));
+        // The entry repeats this check when it is applied. Checking here keeps a known late
+        // duplicate from lowering the retention holds first.
+        let unmoved = shard.read(|state| state.group(group).map(|group| group.check_unmoved(seen)));
         unmoved.unwrap_or(Ok(())).map_err(|refusal| refused(&refusal))?;
         let back: Vec<(TopicPartition, i64)> =
-            moves.iter().filter_map(|it| Some((it.at, it.to?))).collect();
-        // Retention may be at what the reset goes back to: it is held first, then said what is left
-        // (S20).
+            moves.iter().filter_map(|reset| Some((reset.at, reset.to?))).collect();
+        // Retention may be about to remove the target offsets, so hold them first and then read the
+        // log starts (S20).
         let starts = self.core.lower_holds(group, &back, deadline).await;
-        let items = moves.into_iter().map(|it| {
-            let start = starts.get(&it.at).filter(|_| kind == ChangeKind::Reset);
-            (it.at, it.to.map(|to| start.map_or(to, |start| to.max(*start))))
+        let items = moves.into_iter().map(|reset| {
+            let start = starts.get(&reset.at).filter(|_| kind == ChangeKind::Reset);
+            (reset.at, reset.to.map(|to| start.map_or(to, |start| to.max(*start))))
         });
         let items: Vec<(TopicPartition, Option<i64>)> = items.collect();
         let after = items.iter().map(|(_, to)| *to).collect();
@@ -121,7 +121,7 @@ impl GroupCoordinator for Broker {
         let reset =
             if in_place { GroupChange::ResetInPlace(reset) } else { GroupChange::Reset(reset) };
         let changed = self.core.change_group(&shard, group, actor, reset, deadline).await?;
-        let members = shard.read(|state| state.group(group).map_or(0, |it| it.members.len()));
+        let members = shard.read(|state| state.group(group).map_or(0, |group| group.members.len()));
         Ok(ResetOutcome { generation: changed.generation, before: changed.before, after, members })
     }
 
@@ -178,7 +178,7 @@ impl GroupCoordinator for Broker {
 }
 
 impl BrokerCore {
-    /// The group's replica here, with all that was committed before the call.
+    /// Returns the group's local replica once it has applied everything committed before the call.
     async fn fresh(&self, group: &str, deadline: Instant) -> Result<Shard, Failure> {
         let shard = self.coordinating(group)?;
         self.confirm_coordinator(&shard, deadline).await?;
@@ -200,18 +200,18 @@ impl BrokerCore {
     fn described(&self, shard: &Shard, name: &str) -> Result<GroupDescription, Failure> {
         let mut described = shard.read(|state| {
             let group = state.group(name).ok_or_else(no_group)?;
-            let member = |(id, it): (&MemberId, &Member)| MemberState {
+            let member = |(id, member): (&MemberId, &Member)| MemberState {
                 member: id.to_string(),
-                instance: it.instance.clone().unwrap_or_default(),
-                actor: Actor::clone(&it.actor),
-                rack: it.rack.clone(),
-                subscription: it.subscription.clone(),
-                joined_ms: it.joined_ms,
+                instance: member.instance.clone().unwrap_or_default(),
+                actor: Actor::clone(&member.actor),
+                rack: member.rack.clone(),
+                subscription: member.subscription.clone(),
+                joined_ms: member.joined_ms,
                 silent_ms: None,
                 working_ms: None,
-                limits: it.limits,
+                limits: member.limits,
                 assigned: assigned(state, name, group, id),
-                away: it.away_since_ms.is_some(),
+                away: member.away_since_ms.is_some(),
                 connected: false,
             };
             let unowned =
@@ -226,9 +226,9 @@ impl BrokerCore {
             })
         })?;
         let present = self.coordination.present.lock();
-        if let Some(group) = present.get(&shard.id()).and_then(|it| it.get(name)) {
+        if let Some(group) = present.get(&shard.id()).and_then(|groups| groups.get(name)) {
             let now = Instant::now();
-            described.members.iter_mut().for_each(|it| add_presence(it, group, now));
+            described.members.iter_mut().for_each(|member| add_presence(member, group, now));
         }
         Ok(described)
     }
@@ -247,7 +247,7 @@ pub(super) fn phase(group: &Group) -> GroupPhase {
     }
 }
 
-/// What only its coordinator knows of a member.
+/// Adds the liveness details that only the member's coordinator knows.
 fn add_presence(member: &mut MemberState, presences: &GroupLiveness, now: Instant) {
     count_down(&mut member.assigned, presences, now);
     let Some(presence) = presences.get(&member.member) else { return };

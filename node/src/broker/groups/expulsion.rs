@@ -1,7 +1,7 @@
-//! Expels silent members and fences late hand-offs, in the groups that this node coordinates; with
-//! the same timer it looks after their topics and their expiry. It proposes verdicts; the state
-//! applies them, wherever it is led by then. Never expels anybody for the time that this process
-//! itself slept.
+//! Expels silent members and fences overdue hand-offs in the groups that this node coordinates. The
+//! same timer drives topic updates and offset expiry. Decisions are proposed as entries, and the
+//! state machine applies them under whichever leader is current. Time during which this process was
+//! paused never counts against a member.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,22 +17,22 @@ use crate::broker::BrokerCore;
 use crate::consensus::Shard;
 use crate::state::groups::GroupChange;
 
-/// Between two looks.
+/// The interval between checks.
 const INTERVAL: Duration = Duration::from_millis(200);
-/// A look that comes this late: the process slept, or was starved.
+/// A tick that is this late means that the process was paused or starved.
 const SLEPT: Duration = Duration::from_millis(1_500);
-/// Topics are looked at when the catalog changed, and in any case so often.
+/// Topics are checked after each catalog change, and at least this often.
 const TOPICS_INTERVAL: Duration = Duration::from_secs(5);
-/// Offsets that may expire are looked at so often.
+/// The interval between checks for expiring offsets.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Looks after the groups that this node coordinates, for ever.
+/// Runs the periodic checks of the groups that this node coordinates, forever.
 pub(in crate::broker) async fn run(core: &Arc<BrokerCore>) {
     futures::join!(detect_pauses(core), check_shards(core));
 }
 
-/// A process that slept has heard nothing meanwhile, which says nothing about anybody. Nothing else
-/// is waited for here, so that whatever is late is a pause.
+/// Restarts all liveness timers after a process pause, during which no heartbeat could be received.
+/// This loop awaits only its timer, so any delay is a pause.
 async fn detect_pauses(core: &BrokerCore) {
     loop {
         sleep(INTERVAL).await;
@@ -41,7 +41,7 @@ async fn detect_pauses(core: &BrokerCore) {
             let mut present = core.coordination.present.lock();
             let now = Instant::now();
             let groups = present.values_mut().flat_map(BTreeMap::values_mut);
-            groups.for_each(|it| it.begin_again(now));
+            groups.for_each(|group| group.begin_again(now));
         }
     }
 }
@@ -49,7 +49,7 @@ async fn detect_pauses(core: &BrokerCore) {
 async fn check_shards(core: &BrokerCore) {
     let mut catalog = core.notifier.catalog();
     let (mut topics_seen, mut expiry_seen) = (Instant::now(), Instant::now());
-    // A shard that does not answer keeps no other waiting: it is left alone until it does.
+    // A stalled shard must not block the others. It is skipped until its check completes.
     let mut running = FuturesUnordered::new();
     let mut busy: BTreeSet<ShardId> = BTreeSet::new();
     loop {
@@ -82,7 +82,7 @@ async fn check_shards(core: &BrokerCore) {
     }
 }
 
-/// What is looked at beside members.
+/// The checks that are due in addition to member liveness.
 #[derive(Debug, Clone, Copy)]
 struct DueChecks {
     topics: bool,
@@ -101,19 +101,20 @@ async fn check_shard(core: &BrokerCore, shard: Shard, due: DueChecks) -> ShardId
 }
 
 impl BrokerCore {
-    /// Who coordinates a group anew begins with everybody heard of just now.
+    /// Drops the liveness state of groups led elsewhere, so that their timers restart if this node
+    /// coordinates them again.
     fn forget_groups_led_elsewhere(&self, led: &[Shard]) {
         let now = Instant::now();
         let led: BTreeSet<ShardId> = led.iter().map(Shard::id).collect();
         let mut present = self.coordination.present.lock();
         present.retain(|shard, _| led.contains(shard));
-        present.values_mut().for_each(|groups| groups.retain(|_, it| !it.is_stale(now)));
+        present.values_mut().for_each(|groups| groups.retain(|_, group| !group.is_stale(now)));
     }
 
-    /// `false`: the shard takes no verdicts just now.
+    /// Proposes the due expulsions and fences. Returns `false` if they cannot be written right now.
     async fn expel_silent_members(&self, shard: &Shard) -> bool {
         let now = Instant::now();
-        // The process has just woken: whoever is late may have spoken, and was not heard yet.
+        // The process has just resumed, so heartbeats may still be waiting to be read.
         if self.coordination.since_beat(now) > INTERVAL + SLEPT {
             return false;
         }

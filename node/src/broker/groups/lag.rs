@@ -1,7 +1,7 @@
-//! Measures how far groups are behind, in records and in time, how fast they catch up, and how long
-//! retention leaves them. The leaders of the partitions are asked; what is behind in time is the
-//! age of the oldest record that is not committed as read, so an idle producer makes nobody late.
-//! Never guesses: what a leader does not tell is not known.
+//! Measures the lag of groups in records and in time, their catch-up rate, and the time until
+//! retention removes unread records. Queries the partition leaders. Time lag is the age of the
+//! oldest unread record, so an idle producer causes no lag. Never guesses: a value that no leader
+//! reports stays unknown.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,18 +19,18 @@ use crate::state::groups::Group;
 
 /// A rate is measured over at least this long.
 const RATE_OVER: Duration = Duration::from_secs(5);
-/// Between two looks at all groups for the metrics …
+/// The base interval between measurements of all groups for the metrics.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// … and so much longer for each group, so that very many cost no more than few.
+/// Added to the interval for each group, so that the load stays bounded with very many groups.
 const INTERVAL_PER_GROUP: Duration = Duration::from_millis(5);
 const ANSWER_TIME: Duration = Duration::from_secs(2);
-/// A group is warned of when retention removes what it has not read within this time, ms, and again
-/// after it was safe for twice as long. Long enough to act, short against most retentions. Where a
-/// topic keeps records for less than that, a group that keeps up is safe all the same: it is warned
-/// of only once it is further behind than the time that is left.
+/// A warning is logged when retention will remove a group's unread records within this time, ms. It
+/// is rearmed once the time left has doubled. The value is long enough to act on, and short
+/// compared with most retentions. A group that keeps up with a topic of shorter retention is still
+/// safe, so the warning also requires the time lag to have reached the time left.
 const WARN_WITHIN_MS: i64 = 3_600_000;
 
-/// Two measures of one partition's lag: the rate is what lies between.
+/// Two samples of a partition's lag, from which the catch-up rate is computed.
 #[derive(Debug, Clone, Copy)]
 struct Samples {
     older: (Instant, i64),
@@ -42,7 +42,8 @@ impl Samples {
         Self { older: (now, records), newer: (now, records) }
     }
 
-    /// Records a second by which the lag shrank; `None`: not measured for long enough.
+    /// Records a sample and returns the rate at which the lag shrank, in records per second.
+    /// Returns `None` until the samples span enough time.
     fn note(&mut self, now: Instant, records: i64) -> Option<f64> {
         if now.saturating_duration_since(self.newer.0) >= RATE_OVER {
             self.older = std::mem::replace(&mut self.newer, (now, records));
@@ -56,26 +57,29 @@ impl Samples {
     }
 }
 
-/// What was measured before, of groups that this node coordinates.
+/// Earlier measurements of the groups that this node coordinates.
 #[derive(Debug, Default)]
 pub(super) struct Measured {
     samples: BTreeMap<String, BTreeMap<TopicPartition, Samples>>,
-    /// The last look at each group, for the metrics.
+    /// The latest measurement of each group, for the metrics.
     pub(super) last: BTreeMap<String, GroupLag>,
-    /// Partitions of groups whose records go soon: each was warned of once.
+    /// The group partitions whose imminent record loss has already been logged.
     warned: BTreeSet<(String, TopicPartition)>,
 }
 
 impl Measured {
-    /// Partitions that have to be warned of now: their unread records go soon, and that is news.
+    /// Returns the partitions that will soon lose unread records and have had no warning yet.
     fn warn_of_news_in(&mut self, lag: &GroupLag) -> Vec<(TopicPartition, i64)> {
         let mut news = Vec::new();
-        for it in &lag.partitions {
-            let key = (lag.group.clone(), it.at);
-            match it.loss_in_ms {
-                Some(left) if left < WARN_WITHIN_MS && it.behind_ms.is_none_or(|it| it >= left) => {
+        for partition in &lag.partitions {
+            let key = (lag.group.clone(), partition.at);
+            match partition.loss_in_ms {
+                Some(left)
+                    if left < WARN_WITHIN_MS
+                        && partition.behind_ms.is_none_or(|behind| behind >= left) =>
+                {
                     if self.warned.insert(key) {
-                        news.push((it.at, left));
+                        news.push((partition.at, left));
                     }
                 }
                 Some(left) if left < 2 * WARN_WITHIN_MS => {}
@@ -86,7 +90,7 @@ impl Measured {
     }
 }
 
-/// Measures all groups again and again, for the metrics and for rates.
+/// Periodically measures all groups, for the metrics and the catch-up rates.
 pub(in crate::broker) async fn measure(core: &BrokerCore) {
     loop {
         let names = |shard: Shard| {
@@ -122,8 +126,8 @@ pub(in crate::broker) async fn measure(core: &BrokerCore) {
 }
 
 impl BrokerCore {
-    /// As [`BrokerCore::lags`], with all that was committed before the call: one round for each
-    /// shard.
+    /// Like [`BrokerCore::lags`], but includes everything committed before the call. Costs one
+    /// quorum round per shard.
     pub(super) async fn confirmed_lags(
         &self,
         names: &[String],
@@ -139,7 +143,7 @@ impl BrokerCore {
         }
     }
 
-    /// How far groups are behind, in the order asked.
+    /// Measures the lag of groups, in request order.
     pub(super) async fn lags(
         &self,
         names: &[String],
@@ -151,7 +155,7 @@ impl BrokerCore {
             .iter()
             .flatten()
             .flat_map(|lag| &lag.partitions)
-            .map(|it| (it.at, it.committed.unwrap_or(0)))
+            .map(|partition| (partition.at, partition.committed.unwrap_or(0)))
             .collect();
         let positions = self.positions(&asked, deadline).await;
         let (now, now_ms) = (Instant::now(), self.env.clock.now_ms());
@@ -174,13 +178,14 @@ impl BrokerCore {
         known.into_iter().map(fill).collect()
     }
 
-    /// What the group's own state says: where it stands, and who owns what.
+    /// Returns the part of the lag that the group's own state provides: committed offsets and
+    /// owners.
     fn unmeasured(&self, name: &str) -> Result<GroupLag, Failure> {
         let shard = self.coordinating(name)?;
         shard.read(|state| {
             let group = state.group(name).ok_or_else(super::describe::no_group)?;
             let mut locations: BTreeMap<TopicPartition, Option<i64>> =
-                state.group_offsets(name).map(|(at, it)| (at, Some(it.offset))).collect();
+                state.group_offsets(name).map(|(at, commit)| (at, Some(commit.offset))).collect();
             for at in group.holdings.keys() {
                 locations.entry(*at).or_insert(None);
             }
@@ -198,8 +203,9 @@ impl BrokerCore {
 }
 
 fn lag_of(group: &Group, at: TopicPartition, committed: Option<i64>) -> PartitionLag {
-    let owner = group.holdings.get(&at).map(|it| &it.owner);
-    let client = owner.and_then(|id| group.members.get(id)).map(|it| it.actor.client_id.clone());
+    let owner = group.holdings.get(&at).map(|holding| &holding.owner);
+    let client =
+        owner.and_then(|id| group.members.get(id)).map(|member| member.actor.client_id.clone());
     let owner = owner.map(|id| id.to_string()).unwrap_or_default();
     let client_id = client.unwrap_or_default();
     PartitionLag { at, committed, owner, client_id, ..PartitionLag::default() }
@@ -209,7 +215,8 @@ fn fill(lag: &mut PartitionLag, position: &Position, now_ms: i64) {
     lag.log_start = position.log_start;
     lag.high_watermark = position.high_watermark;
     lag.held = position.held;
-    // Where nothing is committed nothing was missed: reading would begin in the log.
+    // Without a committed offset no record counts as lost, because reading would start within the
+    // log.
     let from = lag.committed.unwrap_or(position.log_start);
     let records = (position.high_watermark - from.max(position.log_start)).max(0);
     lag.records = Some(records);

@@ -1,15 +1,15 @@
-//! Keeps when members were last heard of, and finds those that are silent, at work or away for too
-//! long, or late with a revoke. All of it on this node's own timer, begun anew in full by a new
-//! coordinator (S18): a member that should stay is never thrown out for what nobody saw. Never
-//! proposes a verdict: `expulsion` does.
+//! Tracks member heartbeats, and finds members that are silent, processing or away for too long, or
+//! late with a revocation. All timeouts run on this node's own timer and restart in full under a
+//! new coordinator (S18), so a member is never expelled for a period that no coordinator observed.
+//! Never proposes an entry: `expulsion` does.
 //!
-//! A look at a group says until when nothing can be due in it, and until then it is not looked at
-//! again. That is right because nothing brings a deadline nearer without one of these:
-//! - an entry of the group's log. Whatever it changes of members, their limits and who is asked for
-//!   what begins a generation;
-//! - a member beginning to work, which each look takes to happen at once;
-//! - a sign of life of a member that is away, or of nobody who is known, and the end of a session:
-//!   the next look is taken.
+//! Each check of a group computes its earliest possible deadline, and further checks are skipped
+//! until then. This is safe because only these events can bring a deadline forward:
+//! - an entry in the group's log: every change of members, limits or revocations starts a new
+//!   generation;
+//! - a member starting to process records, which each check assumes to happen immediately;
+//! - a heartbeat from an away or untracked member, or the end of a session: these force the next
+//!   check.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,28 +20,28 @@ use waymark_proto::ids::TopicPartition;
 
 use crate::state::groups::{Assignor, ExpelCause, Group, Limits, MemberId};
 
-/// For so long what is known of a group without members is kept: it may be about to get one.
+/// How long the liveness state of an empty group is kept, since a member may be about to join.
 const STALE: Duration = Duration::from_secs(10);
 
-/// What is known of the members of a shard's groups, by group.
+/// The liveness state of a shard's groups, by group name.
 pub(super) type Present = BTreeMap<String, GroupLiveness>;
 
-/// What is known of a group's members.
+/// The liveness state of a group's members.
 #[derive(Debug)]
 pub(super) struct GroupLiveness {
-    /// Since when this node coordinates the group.
+    /// When this node began to coordinate the group.
     pub(super) since: Instant,
     /// When the group was last seen to have members.
     looked: Instant,
     members: BTreeMap<MemberId, MemberLiveness>,
-    /// When a revoke was first seen, by partition and when it was asked for: a reset begins another
-    /// ownership, and gives no more time for what was asked back before it.
+    /// When each revocation was first seen, keyed by partition and request time. A reset starts a
+    /// new ownership but does not extend an earlier revocation.
     revoked: BTreeMap<(TopicPartition, i64), Instant>,
-    /// What the last look found; `None`: the next one is needed whatever the time.
+    /// The deadline computed by the last check; `None` forces the next check.
     calm: Option<NextDeadline>,
 }
 
-/// As long as a group stays in this generation, nothing is due in it before that time has passed.
+/// The time before which nothing is due in a group, provided that its generation is unchanged.
 #[derive(Debug, Clone, Copy)]
 struct NextDeadline {
     incarnation: i64,
@@ -56,26 +56,27 @@ impl NextDeadline {
     }
 }
 
-/// One member.
+/// The liveness state of one member.
 #[derive(Debug, Clone)]
 pub(super) struct MemberLiveness {
-    /// Its last sign of life; the beginning of this coordinator's time, if none came yet.
+    /// The time of the last heartbeat or, before the first, when this coordinator began to track
+    /// the member.
     last_heartbeat: Instant,
-    /// A sign of life came since this coordinator began.
+    /// Whether this coordinator has received a heartbeat from the member.
     pub(super) spoke: bool,
-    /// What it works on, and since when.
+    /// The member's current `working_on` value, and when it was first reported.
     working: Option<(i64, Instant)>,
-    /// Sessions that it has open.
+    /// The number of open sessions.
     sessions: usize,
-    /// It had a session, and lost it.
+    /// Whether the member has lost its last session.
     broke: bool,
-    /// Since when it is away.
+    /// When the member was first seen to be away.
     away: Option<Instant>,
-    /// How it wants partitions shared out, as it said last to this coordinator.
+    /// The assignor that the member last requested from this coordinator.
     assignor: Option<Assignor>,
 }
 
-/// What must be put into the log, because time has passed.
+/// Timeouts that have expired and must be written to the log.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Due {
     pub(super) expelled: Vec<(MemberId, ExpelCause, i64)>,
@@ -95,7 +96,7 @@ impl MemberLiveness {
         }
     }
 
-    /// A sign of life. Whether it was away until then.
+    /// Records a heartbeat. Returns whether the member was away until now.
     fn heartbeat(&mut self, working_on: Option<i64>, now: Instant) -> bool {
         self.last_heartbeat = now;
         self.spoke = true;
@@ -107,14 +108,14 @@ impl MemberLiveness {
         self.away.take().is_some()
     }
 
-    /// Whether its last session ended.
+    /// Records an opened or closed session. Returns whether the member's last session closed.
     fn connected(&mut self, begins: bool) -> bool {
         if begins {
             self.sessions += 1;
             self.broke = false;
             return false;
         }
-        // One that began under an earlier coordination here was forgotten with it.
+        // A session opened during this node's earlier time as coordinator is no longer counted.
         let had_one = self.sessions > 0;
         if had_one {
             self.sessions -= 1;
@@ -135,50 +136,50 @@ impl MemberLiveness {
         self.sessions > 0
     }
 
-    /// Nobody is there: its connection broke, or it has been silent for longer than a living member
-    /// is.
+    /// Returns whether the member is gone: it has no session, and either its connection broke or it
+    /// has been silent for longer than `longest_silence`.
     pub(super) fn is_gone(&self, longest_silence: Duration, now: Instant) -> bool {
         !self.is_connected() && (self.broke || self.silent(now) > longest_silence)
     }
 }
 
 impl GroupLiveness {
-    /// A coordinator's knowledge at its beginning: everybody was heard of just now.
+    /// Creates the state of a new coordinator, in which all timers start afresh.
     pub(super) fn new(now: Instant) -> Self {
         let (members, revoked) = (BTreeMap::new(), BTreeMap::new());
         Self { since: now, looked: now, members, revoked, calm: None }
     }
 
-    /// Of a group that is gone, or whose members are, and nobody speaks for it.
+    /// Returns whether the group has been deleted or empty for a while, and has no open session.
     pub(super) fn is_stale(&self, now: Instant) -> bool {
         let silent = now.saturating_duration_since(self.looked) > STALE;
-        silent && self.members.values().all(|it| it.sessions == 0)
+        silent && self.members.values().all(|member| member.sessions == 0)
     }
 
-    /// A sign of life.
+    /// Records a heartbeat.
     pub(super) fn heartbeat(&mut self, member: &str, working_on: Option<i64>, now: Instant) {
-        if self.note(member, now, |it| it.heartbeat(working_on, now)) {
+        if self.note(member, now, |presence| presence.heartbeat(working_on, now)) {
             self.calm = None;
         }
     }
 
-    /// Whether a member names another assignor than it did. It may name one in each message, and of
-    /// members that differ the newest decides: were a repetition taken for a wish, two of them
-    /// would share out anew at every heartbeat.
+    /// Returns whether a member requests a different assignor than before. Members may name an
+    /// assignor in every request, and the newest choice wins. If repetitions counted as changes,
+    /// two members that disagree would trigger a rebalance at every heartbeat.
     pub(super) fn has_other_assignor(&self, member: &str, assignor: Assignor) -> bool {
-        self.get(member).is_some_and(|it| it.spoke && it.assignor != Some(assignor))
+        self.get(member).is_some_and(|known| known.spoke && known.assignor != Some(assignor))
     }
 
-    /// What a member named was taken in.
+    /// Records the assignor that a member requested, once the request is accepted.
     pub(super) fn note_assignor(&mut self, member: &str, assignor: Assignor) {
         if let Some(presence) = self.members.get_mut(member) {
             presence.assignor = Some(assignor);
         }
     }
 
-    /// A session began or ended. Its end is no leave.
+    /// Records an opened or closed session. Closing a session does not leave the group.
     pub(super) fn connected(&mut self, member: &str, begins: bool, now: Instant) {
-        if self.note(member, now, |it| it.connected(begins)) {
+        if self.note(member, now, |presence| presence.connected(begins)) {
             self.calm = None;
         }
     }
@@ -203,7 +204,7 @@ impl GroupLiveness {
         self.members.get(member)
     }
 
-    /// This process slept: what it did not hear meanwhile says nothing about anybody.
+    /// Restarts all timers after a process pause, during which no heartbeat could be received.
     pub(super) fn begin_again(&mut self, now: Instant) {
         for presence in self.members.values_mut() {
             presence.last_heartbeat = now;
@@ -213,10 +214,10 @@ impl GroupLiveness {
         self.revoked.values_mut().for_each(|seen| *seen = now);
     }
 
-    /// What is due by now. Nothing is done while nothing can be.
+    /// Returns the expired timeouts. Skips the check before the earliest possible deadline.
     pub(super) fn due(&mut self, group: &Group, now: Instant) -> Due {
         self.looked = now;
-        if self.calm.is_some_and(|it| it.lasts(group, now)) {
+        if self.calm.is_some_and(|calm| calm.lasts(group, now)) {
             return Due::default();
         }
         let (expelled, of_members) = self.due_members(group, now);
@@ -227,14 +228,14 @@ impl GroupLiveness {
         Due { expelled, overdue }
     }
 
-    /// Who is to be expelled by now, and until when nobody else is. Learns on the way who the group
-    /// has.
+    /// Returns the members to expel and the earliest member deadline. Also syncs the tracked
+    /// members with the group.
     fn due_members(
         &mut self,
         group: &Group,
         now: Instant,
     ) -> (Vec<(MemberId, ExpelCause, i64)>, Option<Instant>) {
-        self.members.retain(|id, it| group.members.contains_key(id) || it.sessions > 0);
+        self.members.retain(|id, member| group.members.contains_key(id) || member.sessions > 0);
         let (mut expelled, mut until) = (Vec::new(), None);
         for (id, member) in &group.members {
             let is_away = member.away_since_ms.is_some();
@@ -250,8 +251,8 @@ impl GroupLiveness {
         (expelled, until)
     }
 
-    /// Which revokes are overdue by now, and until when no other is. Learns on the way which there
-    /// are.
+    /// Returns the overdue revocations and the earliest revocation deadline. Also syncs the tracked
+    /// revocations with the group.
     fn due_revokes(
         &mut self,
         group: &Group,
@@ -259,10 +260,10 @@ impl GroupLiveness {
     ) -> (Vec<(TopicPartition, i64)>, Option<Instant>) {
         let mut seen = std::mem::take(&mut self.revoked);
         let (mut overdue, mut until) = (Vec::new(), None);
-        for (at, holding) in group.holdings.iter().filter(|(_, it)| it.revoke.is_some()) {
-            let key = (*at, holding.revoke.as_ref().map_or(0, |it| it.asked_ms));
+        for (at, holding) in group.holdings.iter().filter(|(_, held)| held.revoke.is_some()) {
+            let key = (*at, holding.revoke.as_ref().map_or(0, |revoke| revoke.asked_ms));
             let since = *self.revoked.entry(key).or_insert(seen.remove(&key).unwrap_or(now));
-            let limit = group.members.get(&holding.owner).map_or(0, |it| it.limits.drain_ms);
+            let limit = group.members.get(&holding.owner).map_or(0, |owner| owner.limits.drain_ms);
             let end = since + limit_of(limit);
             if now > end {
                 overdue.push((*at, group.fencing_epoch(holding)));
@@ -272,15 +273,15 @@ impl GroupLiveness {
         (overdue, until)
     }
 
-    /// How long a partition's owner has had to give it up.
+    /// Returns how long a partition's revocation has been pending.
     pub(super) fn revoked_for(&self, at: TopicPartition, asked_ms: i64, now: Instant) -> Duration {
         let since = self.revoked.get(&(at, asked_ms));
         since.map_or(Duration::ZERO, |since| now.saturating_duration_since(*since))
     }
 }
 
-/// What is due by now in the groups of a shard that have members: one walk along both, in the order
-/// of names.
+/// Returns the expired timeouts in a shard's non-empty groups. Merges `present` and `groups` in one
+/// pass, in name order.
 pub(super) fn due_in<'a>(
     present: &mut Present,
     groups: impl Iterator<Item = (&'a str, &'a Group)>,
@@ -289,8 +290,8 @@ pub(super) fn due_in<'a>(
     let (mut all_due, mut new) = (Vec::new(), Vec::new());
     let mut known = present.iter_mut().peekable();
     for (name, group) in groups.filter(|(_, group)| !group.members.is_empty()) {
-        while known.next_if(|(it, _)| it.as_str() < name).is_some() {}
-        let due = match known.next_if(|(it, _)| it.as_str() == name) {
+        while known.next_if(|(key, _)| key.as_str() < name).is_some() {}
+        let due = match known.next_if(|(key, _)| key.as_str() == name) {
             Some((_, presences)) => presences.due(group, now),
             None => {
                 let mut presences = GroupLiveness::new(now);
@@ -308,8 +309,8 @@ pub(super) fn due_in<'a>(
 }
 
 impl MemberLiveness {
-    /// As far as it can be said at this look, it is not due before this time has passed, though it
-    /// begin to work just now and be heard of no more.
+    /// Returns the earliest time at which the member can time out, assuming that it starts
+    /// processing no later than now and sends no more heartbeats.
     fn safe_until(&self, limits: Limits, now: Instant) -> Instant {
         let session = limit_of(limits.session_ms);
         if let Some(away) = self.away {

@@ -1,19 +1,18 @@
-//! Coordinating consumer groups: what members send is turned into entries of the group's shard, and
-//! what its state says into what they are told. Owns all that is known of members and is no state:
-//! who is connected, when each was heard of, how long it has been at work. Never decides who gets
-//! what: the state does.
+//! Coordinates consumer groups: turns member requests into entries of the group's shard, and builds
+//! responses from the shard's state. Owns the member state that is not replicated: connections,
+//! heartbeat times and processing times. Never assigns partitions: the state machine does.
 //!
 //! | file | owns |
 //! |---|---|
-//! | `coordinator` | what the group service asks for |
-//! | `session` | one message of a member, and its answer |
-//! | `repeated_calls` | the answer to a message that comes again |
-//! | `liveness` | signs of life and of progress, and what is due by them |
+//! | `coordinator` | the interface for the group service |
+//! | `session` | a member request and its response |
+//! | `repeated_calls` | responses to retried requests |
+//! | `liveness` | heartbeats, progress and their timeouts |
 //! | `expulsion` | silent members and late hand-offs |
-//! | `topic_changes` | topics that come and go |
+//! | `topic_changes` | created, deleted and grown topics |
 //! | `offset_expiration` | offsets of groups without members |
 //! | `lag` | how far groups are behind |
-//! | `topics` | what names and patterns mean |
+//! | `topics` | resolving names and patterns |
 //! | `describe` | groups, their history and their members, as operators see them |
 
 pub mod coordinator;
@@ -45,20 +44,21 @@ pub(super) use expulsion::run;
 pub(super) use lag::measure;
 use liveness::Present;
 
-/// For one proposal that nobody waits for.
+/// The timeout of a background proposal.
 const PROPOSAL_TIME: Duration = Duration::from_secs(5);
 
-/// What this node knows of the members of groups that it coordinates.
+/// The unreplicated state of the groups that this node coordinates.
 #[derive(Debug)]
 pub(super) struct Coordination {
-    /// By shard. Emptied of shards that are led elsewhere. Whoever has it looks at no shard, which
-    /// may be long at applying an entry: all heartbeats of all groups pass here.
+    /// Liveness state by shard; shards led elsewhere are evicted. Never read a shard while holding
+    /// this lock: the shard may be busy applying an entry, and every heartbeat of every group needs
+    /// the lock.
     present: Mutex<BTreeMap<ShardId, Present>>,
     /// When a quorum last confirmed the leadership, by shard.
     confirmed: Mutex<BTreeMap<ShardId, Instant>>,
-    /// When this process last felt that it runs: a longer time since is a pause.
+    /// The last tick of the pause detector. A long gap means that the process was paused.
     beat: Mutex<Instant>,
-    /// How far groups were behind when that was last looked at.
+    /// The latest lag measurements.
     measured: Mutex<lag::Measured>,
 }
 
@@ -74,7 +74,7 @@ impl Default for Coordination {
 }
 
 impl Coordination {
-    /// The process runs. How long ago it did before.
+    /// Records a tick and returns the time since the previous tick.
     fn beat(&self, now: Instant) -> Duration {
         let before = std::mem::replace(&mut *self.beat.lock(), now);
         now.saturating_duration_since(before)
@@ -86,7 +86,7 @@ impl Coordination {
 }
 
 impl BrokerCore {
-    /// Puts a change of a group into its shard's log.
+    /// Proposes a group change to the group's shard.
     async fn change_group(
         &self,
         shard: &Shard,
@@ -106,7 +106,8 @@ impl BrokerCore {
         }
     }
 
-    /// Whether it was put into the log, or refused by the state: the next one may be.
+    /// Proposes a change in the background. Returns `true` if it was applied or the state machine
+    /// rejected it, so that the next change can be proposed.
     async fn change_group_now(&self, shard: &Shard, group: &str, change: GroupChange) -> bool {
         let deadline = Instant::now() + PROPOSAL_TIME;
         match self.change_group(shard, group, Actor::default(), change, deadline).await {

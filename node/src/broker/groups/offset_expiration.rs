@@ -1,5 +1,5 @@
-//! Expires the offsets of groups without members, where a retention is set: announced first, then
-//! removed, then the group too.
+//! Expires the offsets of empty groups, if a retention is set. The expiry is announced first, then
+//! the offsets are removed, and finally the group.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use crate::state::groups::{Group, GroupChange};
 const LONGEST_NOTICE: Duration = Duration::from_secs(24 * 3600);
 
 impl BrokerCore {
-    /// Offsets of groups without members, where a retention is set: announced first, then removed;
-    /// then the group too. What is late because clocks disagree is kept longer (S18).
+    /// Announces and expires the offsets of empty groups, and later deletes the groups. Expiry is
+    /// postponed while clocks disagree (S18).
     pub(super) async fn expire_offsets(&self, shard: &Shard) {
         let Some(now_ms) = self.agreed_clock() else { return };
         let retention = self.options.offset_retention;
@@ -24,7 +24,7 @@ impl BrokerCore {
         let due: Vec<(String, GroupChange)> = shard.read(|state| {
             let empty = state.groups().filter(|(_, group)| group.members.is_empty());
             let due = empty.filter_map(|(name, group)| {
-                let last = state.group_offsets(name).map(|(_, it)| it.commit_time_ms).max();
+                let last = state.group_offsets(name).map(|(_, commit)| commit.commit_time_ms).max();
                 Some((name.to_owned(), due_expiry(group, last, retention, now_ms)?))
             });
             due.collect()
@@ -38,16 +38,15 @@ impl BrokerCore {
     }
 }
 
-/// How long offsets of a group without members are kept, and how long before their end that is
-/// announced.
+/// The retention of an empty group's offsets, and the notice period before they expire.
 #[derive(Debug, Clone, Copy)]
 struct Retention {
     keep_ms: i64,
     notice_ms: i64,
 }
 
-/// What is due for a group without members. A retention that was raised or switched off since an
-/// announcement counts.
+/// Returns the expiry step that is due for an empty group. Honours a retention that was raised or
+/// disabled after the announcement.
 fn due_expiry(
     group: &Group,
     last_commit_ms: Option<i64>,
@@ -59,15 +58,15 @@ fn due_expiry(
         return group.expires_ms.map(|_| withdrawn);
     };
     let Some(last_commit_ms) = last_commit_ms else {
-        // What happened to it, its expiry among that, can be read for as long again.
-        let last_event_ms = group.events.iter().next_back().map_or(0, |(_, it)| it.time_ms);
+        // The group's events, including the expiry, stay readable for another retention period.
+        let last_event_ms = group.events.iter().next_back().map_or(0, |(_, event)| event.time_ms);
         let idle_since = group.empty_since_ms?.max(last_event_ms);
         let is_old = idle_since.saturating_add(keep_ms) <= now_ms;
         return is_old.then_some(GroupChange::Delete);
     };
     let end_ms = group.empty_since_ms?.max(last_commit_ms).saturating_add(keep_ms);
     let is_near = end_ms.saturating_sub(notice_ms) <= now_ms;
-    // The notice is given in full, however late it comes.
+    // A late announcement still gives the full notice period.
     let announced = || {
         let at_ms = Some(end_ms.max(now_ms.saturating_add(notice_ms)));
         GroupChange::AnnounceExpiry { at_ms }

@@ -1,5 +1,5 @@
-//! Answers a member's message that comes again, because its answer was lost, as it was answered the
-//! first time. The state tells what was done, so another coordinator says the same.
+//! Gives a member request that is retried after a lost response the same response as the original.
+//! The response is derived from replicated state, so every coordinator gives the same one.
 
 use waymark_proto::failure::Failure;
 
@@ -10,8 +10,9 @@ use crate::state::command::OffsetCommit;
 use crate::state::groups::Changed;
 use crate::state::{Refusal, ShardState};
 
-/// What became of each final offset. One of a partition that the member no longer holds has counted
-/// if that is where it left the partition: the message has come before, and its answer was lost.
+/// Returns the outcome of each final offset. An offset for a partition that the member no longer
+/// owns succeeds if the member released the partition at that offset, because the request is then a
+/// retry.
 pub(super) fn verdicts(
     shard: &Shard,
     update: &MemberUpdate,
@@ -21,12 +22,12 @@ pub(super) fn verdicts(
     if offsets.iter().any(is_disowned) {
         shard.read(|state| {
             let each = offsets.iter_mut().zip(&update.final_offsets);
-            let counted =
-                each.filter(|(it, item)| is_disowned(it) && has_counted(state, update, item));
-            counted.for_each(|(it, _)| *it = Ok(()));
+            let counted = each
+                .filter(|(verdict, item)| is_disowned(verdict) && has_counted(state, update, item));
+            counted.for_each(|(verdict, _)| *verdict = Ok(()));
         });
     }
-    offsets.into_iter().map(|it| it.map_err(|refusal| refused(&refusal))).collect()
+    offsets.into_iter().map(|verdict| verdict.map_err(|refusal| refused(&refusal))).collect()
 }
 
 fn is_disowned(verdict: &Result<(), Refusal>) -> bool {
@@ -34,20 +35,21 @@ fn is_disowned(verdict: &Result<(), Refusal>) -> bool {
 }
 
 fn has_counted(state: &ShardState, update: &MemberUpdate, item: &OffsetCommit) -> bool {
-    let committed = state.committed(&update.group, item.at).map(|it| it.offset);
+    let committed = state.committed(&update.group, item.at).map(|commit| commit.offset);
     let epoch = update.member_epoch.unwrap_or_default();
     let group = state.group(&update.group);
     group.is_some_and(|group| group.is_where_left(item, &update.member, epoch, committed))
 }
 
-/// The answer to a goodbye that was taken before, and comes again; `None`: it was not.
+/// Returns the response to a retried leave request, or `None` if no leave was applied earlier.
 pub(super) fn left_before(
     shard: &Shard,
     update: &MemberUpdate,
 ) -> Option<Vec<Result<(), Failure>>> {
     update.leave?;
     shard.read(|state| {
-        let has_left = state.group(&update.group).is_some_and(|it| it.has_left(&update.member));
+        let has_left =
+            state.group(&update.group).is_some_and(|group| group.has_left(&update.member));
         let verdict = |item: &OffsetCommit| match has_counted(state, update, item) {
             true => Ok(()),
             false => Err(refused(&Refusal::NotOwner(item.at))),

@@ -1,6 +1,5 @@
-//! One message of a member: what it asks for becomes an entry of the group's shard, or nothing if
-//! it says nothing new, and the answer is read from the state after it. Never keeps a stream: the
-//! api does.
+//! Handles one member request: proposes its changes, if any, to the group's shard, and builds the
+//! response from the resulting state. Never holds a stream: the API layer does.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,17 +19,17 @@ use crate::mutants;
 use crate::state::ShardState;
 use crate::state::groups::{Assignor, Group, GroupChange, Join, Limits, MemberId, Release};
 
-/// A heartbeat is confirmed by a quorum at least this often: a coordinator that was deposed and
-/// does not know it yet must not keep members alive that its successor has thrown out.
+/// Heartbeats confirm the leadership with a quorum at least this often, so that a deposed
+/// coordinator cannot keep alive members that its successor has expelled.
 const CONFIRM_EVERY: Duration = Duration::from_secs(1);
-/// Three heartbeats fit into a session …
+/// The number of heartbeats per session timeout.
 const HEARTBEATS_PER_SESSION: i32 = 3;
-/// … and come no more seldom than this, ms.
+/// The maximum heartbeat interval, ms.
 const LONGEST_HEARTBEAT_MS: i32 = 3_000;
-/// Who lives is heard of more often than this: two heartbeats.
+/// The longest silence expected from a live member: two heartbeat intervals.
 const LONGEST_SILENCE: Duration = Duration::from_secs(6);
-/// A coordinator that has just begun does not know yet who is connected: for so long nobody takes a
-/// seat from another.
+/// A new coordinator does not yet know which members are connected. For this long, it treats no
+/// instance id as abandoned.
 const SEATS_STAY: Duration = Duration::from_secs(6);
 
 impl BrokerCore {
@@ -54,7 +53,7 @@ impl BrokerCore {
         Ok(MemberAssignment { final_offsets, ..self.assignment(&shard, &group, &member)? })
     }
 
-    /// Takes a member in. A repeat of a join that was taken changes nothing, in the state.
+    /// Adds a member to its group. The state machine ignores a retry of an applied join.
     async fn join(
         &self,
         shard: &Shard,
@@ -64,13 +63,13 @@ impl BrokerCore {
         let (Some(subscription), Some(limits)) = (update.subscription, update.limits) else {
             return Err(failure(FailureCode::InvalidArgument, "a join needs a subscription"));
         };
-        // A catalog that is behind here would take topics from a member that joins again.
+        // A lagging local catalog would take topics away from a rejoining member.
         self.catalog_barrier(deadline).await?;
         let topics = self.topics_of(&subscription)?;
         let member: MemberId = update.member.as_str().into();
         let keeps_assignor = shard.read(|state| {
             let Some(group) = state.group(&update.group) else { return false };
-            // A repeated join is of no newer member.
+            // A repeated join does not make the member the newest one.
             group.members.contains_key(&member)
                 || (update.assignor_only_if_first && !group.members.is_empty())
         });
@@ -98,14 +97,14 @@ impl BrokerCore {
         let Some(instance) = instance else { return false };
         let seated = shard.read(|state| state.group(group)?.static_member(instance).cloned());
         let present = self.coordination.present.lock();
-        let group = present.get(&shard.id()).and_then(|it| it.get(group));
+        let group = present.get(&shard.id()).and_then(|groups| groups.get(group));
         let (Some(seated), Some(group)) = (seated, group) else { return false };
         let now = Instant::now();
-        let gone = group.get(&seated).is_none_or(|it| it.is_gone(LONGEST_SILENCE, now));
+        let gone = group.get(&seated).is_none_or(|holder| holder.is_gone(LONGEST_SILENCE, now));
         gone && group.since.elapsed() > SEATS_STAY
     }
 
-    /// Notes that a member lives, and does what it asks for.
+    /// Records a member's heartbeat and applies the changes that it requests.
     async fn heartbeat(
         &self,
         shard: &Shard,
@@ -114,7 +113,7 @@ impl BrokerCore {
     ) -> Result<Vec<Result<(), Failure>>, Failure> {
         let id = match self.member_of(shard, &update) {
             Ok(id) => id,
-            // Only a leader may say so: one that is behind does not know the newest members.
+            // Only a confirmed leader may reject a member: a stale one misses recent joins.
             Err(_) => {
                 self.confirm_coordinator(shard, deadline).await?;
                 match self.member_of(shard, &update) {
@@ -131,11 +130,11 @@ impl BrokerCore {
             let leave = GroupChange::Leave { release, to_return };
             return match self.change_group(shard, group, actor, leave, deadline).await {
                 Ok(changed) => Ok(verdicts(shard, &update, changed)),
-                // The first copy was on its way when this one came.
+                // The original request may have been in flight when this retry arrived.
                 Err(refusal) => left_before(shard, &update).ok_or(refusal),
             };
         }
-        // What it gives up is given up under the subscription that gave it.
+        // Release partitions first, under the subscription that assigned them.
         let mut outcomes = Vec::new();
         let gives_up = !release.partitions.is_empty() || !release.offsets.is_empty();
         if gives_up {
@@ -165,7 +164,7 @@ impl BrokerCore {
 
     fn note_heartbeat(&self, shard: &Shard, group: &str, member: &str, working_on: Option<i64>) {
         let mut present = self.coordination.present.lock();
-        // Not before: what is noted later is not of an earlier time.
+        // Read the time under the lock, so that recorded times never go backwards.
         let now = Instant::now();
         let groups = present.entry(shard.id()).or_default();
         let group = groups.entry(group.to_owned()).or_insert_with(|| GroupLiveness::new(now));
@@ -178,19 +177,19 @@ impl BrokerCore {
         }
         let Some(assignor) = update.assignor else { return false };
         let present = self.coordination.present.lock();
-        let group = present.get(&shard.id()).and_then(|it| it.get(&update.group));
-        group.is_some_and(|it| it.has_other_assignor(id, assignor))
+        let group = present.get(&shard.id()).and_then(|groups| groups.get(&update.group));
+        group.is_some_and(|group| group.has_other_assignor(id, assignor))
     }
 
     fn note_assignor(&self, shard: &Shard, group: &str, id: &MemberId, assignor: Option<Assignor>) {
         let Some(assignor) = assignor else { return };
         let mut present = self.coordination.present.lock();
-        if let Some(group) = present.get_mut(&shard.id()).and_then(|it| it.get_mut(group)) {
+        if let Some(group) = present.get_mut(&shard.id()).and_then(|groups| groups.get_mut(group)) {
             group.note_assignor(id, assignor);
         }
     }
 
-    /// Whether a member wants something else than what the group knows of it.
+    /// Returns whether the request differs from the member's recorded state.
     fn says_something_new(
         &self,
         shard: &Shard,
@@ -202,14 +201,14 @@ impl BrokerCore {
             let Some(group) = state.group(&update.group) else { return false };
             let Some(member) = group.members.get(id) else { return false };
             let other_topics =
-                update.subscription.as_ref().is_some_and(|it| *it != member.subscription);
-            let other_limits = update.limits.is_some_and(|it| it != member.limits);
-            let other_way = assignor.is_some_and(|it| it != group.assignor);
+                update.subscription.as_ref().is_some_and(|wanted| *wanted != member.subscription);
+            let other_limits = update.limits.is_some_and(|limits| limits != member.limits);
+            let other_way = assignor.is_some_and(|wanted| wanted != group.assignor);
             other_topics || other_limits || other_way || member.away_since_ms.is_some()
         })
     }
 
-    /// What a member wants from now on.
+    /// Builds a join with the member's updated subscription and limits.
     fn subscribed_anew(
         &self,
         shard: &Shard,
@@ -242,7 +241,7 @@ impl BrokerCore {
         Ok(())
     }
 
-    /// What a member may hold now.
+    /// Returns a member's current assignment.
     pub(super) fn assignment(
         &self,
         shard: &Shard,
@@ -264,9 +263,9 @@ impl BrokerCore {
                 final_offsets: Vec::new(),
             })
         })?;
-        if reported.assigned.iter().any(|it| it.revoked.is_some()) {
+        if reported.assigned.iter().any(|partition| partition.revoked.is_some()) {
             let present = self.coordination.present.lock();
-            if let Some(group) = present.get(&shard.id()).and_then(|it| it.get(group)) {
+            if let Some(group) = present.get(&shard.id()).and_then(|groups| groups.get(group)) {
                 count_down(&mut reported.assigned, group, Instant::now());
             }
         }
@@ -274,49 +273,50 @@ impl BrokerCore {
     }
 }
 
-/// All that a member may hold, with where it starts; of what was asked back, with all the time that
-/// it has.
+/// Returns a member's partitions with their committed offsets. Revoked partitions show the full
+/// drain timeout.
 pub(super) fn assigned(
     state: &ShardState,
     name: &str,
     group: &Group,
     member: &str,
 ) -> Vec<Assigned> {
-    let limit = group.members.get(member).map_or(0, |it| it.limits.drain_ms);
+    let limit = group.members.get(member).map_or(0, |owner| owner.limits.drain_ms);
     let held = group.held_by(member).map(|(at, holding)| {
         let fencing_epoch = group.fencing_epoch(holding);
-        let committed = state.committed(name, at).map(|it| (it.offset, it.leader_epoch));
+        let committed =
+            state.committed(name, at).map(|commit| (commit.offset, commit.leader_epoch));
         let revoke = holding.revoke.as_ref();
-        let revoked = revoke.map(|it| Revoked {
+        let revoked = revoke.map(|revoke| Revoked {
             left_ms: limit.max(0),
-            asked_ms: it.asked_ms,
-            reason: it.reason,
+            asked_ms: revoke.asked_ms,
+            reason: revoke.reason,
         });
-        let topic = group.topics.get(&at.topic).map(|it| it.name.clone()).unwrap_or_default();
+        let topic = group.topics.get(&at.topic).map(|topic| topic.name.clone()).unwrap_or_default();
         Assigned { at, topic, fencing_epoch, committed, revoked }
     });
     held.collect()
 }
 
-/// Takes the time that has passed from what a member has to give up what was asked back.
+/// Subtracts the elapsed time from the drain timeout of each revoked partition.
 pub(super) fn count_down(assigned: &mut [Assigned], presences: &GroupLiveness, now: Instant) {
-    for it in assigned {
-        let Some(revoked) = &mut it.revoked else { continue };
-        let past = presences.revoked_for(it.at, revoked.asked_ms, now);
+    for partition in assigned {
+        let Some(revoked) = &mut partition.revoked else { continue };
+        let past = presences.revoked_for(partition.at, revoked.asked_ms, now);
         let past_ms = i32::try_from(millis(past)).unwrap_or(i32::MAX);
         revoked.left_ms = revoked.left_ms.saturating_sub(past_ms).max(0);
     }
 }
 
-/// What a member no longer holds of what it was given. A partition that it cannot have heard of yet
-/// is none of these.
+/// Builds the release of the assigned partitions that the member no longer reports as owned.
+/// Excludes partitions assigned after the member's epoch, which it cannot know about yet.
 fn release(state: &ShardState, id: &MemberId, update: &MemberUpdate) -> Release {
     let member_epoch = update.member_epoch.unwrap_or_default();
     let mut partitions = Vec::new();
     if let (Some(owned), Some(group)) = (&update.owned, state.group(&update.group)) {
-        let heard_of = group.held_by(id).filter(|(_, it)| it.since <= member_epoch);
-        let gone = heard_of.filter(|(at, it)| given_up(owned, *at, group.fencing_epoch(it)));
-        partitions = gone.map(|(at, it)| (at, group.fencing_epoch(it))).collect();
+        let heard_of = group.held_by(id).filter(|(_, held)| held.since <= member_epoch);
+        let gone = heard_of.filter(|(at, held)| given_up(owned, *at, group.fencing_epoch(held)));
+        partitions = gone.map(|(at, held)| (at, group.fencing_epoch(held))).collect();
     }
     Release {
         member: Arc::clone(id),
@@ -339,7 +339,7 @@ fn stranger() -> Failure {
     failure(FailureCode::UnknownMember, "the group has no such member: join it")
 }
 
-/// What a member that has left holds.
+/// Returns the empty assignment of a member that has left.
 fn gone() -> MemberAssignment {
     MemberAssignment {
         generation: 0,
@@ -351,8 +351,8 @@ fn gone() -> MemberAssignment {
     }
 }
 
-/// Two processes with one instance id are a mistake that a person has to mend: it helps to know
-/// where the other one runs.
+/// Adds the current holder's client id and address to an instance conflict, so that an operator can
+/// find the duplicate process.
 fn name_the_other(shard: &Shard, group: &str, instance: &str, mut refused: Failure) -> Failure {
     if refused.code != FailureCode::InstanceInUse {
         return refused;

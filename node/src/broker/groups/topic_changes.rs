@@ -1,5 +1,5 @@
-//! Tells groups of topics that come and go, and of partitions that are added, by what the
-//! subscriptions of their members mean now.
+//! Updates groups when topics are created, deleted or gain partitions, by resolving their members'
+//! subscriptions again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,19 +13,19 @@ use crate::consensus::Shard;
 use crate::state::ShardState;
 use crate::state::groups::{Group, GroupChange, Holding, Member, Subscription, TopicFacts};
 
-/// What subscriptions mean in this look: most members have the same one as others.
+/// The topics of each distinct subscription, resolved once per pass because most members share one.
 type Meanings = BTreeMap<Subscription, BTreeMap<TopicId, TopicFacts>>;
 
-/// What members of a shard want, and in which state of their groups: incarnation and generation.
+/// The subscriptions in a shard, and each group's incarnation and generation when they were read.
 struct Subscriptions {
     subscriptions: BTreeSet<Subscription>,
-    /// Topics that nobody wants any more, and that some member has not given up yet.
+    /// Topics that no member subscribes to any more, but that some member has not released yet.
     unwanted: BTreeSet<TopicId>,
     seen: BTreeMap<String, (i64, i32)>,
 }
 
-/// What has to change in a group because of its topics, and whether a member would no longer read
-/// what it reads, or not finish what it is to give up.
+/// A topic update for a group. `loses` is set if a member would lose a topic that it is reading or
+/// still draining.
 struct TopicChange {
     group: String,
     change: GroupChange,
@@ -35,13 +35,13 @@ struct TopicChange {
 impl BrokerCore {
     pub(super) async fn update_topics(&self, shard: &Shard) -> bool {
         let mut news = self.topics_now(shard);
-        // This node's catalog may be behind what another coordinator saw: nobody loses a topic
-        // before that is ruled out.
-        if news.iter().any(|it| it.loses) {
+        // The local catalog may be older than the one that a previous coordinator saw. Pass a read
+        // barrier before taking a topic from any member.
+        if news.iter().any(|change| change.loses) {
             if self.catalog_barrier(Instant::now() + PROPOSAL_TIME).await.is_ok() {
                 news = self.topics_now(shard);
             } else {
-                news.retain(|it| !it.loses);
+                news.retain(|change| !change.loses);
             }
         }
         for TopicChange { group, change, .. } in news {
@@ -52,44 +52,46 @@ impl BrokerCore {
         true
     }
 
-    /// Groups whose members' subscriptions mean something else by now than what the group knows.
+    /// Returns updates for the groups whose recorded topics no longer match the catalog.
     fn topics_now(&self, shard: &Shard) -> Vec<TopicChange> {
         let wants = shard.read(wants);
-        let meaning = |it: &Subscription| Some((it.clone(), self.topics_of(it).ok()?));
+        let meaning = |wanted: &Subscription| Some((wanted.clone(), self.topics_of(wanted).ok()?));
         let meanings: Meanings = wants.subscriptions.iter().filter_map(meaning).collect();
         let Ok(unwanted) = self.topics_still_there(&wants.unwanted) else { return Vec::new() };
         shard.read(|state| news(state, &wants, &meanings, &unwanted))
     }
 }
 
-/// Groups with members.
+/// Returns the groups that have members.
 fn busy(state: &ShardState) -> impl Iterator<Item = (&str, &Group)> {
     state.groups().filter(|(_, group)| !group.members.is_empty())
 }
 
 fn subscriptions(group: &Group) -> BTreeSet<&Subscription> {
-    group.members.values().map(|it| &it.subscription).collect()
+    group.members.values().map(|member| &member.subscription).collect()
 }
 
-/// Topics whose partitions their owners are to give up for nobody.
+/// Returns the topics with partitions that are being revoked without a next owner.
 fn unwanted(group: &Group) -> BTreeSet<TopicId> {
-    let for_nobody = |it: &Holding| it.revoke.as_ref().is_some_and(|it| it.to.is_none());
-    group.holdings.iter().filter(|(_, it)| for_nobody(it)).map(|(at, _)| at.topic).collect()
+    let for_nobody =
+        |held: &Holding| held.revoke.as_ref().is_some_and(|revoke| revoke.to.is_none());
+    group.holdings.iter().filter(|(_, held)| for_nobody(held)).map(|(at, _)| at.topic).collect()
 }
 
 fn wants(state: &ShardState) -> Subscriptions {
     let subscriptions: BTreeSet<&Subscription> =
-        busy(state).flat_map(|(_, it)| subscriptions(it)).collect();
-    let seen = busy(state).map(|(name, it)| (name.to_owned(), (it.incarnation, it.generation)));
+        busy(state).flat_map(|(_, group)| subscriptions(group)).collect();
+    let seen =
+        busy(state).map(|(name, group)| (name.to_owned(), (group.incarnation, group.generation)));
     Subscriptions {
         subscriptions: subscriptions.into_iter().cloned().collect(),
-        unwanted: busy(state).flat_map(|(_, it)| unwanted(it)).collect(),
+        unwanted: busy(state).flat_map(|(_, group)| unwanted(group)).collect(),
         seen: seen.collect(),
     }
 }
 
-/// What has to change in the groups that are as they were before the catalog was looked at. One
-/// that has changed may know of newer topics than that look found; its next look finds them too.
+/// Returns updates for the groups that are unchanged since before the catalog was read. A changed
+/// group may know topics newer than that read, so it waits for the next pass.
 fn news(
     state: &ShardState,
     wants: &Subscriptions,
@@ -103,7 +105,7 @@ fn news(
     same.filter_map(|(name, group)| news_of(name, group, meanings, still_there)).collect()
 }
 
-/// What has to change in one group; nothing where a subscription means nothing.
+/// Returns the update for one group, or `None` if none is needed or a subscription is unresolved.
 fn news_of(
     name: &str,
     group: &Group,
@@ -122,13 +124,13 @@ fn news_of(
         }
     }
     for (id, facts) in &mut topics {
-        // This node's catalog may be behind what another coordinator saw: partitions are only
-        // added.
-        let known = group.topics.get(id).map_or(0, |it| it.partitions);
+        // The local catalog may be older than the one that a previous coordinator saw, so never
+        // lower a partition count.
+        let known = group.topics.get(id).map_or(0, |topic| topic.partitions);
         facts.partitions = facts.partitions.max(known);
     }
-    let of = |it: &Member| meanings.get(&it.subscription);
-    let is_same = |it: &Member| of(it).is_some_and(|own| own.keys().eq(&it.topics));
+    let of = |member: &Member| meanings.get(&member.subscription);
+    let is_same = |member: &Member| of(member).is_some_and(|own| own.keys().eq(&member.topics));
     if topics == group.topics && group.members.values().all(is_same) {
         return None;
     }
@@ -152,8 +154,8 @@ mod tests {
     use crate::state::{Command, EntryAt};
 
     fn meaning(topics: &[u8]) -> BTreeMap<TopicId, TopicFacts> {
-        let facts = |it: &u8| TopicFacts { name: format!("t{it}"), partitions: 1 };
-        topics.iter().map(|it| (TopicId([*it; 16]), facts(it))).collect()
+        let facts = |id: &u8| TopicFacts { name: format!("t{id}"), partitions: 1 };
+        topics.iter().map(|id| (TopicId([*id; 16]), facts(id))).collect()
     }
 
     fn pattern() -> Subscription {
@@ -191,7 +193,7 @@ mod tests {
         let GroupChange::Topics { topics, members, .. } = &more[0].change else { panic!("topics") };
         assert_eq!((topics, members.len()), (&meaning(&[1, 2]), 1));
         assert!(matches!(&*look(&[2]), [TopicChange { loses: true, .. }]));
-        // A pattern that means nothing takes nothing.
+        // An unresolved pattern removes no topic.
         assert!(news(&state, &wants(&state), &Meanings::new(), &BTreeMap::new()).is_empty());
     }
 

@@ -1,6 +1,6 @@
-//! Resolves subscriptions: names and patterns against the topics that this node's catalog knows.
-//! What it finds goes into the group's log as data (S16). Never asks another node: a topic that is
-//! heard of later is picked up then.
+//! Resolves the names and patterns of subscriptions against the local catalog. The result is
+//! written to the group's log as data (S16). Never queries another node: a new topic is picked up
+//! once it reaches the local catalog.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ use crate::state::groups::{Subscription, TopicFacts};
 /// Memory that one compiled pattern may take, bytes.
 const PATTERN_BYTES: usize = 1 << 20;
 
-/// A pattern that whole names match.
+/// Compiles a pattern that must match a whole name. Returns `None` for an empty pattern.
 pub(super) fn whole(pattern: &str) -> Result<Option<Regex>, Failure> {
     if pattern.is_empty() {
         return Ok(None);
@@ -30,7 +30,7 @@ pub(super) fn whole(pattern: &str) -> Result<Option<Regex>, Failure> {
 }
 
 impl BrokerCore {
-    /// Topics that a subscription names or matches.
+    /// Returns the topics that a subscription names or matches.
     pub(super) fn topics_of(
         &self,
         subscription: &Subscription,
@@ -39,13 +39,13 @@ impl BrokerCore {
         self.catalog(|catalog| {
             let meant = catalog.topics().filter(|topic| {
                 subscription.names.contains(&topic.name)
-                    || pattern.as_ref().is_some_and(|it| it.is_match(&topic.name))
+                    || pattern.as_ref().is_some_and(|regex| regex.is_match(&topic.name))
             });
             meant.filter_map(facts).collect()
         })
     }
 
-    /// Those of some topics that nobody has deleted.
+    /// Returns the topics among `ids` that have not been deleted.
     pub(super) fn topics_still_there(
         &self,
         ids: &BTreeSet<TopicId>,
@@ -57,7 +57,7 @@ impl BrokerCore {
     }
 }
 
-/// `None`: it is being deleted.
+/// Returns a topic's id, name and partition count, or `None` if it is being deleted.
 fn facts(topic: &TopicEntry) -> Option<(TopicId, TopicFacts)> {
     let partitions = i32::try_from(topic.partition_shards.len()).unwrap_or(i32::MAX);
     let facts = (topic.id, TopicFacts { name: topic.name.clone(), partitions });

@@ -1,4 +1,4 @@
-//! Batches on their way: what an outcome may say, and when.
+//! Tests of in-flight batches: which outcomes are reported, and when.
 
 use std::time::Duration;
 
@@ -67,7 +67,8 @@ async fn batches_of_all_partitions_that_wait_travel_in_one_entry_in_order() {
     fixture.disk.stall(false);
     assert_eq!(first.await.expect("appended").receipt.base_offset, 0);
     let outcomes = join_all(rest).await.into_iter();
-    let bases: Vec<i64> = outcomes.map(|it| it.expect("appended").receipt.base_offset).collect();
+    let bases: Vec<i64> =
+        outcomes.map(|outcome| outcome.expect("appended").receipt.base_offset).collect();
     let expected: Vec<i64> =
         (0..40).map(|number| number / 4 + i64::from(number % 4 == 0)).collect();
     assert_eq!(bases, expected);
@@ -83,12 +84,13 @@ async fn a_batch_expires_unsent_in_the_queue_and_is_unknown_on_its_way() {
     let sent = fixture.broker.append(within(MOMENT, to(0, batch(1, None)))).expect("taken");
     sleep(Duration::from_millis(1)).await;
     let queued = fixture.broker.append(within(MOMENT, to(0, batch(1, None)))).expect("taken");
-    let code =
-        |outcome: Result<_, waymark_proto::failure::Failure>| outcome.err().map(|it| it.code);
+    let code = |outcome: Result<_, waymark_proto::failure::Failure>| {
+        outcome.err().map(|failure| failure.code)
+    };
     assert_eq!(code(queued.await), Some(FailureCode::ExpiredUnsent));
     assert_eq!(code(sent.await), Some(FailureCode::OutcomeUnknown));
     let late = fixture.broker.append(within(Duration::ZERO, to(0, batch(1, None))));
-    assert_eq!(late.err().map(|it| it.code), Some(FailureCode::ExpiredUnsent));
+    assert_eq!(late.err().map(|failure| failure.code), Some(FailureCode::ExpiredUnsent));
     fixture.disk.stall(false);
     assert_eq!(
         fixture.base_of(to(0, batch(1, None))).await,

@@ -1,4 +1,4 @@
-//! A catalog as the state makes it, for tests that look at one.
+//! Builds catalogs for tests by applying commands to the real state machine.
 
 use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ShardId, TopicId};
 
@@ -8,12 +8,12 @@ use crate::state::{CatalogCommand, Command, EntryAt, Reply, ShardState};
 
 const REPLICA: ReplicaId = ReplicaId { node: NodeId(1), incarnation: 0 };
 
-/// A topic id that is told from others by one number.
+/// Returns a topic id derived from `number`.
 pub(in crate::broker) fn topic_id(number: u8) -> TopicId {
     TopicId([number.saturating_add(100); 16])
 }
 
-/// Topics 1, 2, 3 … of these names, with three partitions each, on a cluster of one node.
+/// Returns a single-node catalog with these topics, numbered from 1, of three partitions each.
 pub(in crate::broker) fn catalog_with(names: &[&str]) -> Catalog {
     let shard = (vec![REPLICA], NodeId(1));
     let pool = CatalogCommand::CreatePool { replication: 1, shards: vec![shard.clone(), shard] };

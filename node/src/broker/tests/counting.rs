@@ -1,4 +1,4 @@
-//! Tests of the broker's counters: they agree with what it did.
+//! Tests that the broker's counters match its work.
 
 use tokio::time::{sleep, timeout};
 use waymark_proto::batch::ProducerStamp;
@@ -42,12 +42,12 @@ async fn refusals_are_counted_by_code() {
     fixture.disk.stall(true);
     let taken = fixture.broker.append(to(0, sized(1, 9_000, None))).expect("taken");
     let refused = fixture.broker.append(to(1, sized(1, 9_000, None)));
-    assert_eq!(refused.err().map(|it| it.code), Some(FailureCode::Overloaded));
+    assert_eq!(refused.err().map(|failure| failure.code), Some(FailureCode::Overloaded));
     let room = fixture.broker.room();
     assert!((9_000..10_000).contains(&room.waiting) && room.limit == 10_000, "{room:?}");
     fixture.disk.stall(false);
     taken.await.expect("appended");
-    let missed = fixture.read(from(0, 99)).await.err().map(|it| it.code);
+    let missed = fixture.read(from(0, 99)).await.err().map(|failure| failure.code);
     assert_eq!(missed, Some(FailureCode::OffsetOutOfRange));
     let stats = fixture.broker.stats();
     assert_eq!(stats.produce_failures.read(), [("overloaded".to_owned(), 1)]);
@@ -85,7 +85,7 @@ async fn the_census_tells_how_led_partitions_stand() {
     assert_eq!(census.under_replicated(), 0);
     let ends: Vec<i64> = census.led().map(|(_, led)| led.marks.high_watermark).collect();
     assert_eq!(ends.iter().sum::<i64>(), 3);
-    let written = census.hosted.iter().find(|it| it.partition == at(2).partition);
+    let written = census.hosted.iter().find(|hosted| hosted.partition == at(2).partition);
     let written = written.expect("it lives here");
     assert!(&*written.topic == "orders" && written.bytes > 0, "{written:?}");
     fixture.broker.delete_topic(&orders(), change()).await.expect("deleted");

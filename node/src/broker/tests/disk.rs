@@ -1,5 +1,5 @@
-//! A disk in memory that forgets nothing, with a gate in front of the journal's writes and syncs
-//! and reads of the others that fail on demand.
+//! An in-memory disk that never loses data. Tests can stall the journal's writes and syncs, and
+//! fail the syncs and reads of other files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -17,16 +17,16 @@ const TOTAL: u64 = 1 << 40;
 
 type Content = Arc<Mutex<Vec<u8>>>;
 
-/// All files, by path; folders are what their paths say.
+/// All files, by path. Directories are implied by the paths.
 #[derive(Debug)]
 pub(in crate::broker) struct MemoryDisk {
     files: Mutex<BTreeMap<String, Content>>,
     stalled: watch::Sender<bool>,
-    /// Syncs of what is not the journal's fail.
+    /// Whether syncs outside the journal fail.
     sick: Arc<AtomicBool>,
-    /// Bytes that are free, whatever is written.
+    /// The reported free bytes, unaffected by writes.
     free: AtomicU64,
-    /// Segments and checkpoints cannot be read.
+    /// Whether reads of segments and checkpoints fail.
     blind: Arc<AtomicBool>,
 }
 
@@ -41,22 +41,22 @@ impl MemoryDisk {
         }
     }
 
-    /// Segments and checkpoints cannot be read, or can again.
+    /// Makes reads of segments and checkpoints fail, or succeed again.
     pub(in crate::broker) fn fail_reads(&self, fail: bool) {
         self.blind.store(fail, Ordering::Relaxed);
     }
 
-    /// Lets the journal's writes hang, or go on.
+    /// Stalls or resumes the journal's writes.
     pub(in crate::broker) fn stall(&self, stalled: bool) {
         self.stalled.send_replace(stalled);
     }
 
-    /// From here on segments and checkpoints cannot be synced.
+    /// Makes all later syncs of segments and checkpoints fail.
     pub(in crate::broker) fn fail_syncs(&self) {
         self.sick.store(true, Ordering::Relaxed);
     }
 
-    /// From here on so many bytes are free, as the disk tells it.
+    /// Sets the free space that the disk reports.
     pub(in crate::broker) fn set_free(&self, bytes: u64) {
         self.free.store(bytes, Ordering::Relaxed);
     }
@@ -126,10 +126,10 @@ impl Disk for MemoryDisk {
 #[derive(Debug)]
 struct MemoryFile {
     content: Content,
-    /// The journal's files only.
+    /// Set only for journal files.
     gate: Option<watch::Receiver<bool>>,
     sick: Arc<AtomicBool>,
-    /// Files of replicas only.
+    /// Set only for replica files.
     blind: Option<Arc<AtomicBool>>,
 }
 

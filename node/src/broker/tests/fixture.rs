@@ -1,4 +1,4 @@
-//! One node without listeners: what tests append to, read from and restart.
+//! A single node without listeners, which tests append to, read from and restart.
 
 use std::io;
 use std::sync::Arc;
@@ -26,11 +26,10 @@ use crate::storage::shard_store::{Store, StoreOptions};
 use crate::storage::tables::MemoryTables;
 
 pub(in crate::broker) const TOPIC: TopicId = TopicId([7; 16]);
-/// What the clock shows at the start.
+/// The clock's initial time.
 pub(in crate::broker) const NOON: i64 = 43_200_000;
 pub(in crate::broker) const PATIENCE: Duration = Duration::from_secs(30);
-/// Longer than anything takes that does not wait for a stalled disk, shorter than a leader bears
-/// one.
+/// Longer than any operation on a healthy disk, but shorter than a leader tolerates a disk stall.
 pub(in crate::broker) const MOMENT: Duration = Duration::from_millis(40);
 
 /// A clock that stands still until it is set.
@@ -49,7 +48,7 @@ impl Hands {
     }
 }
 
-/// There is nobody else.
+/// A dialer that refuses every connection, since there are no peers.
 #[derive(Debug)]
 struct Alone;
 
@@ -102,7 +101,7 @@ pub(in crate::broker) fn sized(
     timed(records, bytes, NOON, producer)
 }
 
-/// … that say so of their time; -1: nothing.
+/// A batch whose records have this timestamp; -1 means no timestamp.
 pub(in crate::broker) fn timed(
     records: usize,
     bytes: usize,
@@ -148,7 +147,7 @@ pub(in crate::broker) fn change() -> ConfigOperation {
     ConfigOperation { validate_only: false, deadline: Instant::now() + PATIENCE }
 }
 
-/// Where a group goes on.
+/// An unconditional commit of `offset`.
 pub(in crate::broker) fn position(at: TopicPartition, offset: i64) -> OffsetCommit {
     OffsetCommit {
         at,
@@ -160,24 +159,24 @@ pub(in crate::broker) fn position(at: TopicPartition, offset: i64) -> OffsetComm
     }
 }
 
-/// One who commits without being a member.
+/// A committer that is not a group member.
 pub(in crate::broker) fn outside() -> Committer {
     Committer::Outside { name: String::new(), in_line: false }
 }
 
-/// A node between two lives.
+/// A stopped node that can be restarted.
 #[derive(Debug)]
 pub(in crate::broker) struct Down(Arc<MemoryDisk>);
 
 impl Down {
-    /// The next life; it may not serve yet.
+    /// Restarts the node without waiting until it serves.
     pub(in crate::broker) async fn start(self) -> BrokerFixture {
         BrokerFixture::open(self.0, limits()).await
     }
 }
 
 impl BrokerFixture {
-    /// A node that leads a topic of four partitions.
+    /// Starts a node that leads a topic of four partitions.
     pub(in crate::broker) async fn start() -> Self {
         Self::with(limits(), &[]).await
     }
@@ -255,14 +254,14 @@ impl BrokerFixture {
         Self { broker, disk, clock, consensus, journal, store, _upkeep: upkeep }
     }
 
-    /// The same disk under a new life, and so under a new leadership.
+    /// Restarts the node on the same disk, which begins a new leadership.
     pub(in crate::broker) async fn restart(self) -> Self {
         let fixture = self.stop().await.start().await;
         fixture.ready().await;
         fixture
     }
 
-    /// Its life ends in order.
+    /// Shuts the node down gracefully.
     pub(in crate::broker) async fn stop(self) -> Down {
         let Self { broker, disk, clock: _, consensus, journal, store, _upkeep } = self;
         drop((broker, _upkeep));
@@ -285,7 +284,7 @@ impl BrokerFixture {
     /// The shard that the partitions live in.
     pub(in crate::broker) fn shard(&self) -> Shard {
         let shards = self.consensus.shards();
-        shards.into_iter().find(|it| it.id() != ShardId::CATALOG).expect("a shard for topics")
+        shards.into_iter().find(|shard| shard.id() != ShardId::CATALOG).expect("a shard for topics")
     }
 
     pub(in crate::broker) async fn append(&self, append: Append) -> Result<AppendReceipt, Failure> {
@@ -294,10 +293,10 @@ impl BrokerFixture {
 
     pub(in crate::broker) async fn base_of(&self, append: Append) -> Result<i64, FailureCode> {
         let outcome = self.append(append).await;
-        outcome.map(|it| it.receipt.base_offset).map_err(|failure| failure.code)
+        outcome.map(|appended| appended.receipt.base_offset).map_err(|failure| failure.code)
     }
 
-    /// Commits offsets of a group, each for itself.
+    /// Commits offsets of a group; each succeeds or fails independently.
     pub(in crate::broker) async fn commit(
         &self,
         group: &str,
@@ -316,7 +315,7 @@ impl BrokerFixture {
             actor: Actor::default(),
         };
         let committed = self.broker.commit_offsets(commit, Instant::now() + PATIENCE).await;
-        committed.map(|it| it.verdicts)
+        committed.map(|commits| commits.verdicts)
     }
 
     pub(in crate::broker) async fn read(&self, read: ReadAt) -> Result<Batches, Failure> {

@@ -1,5 +1,5 @@
-//! A node whose disk runs full: what it refuses, what goes on, and that all comes back with the
-//! room.
+//! Tests of a full disk: which operations are rejected, which continue, and recovery once space is
+//! freed.
 
 use std::time::Duration;
 
@@ -14,10 +14,10 @@ use crate::broker::BrokerOptions;
 use crate::broker::admin::TopicAdmin as _;
 use crate::broker::logs::RecordLogs as _;
 
-/// The default marks.
+/// The default free-space thresholds.
 const MARK: u64 = 1 << 30;
 const LAST_MARK: u64 = 512 << 20;
-/// Longer than until the next look at the disk.
+/// Longer than the interval between disk checks.
 const SOON: Duration = Duration::from_millis(1_500);
 
 async fn with_free(fixture: &BrokerFixture, bytes: u64) {
@@ -29,7 +29,7 @@ async fn code(fixture: &BrokerFixture) -> Result<i64, FailureCode> {
     fixture.base_of(to(0, batch(1, None))).await
 }
 
-/// Whether a node below its mark takes no records.
+/// Returns whether a node below its free-space threshold rejects records.
 async fn refuses_records() -> bool {
     let fixture = BrokerFixture::start().await;
     with_free(&fixture, MARK - 1).await;
@@ -82,7 +82,7 @@ async fn reads_commits_and_changes_of_topics_go_on_without_room_for_records() {
     let fixture = BrokerFixture::start().await;
     assert_eq!(code(&fixture).await, Ok(0));
     with_free(&fixture, LAST_MARK).await;
-    assert_eq!(fixture.read(from(0, 0)).await.map(|it| it.next_offset), Ok(1));
+    assert_eq!(fixture.read(from(0, 0)).await.map(|read| read.next_offset), Ok(1));
     let committed = fixture.commit("g", outside(), vec![position(at(0), 1)]).await;
     assert_eq!(committed, Ok(vec![Ok(())]));
     let gone = fixture.broker.delete_topic(&orders(), change()).await;
@@ -112,7 +112,7 @@ async fn the_full_node_is_a_problem_of_the_cluster() {
     let fixture = BrokerFixture::start().await;
     with_free(&fixture, 300 << 20).await;
     let problems = fixture.broker.core.problems().await.expect("a catalog");
-    let full = problems.iter().find(|it| it.subject == "node 1").expect("named");
+    let full = problems.iter().find(|problem| problem.subject == "node 1").expect("named");
     for named in ["300 MiB", "waymark-data", "512 MiB (store.critical_free_bytes)"] {
         assert!(full.message.contains(named), "{}", full.message);
     }

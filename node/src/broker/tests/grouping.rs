@@ -1,5 +1,5 @@
-//! Groups on one coordinator, on its paused timer: who stays, who goes and why, what each cause
-//! leaves behind for those who ask later, and that a new coordinator loses nobody.
+//! Tests of groups on one coordinator with paused time: membership, expulsions, the event recorded
+//! for each cause, and that a coordinator change loses no member.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,7 +23,7 @@ use crate::state::command::{Committer, OffsetCommit};
 const GROUP: &str = "g";
 const SESSION: Duration = Duration::from_secs(6);
 const BEAT: Duration = Duration::from_secs(2);
-/// Longer than the coordinator takes to look, and to propose.
+/// Longer than one liveness check and its proposal.
 const SOON: Duration = Duration::from_secs(1);
 
 fn deadline() -> Instant {
@@ -46,7 +46,7 @@ fn says(member: &str, epoch: Option<i32>) -> MemberUpdate {
 }
 
 fn held(reported: &MemberAssignment) -> BTreeMap<TopicPartition, i64> {
-    reported.assigned.iter().map(|it| (it.at, it.fencing_epoch)).collect()
+    reported.assigned.iter().map(|held| (held.at, held.fencing_epoch)).collect()
 }
 
 async fn send(fixture: &BrokerFixture, update: MemberUpdate) -> Result<MemberAssignment, Failure> {
@@ -57,13 +57,14 @@ async fn join(fixture: &BrokerFixture, member: &str) -> MemberAssignment {
     send(fixture, says(member, None)).await.expect("joined")
 }
 
-/// What a member says that gives up all that was asked back, and stopped at an offset.
+/// Builds the request of a member that releases all revoked partitions at `offset`.
 async fn gives_up(fixture: &BrokerFixture, member: &str, offset: i64) -> MemberUpdate {
     let now = fixture.broker.assignment(GROUP, member).await.expect("a member");
-    let (kept, gone): (Vec<_>, Vec<_>) = now.assigned.iter().partition(|it| it.revoked.is_none());
+    let (kept, gone): (Vec<_>, Vec<_>) =
+        now.assigned.iter().partition(|held| held.revoked.is_none());
     MemberUpdate {
-        owned: Some(kept.iter().map(|it| (it.at, it.fencing_epoch)).collect()),
-        final_offsets: gone.iter().map(|it| position(it.at, offset)).collect(),
+        owned: Some(kept.iter().map(|held| (held.at, held.fencing_epoch)).collect()),
+        final_offsets: gone.iter().map(|held| position(held.at, offset)).collect(),
         ..says(member, Some(now.generation))
     }
 }
@@ -78,7 +79,7 @@ async fn commit(
     items: Vec<OffsetCommit>,
 ) -> Result<Vec<Option<FailureCode>>, FailureCode> {
     let verdicts = fixture.commit(GROUP, committer, items).await;
-    let code = |it: Result<(), Failure>| it.err().map(|failure| failure.code);
+    let code = |verdict: Result<(), Failure>| verdict.err().map(|failure| failure.code);
     verdicts.map(|all| all.into_iter().map(code).collect()).map_err(|failure| failure.code)
 }
 
@@ -96,12 +97,12 @@ async fn kinds(fixture: &BrokerFixture) -> Vec<EventKind> {
     events.into_iter().map(|(_, event)| event.kind).collect()
 }
 
-/// Heartbeats of members for a while, working on nothing.
+/// Sends heartbeats of idle members for the given time.
 async fn live(fixture: &BrokerFixture, members: &[&str], time: Duration) {
     let until = Instant::now() + time;
     while Instant::now() < until {
         for id in members {
-            let epoch = fixture.broker.assignment(GROUP, id).await.map_or(0, |it| it.generation);
+            let epoch = fixture.broker.assignment(GROUP, id).await.map_or(0, |now| now.generation);
             let _ = send(fixture, says(id, Some(epoch))).await;
         }
         sleep(BEAT).await;
@@ -117,27 +118,29 @@ async fn a_partition_moves_with_the_offset_at_which_its_owner_stopped() {
     let second = join(&fixture, "b").await;
     assert!(second.assigned.is_empty(), "nothing is free");
     let asked = fixture.broker.assignment(GROUP, "a").await.expect("a member");
-    assert_eq!(asked.assigned.iter().filter(|it| it.revoked.is_some()).count(), 2);
+    assert_eq!(asked.assigned.iter().filter(|held| held.revoked.is_some()).count(), 2);
     let kept = drain(&fixture, "a", 17).await;
     assert_eq!(kept.assigned.len(), 2);
     assert!(kept.final_offsets.iter().all(Result::is_ok));
     let got = fixture.broker.assignment(GROUP, "b").await.expect("a member");
-    assert!(got.assigned.iter().all(|it| it.committed == Some((17, None))));
+    assert!(got.assigned.iter().all(|held| held.committed == Some((17, None))));
     let before = held(&first);
-    assert!(got.assigned.iter().all(|it| it.fencing_epoch > before[&it.at]));
-    assert!(kept.assigned.iter().all(|it| it.fencing_epoch == before[&it.at]), "these go on");
+    assert!(got.assigned.iter().all(|held| held.fencing_epoch > before[&held.at]));
+    assert!(kept.assigned.iter().all(|held| held.fencing_epoch == before[&held.at]), "these go on");
 }
 
-/// What a member is told of its final offsets, each time that it says where it stopped: twice at
-/// once, after the next owner has gone on, and by another coordinator. Then the same of its
-/// goodbye.
+/// Returns the outcomes of a member's final offsets for repeated releases: twice in a row, after
+/// the next owner has committed, and under a new coordinator. Then does the same for a repeated
+/// leave.
 async fn answers_to_repeats() -> Vec<Result<Vec<Option<FailureCode>>, FailureCode>> {
     let mut fixture = BrokerFixture::start().await;
     join(&fixture, "a").await;
     join(&fixture, "b").await;
     let outcomes = |reported: Result<MemberAssignment, Failure>| {
-        let code = |it: Result<(), Failure>| it.err().map(|failure| failure.code);
-        reported.map(|it| it.final_offsets.into_iter().map(code).collect()).map_err(|it| it.code)
+        let code = |verdict: Result<(), Failure>| verdict.err().map(|failure| failure.code);
+        reported
+            .map(|response| response.final_offsets.into_iter().map(code).collect())
+            .map_err(|failure| failure.code)
     };
     let release = gives_up(&fixture, "a", 17).await;
     let mut reported = Vec::new();
@@ -145,13 +148,13 @@ async fn answers_to_repeats() -> Vec<Result<Vec<Option<FailureCode>>, FailureCod
         reported.push(outcomes(send(&fixture, release.clone()).await));
     }
     let next = fixture.broker.assignment(GROUP, "b").await.expect("a member");
-    let later = next.assigned.iter().map(|it| position(it.at, 20)).collect();
+    let later = next.assigned.iter().map(|held| position(held.at, 20)).collect();
     commit(&fixture, member("b", next.generation), later).await.expect("an owner commits");
     reported.push(outcomes(send(&fixture, release.clone()).await));
     fixture = fixture.restart().await;
     reported.push(outcomes(send(&fixture, release).await));
     let goodbye = MemberUpdate { leave: Some(false), ..gives_up(&fixture, "b", 0).await };
-    let stopped = next.assigned.iter().map(|it| position(it.at, 23)).collect();
+    let stopped = next.assigned.iter().map(|held| position(held.at, 23)).collect();
     let goodbye = MemberUpdate { final_offsets: stopped, ..goodbye };
     for _ in 0..2 {
         reported.push(outcomes(send(&fixture, goodbye.clone()).await));
@@ -225,7 +228,7 @@ async fn a_new_coordinator_loses_no_member_and_starts_no_rebalance() {
     let fixture = fixture.restart().await;
     let now = fixture.broker.assignment(GROUP, "a").await.expect("still a member");
     assert_eq!((now.generation, held(&now)), (reported.generation, held(&reported)));
-    // Its time begins anew in full.
+    // The member's session timeout restarts in full.
     sleep(SESSION - SOON).await;
     let heard = send(&fixture, says("a", Some(reported.generation))).await.expect("still a member");
     assert_eq!(held(&heard), held(&reported));
@@ -250,13 +253,13 @@ async fn a_topic_that_is_unsubscribed_is_finished_by_its_last_reader() {
     let reported =
         send(&fixture, says_it_reads("returns", joined.generation)).await.expect("heard");
     assert_eq!(held(&reported), held(&joined));
-    assert!(reported.assigned.iter().all(|it| it.revoked.is_some()));
-    // However often topics are looked at meanwhile.
+    assert!(reported.assigned.iter().all(|held| held.revoked.is_some()));
+    // Topic checks in the meantime must not change the assignment.
     fixture.broker.add_partitions(&orders(), 6, change()).await.expect("grown");
     sleep(BEAT * 6).await;
     let reported = fixture.broker.assignment(GROUP, "a").await.expect("a member");
     assert_eq!(held(&reported), held(&joined));
-    assert!(reported.assigned.iter().all(|it| it.topic == "orders"), "{reported:?}");
+    assert!(reported.assigned.iter().all(|held| held.topic == "orders"), "{reported:?}");
     let stopped = (0..4).map(|number| position(at(number), 7)).collect();
     let given_up = MemberUpdate {
         owned: Some(BTreeMap::new()),
@@ -269,8 +272,8 @@ async fn a_topic_that_is_unsubscribed_is_finished_by_its_last_reader() {
         "{reported:?}"
     );
     let next = send(&fixture, says("b", None)).await.expect("joined");
-    let known = next.assigned.iter().filter(|it| it.at.partition.0 < 4);
-    assert!(known.clone().all(|it| it.committed == Some((7, None))), "{next:?}");
+    let known = next.assigned.iter().filter(|held| held.at.partition.0 < 4);
+    assert!(known.clone().all(|held| held.committed == Some((7, None))), "{next:?}");
     assert_eq!((known.count(), next.assigned.len()), (4, 6));
 }
 
@@ -307,7 +310,7 @@ async fn new_partitions_and_topics_that_match_are_picked_up() {
     assert!(kinds(&fixture).await.contains(&EventKind::Topics));
 }
 
-/// How often partitions were shared out while two members with assignors of their own live on.
+/// Counts the rebalances while two members with different assignors send heartbeats.
 async fn generations_of_members_that_differ() -> i32 {
     let fixture = BrokerFixture::start().await;
     let wants =
@@ -378,7 +381,7 @@ async fn each_of_twelve_causes_is_told_by_its_own_name() {
     // 1, 2: a member joins, and leaves.
     join(&fixture, "b").await;
     send(&fixture, MemberUpdate { leave: Some(false), ..says("b", Some(0)) }).await.expect("left");
-    // 3: it subscribes to something else, 4: and another way of sharing out is asked for.
+    // 3: a member changes its subscription, 4: and requests another assignor.
     let both = ["orders".to_owned(), "returns".to_owned()].into();
     let other = Subscription { names: both, pattern: String::new() };
     let again = MemberUpdate { subscription: Some(other), ..says("a", Some(reported.generation)) };
@@ -395,19 +398,19 @@ async fn each_of_twelve_causes_is_told_by_its_own_name() {
     fixture.broker.connected(GROUP, "d", true);
     fixture.broker.connected(GROUP, "d", false);
     live(&fixture, &["a"], SESSION + SOON).await;
-    // 7: alive, and at work on the same records for too long.
+    // 7: alive, but processing the same records for too long.
     join(&fixture, "e").await;
     for _ in 0..12 {
-        let epoch = fixture.broker.assignment(GROUP, "e").await.map_or(0, |it| it.generation);
+        let epoch = fixture.broker.assignment(GROUP, "e").await.map_or(0, |now| now.generation);
         let _ =
             send(&fixture, MemberUpdate { working_on: Some(1), ..says("e", Some(epoch)) }).await;
         live(&fixture, &["a"], BEAT).await;
     }
-    // 8: an operator threw it out.
+    // 8: an operator removes a member.
     join(&fixture, "f").await;
     let (actor, note) = (Actor::default(), "maintenance".to_owned());
     fixture.broker.remove(GROUP, vec!["f".into()], actor, note, deadline()).await.expect("removed");
-    // 9: it left to return, 10: came back as another process, then left again and did not.
+    // 9: a static member leaves, 10: returns as another process, then leaves and never returns.
     let seated =
         |id: &str, epoch| MemberUpdate { instance: Some("s".to_owned()), ..says(id, epoch) };
     send(&fixture, seated("g1", None)).await.expect("joined");
@@ -419,7 +422,7 @@ async fn each_of_twelve_causes_is_told_by_its_own_name() {
         .await
         .expect("away");
     live(&fixture, &["a"], SESSION + SOON).await;
-    // 11: positions were moved.
+    // 11: offsets are reset.
     let moves = vec![PartitionReset { at: at(0), to: Some(0) }];
     fixture.broker.reset(GROUP, moves, order("again"), deadline()).await.expect("moved");
     // 12: another coordinator.
@@ -456,7 +459,7 @@ async fn a_live_reset_restarts_all_members_and_fences_what_they_had_in_hand() {
         commit(&fixture, member("a", reported.generation), all).await.expect("a verdict each");
     assert_eq!(late, vec![Some(FailureCode::NotOwner); 4]);
     let now = fixture.broker.assignment(GROUP, "a").await.expect("a member");
-    assert!(now.assigned.iter().all(|it| it.committed == Some((3, None))));
+    assert!(now.assigned.iter().all(|held| held.committed == Some((3, None))));
     let past = fixture.broker.past(GROUP, NOON + 500, deadline()).await.expect("a ledger");
     assert!(past.iter().all(|(_, stood)| *stood == PastOffset::Exact(Some(40))), "{past:?}");
 }
@@ -475,11 +478,11 @@ async fn a_reset_gives_no_partition_away_before_its_owner_has_given_it_up() {
     assert_eq!(held_by_b().await, [], "a is at work on them");
     let mut release = gives_up(&fixture, "a", 17).await;
     for item in &mut release.final_offsets {
-        let read_as = before.iter().find(|it| it.at == item.at).expect("its own");
+        let read_as = before.iter().find(|held| held.at == item.at).expect("its own");
         item.fencing_epoch = Some(read_as.fencing_epoch);
     }
     send(&fixture, release).await.expect("heard");
-    let began: Vec<_> = held_by_b().await.into_iter().map(|it| it.committed).collect();
+    let began: Vec<_> = held_by_b().await.into_iter().map(|held| held.committed).collect();
     assert_eq!(began, [Some((3, None)); 2], "where they were moved to");
 }
 
@@ -522,7 +525,7 @@ async fn where_a_retention_is_set_an_expiry_is_announced_before_it_comes() {
     let stored =
         fixture.broker.fetch_offsets(GROUP, None, deadline()).await.expect("a coordinator");
     assert!(stored.is_empty());
-    // Its story can be read for as long again; then it goes too.
+    // The group's events stay readable for another retention period; then it is deleted.
     fixture.clock.set(NOON + 17 * day_ms);
     sleep(Duration::from_secs(30)).await;
     let gone = fixture.broker.describe(GROUP, deadline()).await.expect_err("deleted");

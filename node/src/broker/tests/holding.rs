@@ -1,5 +1,4 @@
-//! Tests of retention holds: records that a group has not read stay, though age and size say that
-//! they go.
+//! Tests of retention holds: a group's unread records are kept beyond the age and size limits.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,11 +13,11 @@ use crate::broker::admin::OffsetAdmin as _;
 use crate::broker::logs::RecordLogs as _;
 use crate::state::groups::Actor;
 
-/// Longer than a commit takes to raise a floor and retention to look.
+/// Long enough for a commit to raise a floor and for retention to run.
 const SOON: Duration = Duration::from_secs(3);
 
-/// Ten records, two in each segment, of a topic that keeps none unless told otherwise; the group
-/// "g" holds all partitions.
+/// Starts a node with ten records, two per segment, in a topic that retains nothing unless
+/// `configs` overrides that. The group "g" holds all partitions.
 async fn full(configs: &[(&str, &str)]) -> BrokerFixture {
     let limits = BrokerOptions { retention_interval: Duration::from_millis(200), ..limits() };
     let usual =
@@ -53,7 +52,7 @@ async fn is_held(fixture: &BrokerFixture, offset: i64) -> bool {
     reported.get(&(at(0), offset)).expect("led here").held
 }
 
-/// Whether retention leaves alone what the group has not committed, and takes what it has.
+/// Returns whether retention removes only the records that the group has committed.
 async fn retention_waits_for_commits() -> bool {
     let fixture = full(&[]).await;
     let untouched = log_start(&fixture) == 0;

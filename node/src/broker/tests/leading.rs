@@ -1,4 +1,4 @@
-//! The leader epoch: one more with every leadership, and the same wherever it is told.
+//! Tests that the leader epoch increases by one per leadership and is reported consistently.
 
 use super::clean;
 use super::fixture::{BrokerFixture, TOPIC, at, batch, from, to};
@@ -9,7 +9,7 @@ use crate::consensus::Leadership;
 use waymark_proto::failure::FailureCode;
 use waymark_proto::ids::NodeId;
 
-/// The epoch as a receipt, the stored batch, the marks, metadata and a hint tell it.
+/// Returns the epoch as reported by a receipt, the stored batch, watermarks, metadata and a hint.
 async fn reported(fixture: &BrokerFixture) -> Vec<i32> {
     let receipt = fixture.append(to(0, batch(2, None))).await.expect("appended").receipt;
     let read = fixture.read(from(0, receipt.base_offset)).await.expect("stored");
@@ -41,7 +41,7 @@ async fn every_leadership_raises_the_epoch_by_one_wherever_it_is_told() {
     for (asked, end) in [(0, Some((0, 2))), (1, Some((1, 4))), (2, Some((2, 6))), (3, Some((2, 6)))]
     {
         let found = fixture.broker.epoch_end(at(0), asked, None).await.expect("led here");
-        assert_eq!(found.map(|it| (it.epoch, it.end_offset)), end, "epoch {asked}");
+        assert_eq!(found.map(|found| (found.epoch, found.end_offset)), end, "epoch {asked}");
     }
     let empty = fixture.broker.epoch_end(at(0), 4, None).await;
     assert_eq!(empty, Ok(None));

@@ -16,7 +16,7 @@ mod refusing;
 mod repeating;
 mod retaining;
 
-/// Keeps planted bugs out of a test while it lives.
+/// A guard that keeps planted bugs disabled during a test.
 pub(crate) struct Clean {
     _turn: parking_lot::RwLockReadGuard<'static, ()>,
 }

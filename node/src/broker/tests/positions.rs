@@ -1,4 +1,4 @@
-//! Tests of positions: how old the records are that were not read, and how long they stay.
+//! Tests of positions: the age of unread records, and the time until retention removes them.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::broker::cluster::Position;
 async fn position(fixture: &BrokerFixture, partition: i32, offset: i64) -> Option<Position> {
     let asked = [(at(partition), offset)];
     let reported = fixture.broker.core.positions(&asked, Instant::now() + PATIENCE).await;
-    assert!(reported.keys().all(|it| it.0 == at(partition)), "only what was asked about");
+    assert!(reported.keys().all(|key| key.0 == at(partition)), "only what was asked about");
     reported.get(&(at(partition), offset)).copied()
 }
 
@@ -39,7 +39,7 @@ async fn a_record_is_as_old_as_its_append_and_not_as_its_producer_says() {
     let _clean = clean();
     let fixture = with_three_batches(&[]).await;
     are_the_append_times_told(&fixture).await;
-    // From memory above; from the file once it was written.
+    // The check above read from memory; the next one reads from the segment file.
     sleep(Duration::from_secs(2)).await;
     are_the_append_times_told(&fixture).await;
     let fixture = fixture.restart().await;
@@ -101,8 +101,8 @@ async fn a_partition_that_grows_loses_records_by_its_size() {
         last = position(&fixture, 0, 0).await.expect("led here").loss_in_ms;
         sleep(Duration::from_secs(1) + MOMENT).await;
     }
-    // About 100,000 bytes are there, and 10,000 come each second: the first segment goes once
-    // 300,000 follow its 65,536.
+    // The log has about 100,000 bytes and grows by 10,000 per second. The first segment, of 65,536
+    // bytes, is removed once 300,000 bytes follow it.
     let left = last.expect("it grows");
     assert!((22_000..32_000).contains(&left), "{left} ms");
 }

@@ -1,4 +1,4 @@
-//! Tests of reads: the records that a reader is shown.
+//! Tests of which records a read returns.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -92,8 +92,8 @@ async fn ends_are_found_by_name_and_by_time() {
     assert_eq!(find(OffsetSpec::MaxTimestamp).await, Some(0));
 }
 
-/// Three batches of two records each, whose producers say these minutes after noon; then the first
-/// three records are deleted. Which offsets are found at these minutes?
+/// Appends three batches of two records with unordered timestamps and deletes the first three
+/// records. Returns the offsets found for the given minutes after noon.
 async fn found_after_a_deletion(minutes: &[i64]) -> Vec<Option<i64>> {
     let fixture = BrokerFixture::start().await;
     for batch in [[0, 1], [7, 2], [4, 6]] {
@@ -130,12 +130,11 @@ async fn a_deletion_catches_a_look_up_by_time_that_ends_below_the_log_s_start() 
     assert_eq!(found_after_a_deletion(&[-90, 5]).await, [None, None]);
 }
 
-/// What a reader is told to do while the disk cannot read what it asks for, and whether it is given
-/// it afterwards.
+/// Returns the retry class of a read that fails on the disk, and whether a later retry succeeds.
 async fn read_from_a_blind_disk() -> (RetryClass, bool) {
     let fixture = BrokerFixture::start().await;
     fixture.append(to(0, batch(3, None))).await.expect("appended");
-    // Until it stands in its segment and nowhere else.
+    // Wait until the batch can be read only from its segment file.
     sleep(Duration::from_secs(1)).await;
     fixture.disk.fail_reads(true);
     let failure = fixture.read(from(0, 0)).await.expect_err("it cannot be read");

@@ -1,4 +1,4 @@
-//! Every way to be refused on the way in has its own code, and the number that the caller needs.
+//! Tests that each rejection of an append has its own code and the values that the caller needs.
 
 use bytes::{Bytes, BytesMut};
 use waymark_proto::batch::ProducerStamp;
@@ -17,7 +17,7 @@ fn sent(epoch: i16, base_sequence: i32, records: usize) -> Bytes {
     batch(records, Some(ProducerStamp { id: 4, epoch, base_sequence }))
 }
 
-/// A batch whose bytes at a place are others, under a checksum that fits.
+/// Returns a batch with `bytes` written at `location` and the checksum recomputed.
 fn forged(location: usize, bytes: &[u8]) -> Bytes {
     let mut forged = BytesMut::from(&batch(1, None)[..]);
     forged[location..location + bytes.len()].copy_from_slice(bytes);
@@ -111,7 +111,7 @@ async fn conditions_and_places_that_do_not_hold_are_told_apart() {
     assert_eq!(failure.code, FailureCode::TopicNotFound);
 }
 
-/// Its replica of the catalog opens in a task that has had no turn yet.
+/// The catalog replica is opened by a task that has not been polled yet.
 #[tokio::test(start_paused = true)]
 async fn a_node_that_was_started_again_says_what_it_waits_for() {
     let _clean = clean();

@@ -1,5 +1,5 @@
-//! Tests of the answers for a batch that a caller gives up, repeats late or sends for one offset
-//! alone, and whether they are true. Each check is shown to notice the bug that it is there for.
+//! Tests of the responses to batches that time out, are retried late or expect a base offset. A
+//! planted bug shows that each check works.
 
 use tokio::time::Instant;
 use waymark_proto::batch::ProducerStamp;
@@ -10,7 +10,7 @@ use super::fixture::{BrokerFixture, MOMENT, PATIENCE, at, batch, to};
 use crate::broker::admin::OffsetAdmin as _;
 use crate::broker::logs::Append;
 
-/// Whether a batch is told to be unwritten that is appended a little later.
+/// Returns whether a batch that is reported as unsent is appended later.
 async fn is_appended_though_called_unsent() -> bool {
     let fixture = BrokerFixture::start().await;
     fixture.disk.stall(true);
@@ -33,7 +33,7 @@ async fn a_sent_batch_that_is_called_unsent_is_caught() {
     assert!(is_appended_though_called_unsent().await);
 }
 
-/// Whether a batch for the first offset alone is appended behind another one.
+/// Returns whether a batch that expects offset 0 is appended after another batch.
 async fn is_appended_elsewhere() -> bool {
     let fixture = BrokerFixture::start().await;
     assert_eq!(fixture.base_of(to(0, batch(1, None))).await, Ok(0));
@@ -53,7 +53,7 @@ async fn a_condition_that_is_not_heeded_is_caught() {
     assert!(is_appended_elsewhere().await);
 }
 
-/// Whether a batch is appended once more that is repeated after its records were deleted.
+/// Returns whether a batch is appended again if it is retried after its records were deleted.
 async fn is_appended_again_once_deleted(restarted: bool) -> bool {
     let mut fixture = BrokerFixture::start().await;
     let stamp = ProducerStamp { id: 4, epoch: 1, base_sequence: 0 };

@@ -11,7 +11,7 @@ use crate::broker::logs::RecordLogs as _;
 
 const NO_TIME: i64 = -1;
 const A_MINUTE_MS: i64 = 60_000;
-/// Longer than between two looks.
+/// Longer than the retention interval.
 const A_LOOK: Duration = Duration::from_secs(61);
 
 #[tokio::test(start_paused = true)]

@@ -1,5 +1,5 @@
-//! Proposes changes to the catalog, waits until they are seen here and by the other nodes, and
-//! reads its newest state where "not found" needs that (S14). Never says what a change means.
+//! Proposes catalog changes, waits until they are visible locally and on peers, and provides the
+//! linearizable read that "not found" requires (S14). Never interprets a change.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -16,24 +16,25 @@ use crate::consensus::{ProposeError, StatusRequest};
 use crate::state::catalog::{Catalog, TopicPhase};
 use crate::state::{CatalogCommand, Command, Refusal, Reply};
 
-/// Between two attempts of a change whose outcome is unknown.
+/// The delay before retrying a change whose outcome is unknown.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-/// Other nodes that do not show a change by then are slow or cut off: their clients wait for them,
-/// not this one's.
+/// How long to wait for peers to apply a change. A slow or isolated peer should delay its own
+/// clients, not this node's.
 const NEWS_PATIENCE: Duration = Duration::from_secs(1);
 
-/// Looks at the newest catalog that callers share.
+/// A catalog read barrier shared by concurrent callers.
 #[derive(Debug, Default)]
 pub(in crate::broker) struct Barrier {
-    /// Calls that asked so far.
+    /// The number of calls so far.
     asked: AtomicU64,
-    /// Of these, how many have been answered; the holder asks for all that came before it began.
+    /// The number of calls covered by completed barriers. The lock holder runs one barrier for all
+    /// calls that arrived before it started.
     answered: tokio::sync::Mutex<u64>,
 }
 
 impl BrokerCore {
-    /// Changes the catalog; on return this node shows the change. A command that may be repeated
-    /// is, as long as its outcome is unknown and the deadline allows.
+    /// Changes the catalog and waits until the change is applied locally. Retries an idempotent
+    /// command while its outcome is unknown and the deadline allows.
     pub(in crate::broker) async fn change_catalog(
         &self,
         command: CatalogCommand,
@@ -72,7 +73,7 @@ impl BrokerCore {
         Ok(committed.reply)
     }
 
-    /// Changes a topic, and returns when its partitions can be used by way of any node.
+    /// Changes a topic and waits until its partitions are usable through any node.
     pub(super) async fn change_topic(
         &self,
         topic: TopicId,
@@ -90,13 +91,13 @@ impl BrokerCore {
         Ok(topic)
     }
 
-    /// False when the catalog here is not that far in time.
+    /// Waits until the local catalog has applied `index`. Returns `false` on timeout.
     async fn has_applied(&self, index: u64, deadline: Instant) -> bool {
         let mut news = self.notifier.catalog();
         loop {
             news.mark_unchanged();
             let shard0 = self.consensus.shard(ShardId::CATALOG);
-            if shard0.and_then(|it| it.applied_index()) >= Some(index) {
+            if shard0.and_then(|shard| shard.applied_index()) >= Some(index) {
                 return true;
             }
             if !matches!(timeout_at(deadline, news.changed()).await, Ok(Ok(()))) {
@@ -105,7 +106,7 @@ impl BrokerCore {
         }
     }
 
-    /// What the catalog here shows, once it does; `None`: not in time.
+    /// Waits until `look` returns a value for the local catalog. Returns `None` on timeout.
     pub(super) async fn catalog_shows<T>(
         &self,
         mut look: impl FnMut(&Catalog) -> Option<T>,
@@ -131,7 +132,8 @@ impl BrokerCore {
         deadline: Instant,
     ) -> Result<Topic, Failure> {
         let ready = |catalog: &Catalog| {
-            let Some(entry) = catalog.topic(topic).filter(|it| it.phase != TopicPhase::Deleting)
+            let Some(entry) =
+                catalog.topic(topic).filter(|entry| entry.phase != TopicPhase::Deleting)
             else {
                 return Some(None);
             };
@@ -150,22 +152,23 @@ impl BrokerCore {
         }
     }
 
-    /// Waits until the other nodes that can be reached show what this node's catalog shows, and
-    /// this node knows who leads what, so that the caller's next request may go anywhere. A
-    /// courtesy: what is not done in time is not a failure.
+    /// Waits until reachable peers have caught up with the local catalog and reported their
+    /// leaderships, so that the caller's next request can use any node. Best effort: a timeout is
+    /// not a failure.
     pub(super) async fn spread_news(&self, deadline: Instant) {
         let deadline = deadline.min(Instant::now() + NEWS_PATIENCE);
-        let catalog = self.consensus.shard(ShardId::CATALOG).and_then(|it| it.applied_index());
+        let catalog =
+            self.consensus.shard(ShardId::CATALOG).and_then(|shard| shard.applied_index());
         let question = StatusRequest { catalog, ..StatusRequest::default() };
-        let alive = self.nodes.iter().map(|it| it.node);
+        let alive = self.nodes.iter().map(|peer| peer.node);
         let alive: Vec<NodeId> =
             alive.filter(|node| *node != self.node && self.is_alive(*node)).collect();
         let asked = alive.iter().map(|node| self.ask_peer(*node, &question, deadline));
         drop(join_all(asked).await);
     }
 
-    /// Returns once this node's catalog has everything that was committed before the call. Calls
-    /// that come while one is under way share the next.
+    /// Waits until the local catalog includes everything committed before the call. Calls that
+    /// arrive while a barrier is in flight share the next one.
     pub(in crate::broker) async fn catalog_barrier(
         &self,
         deadline: Instant,

@@ -1,5 +1,5 @@
-//! Creating topics: what a topic may be, its pool, and the answer once every partition can be used.
-//! A call that is repeated with the same id and spec finds its topic.
+//! Creates topics: validates the request, creates the pool if needed, and responds once every
+//! partition is usable. A retry with the same id and spec returns the existing topic.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use crate::state::CatalogCommand;
 use crate::state::catalog::{Catalog, MAX_PARTITIONS, TopicPhase};
 use crate::state::topic_config::TopicConfig;
 
-/// A topic that may be created, with nothing left open but its id.
+/// A validated topic with all defaults resolved, lacking only its id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Spec {
     name: String,
@@ -26,7 +26,7 @@ struct Spec {
     configs: BTreeMap<String, String>,
 }
 
-/// What stands for what a caller left out.
+/// The defaults for values that the caller omitted.
 #[derive(Debug, Clone, Copy)]
 struct Defaults {
     partitions: i32,
@@ -73,9 +73,9 @@ impl BrokerCore {
         }
     }
 
-    /// The shards of a replication factor are made when the first topic needs them, but never
-    /// before the cluster's own. Those hold the groups, so their replication is the cluster's, and
-    /// the features that the cluster begins with come before them.
+    /// Creates the pool for a replication factor on first use, but never before the cluster's
+    /// initial pool. That pool hosts the groups, so it must have the cluster's replication factor,
+    /// and the cluster's initial features are activated before it.
     async fn have_pool(&self, replication: u32, change: ConfigOperation) -> Result<(), Failure> {
         let shown = |catalog: &Catalog| has_pool(catalog, replication);
         match self.catalog_shows(shown, change.deadline).await? {
@@ -83,7 +83,7 @@ impl BrokerCore {
             Some(false) => {}
             None => return Err(no_leader("the cluster has not made its first shards yet")),
         }
-        let nodes: Vec<NodeId> = self.nodes.iter().map(|it| it.node).collect();
+        let nodes: Vec<NodeId> = self.nodes.iter().map(|peer| peer.node).collect();
         let shards = spread_pool(&nodes, replication, self.options.shards_per_node);
         let command = CatalogCommand::CreatePool { replication, shards };
         let made = self.change_catalog(command, FailureCode::InvalidReplication, change.deadline);
@@ -91,8 +91,7 @@ impl BrokerCore {
     }
 }
 
-/// Whether there are shards of a replication factor; `None`: the cluster's own are still to be
-/// made.
+/// Returns whether a replication factor has a pool, or `None` until the initial pool exists.
 fn has_pool(catalog: &Catalog, replication: u32) -> Option<bool> {
     let is_complete = catalog.has_pools() || mutants::planted!("first-pool-by-a-topic");
     is_complete.then(|| catalog.pool(replication).is_some())
@@ -111,12 +110,15 @@ fn spec(topic: NewTopic, defaults: Defaults) -> Result<Spec, Failure> {
         let message = format!("a topic has 1 to {MAX_PARTITIONS} partitions, not {partitions}");
         return Err(wrong(FailureCode::InvalidPartitions, message));
     }
-    let asked = topic.replication.map_or(Some(defaults.replication), |it| u32::try_from(it).ok());
-    let replication = asked.filter(|it| (1..=defaults.nodes).contains(it)).ok_or_else(|| {
-        let (nodes, asked) = (defaults.nodes, topic.replication.unwrap_or_default());
-        let message = format!("the cluster can hold 1 to {nodes} replicas of a topic, not {asked}");
-        wrong(FailureCode::InvalidReplication, message)
-    })?;
+    let asked =
+        topic.replication.map_or(Some(defaults.replication), |factor| u32::try_from(factor).ok());
+    let replication =
+        asked.filter(|factor| (1..=defaults.nodes).contains(factor)).ok_or_else(|| {
+            let (nodes, asked) = (defaults.nodes, topic.replication.unwrap_or_default());
+            let message =
+                format!("the cluster can hold 1 to {nodes} replicas of a topic, not {asked}");
+            wrong(FailureCode::InvalidReplication, message)
+        })?;
     let bad_config = |message| wrong(FailureCode::InvalidConfig, message);
     let mut configs = BTreeMap::new();
     for (key, value) in &topic.configs {
@@ -128,7 +130,7 @@ fn spec(topic: NewTopic, defaults: Defaults) -> Result<Spec, Failure> {
     Ok(Spec { name: topic.name, partitions, replication, configs })
 }
 
-/// Whether a topic of this replication factor may have these settings; if not, why.
+/// Validates topic settings for a replication factor.
 pub(super) fn check_configs(
     configs: &BTreeMap<String, String>,
     replication: u32,
@@ -138,7 +140,7 @@ pub(super) fn check_configs(
     config.check_replication(replication).map_err(|error| error.to_string())
 }
 
-/// What creating it would answer.
+/// Returns the result that creating the topic would have, for a dry run.
 fn prospective(catalog: &Catalog, id: TopicId, spec: Spec) -> Result<Topic, Failure> {
     let asked = Topic {
         id,

@@ -1,7 +1,7 @@
-//! Carries topics through their steps (S16): while this node leads the catalog, every unfinished
-//! step's commands are proposed to their shards, and when all are committed the step is done. Every
-//! command may be repeated, so a new leader begins again with whatever the old one left. Woken by
-//! the catalog; never decides what a step is.
+//! Drives topic changes to completion (S16). While this node leads the catalog, it proposes the
+//! commands of each unfinished step to their shards, and marks the step done once all are
+//! committed. The commands are idempotent, so a new leader restarts the unfinished steps. Catalog
+//! changes wake the driver, which never defines a step itself.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,16 +18,16 @@ use crate::broker::BrokerCore;
 use crate::state::catalog::PendingStep;
 use crate::state::{Command, Reply};
 
-/// Topics carried at a time; the others wait for a place.
+/// The maximum number of topics driven concurrently.
 const MOST_AT_ONCE: usize = 64;
-/// One attempt of one command.
+/// The timeout of one proposal attempt.
 const PROPOSAL_TIME: Duration = Duration::from_secs(5);
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
-/// Wakes get lost only by a bug; then a step is late by this much.
+/// The fallback interval, which bounds the delay if a bug loses a wake-up.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Carries topics through their steps for ever, whenever this node leads the catalog.
+/// Drives unfinished steps whenever this node leads the catalog. Never returns.
 pub(in crate::broker) async fn drive(core: &Arc<BrokerCore>) {
     let mut news = core.notifier.catalog();
     loop {
@@ -39,7 +39,8 @@ pub(in crate::broker) async fn drive(core: &Arc<BrokerCore>) {
     }
 }
 
-/// Dropping the steps under way when the leadership is lost is fine: the next leader repeats them.
+/// Drives steps until the leadership is lost. Cancelling them is safe: the next leader repeats
+/// them.
 async fn drive_while_leading(core: &BrokerCore, news: &mut watch::Receiver<u64>) {
     let mut carried: BTreeSet<TopicId> = BTreeSet::new();
     let mut running = FuturesUnordered::new();
@@ -68,7 +69,7 @@ fn next_steps(core: &BrokerCore, carried: &BTreeSet<TopicId>) -> Vec<PendingStep
     steps.unwrap_or_default()
 }
 
-/// Takes one step to its end, however long that takes.
+/// Completes one step, however long that takes.
 async fn carry(core: &BrokerCore, step: PendingStep) -> TopicId {
     let began = Instant::now();
     let each = step.commands.iter().map(|(shard, command)| insist(core, *shard, command));
@@ -81,7 +82,7 @@ async fn carry(core: &BrokerCore, step: PendingStep) -> TopicId {
     step.topic
 }
 
-/// Proposes until it is committed. Repeating what may have been committed already changes nothing.
+/// Retries a command until it is committed. The command is idempotent, so duplicates are harmless.
 async fn insist(core: &BrokerCore, shard: ShardId, command: &Command) {
     let mut pause = FIRST_PAUSE;
     loop {

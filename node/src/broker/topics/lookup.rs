@@ -1,5 +1,5 @@
-//! Finding topics: by name, by id, in pages. That a topic does not exist is said only after a look
-//! at the newest catalog (S14).
+//! Looks up topics by name or id, and lists them in pages. A topic is reported as missing only
+//! after a linearizable read of the catalog (S14).
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::broker::BrokerCore;
 use crate::broker::admin::{NamedTopic, Topic};
 use crate::state::catalog::{Catalog, TopicEntry, TopicPhase};
 
-/// A look at the newest catalog that a lookup needs takes at most this long.
+/// The timeout of a lookup's catalog barrier.
 const BARRIER_TIME: Duration = Duration::from_secs(5);
 
 impl From<&TopicEntry> for Topic {
@@ -38,11 +38,11 @@ impl BrokerCore {
     }
 
     pub(in crate::broker) fn topic_name(&self, topic: TopicId) -> Option<String> {
-        self.catalog(|catalog| catalog.topic(topic).map(|it| it.name.clone())).ok().flatten()
+        self.catalog(|catalog| catalog.topic(topic).map(|entry| entry.name.clone())).ok().flatten()
     }
 }
 
-/// Topics by name, from the first one after `after`.
+/// Lists at most `limit` topics in name order, starting after `after`.
 pub(super) fn page(catalog: &Catalog, after: &str, limit: usize) -> Vec<Topic> {
     let rest = catalog.topics_from(after).skip_while(|topic| topic.name == after);
     rest.take(limit).map(Topic::from).collect()
@@ -58,7 +58,7 @@ fn find(catalog: &Catalog, named: &NamedTopic) -> Result<Topic, Failure> {
     let replaced = named.name.as_ref().filter(|name| catalog.topic_named(name).is_some());
     match entry {
         Some(entry) if named.name.as_ref().is_none_or(same_name) => Ok(Topic::from(entry)),
-        // The id is of another topic, or of one that is gone while its name is taken again.
+        // The id belongs to another topic, or to a deleted topic whose name was reused.
         Some(_) => Err(mismatch(named)),
         None if replaced.is_some() => Err(mismatch(named)),
         None => Err(not_found(named)),

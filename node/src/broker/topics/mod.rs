@@ -1,14 +1,14 @@
-//! Topics: found, made, changed, removed. Owns the way to the catalog and back, and the wait until
-//! a change can be used. Each change is committed in the catalog first and then spread by the
+//! Topic lookup, creation, alteration and deletion. Owns the catalog proposals and the wait until a
+//! change is usable. Each change is committed in the catalog first and then propagated by the
 //! driver; it is never undone because a caller stopped waiting.
 //!
 //! | file | owns |
 //! |---|---|
 //! | `lookup` | finding topics |
-//! | `catalog` | changes proposed and seen, looks at the newest catalog |
-//! | `create` | what a new topic may be |
-//! | `plan` | what changes would make of topics that exist |
-//! | `driver` | topics on their way through the shards |
+//! | `catalog` | catalog proposals and read barriers |
+//! | `create` | validating and creating topics |
+//! | `plan` | dry runs of changes to existing topics |
+//! | `driver` | propagating topic changes to the shards |
 
 mod catalog;
 mod create;
@@ -31,11 +31,11 @@ use super::refusal::failure;
 use crate::state::{Catalog, CatalogCommand};
 use plan::{grown, resettled};
 
-/// A deletion is decided once the catalog has it; its caller is kept at most this long for the
-/// partitions to be gone.
+/// How long a caller waits for a deleted topic's partitions to be removed. The deletion is final as
+/// soon as the catalog has committed it.
 const GONE_PATIENCE: Duration = Duration::from_secs(5);
 
-/// A failure that says what it is about.
+/// Builds a failure with a subject.
 fn about(subject: impl Into<String>, code: FailureCode, message: impl Into<String>) -> Failure {
     let mut failure = failure(code, message);
     failure.subject = subject.into();
@@ -112,7 +112,8 @@ impl TopicAdmin for Broker {
         if change.validate_only {
             return Ok(planned);
         }
-        let expected_version = configs.expected_version.and_then(|it| u64::try_from(it).ok());
+        let expected_version =
+            configs.expected_version.and_then(|version| u64::try_from(version).ok());
         let (topic, ops) = (configs.topic, configs.ops);
         let command = CatalogCommand::AlterTopic { topic, ops, expected_version };
         self.core.change_topic(topic, command, FailureCode::InvalidConfig, change).await

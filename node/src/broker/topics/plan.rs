@@ -1,5 +1,5 @@
-//! Tries a change of a topic without making it: early checks, and the answers of dry runs. The
-//! catalog decides again, because others may change the topic meanwhile.
+//! Evaluates a topic change without applying it, for early validation and dry runs. The catalog
+//! validates again, because the topic may change concurrently.
 
 use waymark_proto::failure::{Failure, FailureCode};
 
@@ -8,7 +8,7 @@ use super::create::check_configs;
 use crate::broker::admin::{NewConfigs, Topic};
 use crate::state::catalog::MAX_PARTITIONS;
 
-/// The topic with this total of partitions.
+/// Returns the topic with its partition count increased to `total`.
 pub(super) fn grown(topic: Topic, total: i32) -> Result<Topic, Failure> {
     let refuse = |message: String| about(&topic.name, FailureCode::InvalidPartitions, message);
     if total > MAX_PARTITIONS {
@@ -24,8 +24,8 @@ pub(super) fn grown(topic: Topic, total: i32) -> Result<Topic, Failure> {
     Ok(Topic { partitions: total, version: topic.version.saturating_add(changed), ..topic })
 }
 
-/// The topic with these settings. A version that does not match is told only by a dry run: what
-/// this node sees may be old, and the catalog knows.
+/// Returns the topic with these settings applied. Only a dry run checks the expected version here,
+/// because the local view may be stale; otherwise the catalog checks it.
 pub(super) fn resettled(
     mut topic: Topic,
     configs: &NewConfigs,

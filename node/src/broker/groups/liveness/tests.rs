@@ -1,5 +1,5 @@
-//! Tests of member liveness: a member that is late is found at the first look after its deadline,
-//! though most looks at its group are left out.
+//! Tests of member liveness: a late member is found at the first check after its deadline, although
+//! most checks of its group are skipped.
 
 use proptest::prelude::*;
 use waymark_proto::ids::{NodeId, PartitionId, ReplicaId, ShardId, TopicId};
@@ -14,7 +14,8 @@ use crate::state::{EntryAt, ShardState};
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
 const GROUP: &str = "g";
 
-/// A group in a real state, and two who watch it: one as it is, and one that leaves out no look.
+/// A group in a real state machine, with two trackers: `one` skips checks as usual, `all` never
+/// does.
 struct Watch {
     state: ShardState,
     index: u64,
@@ -53,12 +54,12 @@ impl Watch {
         }));
     }
 
-    /// It gives up all that it holds, or what it was asked for.
+    /// Builds a release of all the member's partitions, or of the revoked ones only.
     fn release(&self, who: &str, all: bool) -> Release {
         let group = self.state.group(GROUP);
         let held = group.into_iter().flat_map(|group| {
-            let own = group.held_by(who).filter(|(_, it)| all || it.revoke.is_some());
-            own.map(|(at, it)| (at, group.fencing_epoch(it)))
+            let own = group.held_by(who).filter(|(_, held)| all || held.revoke.is_some());
+            own.map(|(at, held)| (at, group.fencing_epoch(held)))
         });
         let (member, partitions) = (who.into(), held.collect());
         Release { member, member_epoch: 0, partitions, offsets: Vec::new(), commit_seq: 0 }
@@ -69,7 +70,7 @@ impl Watch {
         self.all.heartbeat(who, working_on, self.now);
     }
 
-    /// The look that is due by both, with all being looked at by the second.
+    /// Checks both trackers, forcing a full check in the second.
     fn check(&mut self) -> (Due, Due) {
         let Some(group) = self.state.group(GROUP) else { return Default::default() };
         self.all.calm = None;
@@ -185,7 +186,7 @@ const LOOK: Duration = Duration::from_millis(200);
 const SESSION: Duration = Duration::from_millis(6_000);
 const LIMITS: Limits = Limits { session_ms: 6_000, processing_ms: 300_000, drain_ms: 30_000 };
 
-/// Looks every 200 ms until something is due. Returns what, and how many looks were really taken.
+/// Checks every 200 ms until a timeout expires. Returns the result and the number of full checks.
 fn until_due(watch: &mut Watch, heartbeats: usize) -> (Due, usize) {
     let (mut taken, mut heard) = (0, 0);
     for look in 1.. {
@@ -194,9 +195,9 @@ fn until_due(watch: &mut Watch, heartbeats: usize) -> (Due, usize) {
             watch.heartbeat("a", None);
             heard += 1;
         }
-        let before = watch.one.calm.map(|it| it.until);
+        let before = watch.one.calm.map(|calm| calm.until);
         let (due, _) = watch.check();
-        taken += usize::from(watch.one.calm.map(|it| it.until) != before);
+        taken += usize::from(watch.one.calm.map(|calm| calm.until) != before);
         if due != Due::default() {
             return (due, taken);
         }
@@ -211,7 +212,7 @@ fn a_group_that_lives_is_looked_at_once_a_session_and_a_silent_member_still_goes
     watch.check();
     let began = watch.now;
     let (due, taken) = until_due(&mut watch, 50);
-    // The last heartbeat came after 100 s; 30 looks are one session.
+    // The last heartbeat arrived after 100 s; the session timeout spans 30 checks.
     let silent = LOOK * 31;
     assert_eq!(watch.now - began, Duration::from_secs(100) + silent);
     assert!(silent > SESSION && silent - SESSION <= LOOK);
@@ -240,7 +241,7 @@ fn one_walk_finds_what_is_due_in_every_group_and_begins_those_that_are_new() {
     let (quick, slow) = (quick.state.group(GROUP).unwrap(), slow.state.group(GROUP).unwrap());
     let groups = [("b", quick), ("d", slow), ("f", quick)];
     let now = Instant::now();
-    // Groups that are gone, or that only sessions know of yet, stand between.
+    // Interleave groups that were deleted, or that so far exist only through sessions.
     let mut present: Present =
         ["a", "c", "d", "g"].map(|name| (name.to_owned(), GroupLiveness::new(now))).into();
     assert_eq!(due_in(&mut present, groups.into_iter(), now), []);
@@ -262,7 +263,7 @@ fn time_to_give_up_is_counted_from_when_the_revoke_was_first_seen() {
     let group = watch.state.group(GROUP).unwrap();
     let mut reported = assigned(&watch.state, GROUP, group, "a");
     let left = |reported: &[crate::broker::groups::coordinator::Assigned]| -> Vec<i32> {
-        reported.iter().filter_map(|it| Some(it.revoked?.left_ms)).collect()
+        reported.iter().filter_map(|assigned| Some(assigned.revoked?.left_ms)).collect()
     };
     assert_eq!(left(&reported), [30_000, 30_000]);
     count_down(&mut reported, &watch.one, watch.now);
