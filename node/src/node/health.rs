@@ -1,6 +1,5 @@
-//! The standard gRPC health service: "live" while the process runs; the empty name and the name of
-//! each public service once every shard of this node knows a leader, and until the node begins to
-//! stop.
+//! The standard gRPC health service. "live" is serving while the process runs. The empty name and
+//! each public service are serving while every local shard knows a leader, until shutdown begins.
 
 use std::time::Duration;
 
@@ -12,17 +11,17 @@ use tonic_health::server::HealthReporter;
 use crate::api::SERVICES;
 use crate::consensus::Consensus;
 
-/// Ready to serve.
+/// The service name for readiness.
 const READY: &str = "";
-/// The process runs.
+/// The service name for liveness.
 const LIVE: &str = "live";
-/// A node that is about to be ready is waited for …
+/// The polling interval while not ready. Kept short, because callers are waiting for readiness.
 const LOOK_SOON: Duration = Duration::from_millis(10);
-/// … and one that loses a leader for a moment need not say so at once.
+/// The polling interval while ready. A brief loss of a leader need not be reported at once.
 const LOOK_AGAIN: Duration = Duration::from_millis(250);
 
-/// Says that the process runs and does not serve yet. Before the listener opens: what is not said
-/// counts as serving.
+/// Reports the node as live but not ready. Call this before the listener opens, because the default
+/// status is serving.
 pub(super) async fn begin(reporter: &HealthReporter) {
     reporter.set_service_status(LIVE, ServingStatus::Serving).await;
     set_serving(reporter, false).await;

@@ -1,4 +1,4 @@
-//! A served listener. Owns its one task and its end; never knows what is served.
+//! A gRPC listener. Owns its task and its shutdown, and is independent of the services.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use waymark_proto::transport::{Purpose, server};
 
 use super::{Incoming, NodeError};
 
-/// Lets connections in until it is closed. Dropped, it goes on until the process ends.
+/// Accepts connections until closed. Dropping it leaves the task running until the process exits.
 #[derive(Debug)]
 pub(super) struct Listener {
     name: &'static str,
@@ -32,7 +32,7 @@ impl Listener {
         Self { name, task, closing }
     }
 
-    /// Resolves when it fails, which an open listener never does by itself.
+    /// Resolves when the server task ends, which is always a failure while the listener is open.
     pub(super) async fn failed(&mut self) -> NodeError {
         let why = match (&mut self.task).await {
             Ok(Ok(())) => "it ended".to_owned(),
@@ -42,7 +42,7 @@ impl Listener {
         NodeError::Listener { listener: self.name, why }
     }
 
-    /// Lets nobody in any more, and waits a while for what is on the way.
+    /// Stops accepting connections, and waits up to `patience` for requests in flight.
     pub(super) async fn close(&mut self, patience: Duration) {
         self.closing.cancel();
         if !self.task.is_finished() && timeout(patience, &mut self.task).await.is_err() {
@@ -51,7 +51,7 @@ impl Listener {
     }
 }
 
-/// The transport's own message names nothing; what is below it does.
+/// Formats an error with its sources, because the transport's own message has no details.
 fn causes(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();

@@ -1,6 +1,6 @@
-//! The composition root: builds the layers from the disk upwards, opens the listeners, and takes
-//! everything down in the other order. Owns the life of a node; it decides nothing else. What the
-//! world supplies is a parameter, so the same function runs on a real machine and under simulation.
+//! The composition root: builds the layers bottom-up, opens the listeners, and stops everything in
+//! reverse. Owns only the node's lifecycle. The environment is a parameter, so the same function
+//! runs on a real machine and under simulation.
 
 mod health;
 mod listener;
@@ -28,36 +28,35 @@ pub use metrics::ProcessUsage;
 pub use running_node::RunningNode;
 pub use stopped_node::StoppedNode;
 
-/// Calls of clients that are on the way when a node stops get this long to end.
+/// The grace period for client requests in flight at shutdown.
 const GOODBYE: Duration = Duration::from_secs(2);
-/// Handing over leaderships gets this long; what is left then elects another leader by itself.
+/// The timeout for handing over leaderships. Any remaining shards elect a new leader themselves.
 const HAND_OVER: Duration = Duration::from_secs(5);
-/// So do the last checkpoints; a node that is killed instead only starts slower.
+/// The timeout for the final checkpoints. Skipping them only slows the next start.
 const LAST_CHECKPOINTS: Duration = Duration::from_secs(15);
-/// And what the disk has been told already.
+/// The timeout for outstanding disk writes.
 const LAST_WRITES: Duration = Duration::from_secs(5);
 
 /// Connections that arrive at one listener.
 pub type Incoming = Pin<Box<dyn Stream<Item = io::Result<BoxedIo>> + Send>>;
 
-/// Where a node listens. The connections of a listener are first asked for when the node is able to
-/// answer.
+/// A node's listeners. Each is first polled for connections once the node can respond.
 pub struct Listeners {
-    /// For clients.
+    /// The client listener.
     pub client: Incoming,
-    /// For the other nodes.
+    /// The peer listener.
     pub peer: Incoming,
-    /// For those who watch it, if anybody may.
+    /// The metrics listener, if enabled.
     pub metrics: Option<MetricsListener>,
-    /// For clients that speak Kafka's protocol, if it serves them.
+    /// The Kafka listener, if enabled.
     pub kafka: Option<Incoming>,
 }
 
-/// Where a node shows its metrics.
+/// The listener that serves a node's metrics.
 pub struct MetricsListener {
-    /// Over HTTP.
+    /// The incoming HTTP connections.
     pub incoming: Incoming,
-    /// What the process uses, as the system tells it; `None` where it does not.
+    /// Returns the process's resource usage, or `None` if the system does not report it.
     pub usage: fn() -> Option<ProcessUsage>,
 }
 
@@ -88,22 +87,21 @@ pub enum NodeError {
     /// A listener failed.
     #[error("the {listener} listener failed: {why}")]
     Listener {
-        /// Which.
+        /// The listener's name.
         listener: &'static str,
-        /// What happened.
+        /// The cause of the failure.
         why: String,
     },
-    /// The node cannot go on (S4).
+    /// The node cannot continue (S4).
     #[error("this node has to stop: {0}")]
     Fatal(String),
-    /// As [`Self::Fatal`], for what no new start can mend.
+    /// Like [`Self::Fatal`], but a restart cannot fix the cause.
     #[error("this node has to stop: {0}")]
     Refused(String),
 }
 
 impl NodeError {
-    /// Whether another start would end the same way: the disk or the configuration has to change
-    /// first.
+    /// Returns whether a restart would fail the same way until the disk or configuration changes.
     #[must_use]
     pub fn is_permanent(&self) -> bool {
         match self {
@@ -116,10 +114,10 @@ impl NodeError {
     }
 }
 
-/// Runs a node until `stop` resolves or it cannot go on.
+/// Runs a node until `stop` resolves or a fatal error occurs.
 ///
 /// # Errors
-/// When it does not start, and when it had to stop; see [`NodeError`].
+/// Fails if the node cannot start or has to stop; see [`NodeError`].
 pub async fn run(
     config: &Config,
     env: Env,

@@ -24,7 +24,7 @@ pub(super) fn nodes(config: &Config) -> Vec<ConfiguredNode> {
     configured.collect()
 }
 
-/// Where Kafka's clients reach the nodes that serve them.
+/// Returns the advertised Kafka address of each node that has one.
 pub(super) fn kafka_addresses(config: &Config) -> BTreeMap<NodeId, HostPort> {
     let listed = config.listed_nodes().into_iter();
     let told = listed.filter_map(|node| {
@@ -131,8 +131,7 @@ fn in_memory(count: u32) -> usize {
 mod tests {
     use super::*;
 
-    /// What a layer does when nobody configures it, as in its own tests, is what a node does by
-    /// default.
+    /// The layers' own tests use their default options, which must match a node's defaults.
     #[test]
     fn the_defaults_of_the_layers_are_the_defaults_of_the_settings() {
         let config = Config::default();

@@ -25,8 +25,8 @@ use crate::state::Features;
 use crate::storage::journal::Journal;
 use crate::storage::shard_store::Store;
 
-/// A started node. Dropped, it goes on until its runtime ends: only [`RunningNode::run_until`]
-/// takes it down in order.
+/// A started node. Dropping it leaves the node running until its runtime ends; only
+/// [`RunningNode::run_until`] shuts it down gracefully.
 #[derive(Debug)]
 pub struct RunningNode {
     consensus: Consensus,
@@ -36,18 +36,18 @@ pub struct RunningNode {
     peers: Listener,
     metrics: Option<Endpoint>,
     kafka: Option<KafkaListener>,
-    /// Tells streams of clients that the end is near.
+    /// Signals to client streams that shutdown has begun.
     draining: CancellationToken,
     background: CancellationToken,
 }
 
 impl RunningNode {
-    /// Starts a node: it recovers what its disk holds, and returns while it still joins its
+    /// Starts a node and recovers its state from disk. Does not wait until it has joined its
     /// cluster.
     ///
     /// # Errors
-    /// When what the disk holds cannot be opened or belongs to another node. A disk that is refused
-    /// for what it holds is left as it was: what writes comes after what refuses.
+    /// Fails if the data cannot be opened or belongs to another node. A disk that is rejected for
+    /// its contents is left unchanged, because those checks precede all writes.
     pub fn start(
         config: &Config,
         env: Env,
@@ -56,8 +56,8 @@ impl RunningNode {
         Self::start_knowing(Features::all(), config, env, listeners)
     }
 
-    /// As [`Self::start`], for a program that knows these features alone: a simulation runs older
-    /// programs beside newer ones.
+    /// Like [`Self::start`], but supports only these features, so that a simulation can mix older
+    /// and newer versions.
     ///
     /// # Errors
     /// As [`Self::start`].
@@ -67,8 +67,8 @@ impl RunningNode {
         env: Env,
         listeners: Listeners,
     ) -> BoxFuture<'_, Result<Self, NodeError>> {
-        // A future is compiled where it is first polled. Boxed here, a node is compiled with this
-        // library, and not again with each program around it.
+        // A future is compiled in the crate that polls it. Boxing it here compiles the node once
+        // with this library, instead of again in each binary.
         Self::open(features, config, env, listeners).boxed()
     }
 
@@ -137,16 +137,16 @@ impl RunningNode {
         Ok(Self { consensus, journal, store, clients, peers, metrics, kafka, draining, background })
     }
 
-    /// Its replicas, for whoever watches it from outside.
+    /// Returns the node's consensus layer, for external observers.
     #[must_use]
     pub fn consensus(&self) -> &Consensus {
         &self.consensus
     }
 
-    /// Serves until `stop` resolves or it cannot go on, and takes it down.
+    /// Serves until `stop` resolves or a fatal error occurs, then shuts the node down.
     ///
     /// # Errors
-    /// When it could not go on.
+    /// Returns the fatal error that stopped the node.
     pub fn run_until(mut self, stop: BoxFuture<'_, ()>) -> BoxFuture<'_, Result<(), NodeError>> {
         let running = async move {
             let ended = tokio::select! {
@@ -170,22 +170,22 @@ impl RunningNode {
         }
     }
 
-    /// Takes everything down: leaderships first, while clients are still served and told who leads
-    /// now, so that none of them meets a partition without a leader; then the clients, so that
-    /// nothing new comes; the peers' listener last, because all that needs them. Each step has a
-    /// limit: a disk that hangs must not keep a process that serves nothing.
+    /// Shuts the node down. Leaderships are handed over first, while clients are still served and
+    /// redirected, so that none sees a leaderless partition. The client listeners close next, to
+    /// stop new requests. The peer listener closes after them, because the earlier steps need it.
+    /// Each step has a timeout, so that a hung disk cannot keep the process alive.
     async fn stop(mut self) {
         if timeout(HAND_OVER, self.consensus.hand_over()).await.is_err() {
             tracing::warn!("stopping while some partitions have no other leader yet");
         }
         self.draining.cancel();
         self.background.cancel();
-        let kafka = self.kafka.take().map(|it| it.close(GOODBYE));
+        let kafka = self.kafka.take().map(|listener| listener.close(GOODBYE));
         futures::join!(self.clients.close(GOODBYE), OptionFuture::from(kafka));
         if timeout(LAST_CHECKPOINTS, self.consensus.shutdown()).await.is_err() {
             tracing::warn!("stopping without the last checkpoints");
         }
-        // Their streams never end by themselves, and nothing that they could still carry counts.
+        // Peer streams never end by themselves, and their remaining messages no longer matter.
         self.peers.close(Duration::ZERO).await;
         if let Some(metrics) = self.metrics {
             metrics.close().await;

@@ -32,12 +32,12 @@ pub struct StoppedNode {
 }
 
 impl StoppedNode {
-    /// Opens what the node has, as its next start would.
+    /// Opens the node's storage as a normal start would.
     ///
     /// # Errors
-    /// When the disk belongs to nobody, or to another node, or cannot be opened.
+    /// Fails if the disk is uninitialized, belongs to another node, or cannot be opened.
     pub fn open(config: &Config, env: Env) -> BoxFuture<'_, Result<Self, NodeError>> {
-        // As of a node that runs, this is compiled with the library.
+        // Boxed so that the future is compiled with this library, as for a running node.
         Self::opened(config, env).boxed()
     }
 
@@ -51,17 +51,17 @@ impl StoppedNode {
         Ok(Self { identity, nodes, network, dial: env.dial, journal, store })
     }
 
-    /// The shards that have a replica here, sorted.
+    /// Returns the shards that have a local replica, sorted.
     #[must_use]
     pub fn shards(&self) -> Vec<ShardId> {
         let shards: BTreeSet<ShardId> = self.journal.keys().iter().map(|key| key.shard).collect();
         shards.into_iter().collect()
     }
 
-    /// Looks whether a shard may go on without its lost replicas, and what that costs.
+    /// Checks whether a shard can continue without its lost replicas, and what would be lost.
     ///
     /// # Errors
-    /// When it must not, or not here.
+    /// Fails if the shard must not be recovered, or not on this node.
     pub fn plan_recovery<'a>(
         &'a self,
         shard: ShardId,
@@ -70,7 +70,7 @@ impl StoppedNode {
         async move { Recovery::plan(&self.offline(), shard, gone).await }.boxed()
     }
 
-    /// The names of topics, as far as the catalog here knows them.
+    /// Returns the topic names in the local catalog.
     pub async fn topic_names(&self) -> BTreeMap<TopicId, String> {
         topic_names(&self.offline()).await
     }
@@ -86,7 +86,7 @@ impl StoppedNode {
         }
     }
 
-    /// Leaves the disk as the next start wants it.
+    /// Closes the storage cleanly, ready for the next start.
     pub async fn close(self) {
         self.store.shutdown().await;
         self.journal.shutdown().await;

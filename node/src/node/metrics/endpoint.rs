@@ -1,5 +1,5 @@
-//! The listener for those who watch a node: two paths over HTTP/1.1. Owns its tasks and their end,
-//! and that watchers cannot take more of the node than a few connections. Never knows a metric.
+//! The HTTP/1.1 listener for `/metrics` and `/health`. Owns its tasks and their shutdown, and
+//! limits monitoring to a few connections. Never knows a metric.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -21,15 +21,15 @@ use waymark_proto::transport::BoxedIo;
 use super::{Sources, scrape};
 use crate::node::Incoming;
 
-/// Connections at a time; more wait to be taken.
+/// The maximum number of concurrent connections; further ones wait to be accepted.
 const CONNECTIONS: usize = 8;
-/// A connection carries one request, and has this long for it.
+/// The timeout of a connection, which carries one request.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// What Prometheus calls the text format.
+/// The content type of the text format that Prometheus reads.
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 const PLAIN: &str = "text/plain; charset=utf-8";
 
-/// Lets watchers in until it is closed. A failed one leaves the node alone: it serves, unwatched.
+/// Serves monitoring requests until closed. If it fails, the node keeps running without metrics.
 #[derive(Debug)]
 pub(in crate::node) struct Endpoint {
     task: JoinHandle<Option<()>>,
@@ -44,10 +44,10 @@ impl Endpoint {
         Self { task, closing }
     }
 
-    /// Ends it with every connection.
+    /// Stops the listener and closes all its connections.
     pub(in crate::node) async fn close(self) {
         self.closing.cancel();
-        // It ends at once; should it have panicked, that was logged.
+        // The task ends immediately, and a panic has already been logged.
         let _ = self.task.await;
     }
 }

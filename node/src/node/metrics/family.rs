@@ -1,5 +1,5 @@
-//! Owns how a family of metrics is declared and how its series are written. Names follow
-//! Prometheus: a prefix, base units, `_total` at the end of what only rises. Never knows a family.
+//! Helpers that declare metric families and write their series. Names follow Prometheus
+//! conventions: a prefix, base units, and `_total` for counters. Defines no family itself.
 
 use std::fmt;
 
@@ -10,10 +10,10 @@ use prometheus_client::registry::Unit;
 
 use crate::metrics::Distribution;
 
-/// In front of every name.
+/// The prefix of every metric name.
 pub(super) const PREFIX: &str = "waymark";
 
-/// What is counted; all but pieces is the last word of the name.
+/// A metric's unit. Every unit except `Pieces` is appended to the name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Measure {
     Pieces,
@@ -24,41 +24,41 @@ pub(super) enum Measure {
 /// A metric: its series differ in labels alone.
 #[derive(Debug)]
 pub(super) struct Family {
-    /// Without prefix, unit and what the kind adds.
+    /// The name without prefix, unit or type suffix.
     pub(super) name: &'static str,
     pub(super) measure: Measure,
     pub(super) kind: MetricType,
-    /// What a person who meets it has to know.
+    /// The help text.
     pub(super) help: &'static str,
 }
 
-/// A number that goes up and down.
+/// Declares a gauge.
 pub(super) const fn gauge(name: &'static str, help: &'static str) -> Family {
     Family { name, measure: Measure::Pieces, kind: MetricType::Gauge, help }
 }
 
-/// A number that only rises while the process lives.
+/// Declares a monotonic counter.
 pub(super) const fn counter(name: &'static str, help: &'static str) -> Family {
     Family { name, measure: Measure::Pieces, kind: MetricType::Counter, help }
 }
 
-/// How long something took, in seconds.
+/// Declares a histogram of durations, in seconds.
 pub(super) const fn histogram(name: &'static str, help: &'static str) -> Family {
     Family { name, measure: Measure::Seconds, kind: MetricType::Histogram, help }
 }
 
-/// What does not change while the process lives, in labels.
+/// Declares an info metric, whose labels hold constant facts about the process.
 pub(super) const fn info(name: &'static str, help: &'static str) -> Family {
     Family { name, measure: Measure::Pieces, kind: MetricType::Info, help }
 }
 
 impl Family {
-    /// Counted in bytes.
+    /// Sets the unit to bytes.
     pub(super) const fn bytes(self) -> Self {
         Self { measure: Measure::Bytes, ..self }
     }
 
-    /// Counted in seconds.
+    /// Sets the unit to seconds.
     pub(super) const fn seconds(self) -> Self {
         Self { measure: Measure::Seconds, ..self }
     }
@@ -75,7 +75,7 @@ impl Family {
 /// Label names and values of one series; values may hold anything.
 pub(super) type Labels<'a> = &'a [(&'a str, &'a str)];
 
-/// What a scrape gives, as far as it is written.
+/// The writer of a scrape's response.
 pub(super) struct MetricsPage<'a>(DescriptorEncoder<'a>);
 
 impl<'a> MetricsPage<'a> {
@@ -83,8 +83,7 @@ impl<'a> MetricsPage<'a> {
         Self(encoder)
     }
 
-    /// Begins a family. One without a series is named too, so that who looks for it knows that it
-    /// exists.
+    /// Starts a family. A family without series is still declared, so that users can discover it.
     pub(super) fn family(
         &mut self,
         family: &'static Family,
@@ -93,17 +92,17 @@ impl<'a> MetricsPage<'a> {
         self.0.encode_descriptor(name, help, family.unit(), *kind).map(FamilySeries)
     }
 
-    /// A gauge without labels.
+    /// Writes a gauge without labels.
     pub(super) fn gauge(&mut self, family: &'static Family, value: u64) -> fmt::Result {
         self.family(family)?.gauge(&[], value)
     }
 
-    /// A counter without labels.
+    /// Writes a counter without labels.
     pub(super) fn counter(&mut self, family: &'static Family, value: u64) -> fmt::Result {
         self.family(family)?.counter(&[], value)
     }
 
-    /// A histogram without labels.
+    /// Writes a histogram without labels.
     pub(super) fn histogram(
         &mut self,
         family: &'static Family,
@@ -134,17 +133,17 @@ impl FamilySeries<'_> {
         }
     }
 
-    /// A gauge that is no whole number.
+    /// Writes a floating-point gauge without labels.
     pub(super) fn fraction(&mut self, value: f64) -> fmt::Result {
         self.0.encode_gauge(&value)
     }
 
-    /// A gauge with labels that may be no whole number, or below 0.
+    /// Writes a labelled gauge whose value may be fractional or negative.
     pub(super) fn measured(&mut self, labels: Labels<'_>, value: f64) -> fmt::Result {
         self.0.encode_family(&labels)?.encode_gauge(&value)
     }
 
-    /// A counter that is no whole number.
+    /// Writes a floating-point counter without labels.
     pub(super) fn risen(&mut self, value: f64) -> fmt::Result {
         self.0.encode_counter(&value, None::<&Exemplar<NoLabelSet, f64>>)
     }
@@ -154,12 +153,12 @@ impl FamilySeries<'_> {
     }
 }
 
-/// What `gauge` and `counter` take.
+/// Converts a count to the type that `gauge` and `counter` take.
 pub(super) fn wide(number: usize) -> u64 {
     number as u64
 }
 
-/// Offsets and epochs are never negative.
+/// Converts an offset or epoch, which is never negative, to `u64`.
 pub(super) fn whole(number: impl Into<i64>) -> u64 {
     u64::try_from(number.into()).unwrap_or(0)
 }

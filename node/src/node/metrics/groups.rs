@@ -1,6 +1,6 @@
-//! Families of consumer groups, told by each group's coordinator alone, as it last measured them:
-//! every few seconds, so that a scrape asks nobody. What is not known has no series: a lag of 0 is
-//! a measured 0.
+//! Consumer group metrics, exported only by each group's coordinator. They are measured every few
+//! seconds, so a scrape sends no requests. An unknown value has no series: a lag of 0 is always a
+//! measured 0.
 
 use std::fmt;
 
@@ -10,8 +10,8 @@ use crate::broker::groups::coordinator::{
     GroupCoordinator as _, GroupLag, GroupPhase, PartitionLag,
 };
 
-/// Partitions of groups on one page; of more, those that come last by the group's name are left
-/// out, and counted.
+/// The maximum number of group partitions per scrape. Beyond it, the last groups by name are
+/// omitted and their partitions counted.
 const MOST_SERIES: usize = 20_000;
 
 static COORDINATED: Family =
@@ -49,24 +49,24 @@ static LOST: Family =
 static HELD: Family =
     gauge("group_held_partitions", "Partitions in which retention waits for a group.");
 
-/// What is told of each group.
+/// A per-group metric and its accessor.
 type OfGroup = (&'static Family, fn(&GroupLag) -> u64);
 
 const OF_GROUP: [OfGroup; 2] = [
     (&GENERATION, |group| whole(group.generation)),
-    (&HELD, |group| wide(group.partitions.iter().filter(|it| it.held).count())),
+    (&HELD, |group| wide(group.partitions.iter().filter(|lag| lag.held).count())),
 ];
 
-/// What is told of each partition; `None`: it is not known.
+/// A per-partition metric and its accessor, which returns `None` for an unknown value.
 type OfPartition = (&'static Family, fn(&PartitionLag) -> Option<f64>);
 
 const OF_PARTITION: [OfPartition; 6] = [
-    (&COMMITTED, |it| it.committed.map(number)),
-    (&LAG, |it| it.records.map(number)),
-    (&BEHIND, |it| it.behind_ms.map(seconds)),
-    (&CATCHING_UP, |it| it.catching_up),
-    (&UNTIL_LOSS, |it| it.loss_in_ms.map(seconds)),
-    (&LOST, |it| it.records.map(|_| number(it.lost_records))),
+    (&COMMITTED, |lag| lag.committed.map(number)),
+    (&LAG, |lag| lag.records.map(number)),
+    (&BEHIND, |lag| lag.behind_ms.map(seconds)),
+    (&CATCHING_UP, |lag| lag.catching_up),
+    (&UNTIL_LOSS, |lag| lag.loss_in_ms.map(seconds)),
+    (&LOST, |lag| lag.records.map(|_| number(lag.lost_records))),
 ];
 
 #[allow(clippy::cast_precision_loss, reason = "a sample is a float, exact up to 2^53")]
@@ -104,7 +104,9 @@ pub(super) fn write(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result 
     }
     for (family, of) in OF_PARTITION {
         let mut series = page.family(family)?;
-        for (group, lag) in shown.iter().flat_map(|it| it.partitions.iter().map(move |p| (it, p))) {
+        for (group, lag) in
+            shown.iter().flat_map(|group| group.partitions.iter().map(move |p| (group, p)))
+        {
             let Some(value) = of(lag) else { continue };
             let topic = scrape.sources.broker.name_of(lag.at.topic).unwrap_or_default();
             let partition = lag.at.partition.0.to_string();
@@ -116,7 +118,7 @@ pub(super) fn write(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result 
     Ok(())
 }
 
-/// The groups whose partitions fit on the page, and how many partitions do not.
+/// Returns the groups whose partitions fit on the page, and the number of omitted partitions.
 fn bounded(groups: &[GroupLag]) -> (&[GroupLag], usize) {
     let mut room = MOST_SERIES;
     let fits = groups.iter().take_while(|group| {

@@ -1,5 +1,5 @@
-//! Families of the listener for clients of Kafka's protocol. What they produce, fetch and commit is
-//! counted with everybody's.
+//! Metrics of the Kafka listener. Its produces, fetches and commits are counted together with those
+//! of all other clients.
 
 use std::fmt;
 
@@ -18,11 +18,11 @@ static REQUESTS: Family = counter("kafka_requests", "Requests in Kafka's protoco
 pub(super) fn write(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result {
     let stats = scrape.sources.kafka.as_deref();
     let mut connections = page.family(&CONNECTIONS)?;
-    stats.iter().try_for_each(|it| connections.gauge(&[], it.connections()))?;
+    stats.iter().try_for_each(|stats| connections.gauge(&[], stats.connections()))?;
     let mut refused = page.family(&REFUSED)?;
-    stats.iter().try_for_each(|it| refused.counter(&[], it.refused_connections()))?;
+    stats.iter().try_for_each(|stats| refused.counter(&[], stats.refused_connections()))?;
     let mut requests = page.family(&REQUESTS)?;
-    for (call, count) in stats.map(|it| it.requests()).unwrap_or_default() {
+    for (call, count) in stats.map(|stats| stats.requests()).unwrap_or_default() {
         requests.counter(&[("call", &call)], count)?;
     }
     Ok(())

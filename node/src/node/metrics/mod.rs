@@ -1,11 +1,10 @@
-//! The exporter: what the layers tell of themselves, as Prometheus reads it. Owns names, units,
-//! labels and help texts, and reads everything at the moment of a scrape. No layer knows of it; it
-//! never changes what it reads.
+//! Exports the layers' statistics to Prometheus. Owns names, units, labels and help texts, and
+//! reads all values at scrape time. No layer depends on the exporter, which only reads.
 //!
 //! | file | owns |
 //! |---|---|
 //! | `endpoint` | HTTP: `GET /metrics`, `GET /health` |
-//! | `scrape` | one look at everything, and the page that comes of it |
+//! | `scrape` | collecting shared data and rendering the page |
 //! | `family` | how a family of metrics is declared and written |
 //! | `process` | the node, its process and its disk |
 //! | `partitions` | partitions led and hosted here |
@@ -15,11 +14,11 @@
 //! | `storage` | journal, segments, checkpoints |
 //! | `raft` | replicas and their followers |
 //!
-//! A group of families is a file with its families and `write`, and one of [`GROUPS`]. Whatever is
-//! new also needs a panel in `deploy/grafana/waymark.json`; a test says so.
+//! Each group of families is a file with a `write` function, listed in [`GROUPS`]. A new family
+//! also needs a panel in `deploy/grafana/waymark.json`, which a test enforces.
 //!
-//! Series are bounded by what lives here: partitions with a replica on this node, topics, shards,
-//! peers, failure codes; those of groups by a number.
+//! The number of series is bounded by the local partitions, topics, shards, peers and failure
+//! codes. Consumer group series have a fixed limit.
 
 mod endpoint;
 mod family;
@@ -53,7 +52,7 @@ use family::MetricsPage;
 pub use process::ProcessUsage;
 use scrape::Scrape;
 
-/// All that is looked at.
+/// The components that a scrape reads.
 #[derive(Debug)]
 pub(super) struct Sources {
     pub(super) node: NodeId,
@@ -62,7 +61,7 @@ pub(super) struct Sources {
     pub(super) journal: Journal,
     pub(super) store: Store,
     pub(super) disk: Arc<dyn Disk>,
-    /// `None`: there is no listener for clients of Kafka's protocol.
+    /// The Kafka listener's statistics; `None` if there is no such listener.
     pub(super) kafka: Option<Arc<KafkaStats>>,
     pub(super) usage: fn() -> Option<ProcessUsage>,
     pub(super) started: Instant,
@@ -73,7 +72,7 @@ pub(super) struct Sources {
 /// Writes families that belong together.
 type FamilyGroup = fn(&Scrape, &mut MetricsPage<'_>) -> fmt::Result;
 
-/// In the order of the page.
+/// The family groups, in output order.
 const GROUPS: [FamilyGroup; 7] = [
     process::write,
     partitions::write,

@@ -1,6 +1,5 @@
-//! Families of partitions. Where a log begins and ends is told by the leader alone, so that a sum
-//! over nodes counts each partition once; its bytes by every node that holds a replica, because
-//! each of them pays for it.
+//! Partition metrics. Only the leader exports a log's offsets, so that a sum over nodes counts each
+//! partition once. Every replica exports its size, because each uses disk space.
 
 use std::fmt;
 
@@ -32,7 +31,7 @@ static IN_SYNC: Family =
 static SIZE: Family =
     gauge("partition_size", "Bytes of the segments of a partition with a replica here.").bytes();
 
-/// What is told of each partition that is led here.
+/// A metric of led partitions and its accessor.
 type OfLed = (&'static Family, fn(&LedPartition) -> u64);
 
 const OF_LED: [OfLed; 5] = [

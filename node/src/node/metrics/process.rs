@@ -1,5 +1,4 @@
-//! Families of the node as a whole: what runs, since when, whether it serves, what its process
-//! uses, how full its disk is.
+//! Node-wide metrics: build, uptime, readiness, process resources and disk space.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,7 +7,7 @@ use super::family::{Family, MetricsPage, counter, gauge, info};
 use super::scrape::Scrape;
 use crate::consensus::{DiskSpace, SpaceLevel};
 
-/// What a process uses, as the system tells it.
+/// A process's resource usage, as reported by the operating system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProcessUsage {
     /// Processor time of all threads, in user and system mode.
@@ -21,7 +20,7 @@ pub struct ProcessUsage {
     pub threads: u64,
     /// Files and sockets that are open.
     pub open_files: u64,
-    /// How many may be; `None`: no limit.
+    /// The limit on open files; `None` if unlimited.
     pub most_files: Option<u64>,
 }
 
@@ -70,7 +69,7 @@ pub(super) fn write(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result 
 fn write_room(disk: Option<&DiskSpace>, page: &mut MetricsPage<'_>) -> fmt::Result {
     const MARKS: [&str; 2] = ["reserve", "last_reserve"];
     let level = disk.map(|disk| disk.level);
-    let above = level.map(|it| [it == SpaceLevel::Records, it != SpaceLevel::Nothing]);
+    let above = level.map(|level| [level == SpaceLevel::Records, level != SpaceLevel::Nothing]);
     let marks = disk.map(|disk| [disk.min_free_bytes, disk.critical_free_bytes]);
     let mut room = page.family(&DISK_ROOM)?;
     for (mark, above) in MARKS.iter().zip(above.into_iter().flatten()) {

@@ -1,5 +1,5 @@
-//! Families of Raft: each shard with a replica here, and how far the followers are of those that
-//! this node leads. Shard 0 is the catalog.
+//! Raft metrics: the state of each local replica, and follower lag in the shards that this node
+//! leads. Shard 0 is the catalog.
 
 use std::fmt;
 
@@ -29,7 +29,7 @@ static REVERSIONS: Family = counter(
     "Followers of shards led here that had lost entries which they had acknowledged.",
 );
 
-/// What is told of each replica.
+/// A per-replica metric and its accessor.
 type OfReplica = (&'static Family, fn(&ReplicaStats) -> u64);
 
 const OF_REPLICA: [OfReplica; 3] = [
@@ -41,7 +41,7 @@ const OF_REPLICA: [OfReplica; 3] = [
 pub(super) fn write(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result {
     let replicas = scrape.sources.consensus.replica_stats();
     let named: Vec<(String, ReplicaStats)> =
-        replicas.into_iter().map(|it| (it.shard.0.to_string(), it)).collect();
+        replicas.into_iter().map(|replica| (replica.shard.0.to_string(), replica)).collect();
     for (family, of) in OF_REPLICA {
         let mut series = page.family(family)?;
         for (shard, replica) in &named {

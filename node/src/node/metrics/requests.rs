@@ -1,5 +1,5 @@
-//! Families of what clients ask for: produce, fetch, offset commits, and what the node refuses for
-//! want of room. By topic, not by partition: the offsets of partitions tell the rest.
+//! Client request metrics: produce, fetch, offset commits and admission. They are labelled by topic
+//! only, because the partition offsets already show per-partition traffic.
 
 use std::fmt;
 
@@ -44,7 +44,7 @@ static LIMIT: Family =
 static REFUSALS: Family =
     counter("admission_refusals", "Batches refused because too many bytes waited.");
 
-/// What is counted by topic.
+/// A per-topic metric and its accessor.
 type OfTopic = (&'static Family, fn(&TopicStats) -> &Counter);
 
 const OF_TOPIC: [OfTopic; 6] = [

@@ -1,6 +1,6 @@
-//! One scrape: a look at everything that several families need, and the page. Owns that a scrape
-//! holds up nobody: what may wait for a disk has a time limit, and the page is written on a thread
-//! where waiting is allowed.
+//! Performs one scrape: collects the data that several families share, and renders the page. A
+//! scrape never stalls other work: disk queries have a timeout, and rendering runs on a blocking
+//! thread.
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,30 +16,30 @@ use super::{GROUPS, Sources};
 use crate::broker::PartitionStats;
 use crate::storage::disk::Space;
 
-/// A disk that does not say how full it is by then is not waited for.
+/// The timeout of the disk space query.
 const DISK_PATIENCE: Duration = Duration::from_secs(1);
 
-/// What was seen.
+/// The data collected for one scrape.
 #[derive(Debug)]
 pub(super) struct Scrape {
     pub(super) sources: Arc<Sources>,
     pub(super) census: PartitionStats,
     pub(super) ready: bool,
-    /// Of the data directory's file system.
+    /// The size and free space of the data directory's file system.
     pub(super) space: Option<Space>,
 }
 
 impl Sources {
-    /// Whether the node can do its work.
+    /// Returns whether the node is ready to serve.
     pub(super) fn is_ready(&self) -> bool {
         !self.draining.is_cancelled() && self.consensus.is_ready()
     }
 }
 
-/// The page, as of now.
+/// Renders the current metrics.
 ///
 /// # Errors
-/// When it cannot be written, which would be a fault of a family.
+/// Fails if encoding fails, which indicates a bug in a family.
 pub(super) async fn page(sources: Arc<Sources>) -> Result<String, String> {
     let space = timeout(DISK_PATIENCE, sources.disk.space()).await;
     let space = space.ok().and_then(Result::ok);

@@ -1,5 +1,4 @@
-//! Families of what a node does to its disk: the journal, which every acknowledgement waits for,
-//! segments, checkpoints.
+//! Storage metrics: segments, checkpoints, and the journal, which every acknowledgement waits for.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! The files in `deploy/` that speak of metrics, held against what a node exports.
+//! Checks the monitoring files in `deploy/` against the metrics that a node exports.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ const DASHBOARD: &str = include_str!("../../../../../deploy/grafana/waymark.json
 const ALERTS: &str = include_str!("../../../../../deploy/prometheus/alerts.yml");
 const SCRAPE: &str = include_str!("../../../../../deploy/prometheus/prometheus.yml");
 
-/// Every name in a text that begins as ours do.
+/// Returns all names in `text` that have our metric prefix.
 fn names(text: &str) -> BTreeSet<String> {
     let is_part = |c: char| c.is_ascii_alphanumeric() || c == '_';
     let words = text.split(|c| !is_part(c)).filter(|word| word.starts_with("waymark_"));
@@ -45,7 +45,8 @@ async fn the_dashboard_shows_every_family_and_nothing_else() {
     let shown = names(&queries(&dashboard).join(" "));
     let unknown: Vec<&String> = shown.iter().filter(|name| !exported.contains(name)).collect();
     assert!(unknown.is_empty(), "the dashboard asks for what no node has: {unknown:?}");
-    let missing = families.iter().filter(|(_, names)| !names.iter().any(|it| shown.contains(it)));
+    let missing =
+        families.iter().filter(|(_, names)| !names.iter().any(|name| shown.contains(name)));
     let missing: Vec<&String> = missing.map(|(family, _)| family).collect();
     assert!(missing.is_empty(), "no panel shows {missing:?}");
     let alerted = names(ALERTS);
@@ -53,10 +54,10 @@ async fn the_dashboard_shows_every_family_and_nothing_else() {
     assert!(unknown.is_empty() && !alerted.is_empty(), "alerts on what no node has: {unknown:?}");
 }
 
-/// Gauges that fall only where counting starts anew, as counters do.
+/// Gauges that, like counters, decrease only on a reset.
 const ONLY_RISING: [&str; 2] = ["waymark_partition_high_watermark", "waymark_raft_applied_index"];
 
-/// Of a gauge that falls, Prometheus would take the fall for a restart of a counter.
+/// Prometheus would mistake a gauge's decrease for a counter reset.
 #[test]
 fn rates_are_taken_of_counters_alone() {
     let dashboard: Value = serde_json::from_str(DASHBOARD).expect("the dashboard is JSON");
@@ -64,7 +65,8 @@ fn rates_are_taken_of_counters_alone() {
     let rated = ["rate(", "increase("].into_iter().flat_map(|of| all.split(of).skip(1));
     let mut found = 0;
     for name in rated.filter_map(|rest| names(rest.split('[').next()?).into_iter().next()) {
-        let counts = ["_total", "_bucket", "_sum", "_count"].iter().any(|it| name.ends_with(it));
+        let counts =
+            ["_total", "_bucket", "_sum", "_count"].iter().any(|suffix| name.ends_with(suffix));
         assert!(counts || ONLY_RISING.contains(&name.as_str()), "{name} may fall");
         found += 1;
     }

@@ -1,4 +1,4 @@
-//! One node alone, on a real disk and real sockets, and what a watcher is answered.
+//! A single node on a real disk and real sockets, with an HTTP client for its metrics listener.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ pub(super) struct NodeFixture {
     _folder: TempDir,
 }
 
-/// What any process might use.
+/// Returns a fixed, plausible resource usage.
 fn usage() -> Option<ProcessUsage> {
     Some(ProcessUsage {
         cpu: Duration::from_millis(1500),
@@ -88,7 +88,7 @@ impl NodeFixture {
         Self { client, metrics, stop, ended, _folder: folder }
     }
 
-    /// A node that serves, and a client of it.
+    /// Starts a node, waits until it is ready, and connects a client.
     pub(super) async fn ready() -> (Self, Client) {
         let fixture = Self::start().await;
         let ready = async {
@@ -122,7 +122,7 @@ impl NodeFixture {
         Page::parse(&answer.body)
     }
 
-    /// The first page that is as wanted.
+    /// Scrapes until a page satisfies `wanted`.
     pub(super) async fn page_with(&self, wanted: impl Fn(&Page) -> bool) -> Page {
         let seen = async {
             loop {

@@ -1,5 +1,5 @@
-//! Tests of what people who watch a node rely on: a page that parses, numbers that follow what
-//! happens, and dashboards that speak of nothing else.
+//! Tests of monitoring: the page parses, values track the node's activity, and dashboards use only
+//! exported metrics.
 
 mod deployed;
 mod fixture;

@@ -1,5 +1,4 @@
-//! The text format as `OpenMetrics` describes it, read strictly: whatever is not as it should be
-//! fails the test.
+//! A strict parser for the `OpenMetrics` text format. Any deviation fails the test.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +10,7 @@ pub(super) struct Declared {
 }
 
 impl Declared {
-    /// What samples of the family add to its name.
+    /// Returns the suffixes that the family's samples add to its name.
     pub(super) fn suffixes(&self) -> &'static [&'static str] {
         match self.kind.as_str() {
             "counter" => &["_total"],
@@ -33,7 +32,7 @@ pub(super) struct Sample {
 #[derive(Debug, Default)]
 pub(super) struct Page {
     pub(super) families: BTreeMap<String, Declared>,
-    /// By name as it stands there.
+    /// The samples by their full name, including the suffix.
     pub(super) samples: BTreeMap<String, Vec<Sample>>,
 }
 
@@ -75,7 +74,7 @@ impl Page {
         assert!(legal, "{name} is no sample of {family}");
         let value = value.parse().unwrap_or_else(|_| panic!("not a number: {line:?}"));
         let known = self.samples.entry(name).or_default();
-        assert!(known.iter().all(|it| it.labels != labels), "twice: {line:?}");
+        assert!(known.iter().all(|sample| sample.labels != labels), "twice: {line:?}");
         known.push(Sample { labels, value });
     }
 
@@ -87,7 +86,7 @@ impl Page {
         all.filter(|sample| sample.labels == wanted).map(|sample| sample.value).sum()
     }
 
-    /// All series of a name together.
+    /// Sums all series of a name.
     pub(super) fn sum(&self, name: &str) -> f64 {
         self.samples.get(name).into_iter().flatten().map(|sample| sample.value).sum()
     }
@@ -113,7 +112,7 @@ fn take_apart(line: &str) -> (String, BTreeMap<String, String>, String) {
     (name, labels, value.to_owned())
 }
 
-/// A value up to its closing quote, and what comes after it.
+/// Unescapes a value up to its closing quote, and returns it with the remaining text.
 fn unquote(text: &str) -> (String, &str) {
     let mut value = String::new();
     let mut chars = text.char_indices();

@@ -1,4 +1,4 @@
-//! A node that is watched while it works.
+//! Tests that scrape a running node.
 
 use std::time::Duration;
 
@@ -78,7 +78,7 @@ async fn numbers_follow_what_clients_do() {
     assert!(page.value("waymark_partition_size_bytes", &first) > 500.0);
     assert_eq!(page.value("waymark_partitions_led", &[]), 2.0);
     assert_eq!(page.value("waymark_partitions_offline", &[]), 0.0);
-    // A commit that its coordinator was not ready for is refused, counted, and asked for again.
+    // A commit that arrives before its coordinator is ready is rejected, counted and retried.
     let refused = page.sum("waymark_offset_commit_failures_total");
     assert_eq!(page.sum("waymark_offset_commits_total") - refused, 1.0);
     assert!(page.sum("waymark_journal_flushes_total") >= 10.0);
@@ -107,8 +107,7 @@ async fn there_are_two_paths_and_they_are_only_read() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_has_not_started_to_serve_says_so() {
     let fixture = NodeFixture::start().await;
-    // The first look comes long before a leader can be elected; were it late, the node would be
-    // ready.
+    // The test relies on this request arriving well before a leader can be elected.
     let health = fixture.get("/health").await;
     assert!(health.status == 503 && health.body == "not ready\n", "{}", health.body);
     let page = fixture.page().await;
