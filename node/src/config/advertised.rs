@@ -1,24 +1,24 @@
-//! The addresses that clients and other nodes are told. Never `0.0.0.0`: a node that listens at
-//! every address of its machine is reached by the machine's name, unless a setting says more.
+//! The addresses advertised to clients and peers. Never advertises `0.0.0.0`: a node that listens
+//! on a wildcard address advertises its host name, unless a setting overrides that.
 
 use std::net::IpAddr;
 
 use super::section::is_every_address;
 use super::{Config, ConfigError, ListedNode};
 
-/// An address that nobody can connect to, and what others are told instead.
+/// A wildcard address and the address advertised in its place.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DerivedAddress {
-    /// As configured.
+    /// The configured wildcard address.
     pub configured: String,
-    /// As others are told.
+    /// The advertised address.
     pub advertised: String,
-    /// The setting that says better.
+    /// The setting that overrides the derived address.
     pub setting: &'static str,
 }
 
 impl Config {
-    /// All nodes: those listed, or this one alone.
+    /// Returns the listed nodes, or only this node if there is no list.
     #[must_use]
     pub fn listed_nodes(&self) -> Vec<ListedNode> {
         if !self.nodes.is_empty() {
@@ -40,9 +40,9 @@ impl Config {
         }]
     }
 
-    /// Replaces each listed address that nobody can connect to: by the host of the node's other
-    /// address, or, for this node, by the name of its machine. Where this node serves clients of
-    /// Kafka's protocol, so does each node of the list, at the same port unless the list says more.
+    /// Replaces the host of each wildcard address with the host of the node's other address, or
+    /// else with this machine's name. If this node has a Kafka listener, every listed node is
+    /// assumed to have one, on the same port unless the list gives an address.
     pub fn derive_addresses(&mut self, machine: &str) -> Vec<DerivedAddress> {
         let is_listed = !self.nodes.is_empty();
         let (mut nodes, mut derived) = (self.listed_nodes(), Vec::new());
@@ -53,12 +53,14 @@ impl Config {
             {
                 node.kafka = format!("{host}:{port}");
             }
-            // Whoever lists loopback addresses has all nodes on one machine. Alone, a node listens
-            // there for peers that it does not have.
-            let is_told = |it: &&String| !is_every_address(it) && (is_listed || !is_loopback(it));
+            // Loopback addresses in a list mean that all nodes share a machine. Without a list, a
+            // loopback address is ignored: it is typically just the unused peer listener.
+            let is_told = |address: &&String| {
+                !is_every_address(address) && (is_listed || !is_loopback(address))
+            };
             let known = [&node.client, &node.peer].into_iter().find(is_told);
-            // Another node that listens at every address can only be meant on this machine.
-            let host = known.and_then(|it| host(it)).unwrap_or(machine).to_owned();
+            // A peer listed only with wildcard addresses must be on this machine.
+            let host = known.and_then(|address| host(address)).unwrap_or(machine).to_owned();
             let settings = ["advertise.client", "advertise.peer", "advertise.kafka"];
             let addresses = [&mut node.client, &mut node.peer, &mut node.kafka];
             for (address, setting) in addresses.into_iter().zip(settings) {
@@ -76,9 +78,9 @@ impl Config {
         derived
     }
 
-    /// With a list, every node must tell the same of each node.
+    /// Checks `[advertise]` against the node list, so that all nodes advertise the same addresses.
     pub(super) fn check_advertised(&self) -> Result<(), ConfigError> {
-        let Some(listed) = self.nodes.iter().find(|it| it.id == self.node.id) else {
+        let Some(listed) = self.nodes.iter().find(|node| node.id == self.node.id) else {
             return Ok(());
         };
         let advertised = [
@@ -96,7 +98,7 @@ impl Config {
     }
 }
 
-/// Where this machine connects to reach a listener of its own.
+/// Returns the address at which a local process can reach a listener.
 #[must_use]
 pub fn reached_from_here(listens: &str) -> String {
     match listens.rsplit_once(':') {
@@ -109,7 +111,7 @@ pub fn reached_from_here(listens: &str) -> String {
 fn is_loopback(address: &str) -> bool {
     host(address).is_some_and(|host| {
         let host = host.trim_start_matches('[').trim_end_matches(']');
-        host == "localhost" || host.parse().is_ok_and(|it: IpAddr| it.is_loopback())
+        host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
     })
 }
 

@@ -1,13 +1,13 @@
-//! Variables of the environment that are settings. Kubernetes gives every container variables about
-//! its services, and those of a service called `waymark-node` begin as ours do: they are left
-//! alone.
+//! Reads settings from environment variables. Ignores the service variables that Kubernetes injects
+//! into every container, which have our prefix if a service is named like `waymark-node`.
 
 use super::{ConfigError, is_section, present_name, unknown_section};
 
-/// Settings in the environment start with this.
+/// The prefix of variables that hold settings.
 const PREFIX: &str = "WAYMARK_";
 
-/// A variable that names a section must name a setting of it; all others belong to somebody else.
+/// Applies a variable to `file`. A variable that names a section must name one of its settings; all
+/// other variables are ignored.
 pub(super) fn override_from(
     file: &mut toml::Table,
     name: &str,
@@ -21,7 +21,7 @@ pub(super) fn override_from(
     let Some((section, key)) = split.filter(|(section, _)| is_section(section)) else {
         return Ok(());
     };
-    // A number, a list or a quoted text as in the file; anything else is a text without its quotes.
+    // Parse the value as TOML, and fall back to treating it as an unquoted string.
     let parsed = format!("value = {value}").parse::<toml::Table>();
     let parsed = parsed.ok().and_then(|mut table| table.remove("value"));
     let raw = parsed.unwrap_or_else(|| toml::Value::String(value.to_owned()));
@@ -34,10 +34,10 @@ pub(super) fn override_from(
     Ok(())
 }
 
-/// `X_SERVICE_HOST`, `X_SERVICE_PORT`, `X_SERVICE_PORT_NAME`, `X_PORT` with a URL, and
-/// `X_PORT_7001_TCP` with `_PROTO`, `_PORT` or `_ADDR`.
+/// Matches Kubernetes service variables: `X_SERVICE_HOST`, `X_SERVICE_PORT`, `X_SERVICE_PORT_NAME`,
+/// `X_PORT` with a URL, and `X_PORT_7001_TCP` with an optional `_PROTO`, `_PORT` or `_ADDR`.
 fn is_of_kubernetes(name: &str, value: &str) -> bool {
-    let is_url = || ["tcp://", "udp://", "sctp://"].iter().any(|it| value.starts_with(it));
+    let is_url = || ["tcp://", "udp://", "sctp://"].iter().any(|scheme| value.starts_with(scheme));
     name.ends_with("_SERVICE_HOST")
         || name.ends_with("_SERVICE_PORT")
         || name.contains("_SERVICE_PORT_")
@@ -45,6 +45,8 @@ fn is_of_kubernetes(name: &str, value: &str) -> bool {
         || ["_TCP", "_UDP", "_SCTP"].iter().any(|protocol| {
             let numbered = name.split_once("_PORT_").map(|(_, rest)| rest);
             let port = numbered.and_then(|rest| rest.split_once(protocol)).map(|(port, _)| port);
-            port.is_some_and(|port| !port.is_empty() && port.bytes().all(|it| it.is_ascii_digit()))
+            port.is_some_and(|port| {
+                !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit())
+            })
         })
 }

@@ -1,13 +1,13 @@
-//! Every setting of a node: where it comes from (file, then environment), what is legal, and the
-//! message when it is not. Never reads a file, never knows what a setting does.
+//! A node's settings: their sources (file, then environment), validation and error messages. Never
+//! reads a file, and never knows what a setting does.
 //!
 //! | file | owns |
 //! |---|---|
 //! | `sections` | the settings themselves |
 //! | `section` | how they are declared |
 //! | `value` | sizes, times, counts |
-//! | `advertised` | the addresses that others are told |
-//! | `environment` | variables that are settings, and those that only look like some |
+//! | `advertised` | the advertised addresses |
+//! | `environment` | settings from environment variables |
 //! | `page` | the commented file of all defaults, `deploy/node.toml` |
 
 mod advertised;
@@ -33,7 +33,7 @@ pub use value::Size;
 const NODES: &str = "nodes";
 const ENTRY_KEYS: [&str; 5] = ["id", "rack", "client", "peer", "kafka"];
 
-/// Settings by the names that they had before, which stay valid: section, then, now.
+/// Former setting names, which remain valid: section, old name, new name.
 const FORMER_NAMES: [(&str, &str, &str); 7] = [
     ("consensus", "kept_bytes", "catchup_log_bytes"),
     ("network", "append_idle", "append_timeout"),
@@ -49,56 +49,56 @@ const FORMER_NAMES: [(&str, &str, &str); 7] = [
 pub struct ListedNode {
     /// Its id.
     pub id: u32,
-    /// Where it stands; replicas of a shard prefer different racks. May be empty.
+    /// The node's rack; may be empty. Replicas of a shard prefer different racks.
     pub rack: String,
-    /// `host:port` that clients are told.
+    /// The `host:port` advertised to clients.
     pub client: String,
     /// `host:port` that the other nodes dial.
     pub peer: String,
-    /// `host:port` that clients of Kafka's protocol are told; empty: the node serves none.
+    /// The `host:port` advertised to Kafka clients; empty if the node has no Kafka listener.
     pub kafka: String,
 }
 
 /// Why a configuration is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// Not TOML.
+    /// The text is not valid TOML.
     #[error("the configuration is not valid TOML: {0}")]
     Syntax(String),
     /// A section that does not exist.
     #[error("there is no section [{section}]; the sections are {known}")]
     UnknownSection {
-        /// As written.
+        /// The section name as written.
         section: String,
-        /// All there are.
+        /// The valid section names.
         known: String,
     },
     /// A setting that does not exist.
     #[error("there is no setting {key}; its section has {known}")]
     UnknownKey {
-        /// As written.
+        /// The key as written.
         key: String,
-        /// All there are.
+        /// The valid keys of the section.
         known: String,
     },
-    /// A text for a number, and the like.
+    /// A value of the wrong type, such as a string instead of a number.
     #[error("{key} = {value} is not {form}")]
     WrongKind {
         /// The setting.
         key: String,
-        /// As written.
+        /// The value as written.
         value: String,
-        /// What is expected.
+        /// The expected type.
         form: &'static str,
     },
-    /// The right kind, but not allowed.
+    /// A value of the right type outside the allowed range.
     #[error("{key} = {value} is out of range: {legal}")]
     OutOfRange {
         /// The setting.
         key: String,
-        /// As written.
+        /// The value as written.
         value: String,
-        /// What is allowed.
+        /// The allowed values.
         legal: String,
     },
     /// Settings that contradict each other.
@@ -117,8 +117,8 @@ pub struct Config {
     pub advertise: AdvertiseSection,
     /// `[cluster]`, without its list.
     pub cluster: ClusterSection,
-    /// `cluster.nodes`: all nodes, the bootstrap node first. Empty: this node alone, reached
-    /// where it listens.
+    /// `cluster.nodes`: all nodes, the bootstrap node first. If empty, this node forms a cluster of
+    /// its own, by default at its listen addresses.
     pub nodes: Vec<ListedNode>,
     /// `[journal]`.
     pub journal: JournalSection,
@@ -153,7 +153,7 @@ macro_rules! each_section {
     };
 }
 
-/// A section's name, what it is about, and its settings.
+/// A section's name, description and settings.
 pub type SettingsGroup = (&'static str, &'static [&'static str], Vec<Setting>);
 
 impl Config {
@@ -161,8 +161,8 @@ impl Config {
     /// `WAYMARK_SECTION_KEY`, wins over the file.
     ///
     /// # Errors
-    /// When it is not TOML, names what does not exist, or holds a value that is not legal. The
-    /// message names the setting, the value and what is legal.
+    /// Fails on invalid TOML, an unknown section or key, or an invalid value. The message names the
+    /// setting, the value and the allowed values.
     pub fn parse(
         text: &str,
         environment: impl IntoIterator<Item = (String, String)>,
@@ -186,7 +186,7 @@ impl Config {
         Ok(config)
     }
 
-    /// Every section with its settings, in the order of the file.
+    /// Returns every section with its settings, in file order.
     #[must_use]
     pub fn chapters() -> Vec<SettingsGroup> {
         let mut chapters: Vec<SettingsGroup> = Vec::new();
@@ -215,7 +215,7 @@ impl Config {
         Err(unknown_section(section))
     }
 
-    /// What no setting can check alone.
+    /// Checks the constraints that span several settings.
     fn check(&self) -> Result<(), ConfigError> {
         let (consensus, journal, store) = (&self.consensus, &self.journal, &self.store);
         let contradictions = [
@@ -323,7 +323,7 @@ fn read_node(raw: &toml::Value, wrong: &ConfigError) -> Result<ListedNode, Confi
     })
 }
 
-/// What a setting is called today.
+/// Returns the current name of a setting that may have been renamed.
 fn present_name<'a>(section: &str, key: &'a str) -> &'a str {
     let former = FORMER_NAMES.iter().find(|(of, then, _)| (*of, *then) == (section, key));
     former.map_or(key, |(.., now)| now)
@@ -356,7 +356,7 @@ fn unknown_section(section: &str) -> ConfigError {
 fn unknown(section: &str, key: &str) -> ConfigError {
     let chapters = Config::chapters();
     let settings = chapters.iter().find(|(name, ..)| *name == section).map(|(.., all)| all);
-    let mut known: Vec<&str> = settings.into_iter().flatten().map(|it| it.key).collect();
+    let mut known: Vec<&str> = settings.into_iter().flatten().map(|setting| setting.key).collect();
     if section == ClusterSection::NAME {
         known.push(NODES);
     }

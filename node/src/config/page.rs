@@ -1,5 +1,5 @@
-//! The page of all settings at their defaults, each with its meaning and legal range.
-//! `deploy/node.toml` is this page, and a test holds the two together.
+//! Renders all settings with their defaults, descriptions and allowed ranges. A test keeps
+//! `deploy/node.toml` identical to this output.
 
 use std::fmt::Write;
 
@@ -27,7 +27,7 @@ const NODES: &str = "\
 nodes = []
 ";
 
-/// The text of `deploy/node.toml`.
+/// Returns the text of `deploy/node.toml`.
 #[must_use]
 pub fn commented_defaults() -> String {
     let mut page = OPENING.to_owned();

@@ -7,16 +7,16 @@ use std::net::IpAddr;
 use super::ConfigError;
 use super::value::Value;
 
-/// Stands for an address where there shall be none.
+/// The address value that disables a listener.
 pub(super) const OFF: &str = "off";
 
-/// The values that a setting may take, and how a message names them.
+/// The allowed values of a setting, and their description for error messages.
 pub(super) struct Legal<T> {
     pub(super) words: String,
     pub(super) holds: Box<dyn Fn(&T) -> bool>,
 }
 
-/// Both ends included.
+/// Accepts an inclusive range.
 pub(super) fn between<T: Value + 'static>(low: T, high: T) -> Legal<T> {
     let words = format!("{} to {}", low.show(), high.show());
     Legal { words, holds: Box::new(move |value| *value >= low && *value <= high) }
@@ -40,12 +40,12 @@ pub(super) fn one_of(choices: &'static [&'static str]) -> Legal<String> {
     }
 }
 
-/// `host:port`.
+/// Accepts `host:port`.
 pub(super) fn address() -> Legal<String> {
     Legal { words: "host:port".to_owned(), holds: Box::new(|text| is_address(text)) }
 }
 
-/// `host:port` that others can connect to, or nothing.
+/// Accepts `host:port` with a non-wildcard host, or an empty string.
 pub(super) fn address_of_a_host() -> Legal<String> {
     Legal {
         words: "host:port of one host, or empty".to_owned(),
@@ -53,7 +53,7 @@ pub(super) fn address_of_a_host() -> Legal<String> {
     }
 }
 
-/// `host:port`, or the word that says: nowhere.
+/// Accepts `host:port` or `off`.
 pub(super) fn address_or_off() -> Legal<String> {
     Legal {
         words: "host:port, or off".to_owned(),
@@ -66,8 +66,8 @@ pub(super) fn is_address(text: &str) -> bool {
         .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
 }
 
-/// Whether a host is the one that stands for all addresses of a machine: one can listen there, and
-/// not connect to it.
+/// Returns whether the host is a wildcard address, which is valid for listening but not for
+/// connecting.
 pub(super) fn is_every_address(address: &str) -> bool {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let host = host.trim_start_matches('[').trim_end_matches(']');
@@ -79,11 +79,11 @@ pub(super) fn is_every_address(address: &str) -> bool {
 pub struct Setting {
     /// Its name inside the section.
     pub key: &'static str,
-    /// What it means and why the default is what it is.
+    /// The setting's description, with the reason for its default.
     pub about: &'static [&'static str],
-    /// The default, as it stands in the file.
+    /// The default, in TOML syntax.
     pub default: String,
-    /// What it may be.
+    /// The allowed values.
     pub legal: String,
 }
 
@@ -92,7 +92,7 @@ pub(super) trait Section: Default {
     const NAME: &'static str;
     const ABOUT: &'static [&'static str];
     fn settings() -> Vec<Setting>;
-    /// Takes over one value; `None` when there is no such setting.
+    /// Sets one value. Returns `None` if there is no such setting.
     fn set(&mut self, key: &str, raw: &toml::Value) -> Option<Result<(), ConfigError>>;
 }
 

@@ -1,5 +1,5 @@
-//! Every setting of a node: its unit, default, legal range and reason. Owns the numbers; never what
-//! is done with them.
+//! Declares every setting of a node with its unit, default, allowed range and rationale. Never uses
+//! the values.
 
 use std::time::Duration;
 
@@ -255,7 +255,7 @@ section! {
 }
 
 impl ListenSection {
-    /// Where Kafka's clients are served, unless it is off.
+    /// Returns the address of the Kafka listener, unless it is off.
     #[must_use]
     pub fn kafka_at(&self) -> Option<&str> {
         Some(self.kafka.as_str()).filter(|address| *address != OFF)
@@ -263,7 +263,7 @@ impl ListenSection {
 }
 
 impl MetricsSection {
-    /// The address, unless it is off.
+    /// Returns the address of the metrics listener, unless it is off.
     #[must_use]
     pub fn listens_at(&self) -> Option<&str> {
         Some(self.address.as_str()).filter(|address| *address != OFF)

@@ -1,4 +1,4 @@
-//! Tests of what a person who writes a configuration relies on.
+//! Tests of configuration parsing, validation and error messages.
 
 use super::*;
 

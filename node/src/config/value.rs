@@ -6,13 +6,13 @@ use std::time::Duration;
 
 /// A kind of value that a setting may have.
 pub(super) trait Value: Clone + PartialOrd {
-    /// What is expected, as a message names it.
+    /// The expected form, as described in error messages.
     const FORM: &'static str;
-    /// From the configuration file; `None` when it is of another kind.
+    /// Converts a TOML value. Returns `None` if it has the wrong form.
     fn read(raw: &toml::Value) -> Option<Self>;
-    /// As a person writes it, without quotes.
+    /// Formats the value for people, without quotes.
     fn show(&self) -> String;
-    /// As it stands in the configuration file.
+    /// Formats the value in TOML syntax.
     fn in_file(&self) -> String {
         format!("{:?}", self.show())
     }
@@ -23,25 +23,25 @@ pub(super) trait Value: Clone + PartialOrd {
 pub struct Size(pub u64);
 
 impl Size {
-    /// In KiB.
+    /// Returns a size of `count` KiB.
     #[must_use]
     pub const fn kib(count: u64) -> Self {
         Self(count << 10)
     }
 
-    /// In MiB.
+    /// Returns a size of `count` MiB.
     #[must_use]
     pub const fn mib(count: u64) -> Self {
         Self(count << 20)
     }
 
-    /// In GiB.
+    /// Returns a size of `count` GiB.
     #[must_use]
     pub const fn gib(count: u64) -> Self {
         Self(count << 30)
     }
 
-    /// For lengths in memory; the largest there is when it does not fit.
+    /// Converts the size to `usize`, saturating on overflow.
     #[must_use]
     pub fn in_memory(self) -> usize {
         usize::try_from(self.0).unwrap_or(usize::MAX)
@@ -70,7 +70,7 @@ const SIZES: [(&str, u64); 5] =
 const TIMES: [(&str, u64); 5] =
     [("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1_000), ("ms", 1)];
 
-/// `64 MiB`: a whole number, a unit, and perhaps a space between.
+/// Parses an integer and a unit with an optional space between them, such as `64 MiB`.
 fn parse(text: &str, units: &Units) -> Option<u64> {
     let text = text.trim();
     let unit_at = text.find(|c: char| !c.is_ascii_digit() && c != '_')?;
@@ -80,7 +80,7 @@ fn parse(text: &str, units: &Units) -> Option<u64> {
     count.checked_mul(*factor)
 }
 
-/// In the largest unit that leaves a whole number.
+/// Formats an amount in the largest unit that divides it evenly.
 fn show(amount: u64, units: &Units) -> String {
     let fits = |factor: u64| amount >= factor && amount.is_multiple_of(factor);
     let (unit, factor) = units
