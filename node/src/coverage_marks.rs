@@ -1,6 +1,6 @@
-//! States that a node reaches seldom, told by name at trace level, so that a test can ask whether
-//! it reached them at all: a torn tail cut off, a snapshot installed, a repeated record refused.
-//! Never decides anything, and costs nothing where nobody listens.
+//! Trace events for rare states, such as a truncated torn tail, an installed snapshot or a rejected
+//! duplicate, so that tests can check that they reached them. Marks never affect behaviour, and
+//! cost nothing without a subscriber.
 
 /// The target of these events.
 pub const TARGET: &str = "reached";
@@ -27,11 +27,11 @@ pub const STATES: &[&str] = &[
     "stale-leader-refused",
 ];
 
-/// Those that only damage to a journal leads to, or a disk that lied: no storm has to meet them,
-/// stories do.
+/// States reached only through journal damage or a disk that loses synced writes. Scripted
+/// scenarios must cover them; randomized runs need not.
 pub const STATES_AFTER_DAMAGE: &[&str] = &["entries-fetched", "replica-doubtful", "log-reverted"];
 
-/// Tells that a state was reached.
+/// Records that a state was reached.
 macro_rules! mark {
     ($state:literal) => {
         tracing::trace!(target: "reached", state = $state)

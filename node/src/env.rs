@@ -1,6 +1,6 @@
-//! The seams between a node and the world: wall clock, randomness, disk, tables, and how peers are
-//! dialled. Real ones are made here; the simulation passes its own, so that product code is the
-//! same in both. Never decides anything.
+//! A node's interfaces to the outside world: wall clock, randomness, disk, tables and peer
+//! connections. The simulation substitutes its own implementations, so the same product code runs
+//! in both. Never decides anything.
 
 use std::sync::Arc;
 
@@ -22,6 +22,6 @@ pub struct Env {
     pub disk: Arc<dyn Disk>,
     /// The applied tables.
     pub tables: Arc<dyn TableEngine>,
-    /// How other nodes are reached.
+    /// The connector for reaching other nodes.
     pub dial: Arc<dyn Dial>,
 }

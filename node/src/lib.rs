@@ -1,5 +1,5 @@
-//! The Waymark node, as layers: `api → broker → consensus → storage → state`. A layer uses what is
-//! to its right.
+//! The Waymark node, as layers: `api → broker → consensus → storage → state`. A layer uses only the
+//! layers to its right.
 //!
 //! | module | owns | never |
 //! |---|---|---|

@@ -2,7 +2,7 @@
 
 mod commands;
 
-// What is shipped has no planted bugs, not even switched off.
+// The shipped binary contains no planted bugs, not even disabled ones.
 #[cfg(feature = "mutants")]
 compile_error!("the binary is never built with the feature `mutants`: see tests/mutated");
 

@@ -1,26 +1,25 @@
-//! Instruments: what a layer counts of itself while it works. Owns how counting is done: atomics,
-//! so that it costs a few nanoseconds and never waits. Never knows a metric's name, a label or who
-//! reads; the exporter does (`node/metrics`).
+//! Counters and histograms for the layers. They use atomics, so an update costs a few nanoseconds
+//! and never blocks. Metric names, labels and scrapes belong to the exporter (`node/metrics`).
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Something that only rises while the process lives.
+/// A monotonic counter.
 #[derive(Debug, Default)]
 pub struct Counter(AtomicU64);
 
 impl Counter {
-    /// One more.
+    /// Increments the counter by one.
     pub fn one(&self) {
         self.add(1);
     }
 
-    /// So many more.
+    /// Increments the counter by `more`.
     pub fn add(&self, more: u64) {
         self.0.fetch_add(more, Ordering::Relaxed);
     }
 
-    /// So many until now.
+    /// Returns the current count.
     #[must_use]
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
@@ -34,29 +33,29 @@ const BOUNDS: [u64; 16] = [
     1_000_000, 2_500_000, 5_000_000, 10_000_000,
 ];
 
-/// How long something took, each time, in fixed buckets.
+/// A histogram of durations with fixed buckets.
 #[derive(Debug, Default)]
 pub struct Histogram {
-    /// By bound; the last one is for all above.
+    /// One count per bound, plus an overflow bucket.
     buckets: [AtomicU64; BOUNDS.len() + 1],
-    /// Nanoseconds of all together: enough for five centuries.
+    /// The sum of all observations in nanoseconds, which overflows only after five centuries.
     sum: AtomicU64,
 }
 
-/// What a histogram shows.
+/// A snapshot of a histogram.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Distribution {
-    /// Upper bound in seconds, inclusive, and how many lie between the one below and it; the last
-    /// bound is infinite.
+    /// Each bucket's inclusive upper bound in seconds, and its non-cumulative count. The last bound
+    /// is infinite.
     pub buckets: Vec<(f64, u64)>,
-    /// All together.
+    /// The sum of all observations.
     pub sum: Duration,
-    /// How many.
+    /// The number of observations.
     pub count: u64,
 }
 
 impl Histogram {
-    /// It took so long once more.
+    /// Records one duration.
     pub fn observe(&self, took: Duration) {
         let bucket = BOUNDS.partition_point(|bound| Duration::from_micros(*bound) < took);
         if let Some(bucket) = self.buckets.get(bucket) {
@@ -66,7 +65,7 @@ impl Histogram {
         self.sum.fetch_add(nanos, Ordering::Relaxed);
     }
 
-    /// All until now. The count is that of the buckets, whatever is observed meanwhile.
+    /// Returns a snapshot. Its count matches its buckets, even with concurrent observations.
     #[must_use]
     pub fn read(&self) -> Distribution {
         let bounds = BOUNDS.iter().map(|bound| Duration::from_micros(*bound).as_secs_f64());

@@ -1,17 +1,17 @@
-//! Planted bugs: owns the switch by which a test puts one known bug into the product, to prove that
-//! the tests would find it. Without the cargo feature `mutants`, and outside of unit tests, the
-//! switch is a constant and every planted bug compiles to nothing. It never holds a bug itself:
-//! each stands where it would really be made, behind `mutants::planted!("its-name")`.
+//! The switch for planted bugs: a test enables one known bug in the product to prove that the tests
+//! would find it. Outside unit tests and without the cargo feature `mutants`, the switch is a
+//! constant and every planted bug compiles to nothing. The bugs themselves are located where they
+//! would really occur, behind `mutants::planted!("its-name")`.
 //!
-//! One bug at a time and one for the whole process, so a test that plants one must not share its
-//! process with others that run at the same moment: hold the guard `Planted`, which serialises all
-//! planting tests of a process.
+//! One bug at a time is active, for the whole process. A test that plants one must therefore not
+//! run concurrently with others in its process: hold the guard `Planted`, which serialises all
+//! planting tests.
 
 #[cfg(any(test, feature = "mutants"))]
 pub use switch::{Planted, disabled, plant};
 
-/// Whether the bug of this name is planted: the one way to ask, so that a search for it lists all
-/// planted bugs.
+/// Returns whether the named bug is planted. Always use this macro, so that a search for it lists
+/// all planted bugs.
 macro_rules! planted {
     ($name:literal) => {
         $crate::mutants::is_active($name)
@@ -19,7 +19,7 @@ macro_rules! planted {
 }
 pub(crate) use planted;
 
-/// What `planted!` asks. Always `false` in a build without the feature `mutants`.
+/// Implements `planted!`. Always returns `false` in a build without the feature `mutants`.
 #[cfg(not(any(test, feature = "mutants")))]
 #[inline]
 #[must_use]
@@ -28,7 +28,7 @@ pub const fn is_active(name: &str) -> bool {
     false
 }
 
-/// What `planted!` asks. Always `false` in a build without the feature `mutants`.
+/// Implements `planted!`: returns whether a test has planted the named bug.
 #[cfg(any(test, feature = "mutants"))]
 #[must_use]
 pub fn is_active(name: &str) -> bool {
@@ -41,23 +41,22 @@ mod switch {
 
     use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-    /// The fast path: code under test asks on every write, so it must not take a lock when nothing
-    /// is planted.
+    /// Whether any bug is planted. The check runs on every write, so this fast path avoids a lock.
     static ANY: AtomicBool = AtomicBool::new(false);
     /// The bug planted now; written only by the holder of [`TURN`]'s write half.
     static NAME: RwLock<Option<&'static str>> = RwLock::new(None);
-    /// A planting test holds it exclusively, a test that must see no bug holds it shared.
+    /// Held exclusively by a planting test, and shared by tests that need all bugs disabled.
     static TURN: RwLock<()> = RwLock::new(());
 
-    /// Plants a bug until the guard is dropped. Waits for other tests that plant or keep them out.
+    /// Plants a bug until the guard is dropped. Waits for other tests that plant or disable bugs.
     pub fn plant(name: &'static str) -> Planted {
         let turn = TURN.write();
         set(Some(name));
         Planted { _turn: turn }
     }
 
-    /// Keeps all bugs out while the guard lives: for tests that share a process with tests that
-    /// plant.
+    /// Keeps all bugs disabled until the guard is dropped, for tests that share a process with
+    /// planting tests.
     pub fn disabled() -> RwLockReadGuard<'static, ()> {
         TURN.read()
     }
@@ -71,7 +70,7 @@ mod switch {
         ANY.store(name.is_some(), Ordering::SeqCst);
     }
 
-    /// A planted bug; dropping it takes the bug out again.
+    /// A guard that removes the planted bug when dropped.
     #[derive(Debug)]
     #[must_use = "the bug is planted only while this lives"]
     pub struct Planted {
@@ -79,7 +78,7 @@ mod switch {
     }
 
     impl Planted {
-        /// Takes the bug out, or puts it back, while other tests go on waiting.
+        /// Enables or disables the bug without releasing the guard.
         pub fn set_active(&self, active: bool) {
             ANY.store(active, Ordering::SeqCst);
         }
