@@ -1,16 +1,16 @@
-//! Consensus: every replica on this node, over openraft, which nothing outside of this folder
-//! names. A proposal is committed once or its outcome said to be unknown, and leaders are ready
-//! before they serve. Never looks into a command.
+//! Consensus: runs every replica on this node on openraft, which no code outside this folder refers
+//! to. A proposal is committed once, or its outcome is reported as unknown. Leaders serve only once
+//! they are ready. Never inspects a command.
 //!
 //! Each folder uses those below it, and none above:
 //!
 //! | folder | owns |
 //! |---|---|
-//! | `supervisor` | which replicas run here, heartbeats, leader balance, the answers to peers |
-//! | `status` | what this node says of itself |
+//! | `supervisor` | which replicas run here, heartbeats, leader balance, handlers of peer RPCs |
+//! | `status` | this node's status reports |
 //! | `bootstrap` | bootstrapping and joining a cluster, new shards, upgrades (S12) |
 //! | `repair` | entries, segments, checkpoints and replicas that a disk has lost (S10, S11) |
-//! | `node` | what all of these share, and proposals to a leader wherever it is |
+//! | `node` | shared state, and proposals to a local or remote leader |
 //! | `replica` | one replica: proposals, leadership, checkpoints |
 //! | `network` | calls between nodes |
 //! | `raft` | the traits that openraft drives, over journal, state and store |
@@ -69,8 +69,8 @@ use supervisor::{
 
 impl Consensus {
     /// Forms or joins the cluster (S12) and runs every replica that the catalog places on this
-    /// node. Returns at once: the peers must reach [`Consensus::peer_routes`] for the rest, whose
-    /// failures come out of [`Consensus::fatal`].
+    /// node. Returns immediately. The rest of the startup needs peers to reach
+    /// [`Consensus::peer_routes`], and reports failures through [`Consensus::fatal`].
     ///
     /// # Errors
     /// When the disk belongs to another cluster or node.
@@ -89,8 +89,8 @@ impl Consensus {
             let stopping = running.shutdown.stopping.clone();
             stopping.run_until_cancelled(Box::pin(run(&running))).await;
         });
-        // A task of its own: opening a replica may keep the other one busy for longer than
-        // followers are patient.
+        // Heartbeats get their own task: opening a replica may block the other task for longer than
+        // the followers' election timeout.
         let beating = Arc::clone(&context);
         tokio::spawn(async move {
             let ended = beating.shutdown.ended.clone();
@@ -100,26 +100,26 @@ impl Consensus {
         Ok(Self { context })
     }
 
-    /// The cluster, once it exists.
+    /// Watches the cluster id, which is `None` until the cluster exists.
     #[must_use]
     pub fn cluster_id(&self) -> watch::Receiver<Option<ClusterId>> {
         self.context.identity.watch_cluster()
     }
 
-    /// A replica on this node.
+    /// Returns this node's replica of a shard.
     #[must_use]
     pub fn shard(&self, shard: ShardId) -> Option<Shard> {
         self.context.replicas.get(shard)
     }
 
-    /// All replicas on this node, sorted by shard.
+    /// Returns all replicas on this node, sorted by shard.
     #[must_use]
     pub fn shards(&self) -> Vec<Shard> {
         self.context.replicas.all()
     }
 
-    /// Proposes to a shard wherever it is led: here, or by one hop to the leader's node; retried
-    /// while that is certain not to have been written and the deadline allows.
+    /// Proposes to a shard's leader, locally or by forwarding one hop. Retries until the deadline,
+    /// as long as the command was certainly not written.
     ///
     /// # Errors
     /// See [`ProposeError`].
@@ -132,8 +132,8 @@ impl Consensus {
         self.context.leaders.propose(shard, &command, deadline).await
     }
 
-    /// The index that a read must have applied to see everything committed to the shard before the
-    /// call (S14).
+    /// Returns the index that must be applied for a read to see everything committed to the shard
+    /// before the call (S14).
     ///
     /// # Errors
     /// When no leader with a quorum was found in time.
@@ -145,13 +145,13 @@ impl Consensus {
         self.context.leaders.read_index(shard, deadline).await
     }
 
-    /// The shards that this node leads and serves.
+    /// Returns the shards that this node leads and serves.
     #[must_use]
     pub fn led(&self) -> Vec<LedShard> {
         report_builder::led(&self.context.replicas)
     }
 
-    /// Asks a node, this one or another, what it is, leads and holds.
+    /// Requests a status report from this node or a peer.
     ///
     /// # Errors
     /// When the node does not answer in time.
@@ -167,7 +167,7 @@ impl Consensus {
         self.context.network.node_report(node, request, deadline).await
     }
 
-    /// Looks at a node's replica of a partition: this node's, or another's within the deadline.
+    /// Returns the status of a partition's replica on `node`. The deadline applies to peers only.
     ///
     /// # Errors
     /// When the node does not answer.
@@ -183,8 +183,8 @@ impl Consensus {
         Ok(peer_handler::replica_status(&self.context.replicas, request).await)
     }
 
-    /// A digest of all that a node's replica of a shard knows as of an entry: this node's, or
-    /// another's. `None`: it is past that entry, does not apply it in time, or is not there.
+    /// Returns a digest of a shard's state at `index`, from this node or a peer. Returns `None` if
+    /// the replica is past that entry, does not apply it in time, or does not exist.
     ///
     /// # Errors
     /// When the node does not answer.
@@ -211,7 +211,8 @@ impl Consensus {
         self.context.network.routes(Arc::new(handler))
     }
 
-    /// What each peer last told of its clock and its disk (S18, S19), and when; sorted by node.
+    /// Returns each peer's last reported clock and disk space (S18, S19) with the time of the
+    /// report, sorted by node.
     #[must_use]
     pub fn peers(&self) -> Vec<(NodeId, PeerInfo)> {
         self.context.peers.infos()
@@ -222,8 +223,8 @@ impl Consensus {
         self.context.shutdown.failed().await
     }
 
-    /// Whether the node must stop for what no new start can mend: its disk or its configuration has
-    /// to change.
+    /// Returns whether the fatal error is permanent: a restart cannot help until the disk or the
+    /// configuration changes.
     #[must_use]
     pub fn is_refused(&self) -> bool {
         self.context.shutdown.is_refused()
@@ -231,7 +232,7 @@ impl Consensus {
 
     /// Checkpoints and stops every replica.
     pub async fn shutdown(&self) {
-        // Since the last time, other nodes may have given back what this one prefers to lead.
+        // Since the last handover, peers may have moved leaderships back to this preferred node.
         self.hand_over().await;
         let shards = self.shards();
         self.context.shutdown.stopping.cancel();
@@ -245,7 +246,7 @@ impl Consensus {
     }
 }
 
-/// Everything that runs beside the replicas, until the node stops.
+/// Runs all background tasks until the node stops.
 async fn run(context: &Arc<NodeContext>) {
     let NodeContext { options, parts, network, identity, replicas, leaders, shutdown, .. } =
         &**context;
@@ -271,7 +272,7 @@ async fn run(context: &Arc<NodeContext>) {
         ReplicaReplacer { replicas, leaders, replaced, election_max: options.election_max };
     let disk = parts.env.disk.as_ref();
     let disk_space = disk_monitor::watch_disk_space(disk, &options.room, &context.free_space);
-    // Boxed: one future of all would be deeper than the compiler looks.
+    // Boxed: a single combined future would exceed the compiler's recursion limit.
     let all: [BoxFuture<'_, ()>; 11] = [
         formed.boxed(),
         journal.boxed(),

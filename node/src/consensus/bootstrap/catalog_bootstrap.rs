@@ -1,6 +1,6 @@
-//! Writes the first entries of a catalog: the cluster's id and nodes, the features that it begins
-//! with, and its first pool. Whoever leads shard 0 proposes what is missing, and again until it is
-//! there, so that a crash in between leaves nothing half done.
+//! Writes the first entries of a catalog: the cluster's id and nodes, its initial features, and its
+//! first pool. The leader of shard 0 proposes each missing entry and retries until it is applied,
+//! so a crash in between leaves nothing half done.
 
 use std::time::Duration;
 
@@ -12,13 +12,13 @@ use crate::consensus::replica::shard::Shard;
 use crate::state::command::NodeEntry;
 use crate::state::{Catalog, CatalogCommand, Command, Features, Reply};
 
-/// Only during the bootstrap of a cluster, so it may be short: clients wait for the end of it.
+/// Poll interval. Short, because it only applies during bootstrap, and clients are waiting.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 const PROPOSAL_TIME: Duration = Duration::from_secs(5);
 /// The high part of producer ids has this many bits.
 const SALT_BITS: u32 = 23;
 
-/// Returns once the catalog is complete, as seen here.
+/// Waits until the local catalog is complete.
 pub(crate) async fn complete_catalog(context: &NodeContext) {
     loop {
         let Some(shard0) = context.replicas.catalog() else {
@@ -35,7 +35,7 @@ pub(crate) async fn complete_catalog(context: &NodeContext) {
     }
 }
 
-/// True once it is applied here.
+/// Proposes a command. Returns true once it is applied locally.
 async fn add(shard0: &Shard, command: CatalogCommand) -> bool {
     let deadline = Instant::now() + PROPOSAL_TIME;
     match shard0.propose(Command::Catalog(command), deadline).await {
@@ -58,20 +58,20 @@ fn missing(context: &NodeContext, shard0: &Shard) -> Option<CatalogCommand> {
     let replication = context.options.default_replication.min(nodes).max(1);
     let (is_bootstrapped, active, is_new, has_pool) = shard0.read(|state| {
         let catalog = state.catalog();
-        let is_bootstrapped = catalog.is_some_and(|it| it.cluster().is_some());
+        let is_bootstrapped = catalog.is_some_and(|catalog| catalog.cluster().is_some());
         let active = catalog.map_or(Features::NONE, Catalog::features);
         let is_new = !catalog.is_some_and(Catalog::has_pools);
-        let has_pool = catalog.is_some_and(|it| it.pool(replication).is_some());
+        let has_pool = catalog.is_some_and(|catalog| catalog.pool(replication).is_some());
         (is_bootstrapped, active, is_new, has_pool)
     });
     if !is_bootstrapped {
         let cluster = context.identity.cluster()?;
         let salt = context.parts.env.random.next_u64() >> (u64::BITS - SALT_BITS);
-        let nodes = context.nodes.iter().map(|it| NodeEntry {
-            node: it.node,
-            rack: it.rack.clone(),
-            client_address: it.client_address.clone(),
-            peer_address: it.peer_address.clone(),
+        let nodes = context.nodes.iter().map(|peer| NodeEntry {
+            node: peer.node,
+            rack: peer.rack.clone(),
+            client_address: peer.client_address.clone(),
+            peer_address: peer.peer_address.clone(),
         });
         return Some(CatalogCommand::BootstrapCluster {
             cluster,
@@ -79,19 +79,19 @@ fn missing(context: &NodeContext, shard0: &Shard) -> Option<CatalogCommand> {
             nodes: nodes.collect(),
         });
     }
-    // Every disk has said that it needs them before anything was written in the cluster's name.
-    // Later ones are activated by `upgrade`, which asks the nodes first.
+    // Every disk recorded these features as required before the cluster's first write. Later
+    // features are activated by `upgrade`, which checks with the nodes first.
     let features = context.identity.needed_features();
     if is_new && !features.without(active).is_empty() {
         return Some(CatalogCommand::ActivateFeatures { features });
     }
-    let nodes: Vec<NodeId> = context.nodes.iter().map(|it| it.node).collect();
+    let nodes: Vec<NodeId> = context.nodes.iter().map(|peer| peer.node).collect();
     let shards = spread_pool(&nodes, replication, context.options.shards_per_node);
     (!has_pool).then_some(CatalogCommand::CreatePool { replication, shards })
 }
 
-/// The replicas of a pool's shards: initializers rotate, so that every node leads its share, and
-/// followers rotate too, so that a lost node's load does not fall on one other.
+/// Places the replicas of a pool's shards. Initializers rotate, so every node leads its share.
+/// Followers rotate too, so the load of a lost node does not fall on a single peer.
 #[must_use]
 pub fn spread_pool(
     nodes: &[NodeId],
@@ -106,7 +106,7 @@ pub fn spread_pool(
         // The others follow the leader at a distance that changes from round to round.
         let turn = shard / count;
         let rest = count - 1;
-        let followers = (0..others).map(|it| (first + 1 + (turn + it) % rest) % count);
+        let followers = (0..others).map(|step| (first + 1 + (turn + step) % rest) % count);
         let chosen = std::iter::once(first).chain(followers);
         let replicas = chosen.map(|at| ReplicaId { node: nodes[at], incarnation: 0 }).collect();
         (replicas, nodes[first])
@@ -129,7 +129,7 @@ mod tests {
                 for (replicas, leader) in &pool {
                     let distinct: BTreeSet<_> = replicas.iter().collect();
                     assert_eq!(distinct.len(), replication as usize);
-                    assert!(replicas.iter().any(|it| it.node == *leader));
+                    assert!(replicas.iter().any(|replica| replica.node == *leader));
                     *led.entry(*leader).or_default() += 1;
                 }
                 assert!(led.values().all(|shards| *shards == 3), "{led:?}");

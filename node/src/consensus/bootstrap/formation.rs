@@ -1,6 +1,6 @@
-//! Forms a cluster, or joins one (S12). Only the first node of the list may form one, after all
-//! have answered that they are empty. A node whose disk is empty while its peers hold data has lost
-//! what it voted, and never joins under its old ids (`lost_disk`). Never starts a replica.
+//! Forms or joins a cluster (S12). Only the first configured node may form one, after all nodes
+//! have reported an empty disk. A node whose disk is empty while its peers hold data has lost its
+//! votes, and never rejoins under its old ids (`lost_disk`). Never starts a replica.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -24,33 +24,32 @@ use crate::mutants;
 use crate::state::{Features, majority};
 use crate::storage::disk::Disk;
 
-/// Folder of what replicas hold beside the journal.
+/// Directory of the replicas' data outside the journal.
 const REPLICAS: &str = "shards";
 const ASK_PAUSE: Duration = Duration::from_millis(50);
-/// Nodes that start together find each other sooner. Who is still missing then is told …
+/// Delay before missing nodes are logged. Nodes that start together find each other sooner.
 const MISSING_AFTER: Duration = Duration::from_secs(3);
-/// … and again after this long.
+/// Interval at which missing nodes are logged again.
 const MISSING_AGAIN: Duration = Duration::from_secs(30);
-/// A node that hears of no quorum for so long asks its peers whether they belong together, and
-/// again each time.
+/// A node that reaches no quorum checks its peers' cluster ids at this interval.
 const QUORUM_PATIENCE: Duration = Duration::from_secs(5);
 
-/// The first look at a disk, which only reads: whose it is, if anybody's.
+/// Reads and checks the disk's identity, if it has one. Writes nothing.
 ///
 /// # Errors
-/// When it is another node's, a newer version's, or what it says of itself is damaged or lost.
+/// When the disk belongs to another node or a newer version, or its identity is damaged or missing.
 pub async fn recognise(
     disk: &dyn Disk,
     node: NodeId,
     nodes: &[ConfiguredNode],
 ) -> Result<Option<Identity>, StartError> {
     let refuse = |reason: StartRefusal| StartError::Refused { node, reason };
-    if !nodes.iter().any(|it| it.node == node) {
+    if !nodes.iter().any(|peer| peer.node == node) {
         return Err(refuse(StartRefusal::NotListed));
     }
     let failed = |error: io::Error| refuse(error.into());
     match Identity::load(disk).await.map_err(failed)? {
-        // Without the journal too, nothing else tells that this disk was somebody's.
+        // If the journal is gone too, these files are the only sign that the disk was in use.
         None if !disk.list(REPLICAS).await.map_err(failed)?.is_empty() => {
             Err(refuse(StartRefusal::NoIdentity))
         }
@@ -61,8 +60,8 @@ pub async fn recognise(
     }
 }
 
-/// Compares the disk with the configuration and the opened journal; sets the cluster if the disk
-/// knows one. `known` are the features of this program.
+/// Checks the disk's identity against the configuration and the opened journal, and publishes its
+/// cluster id, if any. `known` are the features that this program supports.
 pub(crate) async fn recognise_disk(
     disk: &dyn Disk,
     nodes: &[ConfiguredNode],
@@ -92,8 +91,8 @@ pub(crate) async fn recognise_disk(
     Ok(())
 }
 
-/// Returns once the cluster is known and persisted here and, on the bootstrap node, by all
-/// others too.
+/// Waits until the cluster id is persisted locally. The bootstrap node also waits until all other
+/// nodes have persisted it.
 pub(crate) async fn form(context: &NodeContext) -> Result<(), StartError> {
     let NodeContext { identity, network, leaders, .. } = context;
     if (context.bootstrap_node() == context.node)
@@ -126,8 +125,8 @@ pub(crate) async fn form(context: &NodeContext) -> Result<(), StartError> {
     Ok(())
 }
 
-/// Says now and then for whom a new cluster waits, and why: a name that does not resolve, a machine
-/// that is down.
+/// Periodically logs which nodes a new cluster is waiting for, and why: a name that does not
+/// resolve, a machine that is down.
 struct MissingNodes {
     next: Instant,
 }
@@ -146,15 +145,15 @@ impl MissingNodes {
     }
 }
 
-/// What the bootstrap node finds out.
+/// Outcome of a bootstrap attempt.
 enum Formed {
     Cluster(ClusterId),
     Lost(LostDisk),
 }
 
-/// Draws the cluster's id once every node has said that it is empty. An id that an earlier attempt
-/// has spread is taken up again: that attempt wrote nothing else. The cluster begins with the
-/// features that the programs of all nodes know; `known` are those of this one.
+/// Generates the cluster id once every node has reported an empty disk. Reuses an id that an
+/// earlier attempt distributed, since that attempt wrote nothing else. The cluster starts with the
+/// features that all nodes support; `known` are this node's.
 async fn bootstrap(
     identity: &DiskIdentity,
     network: &Network,
@@ -172,10 +171,15 @@ async fn bootstrap(
             return Ok(Formed::Lost(lost));
         }
         let asked = answers.len();
-        let heard: Vec<HelloAnswer> = answers.into_iter().filter_map(|(_, it)| it.ok()).collect();
+        let heard: Vec<HelloAnswer> =
+            answers.into_iter().filter_map(|(_, reply)| reply.ok()).collect();
         if heard.len() == asked {
-            let features = heard.iter().map(|it| it.features).fold(known, Features::intersection);
-            break (heard.iter().filter_map(|it| it.cluster).collect::<BTreeSet<_>>(), features);
+            let features =
+                heard.iter().map(|hello| hello.features).fold(known, Features::intersection);
+            break (
+                heard.iter().filter_map(|hello| hello.cluster).collect::<BTreeSet<_>>(),
+                features,
+            );
         }
         sleep(ASK_PAUSE).await;
     };
@@ -188,8 +192,8 @@ async fn bootstrap(
     Ok(Formed::Cluster(cluster))
 }
 
-/// All others must have persisted the cluster before anything is written in its name, so that an
-/// empty disk can never be taken for one that was not asked yet.
+/// Offers the cluster id until all peers have persisted it. This must precede the cluster's first
+/// write, so that a wiped disk is never mistaken for one that has not received the offer yet.
 async fn offer(
     network: &Network,
     cluster: ClusterId,
@@ -218,9 +222,9 @@ async fn offer(
     Ok(())
 }
 
-/// A data directory of another cluster is refused by everybody for ever, so its node stops and says
-/// so: once most of its peers belong to another one. That leaves too few for a quorum of its own,
-/// and a node that has found a quorum is never asked again, so what a few peers say stops nobody.
+/// Stops the node with an error once most of its peers belong to another cluster: they would reject
+/// it forever, and too few remain for a quorum. The check ends once the node has found a quorum, so
+/// a minority of peers cannot stop it.
 pub(crate) async fn leave_foreign_cluster(
     identity: &DiskIdentity,
     peers: &Peers,
@@ -235,10 +239,10 @@ pub(crate) async fn leave_foreign_cluster(
         let mut with_us = 1;
         for (node, answer) in hello(network).await {
             match answer {
-                Ok(it) if lost_disk::is_replaced(identity, it.callers_disk) => {
-                    return shutdown.refuse(&lost_disk::replaced(identity, it.callers_disk));
+                Ok(reply) if lost_disk::is_replaced(identity, reply.callers_disk) => {
+                    return shutdown.refuse(&lost_disk::replaced(identity, reply.callers_disk));
                 }
-                Ok(it) if it.cluster == Some(ours) => with_us += 1,
+                Ok(reply) if reply.cluster == Some(ours) => with_us += 1,
                 Err(PeerError::Refused { cluster: Some(theirs), .. }) => {
                     tracing::error!(%node, %ours, %theirs, "a listed node belongs to another cluster");
                     strangers.push(format!("node {node} to cluster {theirs}"));
@@ -260,7 +264,7 @@ pub(crate) async fn leave_foreign_cluster(
     }
 }
 
-/// Whose cluster the configured nodes are of.
+/// Whether the configured nodes belong to this node's cluster.
 #[derive(Debug, PartialEq, Eq)]
 enum ClusterMatch {
     Ours,
@@ -268,8 +272,8 @@ enum ClusterMatch {
     Unclear,
 }
 
-/// Of so many nodes, this one included, so many belong to its cluster and so many to another one.
-/// The rest did not answer.
+/// Classifies a cluster of `nodes` nodes, this one included: `with_us` share its cluster id,
+/// `strangers` have another, and the rest did not respond.
 fn reachable(with_us: usize, strangers: usize, nodes: usize) -> ClusterMatch {
     if majority::is_majority(with_us, nodes) {
         ClusterMatch::Ours
@@ -282,7 +286,7 @@ fn reachable(with_us: usize, strangers: usize, nodes: usize) -> ClusterMatch {
 
 type HelloAnswers = Vec<(NodeId, Result<HelloAnswer, PeerError>)>;
 
-/// What every other node says of itself.
+/// Sends a hello request to every peer.
 async fn hello(network: &Network) -> HelloAnswers {
     let call = |node: NodeId| async move { (node, network.hello(node).await) }.boxed();
     join_all(network.others().map(call)).await
@@ -294,7 +298,7 @@ fn lost_disk(identity: &DiskIdentity, answers: &HelloAnswers) -> Option<LostDisk
         let cluster = answer.cluster.filter(|_| !answer.empty)?;
         Some(LostDisk { peer: *node, cluster, needed: answer.needed })
     })?;
-    // The offer may have come while the peers were asked.
+    // The offer may have arrived while the requests were in flight.
     identity.cluster().is_none().then_some(lost)
 }
 

@@ -1,5 +1,4 @@
-//! Bootstraps a cluster (S12), gives each shard its first leader, and brings the cluster to new
-//! features.
+//! Bootstraps a cluster (S12), gives each shard its first leader, and activates new features.
 
 pub(crate) mod catalog_bootstrap;
 pub(crate) mod formation;

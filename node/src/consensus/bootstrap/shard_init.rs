@@ -1,6 +1,6 @@
-//! Gives a shard its first leader: when it is new (S12), and after a start of its node, when nobody
-//! leads it yet. The node that prefers to lead acts at once, the others only after their timers.
-//! Never raises a term that a leader holds.
+//! Gives a shard its first leader: when the shard is new (S12), or leaderless after a node starts.
+//! The preferred leader acts immediately, the others only after their timers. Never raises the term
+//! of a shard that has a leader.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,14 +19,14 @@ use crate::state::command::ShardEntry;
 use crate::state::{CatalogCommand, Command};
 
 const PROPOSAL_TIME: Duration = Duration::from_secs(5);
-/// A wake-up that was missed costs this much.
+/// Poll interval, which bounds the cost of a missed wake-up.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
-/// Long enough for an election on loopback or in one rack; a cluster that is started as a whole
-/// needs a few of them.
+/// Length of a replica's turn: enough for an election on loopback or within a rack. Starting a
+/// whole cluster takes a few turns.
 const TURN: Duration = Duration::from_millis(40);
 
-/// Only while nothing of the shard is here: a replica that ever voted or wrote must not begin
-/// again.
+/// Initializes a shard, but only if the local replica is empty: a replica that has ever voted or
+/// written must not start over.
 pub(crate) async fn initialize(replicas: &Replicas, entry: &ShardEntry) {
     let Some(shard) = replicas.get(entry.shard) else { return };
     let raft = &shard.core.raft;
@@ -60,7 +60,7 @@ pub(crate) async fn report_initialized(
             sleep(LOOK_AGAIN).await;
             continue;
         };
-        // Subscribed before the look, so that no change falls between.
+        // Subscribe before checking, so that no change is missed.
         let mut leadership = replica.watch_leadership();
         if replica.applied_index().is_some() {
             break;
@@ -75,9 +75,9 @@ pub(crate) async fn report_initialized(
     Some(shard)
 }
 
-/// After a start, replicas ask for votes in turns instead of after their timers, for as long as a
-/// timer would run: first the one that prefers to lead, then the others, of whom one may have a
-/// longer log. A pre-vote is asked first, so that a shard that is led is left alone.
+/// For one election timeout after a start, replicas campaign in turns instead of waiting for their
+/// timers: the preferred leader first, then the others, one of which may have a longer log. A
+/// pre-vote comes first, so an existing leader is not disrupted.
 pub(crate) async fn stagger_elections(context: Arc<NodeContext>, entry: ShardEntry) {
     let Some(turn) = turn(&entry, context.node) else { return };
     let round = TURN * u32::try_from(entry.replicas.len()).unwrap_or(u32::MAX);
@@ -96,10 +96,11 @@ pub(crate) async fn stagger_elections(context: Arc<NodeContext>, entry: ShardEnt
     }
 }
 
-/// How many others come before a node.
+/// Returns how many replicas campaign before the one on `node`.
 fn turn(entry: &ShardEntry, node: NodeId) -> Option<u32> {
-    let first = entry.replicas.iter().position(|it| it.node == entry.initializer).unwrap_or(0);
-    let own = entry.replicas.iter().position(|it| it.node == node)?;
+    let first =
+        entry.replicas.iter().position(|replica| replica.node == entry.initializer).unwrap_or(0);
+    let own = entry.replicas.iter().position(|replica| replica.node == node)?;
     let count = entry.replicas.len();
     u32::try_from((own + count - first) % count).ok()
 }

@@ -1,7 +1,7 @@
-//! Activates features in a running cluster, in an order that lets no program meet an entry that it
-//! does not know: every node is up and its program knows them; every disk says that it needs them,
-//! so that no older program starts on it; only then the catalog activates them. Whatever is done
-//! already may be repeated. Never changes a program.
+//! Activates features in a running cluster, in an order that never exposes a program to an unknown
+//! entry. First, every node must be up and support them. Then every disk records them as required,
+//! so that no older program starts on it. Only then does the catalog activate them. Each step is
+//! idempotent. Never changes a program.
 
 use std::collections::BTreeSet;
 
@@ -19,85 +19,85 @@ use crate::mutants;
 use crate::state::feature::UnknownFeature;
 use crate::state::{CatalogCommand, Command, Features};
 
-/// What a node runs, as it tells itself.
+/// The program that a node runs, as reported by that node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Program {
     /// Its version.
     pub version: String,
-    /// The features that it knows, by name: it may know more than this one.
+    /// Names of the features it supports, which may include some that this program does not.
     pub features: BTreeSet<String>,
-    /// Those that the node's disk needs: an older program does not start there any more.
+    /// Features that the node's disk requires. An older program no longer starts there.
     pub needed: BTreeSet<String>,
 }
 
 /// Why an upgrade is not finished.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UpgradeError {
-    /// Nobody knows what it runs.
+    /// A node did not respond, so its program is unknown.
     #[error("node {node} does not answer, and every node has to be up: {reason}")]
     Silent {
         /// The node.
         node: NodeId,
-        /// What happened.
+        /// The cause.
         reason: PeerError,
     },
-    /// It would have to pass over entries.
+    /// A node's program lacks features, and would have to skip entries.
     #[error(
         "node {node} runs {version}, which does not know {lacks}: start the new program there first"
     )]
     TooOld {
         /// The node.
         node: NodeId,
-        /// Its program.
+        /// The version of its program.
         version: String,
-        /// Names with commas between them.
+        /// The missing features, comma-separated.
         lacks: String,
     },
-    /// An older program could still start there.
+    /// A node has not persisted the features, so an older program could still start there.
     #[error("node {node} has not recorded the new features on its disk: {reason}")]
     NotNoted {
         /// The node.
         node: NodeId,
-        /// What happened.
+        /// The cause.
         reason: String,
     },
-    /// This program does not know what the others do.
+    /// The other nodes support a feature that this program does not know.
     #[error(transparent)]
     Unknown(#[from] UnknownFeature),
-    /// The catalog has not activated them, or nobody knows.
+    /// The proposal to activate the features failed, or its outcome is unknown.
     #[error("the catalog has not activated the new features: {0}")]
     Proposal(#[from] ProposeError),
 }
 
-/// What each node runs, or why it does not tell.
+/// Each node's program, or the error from querying it.
 pub type Programs = Vec<(NodeId, Result<Program, PeerError>)>;
 
 impl Consensus {
-    /// What this node knows of features.
+    /// Returns this node's supported and active features.
     #[must_use]
     pub fn features(&self) -> &FeatureGate {
         &self.context.features
     }
 
-    /// What each configured node runs, asked now.
+    /// Queries every configured node for the program it runs.
     pub async fn programs(&self, deadline: Instant) -> Programs {
         let ask = |node: NodeId| async move {
             let reported = self.node_report(node, &StatusRequest::default(), deadline).await;
-            let program = reported.map(|it| Program {
-                version: it.version,
-                features: it.features.into_iter().collect(),
-                needed: it.needed_features.into_iter().collect(),
+            let program = reported.map(|report| Program {
+                version: report.version,
+                features: report.features.into_iter().collect(),
+                needed: report.needed_features.into_iter().collect(),
             });
             (node, program)
         };
-        join_all(self.context.nodes.iter().map(|it| ask(it.node).boxed())).await
+        join_all(self.context.nodes.iter().map(|peer| ask(peer.node).boxed())).await
     }
 
-    /// Activates what the programs of all nodes know. From then on no node goes back to an older
-    /// program. Returns what is active.
+    /// Activates the features that all nodes support, after which no node can be downgraded.
+    /// Returns the active features.
     ///
     /// # Errors
-    /// When a node is down or too old, or a step fails; the next call goes on there.
+    /// When a node is down or too old, or a step fails. The next call resumes from that step.
     pub async fn finish_upgrade(&self, deadline: Instant) -> Result<Features, UpgradeError> {
         let context = &self.context;
         let features = known_to_all(&self.programs(deadline).await)?;
@@ -106,7 +106,7 @@ impl Consensus {
             return Ok(active);
         }
         if !mutants::planted!("activates-before-disks-know") {
-            let each = context.nodes.iter().map(|it| note(context, it.node, features).boxed());
+            let each = context.nodes.iter().map(|peer| note(context, peer.node, features).boxed());
             join_all(each).await.into_iter().collect::<Result<(), _>>()?;
         }
         let command = Command::Catalog(CatalogCommand::ActivateFeatures { features });
@@ -116,7 +116,7 @@ impl Consensus {
     }
 }
 
-/// What some program knows, if all of them do.
+/// Returns the nodes' features. Fails if a node lacks a feature that another supports.
 fn known_to_all(programs: &Programs) -> Result<Features, UpgradeError> {
     let mut reported = Vec::new();
     for (node, program) in programs {
@@ -129,8 +129,8 @@ fn known_to_all(programs: &Programs) -> Result<Features, UpgradeError> {
     for (node, program) in reported {
         let lacks: Vec<&str> = all
             .iter()
-            .filter(|it| !program.features.contains(**it))
-            .map(|it| it.as_str())
+            .filter(|name| !program.features.contains(**name))
+            .map(|name| name.as_str())
             .collect();
         if !lacks.is_empty() {
             let (version, lacks) = (program.version.clone(), lacks.join(", "));
@@ -140,7 +140,7 @@ fn known_to_all(programs: &Programs) -> Result<Features, UpgradeError> {
     Ok(Features::from_names(all)?)
 }
 
-/// Has a node's disk say what it needs from now on.
+/// Makes a node record on its disk that it requires `features`.
 async fn note(context: &NodeContext, node: NodeId, features: Features) -> Result<(), UpgradeError> {
     let noted = match node == context.node {
         true => need(&context.identity, &context.features, features)
@@ -157,7 +157,7 @@ async fn note(context: &NodeContext, node: NodeId, features: Features) -> Result
     noted.map_err(|reason| UpgradeError::NotNoted { node, reason })
 }
 
-/// As [`note`], on this node.
+/// The local side of [`note`].
 pub(crate) async fn need(
     identity: &DiskIdentity,
     gate: &FeatureGate,
@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn an_upgrade_is_finished_only_with_what_every_node_knows() {
         let all = vec![(NodeId(1), program(&[KNOWN])), (NodeId(2), program(&[KNOWN]))];
-        assert_eq!(known_to_all(&all).map(|it| it.names()), Ok(vec![KNOWN.to_owned()]));
+        assert_eq!(known_to_all(&all).map(|known| known.names()), Ok(vec![KNOWN.to_owned()]));
         let old = vec![(NodeId(1), program(&[KNOWN])), (NodeId(2), program(&[]))];
         let refused = known_to_all(&old).unwrap_err().to_string();
         assert!(refused.contains("node 2 runs 1.0") && refused.contains(KNOWN), "{refused}");

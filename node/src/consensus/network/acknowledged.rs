@@ -1,6 +1,6 @@
-//! Notices a follower that has lost entries which it had acknowledged (S10). Answers are the only
-//! witness: openraft starts over with such a follower, and has brought it up to where it was before
-//! anybody could see its progress shrink. Never decides anything.
+//! Detects a follower that has lost acknowledged entries (S10). Only the responses reveal this:
+//! openraft restarts replication to such a follower, and catches it up before the drop in its
+//! progress can be observed. Never decides anything.
 
 use std::sync::Arc;
 
@@ -12,12 +12,12 @@ use super::wire::Route;
 use crate::consensus::raft::types::C;
 use crate::mutants;
 
-/// One follower of one leadership; a new leadership, and one with other members, begins a new one.
+/// Tracks one follower under one leadership. A new leadership or membership gets a new tracker.
 pub(super) struct Acknowledged {
     links: Arc<Links>,
     pub(super) route: Route,
-    /// The highest index that it said to have. It only rises, until the follower turns out to have
-    /// less.
+    /// The highest acknowledged index. Only rises, until the follower turns out to have lost
+    /// entries.
     highest: Mutex<Option<u64>>,
 }
 
@@ -26,10 +26,10 @@ impl Acknowledged {
         Self { links, route, highest: Mutex::new(None) }
     }
 
-    /// Takes an answer, in the order in which the follower gave them.
+    /// Records a response. Must be called in the order in which the follower responded.
     ///
-    /// A leader asks for what follows an entry of its own log. By log matching, a follower that had
-    /// that entry under this leadership lacks it only if it has lost it.
+    /// A request's previous entry is in the leader's own log. By log matching, a follower that had
+    /// that entry under this leadership can only lack it if it has lost it.
     pub(super) fn observe_append(&self, answer: &StreamAppendResult<C>) {
         let mut highest = self.highest.lock();
         match answer {
@@ -43,9 +43,9 @@ impl Acknowledged {
         }
     }
 
-    /// Takes the answer to a heartbeat. It asks for the last entry that the follower had under this
-    /// leadership, by a stream or a manifest, and openraft starts over at once with one that lacks
-    /// it: the streams then hear nothing of it.
+    /// Records a heartbeat response. A heartbeat refers to the last entry that the follower
+    /// received under this leadership, by stream or manifest. If the follower lacks it, openraft
+    /// restarts replication immediately, so the append streams never see the conflict.
     pub(super) fn observe_heartbeat(&self, answer: &StreamAppendResult<C>) {
         if let Err(StreamAppendError::Conflict(lacks)) = answer
             && !mutants::planted!("heartbeats-witness-nothing")

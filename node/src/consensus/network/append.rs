@@ -1,7 +1,7 @@
-//! The server side of the multiplexed append stream: hands each stream's requests to its replica
-//! and sends the answers back in order. The reader of the connection never waits for a replica: a
-//! stream's requests fit into its queue, because the client keeps to the window; one that does not
-//! is failed. Never looks into a request beyond decoding it.
+//! Server side of the multiplexed append stream: passes each stream's requests to its replica and
+//! sends the responses back in order. The connection's reader never waits for a replica: a stream's
+//! requests fit into its queue because the client respects the window, and a stream that exceeds it
+//! fails. Never inspects a request beyond decoding it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,8 +25,8 @@ use super::{NetworkOptions, PeerHandler, RequestRefused, wire};
 use crate::consensus::raft::types::C;
 use crate::mutants;
 
-/// A full node says so after this pause: its leaders ask again at once, each time with a request's
-/// worth of entries.
+/// A node with a full disk delays its rejection by this long, because leaders retry immediately and
+/// resend the entries each time.
 const FULL_PAUSE: Duration = Duration::from_millis(200);
 
 type AppendAnswers = mpsc::Sender<Result<AppendFrame, Status>>;
@@ -41,7 +41,7 @@ pub(super) struct AppendServer {
 }
 
 struct ReplicaStream {
-    /// Gone once the client ended the stream.
+    /// `None` once the client has ended the stream.
     requests: Option<mpsc::Sender<AppendEntriesRequest<C>>>,
     task: AbortHandle,
 }
@@ -50,7 +50,7 @@ impl AppendServer {
     /// Serves until the connection ends.
     pub(super) async fn run(self, mut inbound: Streaming<AppendFrame>) {
         let mut streams = BTreeMap::new();
-        // Aborted, all of them, when this function returns.
+        // All tasks are aborted when this function returns.
         let mut tasks = JoinSet::new();
         loop {
             tokio::select! {
@@ -86,7 +86,7 @@ impl AppendServer {
                     }
                     None => open.push(request),
                 },
-                // Crossed with the end of the stream.
+                // The request raced with the end of the stream.
                 None => Ok(()),
             },
             Some(Kind::End(_)) => {
@@ -111,7 +111,7 @@ impl AppendServer {
                 open.task.abort();
             }
             let answers = self.answers.clone();
-            // In a task of its own, so that the reader does not wait for room among the answers.
+            // Spawned, so that the reader does not block on a full response queue.
             tasks.spawn(async move {
                 sleep(pause).await;
                 let _gone = answers.send(Ok(refusal)).await;
@@ -158,7 +158,7 @@ impl ReplicaStream {
             Err(mpsc::error::TrySendError::Full(_)) => {
                 Err(AppendError::Protocol("more requests than allowed"))
             }
-            // Closed: the replica's own answer is on its way.
+            // If the queue is closed, the replica's own response is already in flight.
             Ok(()) | Err(mpsc::error::TrySendError::Closed(_)) => Ok(()),
         }
     }
@@ -188,8 +188,8 @@ async fn serve_stream(
     stream
 }
 
-/// Why a request with so many entries must not reach Raft (S19): an append that fails there ends
-/// the replica. One without entries takes no room, and is how a leader keeps its followers.
+/// Returns the reason, if any, to reject a request before it reaches Raft (S19), where a failed
+/// append stops the replica. Empty requests pass: they need no space and keep the leadership alive.
 pub(super) fn no_room_for(host: &dyn PeerHandler, entries: usize) -> Option<RequestRefused> {
     if entries == 0 || mutants::planted!("full-follower-appends") {
         return None;

@@ -1,5 +1,5 @@
-//! Client side of Raft's calls to one replica: appends, heartbeats, votes, transfers, snapshots.
-//! Every failure is `Unreachable`, because openraft backs off for that alone, and an unreachable
+//! Client side of the Raft RPCs to one replica: appends, heartbeats, votes, transfers, snapshots.
+//! Every failure maps to `Unreachable`, the only error on which openraft backs off. An unreachable
 //! replica never grants a vote.
 
 use std::fmt::{self, Debug, Display};
@@ -33,7 +33,7 @@ pub(super) fn unreachable(reason: impl Display) -> RPCError<C> {
     RPCError::Unreachable(Unreachable::from_string(reason))
 }
 
-/// Makes the clients of one replica.
+/// Creates the RPC clients of one replica.
 #[derive(Clone)]
 pub struct ShardNetworkFactory {
     links: Arc<Links>,
@@ -71,13 +71,13 @@ impl RaftNetworkFactory<C> for ShardNetworkFactory {
     }
 }
 
-/// The way from one replica to another.
+/// RPC client from one replica to another.
 pub struct ShardNetwork {
     links: Arc<Links>,
     route: Route,
-    /// Its appends carry no entries and are gathered with those of other shards.
+    /// Whether this client sends only heartbeats, which are batched with those of other shards.
     heartbeats: bool,
-    /// What its streams of entries heard, one after the other, or its heartbeats.
+    /// Tracks the responses to this client's successive append streams, or to its heartbeats.
     acknowledged: Arc<Acknowledged>,
 }
 
@@ -117,7 +117,7 @@ impl ShardNetwork {
         let held = self.hold(&snapshot);
         let NetworkOptions { pull_stall: stall, pull_catchup_log_bytes, .. } = link.shared.options;
         if !link.shared.needed().is_empty() {
-            // Its opening tells whether the follower's program can read what it is given.
+            // Opening the connection checks that the follower supports the required features.
             link.mux(stall).await.map_err(unreachable)?;
         }
         let mut client = link.client(true).map_err(unreachable)?;
@@ -147,8 +147,7 @@ impl ShardNetwork {
         }
     }
 
-    /// The files that the manifest names must live while the follower pulls (S7), and so must the
-    /// entries that follow it.
+    /// Pins the manifest's files (S7), and the entries that follow it, while the follower pulls.
     fn hold(&self, snapshot: &Snapshot) -> Option<PullHeld> {
         let end = snapshot.meta.last_log_id?.index;
         self.links.shared.host()?.hold_for_pull(self.route.shard, end)
@@ -161,7 +160,7 @@ fn manifest_parts(route: Route, vote: Vote, snapshot: Snapshot) -> Vec<peer::Man
         vote: Some(wire::vote_to(vote)),
         last: snapshot.meta.last_log_id.map(wire::log_id_to),
         membership: encode_stored_membership(&snapshot.meta.last_membership),
-        // Each part is told the length of the whole.
+        // Filled in when the manifest is split into parts.
         length: 0,
     };
     pull_source::manifest_parts(head, snapshot.snapshot)

@@ -1,28 +1,28 @@
-//! Levels of free space on a node's disk (S19): two marks, and what being below one of them means.
-//! Never looks at a disk, and never refuses anything.
+//! Levels of free space on a node's disk (S19), defined by two thresholds. Never reads a disk, and
+//! never rejects anything.
 //!
-//! Below the first mark no more records are taken. What is left is for what must go on: offset
-//! commits, groups, the catalog, the journal's files, and a checkpoint, without which nothing that
-//! was deleted leaves the disk. Below the last mark even entries of other nodes are refused before
-//! Raft sees them: an append that fails would end the replica.
+//! Below the first threshold, no more records are accepted. The remaining space is reserved for
+//! offset commits, groups, the catalog, journal files, and checkpoints, without which deleted data
+//! is never freed. Below the critical threshold, even entries from other nodes are rejected before
+//! they reach Raft, because a failed append would stop the replica.
 
 use std::fmt;
 
 use crate::mutants;
 
-/// A mark is passed upwards only with this part of it to spare: a disk that stands at its mark must
-/// not cross it every second.
+/// Hysteresis: free space must exceed a threshold by `1 / SLACK_PART` of it to count as above it
+/// again, so that the level does not flap every second.
 const SLACK_PART: u64 = 16;
 const MIB: u64 = 1 << 20;
 
-/// Where a disk's room ends.
+/// Free-space thresholds of a disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiskSpaceOptions {
-    /// The data directory as configured, for messages alone.
+    /// The configured data directory. Only used in messages.
     pub folder: String,
-    /// Below so many free bytes there is no room for records.
+    /// Records are rejected below this many free bytes.
     pub min_free_bytes: u64,
-    /// Below so many there is none for entries of other nodes either. Never above `min_free_bytes`.
+    /// Below this, entries from other nodes are rejected too. At most `min_free_bytes`.
     pub critical_free_bytes: u64,
 }
 
@@ -36,29 +36,29 @@ impl Default for DiskSpaceOptions {
     }
 }
 
-/// What a disk has room for; each less than the one before.
+/// The writes that a disk has room for, from most to least permissive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SpaceLevel {
     /// Everything.
     Records,
-    /// All but records: it is below the first mark.
+    /// Everything but records: free space is below the first threshold.
     Entries,
-    /// Only what this node must write for itself: it is below the last mark.
+    /// Only this node's own essential writes: free space is below the critical threshold.
     Nothing,
 }
 
-/// A node's disk, as the node told of it last.
+/// A node's disk space, as last reported by that node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiskSpace {
-    /// The data directory as that node is configured.
+    /// The node's configured data directory.
     pub folder: String,
     /// Bytes that the node may still use.
     pub free_bytes: u64,
-    /// The first mark.
+    /// The first threshold.
     pub min_free_bytes: u64,
-    /// The last mark.
+    /// The critical threshold.
     pub critical_free_bytes: u64,
-    /// What follows, with the levels before taken into account.
+    /// The resulting level, after hysteresis.
     pub level: SpaceLevel,
 }
 
@@ -81,7 +81,7 @@ impl fmt::Display for DiskSpace {
     }
 }
 
-/// As people read it; small disks are those of tests.
+/// A human-readable size. Sizes below a mebibyte are for the small disks of tests.
 struct Shown(u64);
 
 impl fmt::Display for Shown {
@@ -93,7 +93,7 @@ impl fmt::Display for Shown {
     }
 }
 
-/// What a disk has room for now, which was at another level before.
+/// Returns a disk's new level, given its previous level and its free bytes.
 pub(crate) fn level(before: SpaceLevel, free: u64, options: &DiskSpaceOptions) -> SpaceLevel {
     let is_below = |mark: u64, was_below: bool| {
         let slack =
@@ -117,7 +117,7 @@ mod tests {
         DiskSpaceOptions { min_free_bytes, critical_free_bytes, ..DiskSpaceOptions::default() }
     }
 
-    /// Levels of a disk with so many free bytes, one after the other.
+    /// Returns the level after each of a series of free-space readings.
     fn levels(free: &[u64]) -> Vec<SpaceLevel> {
         let marks = marks(160, 80);
         let mut now = SpaceLevel::Records;

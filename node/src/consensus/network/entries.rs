@@ -1,5 +1,5 @@
-//! Messages by which a node asks another one for entries that damage took from it (S11). Neither
-//! judges an entry nor reads a log: see `log_repair`.
+//! Messages for fetching damaged log entries from a peer (S11). Neither validates entries nor reads
+//! a log: see `log_repair`.
 
 use std::time::Duration;
 
@@ -11,26 +11,26 @@ use super::{Network, PeerError};
 use crate::consensus::raft::types::{from_raft_log_id, to_raft_log_id};
 use crate::storage::raft_record::{EntryKind, LogEntry, LogId};
 
-/// Entries asked for.
+/// A request for a range of log entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EntriesRequest {
-    /// Of which shard's log.
+    /// The shard.
     pub shard: ShardId,
-    /// The first one.
+    /// The first index.
     pub from: u64,
-    /// The index after the last one.
+    /// The end index, exclusive.
     pub to: u64,
-    /// Whoever has this entry has the same ones before it: the entry behind the last one wanted, or
-    /// that one itself.
+    /// The entry after the last requested one, or that last entry itself. By log matching, any log
+    /// that contains the anchor has the same entries before it.
     pub anchor: LogId,
 }
 
-/// What a node has of them.
+/// The requested entries that a peer has.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct EntriesResponse {
-    /// Its own entry at the anchor's index, looked at in the same moment as the entries.
+    /// The peer's entry at the anchor's index, read atomically with the entries.
     pub at_anchor: Option<LogId>,
-    /// Entries from the first one wanted on, as many as fit a message.
+    /// A prefix of the requested range: as many entries as fit into a message.
     pub entries: Vec<LogEntry>,
 }
 
@@ -38,7 +38,7 @@ impl Network {
     /// Asks a node for entries of its log.
     ///
     /// # Errors
-    /// When it does not answer in time, or what it says makes no sense.
+    /// When the peer does not respond in time, or its response is malformed.
     pub async fn entries(
         &self,
         node: NodeId,

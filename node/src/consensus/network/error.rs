@@ -1,5 +1,5 @@
-//! Errors of calls between nodes, on both sides. The side that serves sends its error as text, and
-//! the caller logs it.
+//! Client and server errors of the peer RPCs. The server sends its error as text, and the caller
+//! logs it.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::state::Features;
 use crate::storage::journal::JournalError;
 use crate::storage::shard_store::StoreError;
 
-/// Why a peer gave no answer.
+/// Why a call to a peer failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PeerError {
     /// The request certainly did not arrive.
@@ -22,43 +22,43 @@ pub enum PeerError {
     Unreachable {
         /// The peer.
         node: NodeId,
-        /// What happened.
+        /// The cause.
         reason: String,
     },
-    /// The request may have arrived; its answer did not.
+    /// The request may have arrived, but no response did.
     #[error("node {node} did not answer: {reason}")]
     Unanswered {
         /// The peer.
         node: NodeId,
-        /// What happened.
+        /// The cause.
         reason: String,
     },
-    /// The peer refuses this node or what it offers: another cluster, or another node at that
-    /// address (S12), or features that it does not know.
+    /// The peer rejects this node or its offer: it belongs to another cluster, is not the node
+    /// expected at that address (S12), or does not support the features.
     #[error("node {node} refused: {reason}")]
     Refused {
         /// The peer.
         node: NodeId,
-        /// In the peer's words.
+        /// The peer's error message.
         reason: String,
-        /// The peer's cluster, when that is why.
+        /// The peer's cluster id, if the clusters differ.
         cluster: Option<ClusterId>,
     },
 }
 
-/// Why a node does not do what a peer asks of it.
+/// Why a node rejects a peer's request.
 #[derive(Debug, thiserror::Error)]
 pub enum RequestRefused {
-    /// The identity on its disk forbids it, or cannot be written.
+    /// The disk's identity conflicts with the request, or cannot be written.
     #[error(transparent)]
     Identity(Box<dyn Error + Send + Sync>),
-    /// Its program is too old.
+    /// The node's program is too old.
     #[error("its program does not know {0}")]
     UnknownFeatures(Features),
-    /// Its journal has failed.
+    /// The node's journal has failed.
     #[error(transparent)]
     Journal(#[from] JournalError),
-    /// It takes no entries of other nodes (S19).
+    /// The disk is too full to accept entries from other nodes (S19).
     #[error("node {node} has {disk}")]
     DiskFull {
         /// The node.
@@ -73,7 +73,7 @@ pub enum RequestRefused {
 pub(super) enum AppendError {
     #[error(transparent)]
     Malformed(#[from] Malformed),
-    /// The caller breaks the rules of the stream.
+    /// The caller violated the stream protocol.
     #[error("{0}")]
     Protocol(&'static str),
     #[error("replica {replica} is not on node {node}")]
@@ -88,7 +88,7 @@ pub(super) enum AppendError {
     Stopped(#[from] ReplicaStopped),
 }
 
-/// Why a heartbeat got no answer of its replica.
+/// Why a heartbeat got no response from its target replica.
 #[derive(Debug, Clone, thiserror::Error)]
 pub(super) enum HeartbeatError {
     #[error(transparent)]
@@ -104,7 +104,7 @@ pub(super) enum HeartbeatError {
     TimedOut,
 }
 
-/// Why segment files or a checkpoint did not come from a peer.
+/// Why pulling segment files or a checkpoint from a peer failed.
 #[derive(Debug, thiserror::Error)]
 pub enum PullError {
     /// The peer cannot be reached.
@@ -119,19 +119,19 @@ pub enum PullError {
     /// The peer stopped sending.
     #[error("the peer stopped sending")]
     Stalled,
-    /// The peer sent something else than what it was asked for.
+    /// The response does not match the request.
     #[error("{0}")]
     Answer(&'static str),
-    /// No peer has what is missing.
+    /// No peer has the missing segments.
     #[error("no peer has sent the missing segments")]
     NoSource,
     /// The leader has sent a newer manifest.
     #[error("replaced by another manifest")]
     Replaced,
-    /// The replica that pulls does not run any more.
+    /// The pulling replica is no longer running.
     #[error("the replica is not here")]
     NotHere,
-    /// This node takes nothing, or its journal has failed.
+    /// This node's disk is full, or its journal has failed.
     #[error(transparent)]
     Refused(#[from] RequestRefused),
     /// This node's disk failed.

@@ -1,5 +1,5 @@
-//! Fuzz targets: whatever a peer sends, it is refused or read, and never panics: a peer may be of
-//! another version, or mad.
+//! Fuzz targets: any message from a peer is decoded or rejected without a panic. A peer may run
+//! another version, or be faulty.
 
 use bolero::check;
 use bytes::Bytes;
@@ -12,7 +12,7 @@ use super::service::job;
 use super::{entries, node_report, outcome, positions, replica_status, wire};
 use crate::storage::shard_store::MissingRange;
 
-/// Reads a message, and what we make of it.
+/// Decodes a message and converts it to our own type.
 fn read<M: Message + Default, T>(bytes: &[u8], made: impl Fn(M) -> T) {
     if let Ok(message) = M::decode(bytes) {
         let _ = made(message);

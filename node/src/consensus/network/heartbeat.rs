@@ -1,7 +1,6 @@
-//! Gathers heartbeats: those of all shards towards one node within a few milliseconds become one
-//! call, whose answers come back one by one, so that a slow shard delays no other. Here they are
-//! only gathered and, on the serving side, handed to each shard's replica: never answered on its
-//! behalf (S13).
+//! Batches heartbeats: those that all shards send to one node within a few milliseconds become one
+//! call. Responses stream back individually, so a slow shard delays no other. The server passes
+//! each heartbeat to its replica, and never responds on the replica's behalf (S13).
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -22,7 +21,7 @@ use super::link::Link;
 use super::{PeerHandler, wire};
 use crate::mutants;
 
-/// Most heartbeats in one call; more start another.
+/// Maximum heartbeats per call. The excess goes into another call.
 const MOST_ITEMS: usize = 1024;
 
 type HeartbeatAnswer = Result<peer::AppendAnswer, HeartbeatError>;
@@ -44,7 +43,7 @@ impl Beat {
     }
 }
 
-/// Starts the gathering towards one peer; it ends with the link.
+/// Spawns the batching task for one peer. The task ends when the link is dropped.
 pub(super) fn gather(link: Weak<Link>) -> mpsc::Sender<Beat> {
     let (sender, mut beats) = mpsc::channel::<Beat>(MOST_ITEMS);
     tokio::spawn(async move {
@@ -113,7 +112,7 @@ fn deliver(
     });
 }
 
-/// Hands every heartbeat to its replica, all at once; answers as they come, until the deadline.
+/// Dispatches all heartbeats concurrently, and streams the responses until the deadline.
 pub(super) fn serve(
     host: &Arc<dyn PeerHandler>,
     from: NodeId,

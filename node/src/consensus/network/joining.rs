@@ -1,5 +1,5 @@
-//! Calls by which nodes come to belong together: who a node is, the cluster that it is offered, and
-//! what its disk needs from then on. Never decides to join.
+//! RPCs for joining a cluster: querying a node's identity, offering it a cluster id, and recording
+//! the features that its disk requires. Never decides to join.
 
 use bytes::Bytes;
 use waymark_proto::ids::{ClusterId, NodeId};
@@ -9,7 +9,7 @@ use super::{HelloAnswer, Network, PeerError, wire};
 use crate::state::Features;
 
 impl Network {
-    /// Asks a node who it is.
+    /// Requests a node's identity.
     ///
     /// # Errors
     /// When it does not answer in time, or belongs to another cluster.
@@ -48,7 +48,7 @@ impl Network {
         accepted(node, answer.refused)
     }
 
-    /// Has a node's disk say that it needs these features.
+    /// Makes a node record on its disk that it requires these features.
     ///
     /// # Errors
     /// When it does not answer in time, refuses, or its program does not know the call.

@@ -36,19 +36,19 @@ const FEATURES: &str = "waymark-features";
 
 pub(super) type PeerRpcClient = PeerClient<Channel>;
 
-/// What all links of a node share.
+/// State shared by all links of a node.
 pub(super) struct Shared {
     pub(super) node: NodeId,
     pub(super) options: NetworkOptions,
-    /// Counted by whoever pulls or gives.
+    /// Updated by both the pulling and the serving side.
     pub(super) pulls: PullStats,
-    /// Bytes that each replica which pulls still lacks.
+    /// Bytes that each pulling replica has yet to fetch.
     pub(super) lacking: Mutex<BTreeMap<ShardId, u64>>,
     /// Set once, when the node's cluster is known.
     cluster: OnceLock<ClusterId>,
-    /// The names of what this program knows, as every call carries them.
+    /// Names of this program's features, as the header value sent with every call.
     known: AsciiMetadataValue,
-    /// What this node's disk needs, and so every program that it talks to.
+    /// Features that this node's disk requires, and that every peer must therefore support.
     needed: RwLock<Features>,
     /// Set by `routes`; weak, because the host owns the network.
     host: Mutex<Option<Weak<dyn PeerHandler>>>,
@@ -70,13 +70,13 @@ impl Shared {
         *self.needed.read()
     }
 
-    /// Names what this program knows.
+    /// Adds the header that lists this program's features.
     pub(super) fn write_features(&self, headers: &mut MetadataMap) {
         headers.insert(FEATURES, self.known.clone());
     }
 
-    /// What a node whose program does not know all that this cluster needs is told: it would pass
-    /// over entries that the others apply, and its replicas would differ from theirs for ever.
+    /// Returns the rejection message for a node that lacks a required feature. Such a node would
+    /// skip entries that the others apply, and its replicas would diverge permanently.
     pub(super) fn lacks_features(&self, node: NodeId, headers: &MetadataMap) -> Option<String> {
         let named = headers.get(FEATURES).and_then(|names| names.to_str().ok()).unwrap_or_default();
         let lacks = self.needed().without(Features::known_of(named.split(',')));
@@ -116,8 +116,8 @@ impl Shared {
         }
     }
 
-    /// Who calls. Refuses a caller of another cluster, one that meant another node (S12), and one
-    /// whose program is too old.
+    /// Returns the caller's node id. Rejects a caller that belongs to another cluster, addressed
+    /// another node (S12), or runs too old a program.
     pub(super) fn admit(&self, headers: &MetadataMap) -> Result<NodeId, Status> {
         let (from, to) = (node_header(headers, FROM)?, node_header(headers, TO)?);
         if to != self.node {
@@ -221,7 +221,7 @@ pub(super) struct Link {
     beats: OnceLock<mpsc::Sender<Beat>>,
 }
 
-/// The append stream's connection, or when it may be tried again.
+/// The append connection and its reconnect backoff.
 #[derive(Default)]
 struct MuxSlot {
     mux: Option<Mux>,
@@ -249,14 +249,14 @@ impl Link {
         request
     }
 
-    /// A request without a total deadline: a stream that lives as long as it makes progress.
+    /// Builds a request without a deadline, for a stream that lives as long as it makes progress.
     pub(super) fn streaming<M>(&self, message: M) -> Request<M> {
         let mut request = Request::new(message);
         self.shared.write_headers(self.node, request.metadata_mut());
         request
     }
 
-    /// A call over the control connection.
+    /// Makes a call over the control connection.
     pub(super) async fn call<M, T, F, A>(
         &self,
         within: Duration,
@@ -304,8 +304,8 @@ impl Link {
         }
     }
 
-    /// The living append connection, or a new one. After a failure, attempts pause ever longer:
-    /// meanwhile this fails at once.
+    /// Returns the live append connection, or opens a new one. Backs off exponentially after a
+    /// failure, and fails immediately during the backoff.
     pub(super) async fn mux(&self, within: Duration) -> Result<Mux, PeerError> {
         let connected = timeout(within, self.connected()).await;
         connected.unwrap_or_else(|_| Err(unreachable(self.node, "no connection in time")))
@@ -322,7 +322,7 @@ impl Link {
         if slot.not_before.is_some_and(|at| Instant::now() < at) {
             return Err(unreachable(self.node, "the connection broke a moment ago"));
         }
-        // A caller that gives up while connecting has failed as well.
+        // Start the backoff first, so that a cancelled attempt also counts as a failure.
         self.pause(&mut slot);
         let mux = mux::connect(self).await?;
         *slot = MuxSlot { mux: Some(mux.clone()), failures: 0, not_before: None };
@@ -336,7 +336,7 @@ impl Link {
         slot.not_before = Some(Instant::now() + pause);
     }
 
-    /// A heartbeat of one shard, gathered with those of others.
+    /// Sends one shard's heartbeat, batched with those of other shards.
     pub(super) async fn heartbeat(
         self: &Arc<Self>,
         heartbeat: peer::Heartbeat,
@@ -358,7 +358,7 @@ impl Link {
     }
 }
 
-/// The connection was never made, so nothing was sent.
+/// Returns whether the call failed to connect, in which case nothing was sent.
 fn never_connected(status: &Status) -> bool {
     let mut cause: Option<&(dyn Error + 'static)> = status.source();
     while let Some(error) = cause {

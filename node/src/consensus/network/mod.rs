@@ -1,5 +1,5 @@
-//! Network between the replicas of a cluster: the peer service and its client. Nothing here decides
-//! about Raft; it carries requests, keeps their order, and says `Unreachable` in time.
+//! Network between the replicas of a cluster: the peer service and its client. Makes no Raft
+//! decisions: it carries requests, preserves their order, and reports `Unreachable` promptly.
 //!
 //! Why not one call per request: a leader keeps many appends in flight to each follower, and a
 //! thousand shards must not mean a thousand streams. So a pair of nodes has two connections in each
@@ -10,15 +10,14 @@
 //! - **control**: votes, coalesced heartbeats (`heartbeat`), transfers, proposals: never queued
 //!   behind data.
 //!
-//! What is bounded by what: an append stream by its credit (requests and bytes,
-//! [`NetworkOptions`]), and all streams to a node by a credit that they share (`mux`), so that the
-//! reader of a connection never waits for one shard; heartbeats by the shards (each has one in
-//! flight per follower); pulls by permits and a token bucket (`pull`, `pull_source`); everything by
-//! deadlines.
+//! Bounds: each append stream has a window of requests and bytes ([`NetworkOptions`]), and all
+//! streams to a node share another window (`mux`), so a connection's reader never waits for one
+//! shard. Each shard has at most one heartbeat in flight per follower. Pulls are limited by permits
+//! and a token bucket (`pull`, `pull_source`). Everything has a deadline.
 //!
-//! `raft_rpc` is what this module needs of a replica and its files; [`wire`] and `outcome` turn
-//! our types into messages and back; `link` is one peer's connections; `client` is what openraft
-//! calls; `service` is what peers call.
+//! `raft_rpc` defines this module's interface to a replica and its files. [`wire`] and `outcome`
+//! convert between our types and messages. `link` holds one peer's connections. openraft calls
+//! `client`, and peers call `service`.
 
 use std::fmt::{self, Debug};
 use std::sync::Arc;
@@ -73,36 +72,36 @@ use link::{Links, Shared};
 #[cfg(test)]
 mod tests;
 
-/// What a node says of itself (S12).
+/// A node's identity, as returned to a hello request (S12).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HelloAnswer {
     /// Its id.
     pub node: NodeId,
     /// The cluster it belongs to, if any.
     pub cluster: Option<ClusterId>,
-    /// Nothing of any shard is on its disk.
+    /// Whether its disk holds no data of any shard.
     pub empty: bool,
-    /// With what incarnation the newest disk of whoever asks began, as far as it knows; 0: none was
-    /// ever replaced.
+    /// The first incarnation of the caller's newest disk, as far as the responder knows. 0 if the
+    /// caller's disk was never replaced.
     pub callers_disk: u32,
-    /// What its program knows, as far as this one does too.
+    /// The features it supports, limited to those that this program knows.
     pub features: Features,
-    /// What its disk needs. It refuses callers that do not know all of that.
+    /// The features its disk requires. The node rejects callers that lack any of them.
     pub needed: Features,
 }
 
-/// What nodes tell each other with heartbeats: removal by age needs clocks (S18), taking produce
-/// needs room (S19).
+/// Node status piggybacked on heartbeats: the clock for retention by age (S18), and disk space for
+/// admitting produce requests (S19).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HeartbeatInfo {
-    /// Unix time in milliseconds, on its own clock.
+    /// Unix time in milliseconds, on the sender's clock.
     pub clock_ms: i64,
-    /// How full its disk is; nothing before it has looked.
+    /// The sender's disk space, or `None` before its first measurement.
     pub disk: Option<Arc<DiskSpace>>,
 }
 
 impl HeartbeatInfo {
-    /// What its disk has room for.
+    /// Returns the space level of the sender's disk.
     #[must_use]
     pub fn level(&self) -> SpaceLevel {
         self.disk.as_ref().map_or(SpaceLevel::Records, |disk| disk.level)
@@ -117,67 +116,66 @@ pub use node_report::{
 pub use positions::{MOST_POSITIONS, OffsetStatus, RemovalForecast};
 pub use replica_status::{ReplicaStatus, ReplicaStatusRequest};
 
-/// Segment bytes between this node and others, since it started: what catching up and repairs cost.
+/// Segment bytes transferred for catch-up and repair since this node started.
 #[derive(Debug, Default)]
 pub struct PullStats {
-    /// Received from other nodes, whether they were of use or not.
+    /// Bytes received from other nodes, including unusable ones.
     pub pulled: Counter,
-    /// Given to other nodes.
+    /// Bytes sent to other nodes.
     pub given: Counter,
 }
 
 /// The replicas behind the peer service.
 #[async_trait]
 pub trait PeerHandler: Send + Sync + 'static {
-    /// The replica `to` of a shard; `None` answers "unavailable": not here, another incarnation, or
-    /// not fit to take part.
+    /// Returns replica `to` of a shard. `None` is reported as "unavailable": the replica is absent,
+    /// has another incarnation, or is unfit to take part.
     fn raft(&self, shard: ShardId, to: ReplicaId) -> Option<Arc<dyn RaftRpc>>;
-    /// The files of this node's replica of a shard.
+    /// Returns the files of this node's replica of a shard.
     fn store(&self, shard: ShardId) -> Option<Arc<dyn SegmentFiles>>;
-    /// Keeps what a follower needs that pulls a manifest of this node's replica, which ends at an
-    /// index.
+    /// Pins the files and entries that a follower needs to pull a manifest ending at `index`.
     fn hold_for_pull(&self, shard: ShardId, index: u64) -> Option<PullHeld> {
         let _ = index;
         Some(PullHeld { kept: self.store(shard)?.hold(), grown: Box::new(|| 0) })
     }
-    /// A replica that another one of its node has replaced: it takes no part any more, whoever
-    /// still runs it (S10).
+    /// Returns whether a newer replica on the same node has replaced `replica`. If so, it no longer
+    /// takes part, even if it is still running (S10).
     fn is_replaced(&self, shard: ShardId, replica: ReplicaId) -> bool {
         let _ = (shard, replica);
         false
     }
-    /// A follower of this node's replica lacks an entry although it had acknowledged, to the same
-    /// leadership, all up to a higher one. Both are given by their index.
+    /// Reports that a follower lacks the entry at index `lacks`, although it had acknowledged all
+    /// entries up to `acknowledged` under the same leadership.
     fn log_reverted(&self, shard: ShardId, follower: ReplicaId, acknowledged: u64, lacks: u64) {
         let _ = (shard, follower, acknowledged, lacks);
     }
-    /// Who this node is, told to a node.
+    /// Returns this node's response to a hello request from `caller`.
     fn identity(&self, caller: NodeId) -> HelloAnswer;
-    /// Takes a cluster id that the bootstrap node offers, and the features that the cluster begins
-    /// with; persisted before it returns. Taking the same ones again is fine.
+    /// Accepts the cluster id and initial features that the bootstrap node offers, and persists
+    /// them before returning. Idempotent.
     async fn accept_cluster(
         &self,
         cluster: ClusterId,
         features: Features,
     ) -> Result<(), RequestRefused>;
-    /// From now on this node's disk needs these features; persisted before it returns.
+    /// Records that this node's disk requires these features. Durable on return.
     async fn need_features(&self, features: Features) -> Result<(), RequestRefused> {
         let _ = features;
         Ok(())
     }
-    /// Proposes to the replica here, which is believed to lead.
+    /// Proposes to the local replica, which the caller believes to be the leader.
     async fn propose_local(
         &self,
         shard: ShardId,
         command: Bytes,
         deadline: Instant,
     ) -> Result<Committed, ProposeError>;
-    /// Looks at this node's replica of a partition.
+    /// Returns the status of this node's replica of a partition.
     async fn replica_status(&self, asked: ReplicaStatusRequest) -> ReplicaStatus {
         let _ = asked;
         ReplicaStatus::default()
     }
-    /// A digest of what this node's replica of a shard knows as of an entry.
+    /// Returns a digest of the local replica's state at `index`.
     async fn state_digest(
         &self,
         shard: ShardId,
@@ -187,12 +185,12 @@ pub trait PeerHandler: Send + Sync + 'static {
         let _ = (shard, index, deadline);
         None
     }
-    /// What this node is, leads and holds.
+    /// Returns this node's status report.
     async fn node_report(&self, asked: StatusRequest, deadline: Instant) -> NodeReport {
         let _ = (asked, deadline);
         NodeReport::default()
     }
-    /// Where offsets stand in the partitions that this node leads and serves.
+    /// Returns the status of offsets in the partitions that this node leads and serves.
     async fn positions(
         &self,
         asked: Vec<(TopicPartition, i64)>,
@@ -201,36 +199,36 @@ pub trait PeerHandler: Send + Sync + 'static {
         let _ = (asked, deadline);
         Vec::new()
     }
-    /// The index that a read must have applied, if the replica here leads with a quorum.
+    /// Returns the read index, if the local replica leads with a quorum.
     async fn read_index(&self, shard: ShardId, deadline: Instant) -> Result<u64, ProposeError> {
         let _ = deadline;
         Err(ProposeError::NotHere(shard))
     }
-    /// Returns once everything that its replicas were given before is on its disk.
+    /// Waits until everything that this node's replicas have received so far is durable.
     async fn on_disk(&self) -> Result<(), RequestRefused> {
         Ok(())
     }
-    /// Why this node takes no entries of others just now (S19), and pulls nothing.
+    /// Returns the reason if this node currently accepts no entries and pulls nothing (S19).
     fn refuses_entries(&self) -> Option<RequestRefused> {
         None
     }
 
-    /// Entries of this node's log of a shard, as they were read and verified.
+    /// Reads and verifies entries from this node's log of a shard.
     async fn entries(&self, wanted: EntriesRequest) -> EntriesResponse {
         let _ = wanted;
         EntriesResponse::default()
     }
-    /// What this node tells with heartbeats.
+    /// Returns the status that this node sends with heartbeats.
     fn heartbeat_info(&self) -> HeartbeatInfo {
         HeartbeatInfo { clock_ms: 0, disk: None }
     }
-    /// A peer said how it is. Must not block.
+    /// Records the status that a peer reported. Must not block.
     fn update_peer(&self, node: NodeId, info: HeartbeatInfo) {
         let _ = (node, info);
     }
 }
 
-/// The peers of a node. A clone is the same.
+/// The peers of a node. Clones share the same state.
 #[derive(Clone)]
 pub struct Network {
     links: Arc<Links>,
@@ -244,7 +242,7 @@ impl Debug for Network {
 }
 
 impl Network {
-    /// The peers of `node`. Connects to nobody yet.
+    /// Creates the network of `node`. Connections are opened lazily.
     #[must_use]
     pub fn new(
         node: NodeId,
@@ -252,7 +250,7 @@ impl Network {
         dial: Arc<dyn Dial>,
         options: NetworkOptions,
     ) -> Self {
-        let others = peers.iter().map(|it| it.node).filter(|it| *it != node).collect();
+        let others = peers.iter().map(|peer| peer.node).filter(|id| *id != node).collect();
         Self { links: Arc::new(Links::new(Shared::new(node, options), peers, dial)), others }
     }
 
@@ -261,38 +259,37 @@ impl Network {
         self.others.iter().copied()
     }
 
-    /// Its bounds and intervals.
+    /// Returns the network's limits and timeouts.
     #[must_use]
     pub fn options(&self) -> &NetworkOptions {
         &self.links.shared.options
     }
 
-    /// What pulls have moved.
+    /// Returns the byte counters of pulls.
     #[must_use]
     pub fn pull_stats(&self) -> &PullStats {
         &self.links.shared.pulls
     }
 
-    /// Replicas of this node that pull, and how many bytes each of them lacks.
+    /// Returns the shards that this node is pulling, each with its remaining bytes.
     #[must_use]
     pub fn lacking(&self) -> Vec<(ShardId, u64)> {
         self.links.shared.lacking.lock().iter().map(|(shard, bytes)| (*shard, *bytes)).collect()
     }
 
-    /// What openraft needs to reach the other replicas of a shard.
+    /// Returns the factory through which openraft reaches a shard's other replicas.
     #[must_use]
     pub fn factory(&self, shard: ShardId, from: ReplicaId) -> ShardNetworkFactory {
         ShardNetworkFactory::new(Arc::clone(&self.links), shard, from)
     }
 
-    /// The cluster this node belongs to, from now on sent with every call. Known from `routes` on
-    /// if the host knows it.
+    /// Sets the cluster id that is sent with every later call. `routes` also sets it if the host
+    /// knows it.
     pub fn set_cluster(&self, cluster: ClusterId) {
         self.links.shared.set_cluster(cluster);
     }
 
-    /// What this node's disk needs: from now on peers whose program does not know all of it are
-    /// refused.
+    /// Sets the features that this node's disk requires. Peers that lack any are then rejected.
     pub fn set_needed(&self, features: Features) {
         self.links.shared.set_needed(features);
     }

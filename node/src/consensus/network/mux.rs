@@ -1,13 +1,13 @@
 //! The client side of the multiplexed append stream: one connection to a peer that carries the
 //! streams of all shards.
 //!
-//! The reader of the connection never waits: each stream's answers fit into its queue, because no
-//! more requests than that are ever unanswered. The writer closes a stream that was given up before
-//! it sends anything else, and drops the frames that such a stream had queued. When the connection
-//! breaks, every stream on it ends. Never touches a request's content.
+//! The connection's reader never blocks: each stream's queue has room for the responses to all of
+//! its in-flight requests. The writer closes a dropped stream before it sends anything else, and
+//! discards that stream's queued frames. When the connection breaks, every stream on it ends. Never
+//! touches a request's content.
 //!
-//! What all streams together owe is counted (`UnansweredBytes`): a node whose disk stands still
-//! must not be filled by its many leaders.
+//! In-flight bytes are counted across all streams (`UnansweredBytes`), so that the leaders of many
+//! shards cannot flood a node whose disk has stalled.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,11 +24,11 @@ use waymark_proto::peer::{AppendFrame, End};
 use super::PeerError;
 use super::link::Link;
 
-/// Frames of all streams that wait for the connection. Few, because each may be a mebibyte;
-/// HTTP/2's windows hold the rest.
+/// Capacity of the send queue shared by all streams. Small, because a frame may be a mebibyte;
+/// HTTP/2's windows buffer the rest.
 const QUEUED_FRAMES: usize = 8;
 
-/// A connection. A clone is the same; it ends when the last clone and the last stream are gone.
+/// A shared handle to a connection, which closes when the last clone and stream are dropped.
 #[derive(Clone)]
 pub(super) struct Mux {
     frames: mpsc::Sender<AppendFrame>,
@@ -36,11 +36,11 @@ pub(super) struct Mux {
     _reader: Arc<AbortOnDropHandle<()>>,
 }
 
-/// Bytes of requests, of all streams of a connection, that wait for an answer.
+/// Bytes of in-flight requests across all streams of a connection.
 #[derive(Default)]
 pub(super) struct UnansweredBytes {
     bytes: AtomicUsize,
-    /// Tells the streams that wait for room.
+    /// Wakes streams that are waiting for capacity.
     less: Notify,
 }
 
@@ -54,7 +54,7 @@ impl UnansweredBytes {
         self.less.notify_waiters();
     }
 
-    /// Returns once less than this is owed.
+    /// Waits until fewer than `most` bytes are in flight.
     pub(super) async fn below(&self, most: usize) {
         loop {
             let less = self.less.notified();
@@ -66,11 +66,11 @@ impl UnansweredBytes {
     }
 }
 
-/// What the streams, the writer and the reader share.
+/// State shared by the streams, the writer and the reader.
 struct Table {
     state: Mutex<TableState>,
     owed: Arc<UnansweredBytes>,
-    /// Wakes the writer when a stream was given up.
+    /// Wakes the writer when a stream is dropped.
     closed: Notify,
 }
 
@@ -78,10 +78,10 @@ struct Table {
 struct TableState {
     broken: bool,
     last_id: u64,
-    /// Where each open stream's answers go. Entries leave when the stream is dropped or the
-    /// connection breaks.
+    /// The response queue of each open stream. Removed when the stream is dropped or the connection
+    /// breaks.
     streams: BTreeMap<u64, mpsc::Sender<Kind>>,
-    /// Streams given up, not yet told to the peer. Bounded by the streams opened.
+    /// Dropped streams whose close frame is yet to be sent. Bounded by the streams opened.
     closing: Vec<u64>,
 }
 
@@ -91,8 +91,8 @@ impl Table {
         let Some(answers) = state.streams.get(&frame.stream) else { return };
         let Some(kind) = frame.kind else { return };
         if answers.try_send(kind).is_err() {
-            // More answers than requests: without its sender the stream ends as if the connection
-            // had broken.
+            // More responses than requests. Dropping the sender ends the stream as if the
+            // connection had broken.
             state.streams.remove(&frame.stream);
             tracing::warn!(
                 stream = frame.stream,
@@ -143,8 +143,7 @@ fn outgoing(
                 () = table.closed.notified() => {}
                 frame = queue.recv() => {
                     let frame = frame?;
-                    // A stream that was given up has been closed already: its frames would open it
-                    // again.
+                    // A dropped stream is already closed, and its queued frames would reopen it.
                     if table.state.lock().streams.contains_key(&frame.stream) {
                         return Some((frame, (queue, table)));
                     }
@@ -173,9 +172,9 @@ impl Mux {
         !self.table.state.lock().broken && !self.frames.is_closed()
     }
 
-    /// A new stream whose owner never lets more than `window` requests wait for an answer.
+    /// Registers a new stream. The caller must keep at most `window` requests in flight.
     pub(super) fn register(&self, window: usize) -> Registration {
-        // Beside the answers there may be an end and a failure.
+        // Two extra slots, for an end frame and a failure frame.
         let (sender, answers) = mpsc::channel(window + 2);
         let mut state = self.table.state.lock();
         state.last_id += 1;
@@ -189,28 +188,28 @@ impl Mux {
     }
 }
 
-/// A stream's place on a connection; dropping it gives the stream up.
+/// A stream's registration on a connection. Dropping it closes the stream.
 pub(super) struct Registration {
     pub(super) id: u64,
-    /// Towards the peer.
+    /// Frames to the peer.
     pub(super) frames: mpsc::Sender<AppendFrame>,
-    /// From the peer; `None` when the connection broke.
+    /// Frames from the peer. Yields `None` once the connection breaks.
     pub(super) answers: mpsc::Receiver<Kind>,
-    /// Of all streams of the connection.
+    /// In-flight bytes of all streams on the connection.
     pub(super) owed: Arc<UnansweredBytes>,
-    /// This stream's part of it.
+    /// This stream's share of `owed`.
     owes: usize,
     mux: Mux,
 }
 
 impl Registration {
-    /// A request of this size waits for its answer from now on.
+    /// Counts a request of this size as in flight.
     pub(super) fn owe(&mut self, bytes: usize) {
         self.owes += bytes;
         self.owed.add(bytes);
     }
 
-    /// … and has it.
+    /// Releases the bytes of a request that has received its response.
     pub(super) fn settle(&mut self, bytes: usize) {
         self.owes -= bytes;
         self.owed.sub(bytes);

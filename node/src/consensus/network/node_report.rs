@@ -1,5 +1,5 @@
-//! Messages by which nodes report what they are and lead, where partitions stand, and up to where a
-//! read has to wait. Changes nothing anywhere.
+//! Read-only RPCs: a node's status report, with the shards and partitions it leads, and the read
+//! index.
 
 use std::time::Duration;
 
@@ -13,104 +13,103 @@ use crate::consensus::raft::proposal::ProposeError;
 use crate::consensus::raft::types::{from_raft_log_id, to_raft_log_id};
 use crate::storage::raft_record::LogId;
 
-/// What is asked of a node.
+/// A request for a node's status report.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StatusRequest {
-    /// Topics whose partitions are wanted.
+    /// Topics whose partitions to report.
     pub topics: Vec<TopicId>,
-    /// The answer waits until the node has applied this index of the catalog.
+    /// Delays the response until the node has applied this index of the catalog.
     pub catalog: Option<u64>,
-    /// A replica there of which is asked whether it may run.
+    /// A replica on that node whose condition to report.
     pub replica: Option<ReplicaKey>,
 }
 
-/// What a node tells of itself.
+/// A node's status report.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeReport {
     /// The version of its software.
     pub version: String,
     /// The shards that it leads and serves.
     pub led: Vec<LedShard>,
-    /// The partitions asked for that it leads.
+    /// The requested partitions that it leads.
     pub statuses: Vec<PartitionStatus>,
-    /// What is wrong with replicas of it.
+    /// Problems with its replicas.
     pub issues: Vec<HealthIssue>,
-    /// Replicas that come instead of others, in the shards that it leads.
+    /// Progress of replacement replicas in the shards that it leads.
     pub catching: Vec<CatchUpProgress>,
-    /// Of the replica that was asked about, once the node knows.
+    /// Condition of the requested replica, once the node has determined it.
     pub fate: Option<ReplicaCondition>,
-    /// What its program knows, by name: it may be a later one.
+    /// Features that it supports. Sent as names, because it may run a newer version.
     pub features: Vec<String>,
-    /// What its disk needs, by name.
+    /// Names of the features that its disk requires.
     pub needed_features: Vec<String>,
-    /// What operators should know though nothing is wrong.
+    /// Informational notes for operators.
     pub notes: Vec<Note>,
-    /// Whether every replica of it runs and knows its leader.
+    /// Whether all of its replicas are running and know their leader.
     pub ready: bool,
 }
 
-/// What operators should know though nothing is wrong.
+/// Information for operators that does not indicate a problem.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Note {
-    /// What it is about.
+    /// The subject of the note.
     pub subject: String,
-    /// In words.
+    /// Human-readable text.
     pub message: String,
 }
 
-/// What is wrong with a replica.
+/// A problem with a replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HealthIssue {
-    /// Of which shard.
+    /// The replica's shard.
     pub shard: ShardId,
-    /// In words.
+    /// Human-readable description.
     pub what: String,
-    /// It never runs again and has to be replaced.
+    /// Whether the replica can never run again and must be replaced.
     pub never_runs: bool,
 }
 
 /// Whether a replica may run on its node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ReplicaCondition {
-    /// It was replaced, or was on a disk before this one.
+    /// The replica was replaced, or lived on an earlier disk.
     pub replaced: bool,
     /// Its last vote or the end of its log is in doubt.
     pub doubtful: bool,
-    /// The last entry that its log has.
+    /// The last entry in its log.
     pub last: Option<LogId>,
-    /// Up to which index damage took the end of its log, where that is known.
+    /// The highest index lost to damage at the end of its log, if known.
     pub lost_to: Option<u64>,
 }
 
-/// How far a replica is that takes another one's place.
+/// Catch-up progress of a replacement replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CatchUpProgress {
-    /// Of which shard.
+    /// The replica's shard.
     pub shard: ShardId,
-    /// On which node.
+    /// The replica's node.
     pub node: NodeId,
-    /// Entries that it has …
+    /// The replica's matched index.
     pub matched: u64,
-    /// … and that its leader has.
+    /// The leader's last log index.
     pub last: u64,
 }
 
-/// A shard, as its leader's node tells of it.
+/// A shard, as reported by its leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LedShard {
-    /// Which.
+    /// The shard.
     pub shard: ShardId,
     /// The leader's term.
     pub term: u64,
-    /// Nodes whose replicas have what the leader has applied, or nearly; the leader's is one of
-    /// them. Sorted.
+    /// Nodes whose replicas are at or near the leader's applied index, the leader included. Sorted.
     pub in_sync: Vec<NodeId>,
 }
 
-/// Where a partition stands at its leader.
+/// A partition's status on its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PartitionStatus {
-    /// Which.
+    /// The partition.
     pub at: TopicPartition,
     /// Its leader epoch.
     pub leader_epoch: i32,
@@ -123,7 +122,7 @@ pub struct PartitionStatus {
 }
 
 impl Network {
-    /// Asks a node what it is, leads and holds. Its clock and free space come with the answer.
+    /// Requests a node's status report, and records the clock and disk space in the response.
     ///
     /// # Errors
     /// When it does not answer in time, or belongs to another cluster.
@@ -147,11 +146,11 @@ impl Network {
             .map_err(|error| PeerError::Unanswered { node, reason: error.to_string() })
     }
 
-    /// Asks a node, which is believed to lead the shard, for the index that a read must have
-    /// applied.
+    /// Requests the read index from the node that is believed to lead the shard.
     ///
     /// # Errors
-    /// When it does not answer in time. The inner error: it does not lead, or has no quorum.
+    /// When the node does not respond in time. The inner error means that it is not the leader, or
+    /// has no quorum.
     pub async fn read_index(
         &self,
         node: NodeId,
@@ -178,7 +177,7 @@ fn request_to(question: &StatusRequest, left: Duration) -> peer::SurveyRequest {
         timeout_ms: wire::millis(left),
         replica: question
             .replica
-            .map(|it| peer::ReplicaKey { shard: it.shard.0, incarnation: it.incarnation }),
+            .map(|key| peer::ReplicaKey { shard: key.shard.0, incarnation: key.incarnation }),
     }
 }
 
@@ -187,7 +186,7 @@ pub(super) fn request_from(request: &peer::SurveyRequest) -> Result<StatusReques
     let topics = request.topic_ids.iter().map(topic).collect::<Result<_, _>>()?;
     let replica = request
         .replica
-        .map(|it| ReplicaKey { shard: ShardId(it.shard), incarnation: it.incarnation });
+        .map(|key| ReplicaKey { shard: ShardId(key.shard), incarnation: key.incarnation });
     Ok(StatusRequest { topics, catalog: request.catalog_index, replica })
 }
 
@@ -204,16 +203,16 @@ pub(super) fn response_to(report: NodeReport, info: HeartbeatInfo) -> peer::Surv
         high_watermark: status.high_watermark,
         bytes: status.bytes,
     };
-    let issue = |it: HealthIssue| {
-        let HealthIssue { shard, what, never_runs } = it;
+    let issue = |issue: HealthIssue| {
+        let HealthIssue { shard, what, never_runs } = issue;
         peer::Trouble { shard: shard.0, what, never_runs }
     };
-    let catching = |it: CatchUpProgress| {
-        let CatchUpProgress { shard, node, matched, last } = it;
+    let catching = |progress: CatchUpProgress| {
+        let CatchUpProgress { shard, node, matched, last } = progress;
         peer::Catching { shard: shard.0, node: node.0, matched, last }
     };
-    let fate = |it: ReplicaCondition| {
-        let ReplicaCondition { replaced, doubtful, last, lost_to } = it;
+    let fate = |condition: ReplicaCondition| {
+        let ReplicaCondition { replaced, doubtful, last, lost_to } = condition;
         let last = last.map(|id| wire::log_id_to(to_raft_log_id(id)));
         peer::ReplicaFate { replaced, doubtful, last, lost_to }
     };
@@ -248,16 +247,16 @@ pub(super) fn response_from(answer: peer::SurveyResponse) -> Result<NodeReport, 
             bytes: status.bytes,
         })
     };
-    let issue = |it: peer::Trouble| {
-        let peer::Trouble { shard, what, never_runs } = it;
+    let issue = |issue: peer::Trouble| {
+        let peer::Trouble { shard, what, never_runs } = issue;
         HealthIssue { shard: ShardId(shard), what, never_runs }
     };
-    let catching = |it: peer::Catching| {
-        let peer::Catching { shard, node, matched, last } = it;
+    let catching = |progress: peer::Catching| {
+        let peer::Catching { shard, node, matched, last } = progress;
         CatchUpProgress { shard: ShardId(shard), node: NodeId(node), matched, last }
     };
-    let fate = |it: peer::ReplicaFate| {
-        let peer::ReplicaFate { replaced, doubtful, last, lost_to } = it;
+    let fate = |condition: peer::ReplicaFate| {
+        let peer::ReplicaFate { replaced, doubtful, last, lost_to } = condition;
         let last = last.map(wire::log_id_from).transpose()?.map(from_raft_log_id);
         Ok(ReplicaCondition { replaced, doubtful, last, lost_to })
     };

@@ -1,5 +1,5 @@
-//! Settings of the network between nodes: who they are, limits and times. The configuration of a
-//! node fills them in; what they mean to operators is written there.
+//! Settings of the peer network: nodes, limits and timeouts. They come from the node's
+//! configuration, which documents them for operators.
 
 use std::time::Duration;
 
@@ -14,49 +14,46 @@ pub struct ConfiguredNode {
     pub node: NodeId,
     /// Its rack.
     pub rack: String,
-    /// Where clients reach it.
+    /// Its address for clients.
     pub client_address: String,
-    /// Where peers reach it.
+    /// Its address for peers.
     pub peer_address: String,
 }
 
-/// Limits and times of the peer network.
+/// Limits and timeouts of the peer network.
 #[derive(Debug, Clone)]
 pub struct NetworkOptions {
-    /// What this node's program knows, and tells its peers. A simulation starts nodes of older
-    /// programs with less.
+    /// Features that this node supports and advertises. The simulation uses fewer to model older
+    /// versions.
     pub features: Features,
-    /// Append requests of one stream (a shard and a follower) that may wait for an answer. At least
-    /// 1.
+    /// Maximum in-flight append requests per stream (one shard, one follower). At least 1.
     pub append_window: usize,
-    /// … and their bytes; one request always fits, however large.
+    /// Maximum in-flight bytes per stream. One request always fits, however large.
     pub append_window_bytes: usize,
-    /// Bytes of append requests of all streams to one node that may wait for an answer; one request
-    /// of each always fits.
+    /// Maximum in-flight bytes across all streams to one node. One request per stream always fits.
     pub node_window_bytes: usize,
-    /// An append stream that is owed an answer and gets none for this long is given up.
+    /// An append stream with requests in flight fails after this long without a response.
     pub append_timeout: Duration,
-    /// Append streams of one peer node served at the same time.
+    /// Maximum concurrent append streams served per peer.
     pub append_streams: usize,
-    /// A commit of any shard but the catalog waits this long for entries to travel with.
+    /// Time that a commit notification waits for entries to piggyback on, except in the catalog.
     pub commit_notify_delay: Duration,
     /// A heartbeat waits this long for those of other shards; also delays a linearizable read.
     pub heartbeat_batch_delay: Duration,
-    /// Shortest and longest pause before a broken connection is tried again.
+    /// Minimum and maximum reconnect backoff.
     pub reconnect: (Duration, Duration),
-    /// Deadline of calls that bring none of their own.
+    /// Timeout of calls that have no deadline of their own.
     pub call_timeout: Duration,
-    /// A snapshot's pull that moves no byte for this long has failed, as far as the leader is
-    /// concerned.
+    /// The leader considers a snapshot pull failed after this long without progress.
     pub pull_stall: Duration,
-    /// Bytes per second that this node gives to all pulls from it.
+    /// Rate limit across all pulls that this node serves, in bytes per second.
     pub pull_rate: u64,
-    /// Bytes by which a log may grow while a follower pulls a manifest of it: what follows the
-    /// manifest is kept that long.
+    /// Bytes by which a log may grow while a follower pulls its manifest. The entries after the
+    /// manifest are retained up to this limit.
     pub pull_catchup_log_bytes: u64,
-    /// Pulls that this node runs at a time.
+    /// Maximum concurrent pulls by this node.
     pub pulls: usize,
-    /// Largest manifest taken, bytes.
+    /// Maximum size of an accepted manifest, in bytes.
     pub manifest_bytes: usize,
 }
 

@@ -1,5 +1,5 @@
-//! The translation of a proposal's outcome into messages and back, so that a caller one hop away
-//! gets the very same answer as a local one. Never proposes.
+//! Converts a proposal's outcome to and from messages, so that a remote caller gets exactly the
+//! same result as a local one. Never proposes.
 
 use bytes::Bytes;
 use waymark_proto::ids::{NodeId, ShardId, TopicId};
@@ -56,7 +56,7 @@ fn failure_to(error: ProposeError) -> peer::propose_failure::Kind {
         ProposeError::OutcomeUnknown(why) => Kind::OutcomeUnknown(why),
         ProposeError::TooLarge { bytes, limit } => Kind::TooLarge(peer::TooLarge { bytes, limit }),
         ProposeError::NotHere(shard) => Kind::NotHere(shard.0),
-        // Said where a command is encoded, and what peers send is encoded already.
+        // Only arises when a command is encoded, and peers send encoded commands.
         ProposeError::Inactive(inactive) => Kind::OutcomeUnknown(inactive.to_string()),
     }
 }
@@ -155,7 +155,7 @@ fn group_from(reply: peer::GroupReply) -> Result<Changed, Malformed> {
         generation: reply.generation,
         news: reply.news,
         offsets: all_from(reply.offsets, commit_verdict_from)?,
-        before: reply.before.into_iter().map(|it| it.offset).collect(),
+        before: reply.before.into_iter().map(|previous| previous.offset).collect(),
     })
 }
 
@@ -283,7 +283,7 @@ fn refusal_from(refusal: peer::Refusal) -> Result<Refusal, Malformed> {
         Kind::InstanceFenced(_) => Refusal::InstanceFenced,
         Kind::TopicInUse(_) => Refusal::TopicInUse,
         Kind::NoMajorityWithout(_) => Refusal::NoMajorityWithout,
-        // The text is for people; the state's own is static, one that came over the wire is not.
+        // The text is only informational. The variant needs a static string, so it is replaced.
         Kind::Misplaced(_) => Refusal::Misplaced("refused by the shard's leader"),
     })
 }

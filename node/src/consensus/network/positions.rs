@@ -1,4 +1,4 @@
-//! Messages that ask a leader's node where offsets stand in its partitions. Never looks itself.
+//! Messages that query a leader for the status of offsets. Never does the lookup itself.
 
 use std::time::Duration;
 
@@ -9,18 +9,18 @@ use waymark_proto::peer;
 use super::wire::{self, Malformed};
 use super::{Network, PeerError};
 
-/// Most offsets of one question.
+/// Maximum offsets per request.
 pub const MOST_POSITIONS: usize = 10_000;
-/// Questions about more offsets than this go over the bulk connection, as do their answers:
-/// heartbeats must not queue behind them.
+/// Requests with more offsets than this use the bulk connection, as do their responses: heartbeats
+/// must not queue behind them.
 const CONTROL_POSITIONS: usize = 512;
 
-/// Where an offset stands, as the leader of its partition tells.
+/// The status of an offset, as reported by its partition's leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OffsetStatus {
     /// The partition.
     pub at: TopicPartition,
-    /// The offset asked about.
+    /// The requested offset.
     pub offset: i64,
     /// The partition's leader epoch.
     pub leader_epoch: i32,
@@ -28,34 +28,33 @@ pub struct OffsetStatus {
     pub log_start: i64,
     /// Its first offset that is not committed.
     pub high_watermark: i64,
-    /// When the first record at the offset or after it was appended, Unix ms; `None`: there is
-    /// none.
+    /// Append time of the first record at or after the offset, in Unix ms, if there is one.
     pub append_time_ms: Option<i64>,
-    /// What decides when that record is removed; `None`: there is none.
+    /// Inputs for predicting that record's removal, if there is such a record.
     pub outlook: Option<RemovalForecast>,
     /// A group's floor keeps retention from removing that record.
     pub held: bool,
 }
 
-/// What decides when retention removes a record: facts of the leader, which the topic's settings
-/// and the clock complete.
+/// The leader's inputs for predicting when retention removes a record. The topic's settings and the
+/// clock supply the rest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RemovalForecast {
-    /// The largest timestamp of its segment and of those before it, Unix ms.
+    /// The largest timestamp in the record's segment and all earlier ones, in Unix ms.
     pub newest_ms: i64,
-    /// No segment follows its own: it stays until one does.
+    /// Whether its segment is the newest, which is retained until another follows.
     pub newest_segment: bool,
     /// Bytes of its segment.
     pub segment_bytes: u64,
     /// Bytes of its segment and of those after it.
     pub bytes_from: u64,
-    /// Bytes a second that the partition has grown by lately; `None`: not known yet.
+    /// The partition's recent growth in bytes per second, if known yet.
     pub growth: Option<u64>,
 }
 
 impl Network {
-    /// Asks a node where offsets stand, at most [`MOST_POSITIONS`]. What it does not lead is not in
-    /// the answer.
+    /// Requests the status of up to [`MOST_POSITIONS`] offsets. The response omits partitions that
+    /// the node does not lead.
     ///
     /// # Errors
     /// When it does not answer in time, or belongs to another cluster.
@@ -101,22 +100,22 @@ pub(super) fn request_from(
 }
 
 pub(super) fn response_to(statuses: Vec<OffsetStatus>) -> peer::PositionsResponse {
-    let outlook = |it: RemovalForecast| peer::RecordOutlook {
-        newest_ms: it.newest_ms,
-        newest_segment: it.newest_segment,
-        segment_bytes: it.segment_bytes,
-        bytes_from: it.bytes_from,
-        growth: it.growth,
+    let outlook = |forecast: RemovalForecast| peer::RecordOutlook {
+        newest_ms: forecast.newest_ms,
+        newest_segment: forecast.newest_segment,
+        segment_bytes: forecast.segment_bytes,
+        bytes_from: forecast.bytes_from,
+        growth: forecast.growth,
     };
-    let item = |it: OffsetStatus| peer::PositionStand {
-        at: Some(wire::partition_to(it.at)),
-        offset: it.offset,
-        leader_epoch: it.leader_epoch,
-        log_start: it.log_start,
-        high_watermark: it.high_watermark,
-        append_time_ms: it.append_time_ms,
-        outlook: it.outlook.map(outlook),
-        held: it.held,
+    let item = |status: OffsetStatus| peer::PositionStand {
+        at: Some(wire::partition_to(status.at)),
+        offset: status.offset,
+        leader_epoch: status.leader_epoch,
+        log_start: status.log_start,
+        high_watermark: status.high_watermark,
+        append_time_ms: status.append_time_ms,
+        outlook: status.outlook.map(outlook),
+        held: status.held,
     };
     peer::PositionsResponse { items: statuses.into_iter().map(item).collect() }
 }
@@ -124,23 +123,23 @@ pub(super) fn response_to(statuses: Vec<OffsetStatus>) -> peer::PositionsRespons
 pub(super) fn response_from(
     answer: peer::PositionsResponse,
 ) -> Result<Vec<OffsetStatus>, Malformed> {
-    let outlook = |it: peer::RecordOutlook| RemovalForecast {
-        newest_ms: it.newest_ms,
-        newest_segment: it.newest_segment,
-        segment_bytes: it.segment_bytes,
-        bytes_from: it.bytes_from,
-        growth: it.growth,
+    let outlook = |forecast: peer::RecordOutlook| RemovalForecast {
+        newest_ms: forecast.newest_ms,
+        newest_segment: forecast.newest_segment,
+        segment_bytes: forecast.segment_bytes,
+        bytes_from: forecast.bytes_from,
+        growth: forecast.growth,
     };
-    let item = |it: peer::PositionStand| {
+    let item = |status: peer::PositionStand| {
         Ok(OffsetStatus {
-            at: wire::partition_from(it.at.as_ref())?,
-            offset: it.offset,
-            leader_epoch: it.leader_epoch,
-            log_start: it.log_start,
-            high_watermark: it.high_watermark,
-            append_time_ms: it.append_time_ms,
-            outlook: it.outlook.map(outlook),
-            held: it.held,
+            at: wire::partition_from(status.at.as_ref())?,
+            offset: status.offset,
+            leader_epoch: status.leader_epoch,
+            log_start: status.log_start,
+            high_watermark: status.high_watermark,
+            append_time_ms: status.append_time_ms,
+            outlook: status.outlook.map(outlook),
+            held: status.held,
         })
     };
     answer.items.into_iter().map(item).collect()

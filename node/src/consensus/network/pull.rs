@@ -1,10 +1,10 @@
-//! The taking side of a snapshot (S9): pulls what a manifest names and this node lacks, from the
-//! leader or from any other node that has it, and only then lets openraft install it. While it
-//! pulls, the replica votes and answers as ever.
+//! Receiving side of a snapshot (S9): pulls the manifest's missing files from the leader or any
+//! other node that has them, and only then lets openraft install it. The replica keeps voting and
+//! responding during the pull.
 //!
-//! One pull per shard: a second call with the same manifest joins the running pull, one with
-//! another manifest replaces it (what was pulled stays). A pull outlives its callers, and installs
-//! with the newest vote that any of them brought.
+//! There is one pull per shard. A second call with the same manifest joins the running pull; a call
+//! with another manifest replaces it and keeps the pulled data. A pull outlives its callers, and
+//! installs with the newest vote that any of them sent.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,13 +28,13 @@ use crate::consensus::raft::types::{Snapshot, Vote};
 use crate::mutants;
 use crate::storage::shard_store::MissingRange;
 
-/// Pause after every source was tried in vain.
+/// Delay before a retry when every source has failed.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// A pull gives up after this many stalls in a row; the leader has given up by then and calls again
-/// when it can.
+/// A pull fails after this many stall timeouts without progress. The leader has timed out by then,
+/// and retries when it can.
 const PATIENCE: u32 = 3;
 
-/// So many pulled bytes are synced together: what a crash of this machine costs a pull.
+/// Pulled data is synced after this many bytes, which bounds the progress lost in a crash.
 const SETTLE_EVERY: u64 = 32 << 20;
 
 /// A call to install a manifest.
@@ -44,12 +44,12 @@ pub(super) struct Job {
     pub(super) snapshot: Snapshot,
 }
 
-/// How far a pull is.
+/// Progress of a pull.
 #[derive(Debug, Clone)]
 pub(super) enum Progress {
     /// Bytes so far.
     Pulling(u64),
-    /// Installed or refused: the replica's vote; or why not.
+    /// The replica's vote after it installed or rejected the snapshot, or the pull's error.
     Done(Result<Vote, Arc<PullError>>),
 }
 
@@ -67,7 +67,7 @@ pub(super) struct Pulls {
     links: Arc<Links>,
     host: Arc<dyn PeerHandler>,
     permits: Semaphore,
-    /// At most one per shard. Entries leave when the pull is done.
+    /// At most one per shard. Removed when the pull finishes.
     running: Mutex<BTreeMap<ShardId, Arc<RunningPull>>>,
 }
 
@@ -112,7 +112,7 @@ impl Pulls {
     ) {
         if let Some(previous) = previous {
             previous.replaced.cancel();
-            // Never two writers of one file.
+            // Wait for the previous pull, so that no file has two writers.
             let mut progress = previous.progress.subscribe();
             let _gone = progress.wait_for(|now| matches!(now, Progress::Done(_))).await;
         }
@@ -130,8 +130,8 @@ impl Pulls {
         running.progress.send_replace(Progress::Done(outcome.map_err(Arc::new)));
     }
 
-    /// Installs, again if a call brought a newer vote meanwhile: the answer to an older vote may be
-    /// a refusal that looks like success to the newer leader.
+    /// Installs the snapshot, and repeats that if a newer vote arrived meanwhile: a rejection of
+    /// the older vote could look like success to the newer leader.
     async fn install(
         &self,
         running: &Arc<RunningPull>,
@@ -142,9 +142,9 @@ impl Pulls {
         loop {
             let vote = *running.vote.lock();
             let answer = listener.install(vote, snapshot.clone()).await?;
-            // The leader takes this for everything up to the snapshot's end being on disk. openraft
-            // answers at once where that is committed here already, and what is committed may still
-            // be on its way to the disk (S3).
+            // To the leader, the response means that everything up to the snapshot's end is
+            // durable. But openraft responds immediately if that is already committed locally, and
+            // committed entries may not be synced yet (S3).
             if !mutants::planted!("install-before-disk") {
                 self.host.on_disk().await?;
             }
@@ -168,12 +168,12 @@ impl Pulls {
         let patience = self.links.shared.options.pull_stall * PATIENCE;
         let mut progressed = Instant::now();
         let mut least = u64::MAX;
-        // Who is asked first: the leader, and after it whoever follows the one that gave what was
-        // refused.
+        // Selects the first source to try: initially the leader, then the next node after each
+        // round that yields no usable data.
         let mut turn = 0;
         loop {
             if let Some(reason) = self.host.refuses_entries() {
-                // The leader asks again at once.
+                // Delay the error, because the leader retries immediately.
                 sleep(RETRY_PAUSE).await;
                 return Err(reason.into());
             }
@@ -205,8 +205,8 @@ impl Pulls {
         }
     }
 
-    /// Asks one node after the other, from the leader on or so many turns after it, until one gave
-    /// something; whether one did.
+    /// Tries each source in order, starting `turn` places after the leader, until one sends data.
+    /// Returns whether one did.
     async fn pull_round(
         &self,
         running: &RunningPull,
@@ -286,7 +286,7 @@ fn pulled(running: &RunningPull) -> u64 {
     }
 }
 
-/// The run that a chunk holds; a source may send no byte that was not asked for.
+/// Returns the range that a chunk covers. Rejects bytes that were not requested.
 pub(super) fn part_of(
     missing: &[MissingRange],
     chunk: &peer::PullChunk,

@@ -1,5 +1,5 @@
-//! The giving side of a pull: reads the runs of segment files that a follower lacks, at the node's
-//! pace for pulls, and holds the files meanwhile (S7, S9). Never decides what is missing.
+//! Serving side of a pull: reads the byte ranges of segment files that a follower lacks, under the
+//! node's rate limit, and pins the files meanwhile (S7, S9). Never decides what is missing.
 
 use std::sync::Arc;
 
@@ -18,12 +18,12 @@ use crate::storage::shard_store::MissingRange;
 pub(super) const PULL_CHUNK: usize = 256 << 10;
 /// Chunks read ahead of the connection.
 pub(super) const PULL_AHEAD: usize = 4;
-/// Ranges in one request; who lacks more asks again.
+/// Maximum ranges per request. A follower that lacks more sends further requests.
 pub(super) const MOST_RANGES: usize = 4096;
 
 type Chunks = mpsc::Sender<Result<peer::PullChunk, Status>>;
 
-/// A manifest in messages, behind a head that says how long it is.
+/// Splits a manifest into messages, preceded by a header with its length.
 pub(super) fn manifest_parts(
     head: peer::ManifestHead,
     mut manifest: Bytes,
@@ -37,7 +37,7 @@ pub(super) fn manifest_parts(
     parts
 }
 
-/// The ranges of a request.
+/// Decodes the ranges of a request.
 pub(super) fn ranges(request: &peer::PullRequest) -> Result<Vec<MissingRange>, Status> {
     if request.ranges.len() > MOST_RANGES {
         return Err(Status::invalid_argument("too many ranges"));
@@ -67,7 +67,7 @@ pub(super) async fn send(
     }
 }
 
-/// `Err(None)`: nobody listens any more.
+/// Sends one range. Returns `Err(None)` if the receiver is gone.
 async fn send_range(
     files: &dyn SegmentFiles,
     number: u32,

@@ -1,6 +1,6 @@
-//! Traits for what the peer service needs of a replica and of its files, and their real
-//! implementations, so that this module neither knows the state machine nor needs a disk in its
-//! tests. Never decides anything.
+//! The peer service's interfaces to a replica and its files, with their real implementations. They
+//! keep this module independent of the state machine, and testable without a disk. Never decides
+//! anything.
 
 use std::any::Any;
 use std::fmt::{self, Debug};
@@ -23,7 +23,7 @@ use crate::mutants;
 use crate::storage::raft_record::LogId;
 use crate::storage::shard_store::{MissingRange, ReplicaStore, ShardStore, StoreError};
 
-/// The replica has stopped: in its own words.
+/// The replica has stopped, for the given reason.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct ReplicaStopped(pub String);
@@ -35,23 +35,23 @@ fn stopped(error: impl std::error::Error) -> ReplicaStopped {
 /// The side of a replica that peers talk to. Every error means that the replica has stopped.
 #[async_trait]
 pub trait RaftRpc: Send + Sync + 'static {
-    /// Appends, pipelined: answers in the order of the requests, ends when they end.
+    /// Handles pipelined appends. Responses keep request order, and end when the requests end.
     fn stream_append(
         &self,
         requests: BoxStream<'static, AppendEntriesRequest<C>>,
     ) -> BoxStream<'static, Result<StreamAppendResult<C>, ReplicaStopped>>;
-    /// One append without the pipeline: heartbeats.
+    /// Handles a single append outside the pipeline. Used for heartbeats.
     async fn append_entries(
         &self,
         request: AppendEntriesRequest<C>,
     ) -> Result<AppendEntriesResponse<C>, ReplicaStopped>;
-    /// A vote, or with `pre` only the question whether it would be granted.
+    /// Handles a vote request, or a pre-vote request if `pre` is set.
     async fn vote(
         &self,
         request: VoteRequest<C>,
         pre: bool,
     ) -> Result<VoteResponse<C>, ReplicaStopped>;
-    /// The leader hands over.
+    /// Handles a leadership transfer.
     async fn transfer_leader(
         &self,
         request: TransferLeaderRequest<C>,
@@ -127,9 +127,9 @@ where
         snapshot: Snapshot,
     ) -> Result<SnapshotResponse<C>, ReplicaStopped> {
         if !mutants::planted!("installs-what-the-log-has") {
-            // While its segments were pulled, another leader may have found that the log goes on
-            // from where the manifest ends. Openraft would take the mark of what it has accepted
-            // back to there: it may not be asked to install it.
+            // During the pull, another leader may have found that this log continues past the
+            // manifest's end. Installing the manifest would move openraft's accepted position back
+            // to that point, so check the log first.
             let follows = AppendEntriesRequest {
                 vote,
                 prev_log_id: snapshot.meta.last_log_id,
@@ -150,11 +150,11 @@ where
     }
 }
 
-/// What a leader keeps while a follower pulls a manifest of it (S9); dropping it lets go.
+/// Pins a leader's data while a follower pulls its manifest (S9). Released on drop.
 pub struct PullHeld {
-    /// The files that the manifest names, and the entries behind it.
+    /// Guards for the manifest's files and the entries after it.
     pub kept: Box<dyn Any + Send + Sync>,
-    /// Bytes by which the log has grown since, once there is a newer manifest to go on with.
+    /// Returns the bytes by which the log has grown since, or 0 until a newer manifest exists.
     pub grown: Box<dyn Fn() -> u64 + Send + Sync>,
 }
 
@@ -170,24 +170,24 @@ pub type FilesHeld = Box<dyn Any + Send + Sync>;
 /// The segment files of one replica, as a pull sees them (S9).
 #[async_trait]
 pub trait SegmentFiles: Send + Sync + Debug + 'static {
-    /// What of a manifest's files is not here yet.
+    /// Returns the ranges of a manifest's files that are missing locally.
     async fn missing(&self, manifest: &Bytes) -> Result<Vec<MissingRange>, StoreError>;
-    /// Stores pulled bytes of a run; `range` names exactly the bytes given.
+    /// Stores pulled bytes. `range` must cover exactly `data`.
     async fn write_pulled(&self, range: &MissingRange, data: Bytes) -> Result<(), StoreError>;
-    /// Bytes from the start of `range`, at most `max_bytes` of them, none beyond the file's end.
+    /// Reads up to `max_bytes` from the start of `range`, stopping at the end of the file.
     async fn read(&self, range: &MissingRange, max_bytes: usize) -> Result<Bytes, StoreError>;
-    /// Holds what the newest checkpoint names.
+    /// Pins the files of the newest checkpoint.
     fn hold(&self) -> FilesHeld;
-    /// The newest checkpoint, as a manifest.
+    /// Returns the manifest of the newest checkpoint.
     fn newest(&self) -> Option<Bytes> {
         None
     }
-    /// From here on a restart keeps what was pulled for this manifest.
+    /// Starts a pull, so that data pulled for this manifest is kept across a restart.
     async fn begin(&self, manifest: &Bytes) -> Result<(), StoreError> {
         let _ = manifest;
         Ok(())
     }
-    /// What was pulled until now survives the machine.
+    /// Makes the data pulled so far durable.
     async fn settle(&self) -> Result<(), StoreError> {
         Ok(())
     }
@@ -212,7 +212,7 @@ impl SegmentFiles for ShardStore {
     }
 
     fn newest(&self) -> Option<Bytes> {
-        self.checkpoint().map(|it| it.encoded)
+        self.checkpoint().map(|checkpoint| checkpoint.encoded)
     }
 
     async fn begin(&self, manifest: &Bytes) -> Result<(), StoreError> {

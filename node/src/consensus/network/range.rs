@@ -1,6 +1,6 @@
-//! Asks one peer for what damage took here: a run of a segment file, or a checkpoint. A run comes
-//! by the same service as a pull of a manifest, at the same pace. Never decides whom to ask, and
-//! never believes what comes: who asked verifies it.
+//! Fetches a replacement for damaged data from one peer: a range of a segment file, or a
+//! checkpoint. Ranges use the same RPC and rate limit as snapshot pulls. The caller chooses the
+//! peer and must verify the data.
 
 use std::slice;
 
@@ -14,7 +14,7 @@ use super::link::Link;
 use super::{Network, PullError, wire};
 use crate::storage::shard_store::MissingRange;
 
-/// Asks a peer for runs of segment files.
+/// Requests ranges of segment files from a peer.
 pub(super) async fn open_pull(
     link: &Link,
     shard: ShardId,
@@ -28,10 +28,10 @@ pub(super) async fn open_pull(
 }
 
 impl Network {
-    /// The bytes of a run from its beginning on, as far as the peer has them.
+    /// Fetches the longest prefix of `range` that the peer has.
     ///
     /// # Errors
-    /// When the peer does not answer, or has nothing of it.
+    /// When the peer does not respond, or has none of the bytes.
     pub async fn pull_range(
         &self,
         node: NodeId,
@@ -45,7 +45,7 @@ impl Network {
         let most = usize::try_from(range.to_byte - range.from_byte).unwrap_or(usize::MAX);
         while given.len() < most {
             let next = timeout(stall, chunks.message()).await.map_err(|_| PullError::Stalled);
-            match next.and_then(|it| it.map_err(PullError::from)) {
+            match next.and_then(|message| message.map_err(PullError::from)) {
                 Ok(Some(chunk)) => {
                     let expected = range.from_byte + given.len() as u64;
                     if chunk.from_byte != expected || given.len() + chunk.data.len() > most {
@@ -54,7 +54,7 @@ impl Network {
                     link.shared.pulls.pulled.add(chunk.data.len() as u64);
                     given.extend_from_slice(&chunk.data);
                 }
-                // What came before is worth as much.
+                // The bytes received so far are still useful.
                 _ if !given.is_empty() => break,
                 Ok(None) => return Err(PullError::Answer("the peer has none of the bytes")),
                 Err(error) => return Err(error),
@@ -63,7 +63,7 @@ impl Network {
         Ok(given.freeze())
     }
 
-    /// The newest checkpoint of a peer's replica, as a manifest.
+    /// Fetches the manifest of the newest checkpoint of a peer's replica.
     ///
     /// # Errors
     /// When the peer does not answer, or has none.

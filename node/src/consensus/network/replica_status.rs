@@ -1,4 +1,4 @@
-//! Asks what a replica of another node holds, for comparing replicas. Never looks itself.
+//! Queries the contents of a peer's replica, for comparing replicas. Never reads one itself.
 
 use std::time::Duration;
 
@@ -9,32 +9,32 @@ use waymark_proto::peer;
 use super::wire::{self, Malformed};
 use super::{Network, PeerError};
 
-/// What is asked of a replica.
+/// A request for the status of a partition's replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicaStatusRequest {
     /// The shard.
     pub shard: ShardId,
     /// The partition.
     pub at: TopicPartition,
-    /// Offsets of which a digest is wanted: from, to.
+    /// The offset range to digest, as `(from, to)`.
     pub digest_of: Option<(i64, i64)>,
 }
 
-/// What a replica holds.
+/// The status of a partition on one replica.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ReplicaStatus {
-    /// The partition is here.
+    /// Whether the replica has the partition.
     pub here: bool,
     /// The partition's first offset.
     pub log_start: i64,
     /// Its high watermark.
     pub high_watermark: i64,
-    /// The digest, or why there is none; `None`: the range is not here, or not yet.
+    /// The digest, or the error from computing it. `None` if the replica does not have the range.
     pub digest: Option<Result<[u8; 16], String>>,
 }
 
 impl Network {
-    /// Looks at another node's replica of a partition.
+    /// Requests the status of a peer's replica of a partition.
     ///
     /// # Errors
     /// When it does not answer in time.
@@ -53,7 +53,7 @@ impl Network {
         Ok(response_from(answer))
     }
 
-    /// Asks for a digest of what another node's replica of a shard knows as of an entry.
+    /// Requests a digest of a shard's state at `index` from a peer.
     ///
     /// # Errors
     /// When it does not answer in time.

@@ -1,6 +1,5 @@
-//! The peer service: checks who calls (S12), turns messages into requests, hands them to the
-//! replica, and turns the answers back. Never answers on a replica's behalf: one that is not here
-//! is "unavailable".
+//! The peer service: checks the caller (S12), decodes requests, passes them to the replica, and
+//! encodes the responses. Never responds on a replica's behalf: an absent replica is "unavailable".
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,12 +31,12 @@ use crate::consensus::raft::proposal::ProposeError;
 use crate::consensus::raft::types::{C, Snapshot};
 use crate::state::Features;
 
-/// Answers that wait for the connection, of all append streams of a peer. They are small.
+/// Capacity of the response queue shared by a peer's append streams. Responses are small.
 const QUEUED_ANSWERS: usize = 256;
-/// How often a pull tells of its progress.
+/// Interval between a pull's progress reports.
 const PROGRESS_PAUSE: Duration = Duration::from_millis(250);
 
-/// The part of a caller's time that an answer of many items has for its way.
+/// Reserves `1 / WAY_BACK` of the caller's timeout for sending a large response.
 const WAY_BACK: u32 = 4;
 
 /// The service.
@@ -55,7 +54,7 @@ impl PeerService {
         Self { shared, pulls: Arc::new(Pulls::new(links, Arc::clone(&host))), host, throttle }
     }
 
-    /// The caller, and what it asks for, if it belongs to the same cluster.
+    /// Returns the caller and its message, if the caller belongs to the same cluster.
     fn admit_member<T>(&self, request: Request<T>) -> Result<(NodeId, T), Status> {
         let from = self.shared.admit_member(request.metadata())?;
         Ok((from, request.into_inner()))
@@ -77,7 +76,7 @@ impl PeerService {
         })
     }
 
-    /// Reads a whole manifest; its parts must keep coming.
+    /// Reads a whole manifest, with a timeout for each part.
     async fn read_manifest(&self, mut parts: Streaming<peer::ManifestPart>) -> Result<Job, Status> {
         let first = self.next_part(&mut parts).await?.ok_or_else(|| malformed(NO_HEAD))?;
         let head = first.head.ok_or_else(|| malformed(NO_HEAD))?;
@@ -128,7 +127,7 @@ pub(super) fn job(head: &peer::ManifestHead, manifest: Bytes) -> Result<Job, Sta
     })
 }
 
-/// Sends a pull's progress while there is some, then its outcome.
+/// Streams a pull's progress updates, then its outcome.
 async fn send_progress(
     mut progress: watch::Receiver<Progress>,
     answers: mpsc::Sender<Result<peer::InstallProgress, Status>>,
@@ -362,7 +361,7 @@ impl Peer for PeerService {
     ) -> Result<Response<peer::PositionsResponse>, Status> {
         let (_, request) = self.admit_member(request)?;
         let asked = positions::request_from(&request).map_err(malformed)?;
-        // What is known by then is still worth its way back.
+        // Stop early, so that a partial result still reaches the caller in time.
         let deadline = after(request.timeout_ms - request.timeout_ms / WAY_BACK);
         let statuses = self.host.positions(asked, deadline).await;
         Ok(Response::new(positions::response_to(statuses)))

@@ -1,18 +1,18 @@
-//! One pipelined append stream: what openraft sees of a follower. A single state machine, polled by
-//! openraft alone, so that dropping it stops the reading of the input at once: a task of its own
-//! might still take entries from the input that the next stream believes to be its own.
+//! One pipelined append stream from openraft to a follower. The stream is a single state machine
+//! polled only by openraft, so dropping it stops reading the input immediately. A separate task
+//! might still consume entries that belong to the next stream.
 //!
-//! Its rules: answers in the order of the requests; it ends when the input has ended and nothing is
-//! owed (a heartbeat counts only then, and without that an idle leader loses its lease); it fails
-//! as `Unreachable`, so that openraft backs off; and it connects only once the input gave a
-//! request: openraft waits out its back-off inside the input, so that a stream which fails before
-//! it reads is tried again at once, for ever, at the cost of a whole core.
+//! Responses keep request order. The stream ends when the input has ended and nothing is in flight:
+//! only then does a heartbeat count, and without heartbeats an idle leader loses its lease.
+//! Failures are `Unreachable`, so that openraft backs off. The stream connects only after the input
+//! yields a request: openraft's backoff happens inside the input, so a stream that fails before
+//! reading it would be retried in a busy loop that burns a whole core.
 //!
-//! A request without entries tells the follower of a commit and nothing else. It is held for a
-//! moment: mostly the next entries come meanwhile and tell the same, and openraft takes their
-//! answer for both, since an answer covers all requests up to the entry that it names. The first
-//! request of a stream is never held: it may ask where the follower's log ends. Nor is a commit of
-//! the catalog: every node acts on what it has applied of it.
+//! A request without entries only notifies the follower of a commit, and is delayed briefly.
+//! Usually the next entries arrive meanwhile and carry the same commit. openraft accepts their
+//! response for both, since a response covers all requests up to the entry that it names. A
+//! stream's first request is never delayed, because it may probe for the end of the follower's log.
+//! Nor are catalog commits, because every node acts on its applied catalog.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -37,24 +37,24 @@ use super::wire;
 use crate::consensus::raft::types::{C, Payload, RaftNode};
 use crate::mutants;
 
-/// What openraft is given for each request.
+/// The result that openraft receives for each request.
 pub(super) type Item = Result<StreamAppendResult<C>, RPCError<C>>;
 
-/// Bytes counted for an entry beside its payload.
+/// Bytes counted per entry in addition to its payload.
 const ENTRY_OVERHEAD: usize = 64;
 
 struct AppendStream<S> {
-    /// Gone once it ended.
+    /// `None` once the input has ended.
     input: Option<S>,
     registration: Registration,
     acknowledged: Arc<Acknowledged>,
-    /// Not yet handed to the connection: the opening and one request, or one request and the end.
+    /// Unsent frames: at most the open frame and a request, or a request and the end frame.
     pending: VecDeque<Kind>,
-    /// A commit without entries, and when it goes if none come.
+    /// A delayed commit notification, and the time to send it if no entries arrive.
     held: Option<(AppendEntriesRequest<C>, Instant)>,
-    /// Sizes of the requests that wait for an answer, in their order; at most the window.
+    /// Sizes of the in-flight requests, oldest first. Bounded by the window.
     owed: VecDeque<usize>,
-    /// When an answer came, or became owed.
+    /// Start of the response timeout: the last response, or the first request after being idle.
     heard: Instant,
     options: NetworkOptions,
     done: bool,
@@ -96,7 +96,7 @@ where
 }
 
 enum StreamState<S> {
-    /// Nothing was asked yet, so nothing was connected.
+    /// Not connected, because the input has not yielded a request yet.
     Waiting {
         link: Arc<Link>,
         setup: Duration,
@@ -107,12 +107,12 @@ enum StreamState<S> {
     Failed,
 }
 
-/// What happened next on a stream.
+/// The next event on a stream.
 enum StreamEvent {
     Answer(Option<Kind>),
     Request(Option<AppendEntriesRequest<C>>),
     Sent,
-    /// What was held has waited long enough.
+    /// The delayed commit notification is due.
     Due,
     Silence,
 }
@@ -169,7 +169,7 @@ where
                 )))),
             };
             if let Some(item) = item {
-                // Every failure ends the stream: a conflict and a higher vote as well.
+                // Every failure ends the stream, including a conflict or a higher vote.
                 self.done = !matches!(item, Ok(Ok(_)));
                 return Some(item);
             }
@@ -180,8 +180,7 @@ where
     async fn event(&mut self) -> StreamEvent {
         let credit = self.owed.len() < self.options.append_window
             && self.registration.owes() < self.options.append_window_bytes;
-        // One request of each stream always fits: without it a shard would stand still for what
-        // others owe.
+        // One request per stream always fits, so that other shards cannot starve this one.
         let of_all = if self.owed.is_empty() { usize::MAX } else { self.options.node_window_bytes };
         let owed = Arc::clone(&self.registration.owed);
         let (waits_to_send, waits) =
@@ -215,8 +214,7 @@ where
             Some(request)
                 if request.entries.is_empty() && !self.options.commit_notify_delay.is_zero() =>
             {
-                // What follows without entries says more of the same, and does not begin the wait
-                // anew.
+                // A later commit notification supersedes the delayed one, but keeps its deadline.
                 let since = self.held.take().map(|(_, until)| until);
                 let until =
                     since.unwrap_or_else(|| Instant::now() + self.options.commit_notify_delay);
@@ -272,7 +270,7 @@ async fn due(until: Option<Instant>) {
     }
 }
 
-/// The next of the input, which is not looked at before less than `most` is owed.
+/// Waits until fewer than `most` bytes are in flight, then polls the input for its next item.
 async fn next_below<S, T>(owed: &UnansweredBytes, most: usize, input: &mut Option<S>) -> Option<T>
 where
     S: Stream<Item = T> + Unpin,

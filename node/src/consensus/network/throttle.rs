@@ -1,5 +1,5 @@
-//! The pace of pulls: a token bucket in its one-number form (the time at which the bucket is full
-//! again). Never reads a byte itself.
+//! Rate limit for pulls: a token bucket stored as a single number, the time at which the bucket is
+//! full again. Never reads a byte itself.
 
 use std::time::Duration;
 
@@ -9,11 +9,11 @@ use tokio::time::{Instant, sleep_until};
 /// A second's worth may be taken at once after a pause: a short pull is not slowed at all.
 const BURST: Duration = Duration::from_secs(1);
 
-/// Shared by everyone who takes from it.
+/// A token bucket shared by all pulls.
 #[derive(Debug)]
 pub(super) struct Throttle {
     bytes_per_second: u64,
-    /// When everything taken so far will have been earned. Only ever grows.
+    /// The time at which all tokens taken so far will be refilled. Only increases.
     earned_at: Mutex<Instant>,
 }
 
@@ -23,7 +23,7 @@ impl Throttle {
         Self { bytes_per_second: bytes_per_second.max(1), earned_at }
     }
 
-    /// Takes `bytes` and waits until they are earned, less the burst.
+    /// Takes `bytes` tokens, and waits until the deficit is within the burst allowance.
     pub(super) async fn take(&self, bytes: usize) {
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
         let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(self.bytes_per_second);

@@ -1,6 +1,6 @@
-//! The translation between openraft's requests and the messages of `waymark.peer.v1`, by hand, so
-//! that neither the wire nor the library depends on the other. A payload is shared, never copied,
-//! in both directions. Never sends anything.
+//! Converts between openraft's requests and the messages of `waymark.peer.v1`. The conversions are
+//! explicit, so that the wire format and the library stay independent. Payloads are shared, never
+//! copied, in both directions. Never sends anything.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +31,7 @@ use crate::storage::shard_store::MissingRange;
 #[error("malformed message: {0}")]
 pub struct Malformed(pub &'static str);
 
-/// Which replica speaks to which, of which shard.
+/// The shard, sender and receiver of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Route {
     /// The shard.
@@ -43,7 +43,7 @@ pub struct Route {
 }
 
 impl Route {
-    /// Why a request over it is refused although both ends are where they say.
+    /// Returns the rejection message for a request whose sender has been replaced.
     pub(super) fn replaced(&self) -> String {
         format!("replica {} of shard {} was replaced", self.from, self.shard)
     }
@@ -94,14 +94,14 @@ pub(super) fn route_from(route: Option<peer::Route>) -> Result<Route, Malformed>
     })
 }
 
-/// A log position → message.
+/// Encodes a log position.
 #[must_use]
 pub fn log_id_to(id: LogId) -> peer::LogId {
     let id = from_raft_log_id(id);
     peer::LogId { term: id.term, leader: Some(replica_to(id.leader)), index: id.index }
 }
 
-/// A message → log position.
+/// Decodes a log position.
 ///
 /// # Errors
 /// When its leader is absent.
@@ -125,7 +125,7 @@ pub(super) fn vote_from(vote: Option<peer::RaftVote>) -> Result<Vote, Malformed>
     Ok(to_raft_vote(record::Vote { term: vote.term, voted_for, committed: vote.committed }))
 }
 
-/// An entry → message; the payload is shared.
+/// Encodes an entry, sharing its payload.
 #[must_use]
 pub fn entry_to(entry: Entry) -> peer::Entry {
     let (kind, payload) = match entry.payload {
@@ -136,7 +136,7 @@ pub fn entry_to(entry: Entry) -> peer::Entry {
     peer::Entry { id: Some(log_id_to(entry.log_id)), kind: kind.into(), payload }
 }
 
-/// A message → entry; the payload is a slice of the received message.
+/// Decodes an entry. The payload is a slice of the received message.
 ///
 /// # Errors
 /// When the position or the kind is not legal, or a membership does not decode.
@@ -154,7 +154,7 @@ pub fn entry_from(entry: peer::Entry) -> Result<Entry, Malformed> {
     Ok(Entry { log_id, payload })
 }
 
-/// An append request → message.
+/// Encodes an append request.
 #[must_use]
 pub fn append_to(request: AppendEntriesRequest<C>) -> peer::AppendRequest {
     peer::AppendRequest {
@@ -165,8 +165,8 @@ pub fn append_to(request: AppendEntriesRequest<C>) -> peer::AppendRequest {
     }
 }
 
-/// A message → append request. Entries must follow `previous` without a hole: openraft only asserts
-/// that.
+/// Decodes an append request. Checks that the entries follow `previous` without a gap, which
+/// openraft only asserts.
 ///
 /// # Errors
 /// When a part is absent or not legal.
@@ -185,7 +185,7 @@ pub fn append_from(request: peer::AppendRequest) -> Result<AppendEntriesRequest<
     Ok(AppendEntriesRequest { vote: vote_from(request.vote)?, prev_log_id, entries, leader_commit })
 }
 
-/// The outcome of an append → message.
+/// Encodes the outcome of an append.
 #[must_use]
 pub fn answer_to(answer: &StreamAppendResult<C>) -> peer::AppendAnswer {
     use peer::append_answer::Kind;
@@ -197,7 +197,7 @@ pub fn answer_to(answer: &StreamAppendResult<C>) -> peer::AppendAnswer {
     peer::AppendAnswer { kind: Some(kind) }
 }
 
-/// A message → the outcome of an append.
+/// Decodes the outcome of an append.
 ///
 /// # Errors
 /// When it is empty.
@@ -210,7 +210,7 @@ pub fn answer_from(answer: peer::AppendAnswer) -> Result<StreamAppendResult<C>, 
     })
 }
 
-/// A vote request → message.
+/// Encodes a vote request.
 #[must_use]
 pub fn vote_request_to(route: Route, request: &VoteRequest<C>, pre: bool) -> peer::VoteRequest {
     peer::VoteRequest {
@@ -222,7 +222,7 @@ pub fn vote_request_to(route: Route, request: &VoteRequest<C>, pre: bool) -> pee
     }
 }
 
-/// A message → vote request.
+/// Decodes a vote request.
 ///
 /// # Errors
 /// When a part is absent.
@@ -233,7 +233,7 @@ pub fn vote_request_from(request: peer::VoteRequest) -> Result<VoteRequest<C>, M
     Ok(vote)
 }
 
-/// A vote's answer → message.
+/// Encodes a vote response.
 #[must_use]
 pub fn vote_response_to(response: &VoteResponse<C>) -> peer::VoteResponse {
     peer::VoteResponse {
@@ -243,7 +243,7 @@ pub fn vote_response_to(response: &VoteResponse<C>) -> peer::VoteResponse {
     }
 }
 
-/// A message → a vote's answer.
+/// Decodes a vote response.
 ///
 /// # Errors
 /// When a part is absent.
@@ -252,7 +252,7 @@ pub fn vote_response_from(response: peer::VoteResponse) -> Result<VoteResponse<C
     Ok(VoteResponse::new(vote_from(response.vote)?, last, response.granted))
 }
 
-/// A transfer → message.
+/// Encodes a leadership transfer request.
 #[must_use]
 pub fn transfer_to(
     route: Route,
@@ -266,7 +266,7 @@ pub fn transfer_to(
     }
 }
 
-/// A message → transfer.
+/// Decodes a leadership transfer request.
 ///
 /// # Errors
 /// When a part is absent.
@@ -278,7 +278,7 @@ pub fn transfer_from(
     Ok(TransferLeaderRequest::new(vote_from(request.from_leader)?, to, last))
 }
 
-/// A transfer's answer → message.
+/// Encodes a leadership transfer response.
 #[must_use]
 pub fn transfer_response_to(response: &TransferLeaderResponse<C>) -> peer::TransferLeaderResponse {
     use peer::transfer_leader_response::Kind;
@@ -296,7 +296,7 @@ pub fn transfer_response_to(response: &TransferLeaderResponse<C>) -> peer::Trans
     peer::TransferLeaderResponse { kind: Some(kind) }
 }
 
-/// A message → a transfer's answer.
+/// Decodes a leadership transfer response.
 ///
 /// # Errors
 /// When it is empty or a part is absent.

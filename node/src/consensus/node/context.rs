@@ -22,22 +22,22 @@ use crate::env::Env;
 use crate::storage::journal::Journal;
 use crate::storage::shard_store::Store;
 
-/// All replicas that run on this node. A clone is the same.
+/// All replicas that run on this node. Clones share the same state.
 #[derive(Debug, Clone)]
 pub struct Consensus {
     pub(crate) context: Arc<NodeContext>,
 }
 
-/// What consensus is built from.
+/// The dependencies of consensus.
 #[derive(Debug)]
 pub struct ConsensusParts {
-    /// The seams.
+    /// The environment: disk, network, clock and randomness.
     pub env: Env,
     /// The opened journal.
     pub journal: Journal,
     /// The opened store.
     pub store: Store,
-    /// Who is told of applied entries.
+    /// Notified of applied entries.
     pub observer: Arc<dyn ApplyObserver>,
 }
 
@@ -81,7 +81,7 @@ impl NodeContext {
         let (replicas, peers): (Arc<Replicas>, Arc<Peers>) = Default::default();
         let leaders = LeaderClient {
             node,
-            nodes: nodes.iter().map(|it| it.node).collect(),
+            nodes: nodes.iter().map(|peer| peer.node).collect(),
             replicas: Arc::clone(&replicas),
             network: network.clone(),
             features: features.clone(),
@@ -109,7 +109,7 @@ impl NodeContext {
         self.nodes.first().map_or(self.node, |first| first.node)
     }
 
-    /// What this node says of itself with each heartbeat.
+    /// Returns the status that this node sends with each heartbeat.
     pub(crate) fn heartbeat_info(&self) -> HeartbeatInfo {
         let clock_ms = self.parts.env.clock.now_ms();
         HeartbeatInfo { clock_ms, disk: self.free_space.own() }

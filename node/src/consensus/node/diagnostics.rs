@@ -1,5 +1,5 @@
-//! Collects what operators read of a node beside the state of its replicas: how often a repair was
-//! needed, notes, and how fast partitions grow. Nothing that consensus does depends on it.
+//! Node-level diagnostics for operators: repair counters, notes, and partition growth rates.
+//! Consensus never depends on them.
 
 use parking_lot::Mutex;
 
@@ -10,12 +10,12 @@ use crate::metrics::Counter;
 /// Counters and notes for operators, since this node started.
 #[derive(Debug, Default)]
 pub(crate) struct Diagnostics {
-    /// Replicas of shards led here that took another one's place.
+    /// Replica replacements completed in shards that this node leads.
     pub(crate) replaced: Counter,
-    /// Followers of shards led here that had lost what they acknowledged.
+    /// Followers that lost acknowledged entries, in shards that this node leads.
     pub(crate) reversions: Counter,
-    /// What this node tells peers that operators should know.
+    /// Notes for operators, included in this node's status report.
     pub(crate) notes: Mutex<Vec<Note>>,
-    /// Of partitions that were asked about.
+    /// Growth rates of the partitions that were queried.
     pub(crate) write_rates: Mutex<WriteRates>,
 }

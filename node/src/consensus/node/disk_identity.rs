@@ -1,5 +1,5 @@
-//! Changes of what this node's disk says of itself: durable first, then known to the rest of the
-//! node and to its peers. Never decides whether to join a cluster.
+//! Updates the identity on this node's disk. Each change is made durable before it is published to
+//! the rest of the node and to peers. Never decides whether to join a cluster.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -15,10 +15,10 @@ use crate::state::Features;
 use crate::storage::disk::Disk;
 use crate::storage::journal::Journal;
 
-/// Why a disk does not take a mark.
+/// Why a disk's identity cannot be set or updated.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
-    /// It has one.
+    /// The disk already belongs to another cluster.
     #[error("node {node} belongs to cluster {cluster}")]
     OtherCluster {
         /// The node.
@@ -26,18 +26,18 @@ pub enum IdentityError {
         /// Its cluster.
         cluster: ClusterId,
     },
-    /// Whose data it holds is unknown.
+    /// The disk holds data whose owner is unknown.
     #[error("node {0} has data but no identity")]
     DataWithoutIdentity(NodeId),
-    /// It belongs to no cluster yet.
+    /// The disk belongs to no cluster yet.
     #[error("node {0} has no identity")]
     Missing(NodeId),
-    /// It refuses.
+    /// Writing the identity failed.
     #[error("node {node} cannot write its identity to its disk: {error}")]
     Disk {
         /// The node.
         node: NodeId,
-        /// In the disk's words.
+        /// The I/O error.
         error: io::Error,
     },
 }
@@ -48,15 +48,15 @@ impl From<IdentityError> for RequestRefused {
     }
 }
 
-/// What a disk begins with.
+/// Initial values of a disk's identity.
 pub(crate) struct FirstIdentity {
-    /// Replicas of older incarnations were on disks before it; 0: there was none.
+    /// Replicas with lower incarnations lived on earlier disks. 0 for a node's first disk.
     pub(crate) incarnation: u32,
-    /// What its cluster needs.
+    /// The features that the cluster requires.
     pub(crate) features: Features,
 }
 
-/// What this node's disk says of itself.
+/// The identity of this node's disk.
 #[derive(Debug)]
 pub(crate) struct DiskIdentity {
     pub(crate) node: NodeId,
@@ -65,9 +65,9 @@ pub(crate) struct DiskIdentity {
     network: Network,
     /// Persisted before it is set here.
     cluster: watch::Sender<Option<ClusterId>>,
-    /// As `cluster`.
+    /// Also persisted before it is set here.
     identity: RwLock<Option<Identity>>,
-    /// One change at a time: a bootstrap node's offer, an incarnation that rises.
+    /// Serializes changes, such as accepting a cluster offer or raising an incarnation.
     change: Mutex<()>,
 }
 
@@ -90,32 +90,32 @@ impl DiskIdentity {
         self.cluster.subscribe()
     }
 
-    /// Nothing of any shard is on this disk.
+    /// Returns whether this disk holds no data of any shard.
     pub(crate) fn is_blank(&self) -> bool {
         self.journal.is_blank()
     }
 
-    /// The journal that belongs to it.
+    /// Returns the id of this disk's journal.
     pub(crate) fn journal(&self) -> u64 {
         self.journal.id()
     }
 
-    /// What a program must know to run on this disk.
+    /// Returns the features that a program must support to run on this disk.
     pub(crate) fn needed_features(&self) -> Features {
-        self.identity().map_or(Features::NONE, |it| it.features)
+        self.identity().map_or(Features::NONE, |identity| identity.features)
     }
 
-    /// What this disk began with; 0 for a node's first one.
+    /// Returns this disk's first incarnation, which is 0 for a node's first disk.
     pub(crate) fn incarnation(&self) -> u32 {
-        self.identity().map_or(0, |it| it.incarnation)
+        self.identity().map_or(0, |identity| identity.incarnation)
     }
 
-    /// The least incarnation of a shard's replica that may run on this disk.
+    /// Returns the lowest incarnation of a shard's replica that may run on this disk.
     pub(crate) fn least_incarnation(&self, shard: ShardId) -> u32 {
-        self.identity().map_or(0, |it| it.floor(shard))
+        self.identity().map_or(0, |identity| identity.floor(shard))
     }
 
-    /// Persists and publishes the cluster and what it needs; the same ones again are fine.
+    /// Persists and publishes the cluster id and its required features. Idempotent.
     pub(crate) async fn join(
         &self,
         cluster: ClusterId,
@@ -125,7 +125,7 @@ impl DiskIdentity {
         self.need(features).await
     }
 
-    /// As `join`, on a disk that takes another one's place.
+    /// Like `join`, for a disk that replaces another.
     pub(crate) async fn join_as(
         &self,
         cluster: ClusterId,
@@ -144,8 +144,8 @@ impl DiskIdentity {
         self.save(Identity { node, cluster, journal, incarnation, floors, features }).await
     }
 
-    /// From now on only programs that know these features run on this disk, and peers that do not
-    /// are refused; durable on return.
+    /// Marks features as required: programs that lack them can no longer run on this disk, and are
+    /// rejected as peers. Durable on return.
     pub(crate) async fn need(&self, features: Features) -> Result<(), IdentityError> {
         let _one = self.change.lock().await;
         let mut identity = self.identity().ok_or(IdentityError::Missing(self.node))?;
@@ -157,7 +157,7 @@ impl DiskIdentity {
         Ok(())
     }
 
-    /// From now on no older replica of the shard runs on this disk; durable on return.
+    /// Bars the shard's incarnations below `to` from running on this disk. Durable on return.
     pub(crate) async fn raise_least_incarnation(
         &self,
         shard: ShardId,
@@ -179,7 +179,7 @@ impl DiskIdentity {
         Ok(())
     }
 
-    /// Takes what stands on the disk.
+    /// Publishes an identity that is already persisted.
     pub(crate) fn publish(&self, identity: Identity) {
         let cluster = identity.cluster;
         self.network.set_needed(identity.features);

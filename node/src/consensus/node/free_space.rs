@@ -1,5 +1,5 @@
-//! Keeps how much space the disks of this node and its peers have left (S19), as each was seen
-//! last. Never looks at a disk, and refuses nothing itself.
+//! Tracks the last known free space of this node and its peers (S19). Never reads a disk, and
+//! rejects nothing itself.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,11 +10,11 @@ use waymark_proto::ids::NodeId;
 use super::peers::Peers;
 use crate::consensus::network::{DiskSpace, SpaceLevel};
 
-/// The space of this node's disk and of its peers'.
+/// Disk space of this node and its peers.
 #[derive(Debug)]
 pub(crate) struct FreeSpace {
     pub(crate) node: NodeId,
-    /// Nothing before the first look.
+    /// `None` before the first measurement.
     own: watch::Sender<Option<Arc<DiskSpace>>>,
     peers: Arc<Peers>,
 }
@@ -24,12 +24,12 @@ impl FreeSpace {
         Self { node, own: watch::Sender::default(), peers }
     }
 
-    /// Takes what a look at this node's disk has shown.
+    /// Records a measurement of this node's disk.
     pub(crate) fn update(&self, disk: Arc<DiskSpace>) {
         self.own.send_replace(Some(disk));
     }
 
-    /// This node's disk, once it was looked at.
+    /// Returns this node's disk space, once it has been measured.
     pub(crate) fn own(&self) -> Option<Arc<DiskSpace>> {
         self.own.borrow().clone()
     }
@@ -38,12 +38,12 @@ impl FreeSpace {
         self.own.subscribe()
     }
 
-    /// What this node's disk has room for.
+    /// Returns the space level of this node's disk.
     pub(crate) fn own_level(&self) -> SpaceLevel {
         self.own.borrow().as_ref().map_or(SpaceLevel::Records, |disk| disk.level)
     }
 
-    /// What a node's disk has room for: this one's, or as another said last.
+    /// Returns a node's space level. For a peer, this is the last reported level.
     pub(crate) fn level_of(&self, node: NodeId) -> SpaceLevel {
         if node == self.node {
             return self.own_level();
@@ -51,8 +51,8 @@ impl FreeSpace {
         self.peers.info(node).map_or(SpaceLevel::Records, |info| info.heartbeat.level())
     }
 
-    /// Disks without room for records, this node's and others. A node that is silent counts as it
-    /// said last: whether it takes part is not a question of room.
+    /// Returns the disks without room for records, including this node's. An unresponsive node
+    /// keeps its last reported level: liveness is a separate concern.
     pub(crate) fn full_disks(&self) -> BTreeMap<NodeId, Arc<DiskSpace>> {
         let is_full = |disk: &Arc<DiskSpace>| disk.level != SpaceLevel::Records;
         let own = self.own().filter(is_full).map(|disk| (self.node, disk));

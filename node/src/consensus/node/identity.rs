@@ -17,40 +17,40 @@ use crate::storage::journal::Expected;
 
 const PATH: &str = "identity";
 const NEW_PATH: &str = "identity.new";
-/// 2 names the journal too; 3 the incarnations that may run, where not all may; 4 the features that
-/// the disk needs. Each is written only where there is something to name, so that an older program
-/// reads the disk for as long as it may.
+/// Version 2 adds the journal id, 3 the minimum incarnations, and 4 the required features. The
+/// lowest sufficient version is written, so that older programs can read the disk for as long as
+/// that is safe.
 const FORMAT_VERSION: u32 = 4;
 const WITH_INCARNATIONS: u32 = 3;
 const PLAIN_VERSION: u32 = 2;
-/// What an older program wrote is read, and written anew by the next start.
+/// This version is still read, and is rewritten at the next start.
 const OLDEST_VERSION: u32 = 1;
-/// Far more than the file ever has: a handful of bytes for each shard of the node.
+/// Read limit, far above the real size: a few bytes for each of the node's shards.
 const MOST_BYTES: usize = 1 << 20;
 
-/// Whose data a disk holds.
+/// The owner of a disk's data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
     /// The node.
     pub node: NodeId,
     /// The cluster.
     pub cluster: ClusterId,
-    /// The journal that holds what the node voted and acknowledged; `None` in a mark of format 1.
+    /// Id of the journal with the node's votes and acknowledged entries. `None` in format 1.
     pub journal: Option<u64>,
-    /// What this disk began with: replicas of older incarnations were on disks before it, and never
-    /// run here.
+    /// This disk's first incarnation. Replicas with lower incarnations lived on earlier disks, and
+    /// never run here.
     pub incarnation: u32,
-    /// Replicas that were replaced on this disk: the least incarnation of each that may run.
+    /// The lowest incarnation that may run, for each shard whose replica was replaced on this disk.
     pub floors: BTreeMap<ShardId, u32>,
-    /// What a program has to know to run on this disk: its logs may hold entries of these features.
+    /// Features that a program must support to run on this disk, because its logs may use them.
     pub features: Features,
 }
 
 impl Identity {
-    /// Reads a disk's mark; `None` on one that belongs to nobody.
+    /// Reads a disk's identity. Returns `None` if it has none.
     ///
     /// # Errors
-    /// When the disk refuses, or the file is damaged or of a later version.
+    /// When I/O fails, or the file is damaged or has a newer format.
     pub async fn load(disk: &dyn Disk) -> io::Result<Option<Self>> {
         if !disk.list("").await?.iter().any(|name| name == PATH) {
             return Ok(None);
@@ -59,10 +59,10 @@ impl Identity {
         decode(&file.read_at(0, MOST_BYTES).await?).map(Some)
     }
 
-    /// Marks a disk; durable on return.
+    /// Writes the identity to a disk. Durable on return.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// When I/O fails.
     pub async fn save(&self, disk: &dyn Disk) -> io::Result<()> {
         let bytes = self.encode();
         let file = disk.open(NEW_PATH, OpenMode::Write).await?;
@@ -73,8 +73,8 @@ impl Identity {
         disk.sync_dir("").await
     }
 
-    /// Which journal the disk of this mark must have: the mark is made after the journal, so one
-    /// without the other has lost what its replicas voted for (S10).
+    /// Returns the journal that a disk with this identity must have. The identity is written after
+    /// the journal is created, so an identity without its journal means lost votes (S10).
     #[must_use]
     pub fn expected_journal(of: Option<&Self>) -> Expected {
         match of {
@@ -84,8 +84,8 @@ impl Identity {
         }
     }
 
-    /// The least incarnation of a shard's replica that may run on this disk. An older one may have
-    /// voted, and what it voted is not here.
+    /// Returns the lowest incarnation of a shard's replica that may run on this disk. An older one
+    /// may have cast votes that this disk has no record of.
     #[must_use]
     pub fn floor(&self, shard: ShardId) -> u32 {
         self.floors.get(&shard).copied().unwrap_or(0).max(self.incarnation)
@@ -118,7 +118,7 @@ impl Identity {
     }
 }
 
-/// No new start reads it either.
+/// Builds a permanent error: a restart cannot read the file either.
 fn refused(why: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
@@ -159,7 +159,11 @@ fn decode(bytes: &[u8]) -> io::Result<Identity> {
         cluster,
         journal,
         incarnation: stored.incarnation,
-        floors: stored.floors.iter().map(|it| (ShardId(it.shard), it.incarnation)).collect(),
+        floors: stored
+            .floors
+            .iter()
+            .map(|floor| (ShardId(floor.shard), floor.incarnation))
+            .collect(),
         features,
     })
 }
@@ -184,7 +188,7 @@ mod tests {
     fn no_file_makes_a_node_panic() {
         bolero::check!().for_each(|body: &[u8]| {
             let _ = decode(body);
-            // Behind a checksum that matches.
+            // Again, with a valid checksum.
             let _ = decode(&[&crc32c::crc32c(body).to_le_bytes(), body].concat());
         });
     }

@@ -1,5 +1,5 @@
-//! Finds the node that leads a shard, here or one hop away, for the calls that only a leader
-//! answers (`propose`, `read_index`). Never makes one itself.
+//! Finds a shard's leader, local or one hop away, for the calls that only a leader serves
+//! (`propose`, `read_index`). Never makes a call itself.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::state::command::ShardEntry;
 #[derive(Debug)]
 pub(crate) struct LeaderClient {
     pub(crate) node: NodeId,
-    /// All configured ones: each has a replica of the catalog.
+    /// All configured nodes. Each has a replica of the catalog.
     pub(super) nodes: Vec<NodeId>,
     pub(super) replicas: Arc<Replicas>,
     pub(super) network: Network,
@@ -22,15 +22,15 @@ pub(crate) struct LeaderClient {
 }
 
 impl LeaderClient {
-    /// Whom to ask: the hint of the last refusal, the leader as the local replica knows it, else
-    /// the replicas in turn.
+    /// Picks the node to call: the hint from the last rejection, else the leader known to the local
+    /// replica, else the replicas in round-robin order.
     pub(super) fn target(
         &self,
         shard: ShardId,
         hint: Option<NodeId>,
         round: usize,
     ) -> Option<NodeId> {
-        let local = self.replicas.get(shard).and_then(|it| it.leadership().leader);
+        let local = self.replicas.get(shard).and_then(|replica| replica.leadership().leader);
         if let Some(leader) = hint.or(local) {
             return Some(leader);
         }

@@ -1,5 +1,5 @@
-//! Timers and limits of consensus. The settings of a node fill them in; what they mean to operators
-//! is written there.
+//! Timers and limits of consensus. They come from the node's configuration, which documents them
+//! for operators.
 
 use std::time::Duration;
 
@@ -9,28 +9,28 @@ use crate::consensus::replica::checkpointer::CheckpointOptions;
 /// Timers and limits of consensus.
 #[derive(Debug, Clone)]
 pub struct ConsensusOptions {
-    /// Between two heartbeats of a leader.
+    /// Interval between a leader's heartbeats.
     pub heartbeat: Duration,
-    /// A follower that heard nothing for `election_max` starts an election after a random time
-    /// between these two.
+    /// After `election_max` without contact from a leader, a follower waits a random time between
+    /// `election_min` and `election_max`, then starts an election.
     pub election_min: Duration,
     /// See `election_min`.
     pub election_max: Duration,
-    /// Most bytes of entries in one append request; one entry always fits.
+    /// Maximum bytes of entries per append request. One entry always fits.
     pub append_bytes: usize,
-    /// A replica is checkpointed at the latest after this many journal bytes …
+    /// Maximum journal bytes between a replica's checkpoints.
     pub checkpoint_bytes: u64,
-    /// … or this long after something was applied.
+    /// Maximum time between applying an entry and checkpointing it.
     pub checkpoint_interval: Duration,
     /// Entries kept below the checkpoint for slow followers, in journal bytes.
     pub catchup_log_bytes: u64,
     /// How often leaders are moved back to their preferred nodes.
     pub balance_interval: Duration,
-    /// Shards of a pool for each node.
+    /// Shards per node in each pool.
     pub shards_per_node: u32,
     /// Replication factor of the first pool and the default of topics.
     pub default_replication: u32,
-    /// Where the room on this node's disk ends (S19).
+    /// Free-space thresholds of this node's disk (S19).
     pub room: DiskSpaceOptions,
     /// The peer network's own limits.
     pub network: NetworkOptions,

@@ -1,5 +1,4 @@
-//! Keeps what the other nodes said of themselves with their last heartbeats, and when. Never asks
-//! one.
+//! Stores each peer's last heartbeat status and its arrival time. Never queries a peer.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,13 +12,13 @@ use crate::consensus::network::HeartbeatInfo;
 /// A peer's last heartbeat.
 #[derive(Debug, Clone)]
 pub struct PeerInfo {
-    /// What the peer said.
+    /// The status that the peer reported.
     pub heartbeat: HeartbeatInfo,
-    /// When that arrived, by this node's own clock, which does not jump: the peer's may be wrong.
+    /// Arrival time on the local monotonic clock, since the peer's clock may be wrong.
     pub at: Instant,
 }
 
-/// The peers that were heard of since this node started.
+/// The peers that have reported since this node started.
 #[derive(Debug, Default)]
 pub(crate) struct Peers(Mutex<BTreeMap<NodeId, PeerInfo>>);
 
@@ -32,7 +31,7 @@ impl Peers {
         self.0.lock().len()
     }
 
-    /// Sorted by node.
+    /// Returns every peer's last heartbeat, sorted by node.
     pub(crate) fn infos(&self) -> Vec<(NodeId, PeerInfo)> {
         self.0.lock().iter().map(|(node, info)| (*node, info.clone())).collect()
     }
@@ -41,8 +40,8 @@ impl Peers {
         self.0.lock().get(&node).cloned()
     }
 
-    /// Whether a peer was heard of within so long.
+    /// Returns whether the peer's last heartbeat is at most `within` old.
     pub(crate) fn heard_within(&self, node: NodeId, within: Duration) -> bool {
-        self.0.lock().get(&node).is_some_and(|it| it.at.elapsed() <= within)
+        self.0.lock().get(&node).is_some_and(|peer| peer.at.elapsed() <= within)
     }
 }

@@ -1,5 +1,5 @@
-//! Proposes to a shard's leader, here or one hop away. Repeats only what is certain not to have
-//! been written (S15). Never gives up before the deadline while that holds.
+//! Proposes to a shard's leader, local or one hop away. Retries until the deadline, but only while
+//! the command was certainly not written (S15).
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::state::Command;
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 impl LeaderClient {
-    /// Proposes wherever the shard is led.
+    /// Proposes to the shard's leader, local or remote.
     pub(crate) async fn propose(
         &self,
         shard: ShardId,
@@ -67,7 +67,7 @@ impl LeaderClient {
     }
 }
 
-/// Proposes to the replica here.
+/// Proposes to the local replica.
 pub(crate) async fn local(
     replicas: &Replicas,
     shard: ShardId,

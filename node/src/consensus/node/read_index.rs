@@ -11,11 +11,11 @@ use super::replicas::Replicas;
 use crate::consensus::raft::proposal::ProposeError;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
-/// A leader that was cut off must not use up the whole deadline.
+/// Timeout per attempt, so that a partitioned leader does not use up the whole deadline.
 const ATTEMPT: Duration = Duration::from_millis(1_000);
 
 impl LeaderClient {
-    /// Asks wherever the shard is led.
+    /// Gets the read index from the shard's leader, local or remote.
     pub(crate) async fn read_index(
         &self,
         shard: ShardId,
@@ -50,7 +50,7 @@ impl LeaderClient {
     }
 }
 
-/// Asks the replica here.
+/// Gets the read index from the local replica.
 pub(crate) async fn local(
     replicas: &Replicas,
     shard: ShardId,

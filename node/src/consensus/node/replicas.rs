@@ -12,13 +12,13 @@ use waymark_proto::ids::{ReplicaId, ReplicaKey, ShardId};
 use crate::consensus::replica::shard::Shard;
 use crate::state::Catalog;
 
-/// A replica that is being started or runs.
+/// A replica that is starting or running.
 #[derive(Debug, Clone)]
 pub(crate) struct StartedReplica {
     pub(crate) replica: ReplicaId,
-    /// Asks it to checkpoint.
+    /// Requests a checkpoint.
     pub(crate) checkpoint: Arc<Notify>,
-    /// Ends it, because another replica takes its place.
+    /// Stops the replica when another one replaces it.
     pub(crate) stop: CancellationToken,
 }
 
@@ -34,15 +34,15 @@ pub(crate) struct Replicas {
     running: RwLock<BTreeMap<ShardId, Shard>>,
     /// Never removed while a replica's tasks live.
     started: Mutex<BTreeMap<ShardId, StartedReplica>>,
-    /// Replicas on this disk that must not run on (S11).
+    /// Replicas on this disk that must not run again (S11).
     barred: Mutex<BTreeSet<ReplicaKey>>,
-    /// Shards whose replica does not run, and why: a peer has to give what damage took, or the
-    /// program is too old.
+    /// Shards whose replica is not running, with the reason: it is waiting for a peer to restore
+    /// damaged data, or the program is too old.
     pub(crate) waiting: watch::Sender<BTreeMap<ShardId, String>>,
-    /// Followers of shards led here that have lost entries which they had acknowledged, and are yet
-    /// to be replaced.
+    /// Followers that lost acknowledged entries and await replacement, in shards led by this node.
     pub(crate) reverted: Mutex<BTreeSet<(ShardId, ReplicaId)>>,
-    /// The catalog here may place other replicas on this node, or one of them may start now.
+    /// Notified when this node's assignments may have changed, or a replica has become able to
+    /// start.
     pub(crate) catalog_changed: Arc<Notify>,
 }
 
@@ -56,17 +56,17 @@ impl Replicas {
         self.get(ShardId::CATALOG)
     }
 
-    /// Looks at the catalog, as far as it is applied here.
+    /// Reads the locally applied catalog.
     pub(crate) fn read_catalog<T>(&self, look: impl FnOnce(&Catalog) -> Option<T>) -> Option<T> {
         self.catalog()?.read(|state| look(state.catalog()?))
     }
 
-    /// Sorted by shard.
+    /// Returns the running replicas, sorted by shard.
     pub(crate) fn all(&self) -> Vec<Shard> {
         self.running.read().values().cloned().collect()
     }
 
-    /// From now on a replica can be reached.
+    /// Makes a replica reachable.
     pub(crate) fn publish(&self, shard: Shard) {
         self.running.write().insert(shard.id(), shard);
     }
@@ -75,22 +75,22 @@ impl Replicas {
         self.running.write().remove(&shard);
     }
 
-    /// A replica that is being started or runs.
+    /// Returns the shard's replica if it is starting or running.
     pub(crate) fn started(&self, shard: ShardId) -> Option<StartedReplica> {
         self.all_started().get(&shard).cloned()
     }
 
-    /// By shard, also those that cannot be reached yet.
+    /// Locks the map of started replicas, which includes those that are not reachable yet.
     pub(crate) fn all_started(&self) -> MutexGuard<'_, BTreeMap<ShardId, StartedReplica>> {
         self.started.lock()
     }
 
-    /// From now on this replica must not run.
+    /// Bars a replica from running.
     pub(crate) fn bar(&self, key: ReplicaKey) {
         self.barred.lock().insert(key);
     }
 
-    /// Another one takes its place, so nothing has to be kept from running.
+    /// Removes the bar, which is unnecessary once the replica is being replaced.
     pub(crate) fn forget_barred(&self, key: ReplicaKey) {
         self.barred.lock().remove(&key);
     }

@@ -10,20 +10,19 @@ use super::start_error::StartError;
 #[derive(Debug, Clone)]
 struct FatalError {
     reason: String,
-    /// Another start would end the same way: a disk or a setting has to change first.
+    /// Whether a restart would fail the same way until a disk or a setting changes.
     is_permanent: bool,
 }
 
-/// The end of a node's replicas: asked for, or forced by a failure that a restart of the node has
-/// to mend.
+/// Shutdown of a node's replicas: either requested, or forced by a failure that needs a restart.
 #[derive(Debug)]
 pub(crate) struct Shutdown {
     node: NodeId,
     /// The first reason wins.
     fatal: watch::Sender<Option<FatalError>>,
-    /// Replicas are being stopped.
+    /// Cancelled when the replicas begin to stop.
     pub(crate) stopping: CancellationToken,
-    /// Every replica has stopped: what leaders owe their followers until then ends too.
+    /// Cancelled once every replica has stopped. Leaders keep sending heartbeats until then.
     pub(crate) ended: CancellationToken,
 }
 
@@ -37,18 +36,17 @@ impl Shutdown {
         }
     }
 
-    /// Has the node stop, with this reason unless there was one before.
+    /// Signals that the node must stop. Only the first reason is kept.
     pub(crate) fn fail(&self, reason: &impl ToString) {
         self.end(reason.to_string(), false);
     }
 
-    /// As [`Self::fail`], where the disk or the configuration has to change before a new start can
-    /// help.
+    /// Like [`Self::fail`], for errors that persist until the disk or the configuration changes.
     pub(crate) fn refuse(&self, reason: &impl ToString) {
         self.end(reason.to_string(), true);
     }
 
-    /// As [`Self::fail`], for a node that may not join its cluster.
+    /// Like [`Self::fail`], for a node that cannot join its cluster.
     pub(crate) fn fail_to_start(&self, error: &StartError) {
         self.end(error.to_string(), error.is_permanent());
     }
@@ -70,12 +68,12 @@ impl Shutdown {
     /// Returns once the node has to stop, with the reason.
     pub(crate) async fn failed(&self) -> String {
         let mut fatal = self.fatal.subscribe();
-        let error = fatal.wait_for(Option::is_some).await.ok().and_then(|it| it.clone());
-        error.map(|it| it.reason).unwrap_or_else(|| "consensus is gone".to_owned())
+        let error = fatal.wait_for(Option::is_some).await.ok().and_then(|error| error.clone());
+        error.map(|error| error.reason).unwrap_or_else(|| "consensus is gone".to_owned())
     }
 
-    /// Whether it failed for what no new start can mend.
+    /// Returns whether the node failed with an error that a restart cannot fix.
     pub(crate) fn is_refused(&self) -> bool {
-        self.fatal.borrow().as_ref().is_some_and(|it| it.is_permanent)
+        self.fatal.borrow().as_ref().is_some_and(|error| error.is_permanent)
     }
 }

@@ -19,27 +19,28 @@ pub enum StartError {
     Refused {
         /// The node.
         node: NodeId,
-        /// What is wrong.
+        /// The cause.
         reason: StartRefusal,
     },
-    /// The disk does not take the node's mark.
+    /// The node's identity cannot be stored on the disk.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// Nobody is on the disk of a node that does not run.
+    /// The disk of an offline node has no identity.
     #[error("the disk of node {0} is empty")]
     EmptyDisk(NodeId),
     /// The configuration mixes clusters.
     #[error("the configured nodes belong to different clusters")]
     DifferentClusters,
-    /// A configured node does not take the new cluster.
+    /// A configured node rejects the new cluster.
     #[error("node {node} refuses to join the cluster: {reason}")]
     NotJoined {
         /// That node.
         node: NodeId,
-        /// In its words.
+        /// Its error message.
         reason: String,
     },
-    /// Two things happened at once; the next start finds one of them done.
+    /// A cluster offer raced with the replacement of a lost disk. The next start finds one of the
+    /// two completed.
     #[error("node {node} was offered cluster {cluster} while its lost disk was replaced")]
     OfferedMeanwhile {
         /// The node.
@@ -47,61 +48,61 @@ pub enum StartError {
         /// The cluster.
         cluster: ClusterId,
     },
-    /// The cluster gives this disk no replicas.
+    /// The catalog refuses to assign replicas to this disk.
     #[error("the catalog refuses to {change}: {reason}")]
     CatalogRefuses {
-        /// What it was asked for.
+        /// The requested change.
         change: String,
-        /// In its words.
+        /// The catalog's error message.
         reason: String,
     },
-    /// Another disk took this one's place.
+    /// Another disk has replaced this one.
     #[error(transparent)]
     Replaced(#[from] DiskReplaced),
 }
 
-/// What is wrong with a disk or its configuration. Nothing was changed on it.
+/// A problem with a disk or its configuration. The disk was left unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum StartRefusal {
-    /// The configuration does not know this node.
+    /// The configuration does not list this node.
     #[error("it is not in the configured list of nodes")]
     NotListed,
-    /// The disk cannot be read, or what it says of itself is damaged or of a newer version.
+    /// The disk cannot be read, or its identity is damaged or has a newer format.
     #[error(transparent)]
     Disk(#[from] io::Error),
-    /// Its identity is gone.
+    /// The disk holds data but no identity.
     #[error(
         "its disk holds data but no identity: put the file \"identity\" and the folder \"journal\" back, or empty the whole \
          data directory and have the node's replicas replaced"
     )]
     NoIdentity,
-    /// It is another node's.
+    /// The disk belongs to another node.
     #[error(
         "its disk belongs to node {owner}. Nothing was changed: give node {node} its own data directory (node.data), or start \
          this one as node {owner} (node.id)"
     )]
     OtherNode {
-        /// Who starts.
+        /// The node being started.
         node: NodeId,
-        /// Whose disk it is.
+        /// The disk's owner.
         owner: NodeId,
     },
-    /// The program is too old for it.
+    /// The program is too old for the disk.
     #[error(
         "its disk needs the features {0}, which this program does not know. Nothing was changed: start the newer program again"
     )]
     UnknownFeatures(Features),
-    /// Its journal was swapped.
+    /// The disk's journal was swapped.
     #[error("its disk holds the journal of another disk")]
     OtherJournal,
-    /// It refuses the node's mark.
+    /// Writing the identity failed.
     #[error("it cannot write its identity to its disk: {0}")]
     Persist(io::Error),
 }
 
 impl StartError {
-    /// Whether another start would end the same way: the disk or the configuration has to change
-    /// first.
+    /// Returns whether a restart would fail the same way until the disk or the configuration
+    /// changes.
     #[must_use]
     pub fn is_permanent(&self) -> bool {
         match self {
@@ -121,7 +122,7 @@ impl StartError {
     }
 }
 
-/// The node has had another disk since this one, and its replicas run under newer ids.
+/// A newer disk has replaced this one, and the node's replicas run under newer ids.
 #[derive(Debug, Clone, Copy, thiserror::Error)]
 #[error(
     "node {node} has had another disk since this one: the cluster took this one for lost, and replaced its replicas (incarnation \
@@ -133,6 +134,6 @@ pub struct DiskReplaced {
     pub node: NodeId,
     /// The incarnation of its newest disk.
     pub newest: u32,
-    /// … and of this one.
+    /// The incarnation of this disk.
     pub here: u32,
 }

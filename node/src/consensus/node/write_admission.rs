@@ -1,6 +1,6 @@
-//! Decides whether a leader may take records (S19): only while a majority of the shard's replicas
-//! has space for them, and never while its own disk is below the critical mark. Never proposes, and
-//! never looks at anything but room.
+//! Decides whether a leader may accept records (S19): only while a majority of the shard's replicas
+//! has space for them, and never while its own disk is below the critical threshold. Never
+//! proposes, and considers nothing but disk space.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,7 +14,7 @@ use crate::consensus::replica::shard::Shard;
 use crate::mutants;
 use crate::state::majority;
 
-/// The disks that are in the way, by node.
+/// The full disks that block a write, by node.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub struct DiskFull(Vec<(NodeId, Arc<DiskSpace>)>);
 
@@ -25,20 +25,20 @@ impl fmt::Display for DiskFull {
     }
 }
 
-/// Whether a leader may take records.
+/// Whether a leader may accept records.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum WriteAdmission {
-    /// It may.
+    /// Records are accepted.
     Open,
-    /// Not here: a majority has room and this node has none, so another one is about to lead, and
-    /// takes what waits till then.
+    /// This node is full but a majority has space. Leadership is about to move, and the next leader
+    /// will accept the waiting records.
     Moving(DiskFull),
-    /// Nowhere: too few of the shard's replicas have room.
+    /// Records are rejected: too few of the shard's replicas have space.
     Closed(DiskFull),
 }
 
 impl Consensus {
-    /// Whether this node, which leads, may take records for a shard.
+    /// Returns whether this node, as the shard's leader, may accept records.
     #[must_use]
     pub fn records_gate(&self, shard: &Shard) -> WriteAdmission {
         let full = self.context.free_space.full_disks();
@@ -48,14 +48,14 @@ impl Consensus {
         gate(self.context.node, &shard.voters(), full)
     }
 
-    /// This node's disk, once it was looked at.
+    /// Returns this node's disk space, once it has been measured.
     #[must_use]
     pub fn disk_room(&self) -> Option<Arc<DiskSpace>> {
         self.context.free_space.own()
     }
 }
 
-/// For the node `own`, which leads these voters.
+/// Decides admission for the leader `own` of these voters.
 fn gate(
     own: NodeId,
     voters: &[Vec<NodeId>],
@@ -84,7 +84,7 @@ mod tests {
         Arc::new(DiskSpace { folder, free_bytes, min_free_bytes: 7, critical_free_bytes: 6, level })
     }
 
-    /// Of node 1, which leads nodes 1 to `of`.
+    /// Decides admission for node 1, which leads nodes 1 to `of`.
     fn of_first(of: u32, full: &[(u32, SpaceLevel)]) -> WriteAdmission {
         let full = full.iter().map(|(node, level)| (NodeId(*node), disk(*level)));
         gate(NodeId(1), &[(1..=of).map(NodeId).collect()], full.collect())

@@ -1,6 +1,6 @@
-//! Ends one replica's work on its log and its segments. Openraft waits for its core when it is shut
-//! down, and not for what reads the log and applies: that may be waiting for a disk, long after the
-//! replica is gone. Never ends raft.
+//! Stops one replica's work on its log and segments. On shutdown, openraft waits for its core task
+//! but not for the task that reads and applies entries, which may stay blocked on a disk long after
+//! the replica is gone. Never stops Raft itself.
 
 use std::sync::Arc;
 
@@ -8,23 +8,22 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::mutants;
 
-/// The end of one state machine. A clone is the same.
+/// Shutdown handle of one state machine. Clones share the same state.
 #[derive(Debug, Clone, Default)]
 pub struct ApplyShutdown {
-    /// What is in hand is to be left.
+    /// Cancelled to abort the work in progress.
     begun: CancellationToken,
-    /// Openraft has let go of the machine.
+    /// Cancelled once openraft has dropped the state machine.
     ended: CancellationToken,
 }
 
 impl ApplyShutdown {
-    /// Asks the machine to leave what it has in hand, however long that would wait for its disk.
+    /// Aborts the state machine's work in progress, even if that is blocked on the disk.
     pub fn begin(&self) {
         self.begun.cancel();
     }
 
-    /// Returns once nothing is read or applied any more: only then may the log be opened anew, or
-    /// removed.
+    /// Waits until nothing is being read or applied. Only then may the log be reopened or removed.
     pub async fn ended(&self) {
         if !mutants::planted!("removed-while-it-applies") {
             self.ended.cancelled().await;
@@ -35,7 +34,7 @@ impl ApplyShutdown {
         self.begun.cancelled().await;
     }
 
-    /// What the machine holds for as long as openraft has it.
+    /// Returns the guard that the state machine holds for as long as openraft owns it.
     pub(crate) fn guard(&self) -> Arc<DropGuard> {
         Arc::new(self.ended.clone().drop_guard())
     }

@@ -1,5 +1,5 @@
-//! Features that this program knows, and those that are active in the cluster, as the catalog here
-//! says. Never activates one.
+//! Tracks the features that this program supports, and those that are active according to the local
+//! catalog. Never activates one.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use crate::mutants;
 use crate::state::{Catalog, Features, ShardState};
 
-/// Shared by all replicas of a node. A clone is the same.
+/// Supported and active features, shared by all replicas of a node through clones.
 #[derive(Debug, Clone)]
 pub struct FeatureGate {
     known: Features,
@@ -16,19 +16,19 @@ pub struct FeatureGate {
 }
 
 impl FeatureGate {
-    /// Of a program that knows these. None is active before a catalog says so.
+    /// Creates a gate that supports `known`. No feature is active until the catalog activates it.
     #[must_use]
     pub fn new(known: Features) -> Self {
         Self { known, active: Arc::new(watch::channel(Features::NONE).0) }
     }
 
-    /// Whose entries this node can apply.
+    /// Returns the features whose entries this node can apply.
     #[must_use]
     pub fn known(&self) -> Features {
         self.known
     }
 
-    /// Whose entries this node may write: every other node can apply them.
+    /// Returns the features whose entries this node may write, because every node can apply them.
     #[must_use]
     pub fn active(&self) -> Features {
         if mutants::planted!("newer-entries-at-once") {
@@ -37,7 +37,7 @@ impl FeatureGate {
         *self.active.borrow()
     }
 
-    /// Takes what the catalog says; the state of a shard without one says nothing.
+    /// Updates the active features from the catalog. Ignores the state of any other shard.
     pub(crate) fn follow(&self, state: &ShardState) {
         let Some(features) = state.catalog().map(Catalog::features) else { return };
         self.active.send_if_modified(|active| std::mem::replace(active, features) != features);

@@ -1,5 +1,5 @@
-//! The Raft log as openraft wants it, over the node's journal. Reads are capped in bytes and never
-//! leave a hole; order and durability are the journal's. Never decides what may be purged.
+//! Implements openraft's log storage on the node's journal. Reads are capped in bytes and never
+//! contain a gap. The journal provides ordering and durability. Never decides what may be purged.
 
 use std::fmt::Debug;
 use std::io;
@@ -22,46 +22,45 @@ use crate::mutants;
 use crate::storage::journal::{JournalError, ShardLog};
 use crate::storage::raft_record::{EntryKind, LogEntry};
 
-/// A failed read is tried again this often: an error that reaches openraft stops the replica, a
-/// leader included.
+/// Attempts per read. An error that reaches openraft stops the replica, even a leader.
 const READ_ATTEMPTS: u32 = 3;
 const READ_PAUSE: Duration = Duration::from_millis(20);
-/// Each pause is longer than the one before, up to so many times the first.
+/// The retry delay grows with each attempt, up to this multiple of the first delay.
 const MOST_PAUSES: u32 = 10;
-/// … and for so long while the disk refuses it, which may pass.
+/// I/O errors may be transient, so they are retried for this long instead.
 const DISK_PATIENCE: Duration = Duration::from_secs(5);
 
-/// Gets entries that are unreadable here from other nodes.
+/// Fetches locally unreadable entries from other nodes.
 #[async_trait]
 pub trait EntryRepair: Debug + Send + Sync + 'static {
-    /// Looks for the first entries of a range that cannot be read and has them written anew: how
-    /// many there were, or `None` when one is still unreadable.
+    /// Finds the first run of unreadable entries in a range and rewrites them. Returns their count,
+    /// or `None` if one is still unreadable.
     async fn repair(&self, from: u64, to: u64) -> Option<u64>;
 }
 
-/// One replica's log. A clone is the same log.
+/// One replica's log. Clones share the same log.
 #[derive(Debug, Clone)]
 pub struct RaftLog {
     log: ShardLog,
-    /// Most payload bytes of one read for replication or apply; one entry always fits.
+    /// Maximum payload bytes per read for replication or apply. One entry always fits.
     read_bytes: usize,
     repair: Option<Arc<dyn EntryRepair>>,
 }
 
 impl RaftLog {
-    /// The log over a replica's part of the journal.
+    /// Wraps a replica's part of the journal.
     #[must_use]
     pub fn new(log: ShardLog, read_bytes: usize) -> Self {
         Self { log, read_bytes: read_bytes.max(1), repair: None }
     }
 
-    /// A log whose unreadable entries are fetched from peers before a read returns (S11).
+    /// Makes reads fetch unreadable entries from peers before returning (S11).
     #[must_use]
     pub(crate) fn repaired_by(self, repair: Arc<dyn EntryRepair>) -> Self {
         Self { repair: Some(repair), ..self }
     }
 
-    /// At least one entry of `from..to` if there is one; they follow each other.
+    /// Reads consecutive entries of `from..to`: at least one, if any exists.
     async fn page(&self, from: u64, to: u64) -> io::Result<Vec<Entry>> {
         let (mut attempt, mut passed) = (1, false);
         let until = Instant::now() + DISK_PATIENCE;
@@ -87,7 +86,7 @@ impl RaftLog {
                 Some(repair) => repair.repair(from, to).await,
                 None => None,
             };
-            // All readable now: the trouble passed, which is believed once.
+            // If nothing needed repair, assume that the error was transient, but only once.
             if repaired.is_none_or(|count| count == 0 && passed) {
                 return Err(io::Error::other(error));
             }
@@ -102,8 +101,8 @@ impl RaftLog {
         records.into_iter().map(entry_from).collect()
     }
 
-    /// Entries of a range, page by page; what was purged or is not there yet is only missing at the
-    /// ends.
+    /// Streams a range page by page. Entries can only be missing at its ends, where they are purged
+    /// or not yet appended.
     fn pages(&self, from: u64, to: u64) -> impl Stream<Item = io::Result<Entry>> + Send + use<> {
         let pages =
             stream::try_unfold((self.clone(), from, true), move |(log, next, first)| async move {
@@ -226,7 +225,7 @@ fn entry_to(entry: Entry) -> LogEntry {
     let (kind, payload) = match entry.payload {
         EntryPayload::Blank => (EntryKind::Blank, bytes::Bytes::new()),
         EntryPayload::Normal(command) => (EntryKind::Command, command.0),
-        EntryPayload::Membership(it) => (EntryKind::Membership, encode_membership(&it)),
+        EntryPayload::Membership(members) => (EntryKind::Membership, encode_membership(&members)),
     };
     LogEntry { id: from_raft_log_id(entry.log_id), kind, payload }
 }

@@ -1,6 +1,6 @@
-//! The bytes of a membership, in an entry and in a checkpoint: a version, then the voter sets, then
-//! the learners. Fixed and small, so that a release of the consensus library never changes what is
-//! stored. Never decides who belongs.
+//! Encoding of a membership in entries and checkpoints: a version, the voter sets, then the
+//! learners. The format is small and fixed, so an openraft release never changes stored data. Never
+//! decides on members.
 
 use std::collections::BTreeSet;
 
@@ -11,12 +11,12 @@ use waymark_proto::ids::{NodeId, ReplicaId};
 use super::types::{LogId, Membership, RaftNode, from_raft_log_id, to_raft_log_id};
 use crate::storage::raft_record as record;
 
-/// A membership without its position, in openraft's words.
+/// openraft's membership type, without a log position.
 pub type RaftMembership = openraft::Membership<RaftNode, EmptyNode>;
 
 /// The first byte of every encoded membership.
 const VERSION: u8 = 1;
-/// More members than any shard has: a longer list is damage, not a reason to allocate.
+/// More members than any shard has. A longer list is treated as corruption and not allocated.
 const MOST_MEMBERS: u32 = 1024;
 
 /// The bytes are not a membership.
@@ -24,7 +24,7 @@ const MOST_MEMBERS: u32 = 1024;
 #[error("not an encoded membership: {0}")]
 pub struct BadMembership(&'static str);
 
-/// A membership as an entry's payload.
+/// Encodes a membership as an entry's payload.
 #[must_use]
 pub fn encode_membership(membership: &RaftMembership) -> Bytes {
     let mut out = BytesMut::new();
@@ -45,7 +45,7 @@ pub fn decode_membership(bytes: &[u8]) -> Result<RaftMembership, BadMembership> 
     Ok(membership)
 }
 
-/// A membership with the position of its entry, as checkpoints and manifests hold it.
+/// Encodes a membership with the position of its entry, for checkpoints and manifests.
 #[must_use]
 pub fn encode_stored_membership(stored: &Membership) -> Bytes {
     let mut out = BytesMut::new();

@@ -1,5 +1,5 @@
-//! Implements what openraft drives: log, state machine and snapshots of one replica, and openraft's
-//! types in our words.
+//! Implements openraft's traits for one replica's log, state machine and snapshots, and maps
+//! openraft's types to ours.
 
 pub mod apply_shutdown;
 pub(crate) mod feature_gate;

@@ -1,12 +1,11 @@
-//! Interface by which a replica tells the layers above of applied entries and changes of
-//! leadership. Never acts on them.
+//! Interface through which a replica notifies upper layers of applied entries and leadership
+//! changes. Never acts on them.
 
 use waymark_proto::ids::{NodeId, ShardId};
 
 use crate::state::Effect;
 
-/// Told of everything applied on this node, right after it was applied, in order per shard. Must
-/// not block.
+/// Notified right after each entry is applied on this node, in order per shard. Must not block.
 pub trait ApplyObserver: Send + Sync + std::fmt::Debug + 'static {
     /// An entry of a shard was applied with these effects.
     fn applied(&self, shard: ShardId, index: u64, effects: &[Effect]);
@@ -15,7 +14,7 @@ pub trait ApplyObserver: Send + Sync + std::fmt::Debug + 'static {
     fn leadership(&self, shard: ShardId, now: Leadership);
 }
 
-/// Who leads a shard, as this node knows it.
+/// This node's view of a shard's leadership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Leadership {
     /// The leader's node, if known.
@@ -24,7 +23,7 @@ pub struct Leadership {
     pub term: u64,
     /// This node leads and has applied an entry of its own term: it may serve.
     pub ready: bool,
-    /// A quorum has answered this node, which leads, within an election timeout. Without that
-    /// another one may lead by now, and have what is missing here.
+    /// This node leads, and a quorum has responded within an election timeout. Otherwise another
+    /// node may lead by now, and have entries that this one lacks.
     pub followed: bool,
 }

@@ -14,7 +14,7 @@ pub enum ProposeError {
     NotLeader {
         /// The shard.
         shard: ShardId,
-        /// Who leads, if known.
+        /// The leader, if known.
         leader: Option<NodeId>,
     },
     /// Not written: the shard has no leader, or its leader no quorum just now.
@@ -26,7 +26,7 @@ pub enum ProposeError {
     /// Perhaps written: the deadline, a lost leadership or a failure came after the proposal.
     #[error("the outcome is unknown: {0}")]
     OutcomeUnknown(String),
-    /// Not written: larger than an entry of the journal can be.
+    /// Not written: the command exceeds the journal's maximum entry size.
     #[error("a command of {bytes} bytes, at most {limit} fit the journal's files")]
     TooLarge {
         /// Bytes of the command.
@@ -54,7 +54,7 @@ fn led_elsewhere(shard: ShardId, leader: Option<NodeId>) -> String {
 pub struct Committed {
     /// The state's reply.
     pub reply: Reply,
-    /// Where its entry stands.
+    /// The log position of its entry.
     pub at: LogId,
     /// Replicas known to hold it durably at this moment: a lower bound (S21).
     pub durable_replicas: u32,

@@ -1,6 +1,6 @@
-//! Checkpoints as openraft sees them: a snapshot is the newest checkpoint, its data the
-//! checkpoint's manifest (S9). Takes the cut, writes it in the order of S6, and installs what a
-//! pull has brought. Never moves segment bytes.
+//! Exposes checkpoints to openraft: a snapshot is the newest checkpoint, and its data is the
+//! checkpoint's manifest (S9). Takes the cut, writes it in the order that S6 requires, and installs
+//! pulled manifests. Never moves segment bytes.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -24,7 +24,7 @@ use crate::storage::shard_store::{Checkpoint, Cut, StoreError};
 /// Position and membership of a snapshot.
 pub(crate) type SnapshotMeta = openraft::alias::SnapshotMetaOf<C>;
 
-/// Why there is no new checkpoint.
+/// Why a checkpoint failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CheckpointError {
     /// Nothing was applied yet.
@@ -33,15 +33,15 @@ pub enum CheckpointError {
     /// The journal did not sync.
     #[error(transparent)]
     Journal(#[from] JournalError),
-    /// The store refused.
+    /// The store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// What was written does not read back.
+    /// The checkpoint cannot be read back.
     #[error(transparent)]
     Unreadable(#[from] Unreadable),
 }
 
-/// The checkpoint in openraft's words.
+/// Converts a checkpoint to an openraft snapshot.
 pub(crate) fn snapshot_of(checkpoint: &Checkpoint) -> io::Result<Snapshot> {
     let last_membership =
         decode_stored_membership(&checkpoint.membership).map_err(io::Error::other)?;
@@ -51,8 +51,8 @@ pub(crate) fn snapshot_of(checkpoint: &Checkpoint) -> io::Result<Snapshot> {
 }
 
 impl ReplicaState {
-    /// Writes a checkpoint of what is applied now (S6). When it fails, the one before stays in
-    /// force and the next cut carries this one's rows too.
+    /// Writes a checkpoint of the applied state (S6). On failure the previous checkpoint stays
+    /// valid, and the next cut includes this one's rows.
     pub(crate) async fn checkpoint(&self) -> Result<Checkpoint, CheckpointError> {
         let mut unwritten = self.writing.lock().await;
         let newest = self.store.checkpoint();
@@ -72,7 +72,7 @@ impl ReplicaState {
         Ok(written?)
     }
 
-    /// Short: apply waits meanwhile.
+    /// Takes a consistent cut of the state. Must be quick, because it blocks apply.
     fn cut(&self, unwritten: &mut BTreeMap<Vec<u8>, Row>) -> Result<Cut, CheckpointError> {
         let mut live = self.change();
         let mut applied = live.applied.ok_or(CheckpointError::Nothing)?;
@@ -87,8 +87,8 @@ impl ReplicaState {
         Ok(Cut { applied, membership, rows })
     }
 
-    /// Makes a pulled manifest the truth here. Milliseconds, for the replica answers nobody
-    /// meanwhile (S9).
+    /// Replaces the local state with a pulled manifest. Must take only milliseconds, because the
+    /// replica cannot respond meanwhile (S9).
     pub(crate) async fn install(&self, manifest: Bytes) -> Result<(), CheckpointError> {
         let mut unwritten = self.writing.lock().await;
         let checkpoint = self.store.install(manifest).await?;
@@ -101,13 +101,12 @@ impl ReplicaState {
     }
 }
 
-/// Builds what openraft calls a snapshot: announces the checkpoint that was just written, or writes
-/// one.
+/// Builds an openraft snapshot from the checkpoint that was just written, or writes a new one.
 #[derive(Debug)]
 pub struct Builder {
     pub(crate) applied: Arc<ReplicaState>,
-    /// Openraft leaves it to itself when a replica stops; the next life must not begin while this
-    /// one writes.
+    /// openraft does not wait for the builder when a replica stops. This guard keeps the replica
+    /// from restarting while the builder still writes.
     #[allow(dead_code, reason = "it is there to be dropped")]
     pub(crate) held: Arc<DropGuard>,
 }
@@ -121,8 +120,8 @@ impl Builder {
         }
         match self.applied.checkpoint().await {
             Ok(checkpoint) => snapshot_of(&checkpoint),
-            // Only the library's suite forces a snapshot of nothing; such a disk is refused before
-            // (`supervisor`).
+            // Only openraft's test suite forces a snapshot of an empty state. In a node, such a
+            // disk is rejected earlier (`supervisor`).
             Err(CheckpointError::Nothing) => {
                 Ok(Snapshot { meta: SnapshotMeta::default(), snapshot: Manifest::new() })
             }

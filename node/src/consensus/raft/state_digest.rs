@@ -1,6 +1,6 @@
-//! The digest of a replica's state as of one entry: all rows of its tables, those of groups,
-//! committed offsets and the catalog too. Replicas whose digests differ there have applied an entry
-//! in two ways. The state goes on meanwhile.
+//! Digest of a replica's state at one entry. Covers all table rows, including groups, committed
+//! offsets and the catalog. Replicas with different digests have applied some entry differently.
+//! Apply continues while the digest is computed.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -13,8 +13,8 @@ use super::state_machine::ReplicaState;
 use crate::state::ShardState;
 use crate::storage::digest::Digest;
 
-/// Whoever waits for the state as of an entry that is not applied yet. There is one at a time: the
-/// latest.
+/// A waiter for the state at an entry that is not applied yet. A new waiter replaces the previous
+/// one.
 #[derive(Debug)]
 pub(crate) struct AwaitedState {
     index: AtomicU64,
@@ -28,7 +28,7 @@ impl Default for AwaitedState {
 }
 
 impl AwaitedState {
-    /// The state's lock is held, so the entry cannot be applied meanwhile.
+    /// Registers a waiter. The caller holds the state lock, so the entry is not applied meanwhile.
     fn begin(&self, index: u64) -> oneshot::Receiver<ShardState> {
         let (tell, reported) = oneshot::channel();
         let mut waiter = self.waiter.lock();
@@ -37,8 +37,8 @@ impl AwaitedState {
         reported
     }
 
-    /// Everything up to an index is applied, which may be above the one that is waited for: a
-    /// manifest was installed.
+    /// Reports that everything up to `index` is applied. Installing a manifest may skip past the
+    /// awaited index.
     pub(crate) fn reached(&self, index: u64, state: &ShardState) {
         if index < self.index.load(Ordering::Relaxed) {
             return;
@@ -54,7 +54,7 @@ impl AwaitedState {
 }
 
 impl ReplicaState {
-    /// The digest as of an entry; `None`: the replica is past it, or does not apply it in time.
+    /// Returns the digest at `index`, or `None` if the replica is past it or reaches it too late.
     pub(crate) async fn state_digest(&self, index: u64, deadline: Instant) -> Option<[u8; 16]> {
         let (state, later) = {
             let live = self.look();

@@ -1,6 +1,6 @@
-//! Applies committed entries: state, then storage, then observers, then the proposer. Also cuts
-//! checkpoints between two entries (S6). What it reports to openraft as applied at a start is the
-//! checkpoint and nothing above (S5).
+//! Applies committed entries: updates the state, then storage, then notifies observers and the
+//! proposer. Also cuts checkpoints between entries (S6). At startup it reports the checkpoint to
+//! openraft as applied, and nothing above it (S5).
 
 use std::collections::BTreeMap;
 use std::io;
@@ -30,9 +30,8 @@ use crate::storage::journal::Journal;
 use crate::storage::raft_record as record;
 use crate::storage::shard_store::{Checkpoint, ShardStore};
 
-/// What was applied, and up to where. Changed by apply and install alone, each under one hold of
-/// the lock, so that a cut taken between two holds is consistent: state, positions and what storage
-/// was handed.
+/// The applied state and its log position. Only apply and install change it, each in a single
+/// critical section, so a cut always sees state, positions and storage writes that are consistent.
 #[derive(Debug)]
 pub(crate) struct Live {
     pub(crate) state: ShardState,
@@ -43,7 +42,7 @@ pub(crate) struct Live {
 /// Term and leader of an entry: together they name one leadership.
 pub(crate) type Leading = (u64, ReplicaId);
 
-/// What the state machine, checkpoints and readers of one replica share.
+/// State shared by one replica's state machine, checkpointer and readers.
 #[derive(Debug)]
 pub(crate) struct ReplicaState {
     pub(crate) shard: ShardId,
@@ -52,12 +51,12 @@ pub(crate) struct ReplicaState {
     pub(crate) store: ShardStore,
     observer: Arc<dyn ApplyObserver>,
     live: RwLock<Live>,
-    /// Whose entry was applied last: a leader is ready once it is its own.
+    /// The leadership of the last applied entry. A leader is ready once this is its own.
     pub(crate) leading: watch::Sender<Option<Leading>>,
-    /// Wakes who acts on the catalog.
+    /// Notified when the catalog changes.
     pub(crate) catalog_changed: Arc<Notify>,
     pub(crate) features: FeatureGate,
-    /// What ended this replica: an entry that its program cannot apply.
+    /// The entry that stopped this replica because this program cannot apply it.
     pub(crate) later_entry: OnceLock<LaterEntry>,
     pub(crate) awaited_state: AwaitedState,
     /// Payload bytes applied since this replica was opened; only rises.
@@ -65,10 +64,10 @@ pub(crate) struct ReplicaState {
     /// Wakes the checkpointer when `applied_bytes` has passed this.
     pub(crate) checkpoint_at: AtomicU64,
     pub(crate) checkpoint_due: Notify,
-    /// Held while a checkpoint is written or a snapshot installed: never both. Holds the rows of
-    /// cuts that could not be written, which the next cut must carry.
+    /// Serializes checkpoint writes and snapshot installs. Holds the rows of failed cuts, which the
+    /// next cut must include.
     pub(crate) writing: Mutex<BTreeMap<Vec<u8>, Row>>,
-    /// The newest checkpoint was written and openraft is yet to hear of it.
+    /// Whether the newest checkpoint has yet to be reported to openraft.
     pub(crate) unannounced: AtomicBool,
     pub(crate) shutdown: ApplyShutdown,
 }
@@ -81,7 +80,7 @@ pub struct Unreadable {
     reason: String,
 }
 
-/// What one replica is built on.
+/// The dependencies of one replica's state machine.
 #[derive(Debug)]
 pub struct StateMachineParts {
     /// Its shard.
@@ -92,16 +91,16 @@ pub struct StateMachineParts {
     pub journal: Journal,
     /// Its segments, tables and checkpoint.
     pub store: ShardStore,
-    /// Who is told of applied entries.
+    /// Notified of applied entries.
     pub observer: Arc<dyn ApplyObserver>,
     /// Notified when the catalog changed.
     pub catalog_changed: Arc<Notify>,
-    /// What the node knows of features; the replica of the catalog tells it what is active.
+    /// The node's feature gate, which the catalog's replica keeps up to date.
     pub features: FeatureGate,
 }
 
 impl ReplicaState {
-    /// The replica's applied side as its checkpoint tells it.
+    /// Restores the applied state from the replica's checkpoint.
     pub(crate) fn open(parts: StateMachineParts) -> Result<Self, Unreadable> {
         let live = load(parts.shard, &parts.store)?;
         let key = ReplicaKey { shard: parts.shard, incarnation: parts.replica.incarnation };
@@ -175,7 +174,7 @@ impl ReplicaState {
             match effect {
                 Effect::Append(batch) => self.store.append(batch.clone()),
                 Effect::Closed(at) => self.store.close_partition(*at),
-                // The rows of the next checkpoint say so; until then the files stay.
+                // The next checkpoint's rows record the change. The files stay until then.
                 Effect::LogStart { .. }
                 | Effect::Opened(_)
                 | Effect::GroupChanged(_)
@@ -201,7 +200,8 @@ impl ReplicaState {
         }
     }
 
-    /// Replaces everything by what a manifest says, then tells it as the effects that lead there.
+    /// Replaces the state with an installed checkpoint, and notifies observers of equivalent
+    /// effects.
     pub(crate) fn replace(&self, checkpoint: &Checkpoint) -> Result<(), Unreadable> {
         let fresh = load(self.shard, &self.store)?;
         let mut effects: Vec<Effect> = Vec::new();
@@ -224,13 +224,13 @@ impl ReplicaState {
     }
 }
 
-/// Takes what the catalog says of features, also for what the store may write.
+/// Propagates the catalog's active features to the gate and to the store.
 fn follow_features(features: &FeatureGate, store: &ShardStore, state: &ShardState) {
     features.follow(state);
     store.allow_references(features.active().contains(Feature::JournalReferences));
 }
 
-/// What a replica's checkpoint tells.
+/// Loads the state from a replica's checkpoint.
 pub(crate) fn load(shard: ShardId, store: &ShardStore) -> Result<Live, Unreadable> {
     let Some(checkpoint) = store.checkpoint() else {
         let membership = Membership::default();
@@ -250,15 +250,15 @@ pub(crate) fn load(shard: ShardId, store: &ShardStore) -> Result<Live, Unreadabl
 #[derive(Debug, Clone)]
 pub struct StateMachine {
     pub(crate) applied: Arc<ReplicaState>,
-    /// Tells [`ApplyShutdown::ended`] when openraft drops it.
+    /// Completes [`ApplyShutdown::ended`] when openraft drops the state machine.
     held: Arc<DropGuard>,
 }
 
 impl StateMachine {
-    /// The state machine as its checkpoint tells it (S5).
+    /// Restores the state machine from its checkpoint (S5).
     ///
     /// # Errors
-    /// When the checkpoint's rows are not ones that this version writes.
+    /// When this version cannot decode the checkpoint's rows.
     pub fn open(parts: StateMachineParts) -> Result<Self, Unreadable> {
         let applied = Arc::new(ReplicaState::open(parts)?);
         let held = applied.shutdown.guard();
@@ -269,7 +269,7 @@ impl StateMachine {
         Builder { applied: Arc::clone(&self.applied), held: Arc::clone(&self.held) }
     }
 
-    /// How it is ended.
+    /// Returns the shutdown handle.
     #[must_use]
     pub fn shutdown(&self) -> ApplyShutdown {
         self.applied.shutdown.clone()
@@ -330,6 +330,6 @@ impl RaftStateMachine<C> for StateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
-        self.applied.store.checkpoint().map(|it| snapshot_of(&it)).transpose()
+        self.applied.store.checkpoint().map(|checkpoint| snapshot_of(&checkpoint)).transpose()
     }
 }

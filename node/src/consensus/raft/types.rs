@@ -14,8 +14,7 @@ use waymark_proto::ids::{NodeId, ReplicaId};
 use crate::state::Reply;
 use crate::storage::raft_record as record;
 
-/// A replica's id as openraft wants it: [`ReplicaId`] with the conversions that its store suite
-/// demands.
+/// openraft's node id: a [`ReplicaId`] with the conversions that its storage test suite requires.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RaftNode(pub ReplicaId);
 
@@ -77,7 +76,7 @@ impl RaftTypeConfig for C {
     type ErrorSource = openraft::impls::BoxedErrorSource;
 }
 
-/// How a proposal's outcome comes back: a plain call, so that a pipelined proposal costs neither a
+/// Delivers a proposal's outcome through a callback, so that a pipelined proposal needs neither a
 /// channel nor a task.
 pub struct OnComplete<T>(pub Box<dyn FnOnce(T) + Send>);
 
@@ -95,11 +94,11 @@ impl<T: OptionalSend + 'static> Responder<C, T> for OnComplete<T> {
     }
 }
 
-/// A position in a Raft log, in openraft's words.
+/// openraft's log position.
 pub type LogId = openraft::alias::LogIdOf<C>;
-/// A vote, in openraft's words.
+/// openraft's vote.
 pub type Vote = openraft::alias::VoteOf<C>;
-/// An entry, in openraft's words.
+/// openraft's log entry.
 pub type Entry = openraft::alias::EntryOf<C>;
 /// A membership with its position.
 pub type Membership = openraft::alias::StoredMembershipOf<C>;
@@ -107,14 +106,14 @@ pub type Membership = openraft::alias::StoredMembershipOf<C>;
 /// A running replica's handle.
 pub type Raft = openraft::Raft<C, super::state_machine::StateMachine>;
 
-/// What openraft calls snapshot data: the manifest of a checkpoint, encoded as in its file (S9).
+/// openraft's snapshot data: the manifest of a checkpoint, encoded as in its file (S9).
 pub type Manifest = Bytes;
 
 /// Position, membership and manifest of a checkpoint.
 pub type Snapshot = openraft::alias::SnapshotOf<C, Manifest>;
 
-/// Why openraft has given up, for people. Its own words name its types; what it wraps is an error
-/// of ours, behind the name of that one's type.
+/// Formats a fatal openraft error for operators. openraft's message names its internal types, so
+/// this extracts our wrapped error and strips the type name in front of it.
 pub(crate) fn in_plain_words(error: &dyn std::error::Error) -> String {
     let Some(cause) = error.source() else { return error.to_string() };
     let text = cause.to_string();
@@ -122,19 +121,19 @@ pub(crate) fn in_plain_words(error: &dyn std::error::Error) -> String {
     text.strip_prefix(&kind).unwrap_or(&text).to_owned()
 }
 
-/// Ours → openraft's.
+/// Converts our log id to openraft's.
 #[must_use]
 pub fn to_raft_log_id(id: record::LogId) -> LogId {
     openraft::LogId::new(LeaderId::new(id.term, RaftNode(id.leader)), id.index)
 }
 
-/// openraft's → ours.
+/// Converts openraft's log id to ours.
 #[must_use]
 pub fn from_raft_log_id(id: LogId) -> record::LogId {
     record::LogId { term: id.leader_id.term, leader: id.leader_id.node_id.0, index: id.index }
 }
 
-/// Ours → openraft's.
+/// Converts our vote to openraft's.
 #[must_use]
 pub fn to_raft_vote(vote: record::Vote) -> Vote {
     let mut raft = Vote::new(vote.term, RaftNode(vote.voted_for));
@@ -142,7 +141,7 @@ pub fn to_raft_vote(vote: record::Vote) -> Vote {
     raft
 }
 
-/// openraft's → ours.
+/// Converts openraft's vote to ours.
 #[must_use]
 pub fn from_raft_vote(vote: Vote) -> record::Vote {
     record::Vote {

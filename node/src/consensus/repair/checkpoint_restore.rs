@@ -1,7 +1,7 @@
-//! Starts a replica whose checkpoint is damaged (S11): its vote and its log are certain, so it goes
-//! on under its own id once a peer has given it a checkpoint that is not below what its log still
-//! has. Until then it waits, and the rest of the node serves. Also truncates a log that its
-//! checkpoint has overtaken. Never makes a checkpoint up.
+//! Starts a replica whose checkpoint is damaged (S11). Its vote and log are intact, so it keeps its
+//! id, and resumes once a peer supplies a checkpoint that reaches the start of its log. The rest of
+//! the node serves meanwhile. Also truncates a log that its checkpoint has overtaken. Never
+//! fabricates a checkpoint.
 
 use std::time::Duration;
 
@@ -15,17 +15,16 @@ use crate::consensus::replica::open_retry;
 use crate::storage::journal::{JournalError, ShardLog};
 use crate::storage::shard_store::{Checkpoint, MissingRange, ShardStore, Store, StoreError};
 
-/// Between two rounds through all peers, twice as long each time …
+/// Initial backoff between rounds over all peers. Doubles each round.
 const FIRST_PAUSE: Duration = Duration::from_millis(200);
-/// … up to this.
+/// Maximum backoff.
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
-/// Bytes that are asked for at a time.
+/// Bytes per request.
 const PIECE: u64 = 1 << 20;
-/// Rounds through all that is missing that may bring nothing.
+/// Rounds over the missing ranges that are tolerated without progress.
 const VAIN_ROUNDS: usize = 3;
 
-/// Starts a replica beside everything else: returns when that is done, or when the replica has to
-/// wait for peers.
+/// Starts a replica in a background task. Returns when it has started, or has to wait for peers.
 pub(crate) async fn run_beside(
     replicas: &Replicas,
     shutdown: &Shutdown,
@@ -49,7 +48,7 @@ pub(crate) enum RestoreError {
     Journal(#[from] JournalError),
 }
 
-/// Why a peer's checkpoint is of no use here.
+/// Why a peer's checkpoint is unusable.
 #[derive(Debug, thiserror::Error)]
 enum UnusableCheckpoint {
     #[error(transparent)]
@@ -64,8 +63,7 @@ enum UnusableCheckpoint {
     Incomplete,
 }
 
-/// Opens what a replica stored. One whose checkpoint is damaged takes a peer's, however long that
-/// takes.
+/// Opens a replica's store. If its checkpoint is damaged, waits indefinitely for one from a peer.
 pub(crate) async fn open_store(
     stores: &Store,
     log: &ShardLog,
@@ -90,9 +88,9 @@ pub(crate) async fn open_store(
     Ok(store)
 }
 
-/// A log that ends below the checkpoint has been overtaken by it. One with another entry where the
-/// checkpoint says what was committed has, from there on, entries that never were and never will
-/// be.
+/// Aligns the log with the checkpoint. A log that ends below the checkpoint is obsolete. If the log
+/// has a different entry at the checkpoint's index, its entries from there on were never committed
+/// and never will be.
 pub(crate) fn follow_checkpoint(
     log: &ShardLog,
     checkpoint: &Checkpoint,
@@ -113,13 +111,13 @@ pub(crate) fn follow_checkpoint(
     log.purge(applied)
 }
 
-/// Says why a replica does not run; `why` is what came of asking so far.
+/// Records why a replica is not running. `why` describes the last failed requests.
 fn note_waiting(replicas: &Replicas, shard: ShardId, path: &str, why: &str) {
     let what = format!("{path} is damaged, it waits for a peer's checkpoint{why}");
     replicas.waiting.send_modify(|all| drop(all.insert(shard, what)));
 }
 
-/// Returns once a peer's checkpoint has taken the place of the damaged one, at `path`.
+/// Retries until a peer's checkpoint has replaced the damaged one at `path`.
 async fn from_any_peer(
     store: &ShardStore,
     log: &ShardLog,
@@ -162,7 +160,7 @@ async fn from_peer(
     if checkpoint.shard != log.shard() {
         return Err(UnusableCheckpoint::OtherShard);
     }
-    // What lies between the two, neither this log nor that checkpoint has.
+    // An older checkpoint would leave a gap before the start of the local log.
     let purged = log.last_purged();
     if purged.is_some_and(|purged| purged.index > checkpoint.applied.index) {
         return Err(UnusableCheckpoint::TooOld);
@@ -187,8 +185,8 @@ async fn from_peer(
     }
 }
 
-/// Pulls a range from whichever peer gives it, beginning with another one each round; what did not
-/// come is still missing.
+/// Pulls a range from any peer that has it, starting with a different peer each round. Bytes that
+/// no peer sends remain missing.
 async fn pull(
     store: &ShardStore,
     shard: ShardId,

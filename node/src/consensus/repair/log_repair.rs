@@ -1,8 +1,8 @@
-//! Repairs a replica's log after damage (S11): what a checkpoint covers is dropped, what is missing
-//! from the middle is fetched from any peer that has the entry behind it, and a replica whose vote
-//! or end of log is in doubt does not run. Never takes an entry on trust: by log matching, whoever
-//! has the same entry behind a gap has the same ones in it, and nobody else may fill it. Never
-//! replaces a replica.
+//! Repairs a replica's damaged log (S11). Entries covered by a checkpoint are dropped. A gap in the
+//! middle is fetched from any peer that has the entry after it. A replica whose vote or log end is
+//! in doubt does not run. Never takes an entry on trust: by log matching, a peer with the same
+//! entry after a gap has the same entries in it, and no other peer may fill it. Never replaces a
+//! replica.
 
 use std::fmt::{self, Debug};
 use std::time::Duration;
@@ -21,17 +21,17 @@ use crate::storage::journal::{Hole, Journal, JournalError, ShardLog};
 use crate::storage::raft_record::{LogEntry, LogId};
 use crate::storage::shard_store::{Store, StoreError};
 
-/// Pause after every peer was asked in vain.
+/// Delay before a retry when no peer supplied the entries.
 const ASK_AGAIN: Duration = Duration::from_millis(500);
-/// While every node answers and none has what is missing, one of them may still be behind; after so
-/// long none will have it.
+/// Time to keep retrying while every node responds but none has the entries, in case one is
+/// lagging.
 const PATIENCE_WITH_ALL: Duration = Duration::from_secs(30);
-/// A read that met damage waits this long for a peer; an error would stop the replica.
+/// A read that hits damage waits this long for a peer, since an error would stop the replica.
 const READ_PATIENCE: Duration = Duration::from_secs(10);
-/// Entries that recycling could not read are looked for this often.
+/// Poll interval for entries that journal recycling could not read.
 const LOOK_FOR_UNREADABLE: Duration = Duration::from_secs(1);
 
-/// What damage has left of a replica's log.
+/// The condition of a replica's log after possible damage.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum LogCondition {
     /// The replica may start.
@@ -61,7 +61,7 @@ pub(crate) enum ConditionError {
     Journal(ShardId, JournalError),
 }
 
-/// Looks whether damage left a replica fit to run, after what its checkpoint covers was let go.
+/// Drops the damaged entries that the checkpoint covers, then checks whether the replica may run.
 pub(crate) async fn condition(
     journal: &Journal,
     store: &Store,
@@ -70,15 +70,16 @@ pub(crate) async fn condition(
 ) -> Result<LogCondition, ConditionError> {
     let log = journal.shard(key);
     let unknown = !journal.keys().contains(&key);
-    // A shard that was just made has nothing to forget; the catalog's own is as old as the journal.
+    // A new shard has nothing to lose. The catalog's shard is never new: it is as old as the
+    // journal.
     let new = unknown && !initialized && key.shard != ShardId::CATALOG;
     if new || (log.doubt().is_none() && log.holes().is_empty()) {
         return Ok(LogCondition::Whole);
     }
     let checkpoint = match open_retry::open_store(store, key).await {
         Ok(store) => store.checkpoint(),
-        // A peer's takes its place before the replica starts (`checkpoint_restore`); until then
-        // none covers anything.
+        // A peer's checkpoint replaces it before the replica starts (`checkpoint_restore`). Until
+        // then, no entries are covered.
         Err(StoreError::Damaged { .. }) => None,
         Err(error) => return Err(ConditionError::Store(key.shard, error)),
     };
@@ -103,13 +104,13 @@ pub(crate) async fn condition(
         return Ok(LogCondition::Whole);
     }
     let missing: u64 = holes.iter().map(|hole| hole.last - hole.first + 1).sum();
-    let (first, last) = (holes.first().map(|it| it.first), holes.last().map(|it| it.last));
+    let (first, last) = (holes.first().map(|hole| hole.first), holes.last().map(|hole| hole.last));
     tracing::warn!(shard = %key.shard, missing, first, last, "journal entries are damaged, fetching them from peers");
     Ok(LogCondition::Incomplete)
 }
 
-/// Fetches everything that is missing; waits for peers as long as that takes. Whether the replica
-/// may begin then.
+/// Fetches all missing entries, waiting for peers as long as necessary. Returns whether the replica
+/// may start.
 pub(crate) async fn fill(repairer: &LogRepairer, shutdown: &Shutdown) -> bool {
     let mut nobody_since = None;
     while let Some(hole) = repairer.log.holes().first().copied() {
@@ -137,8 +138,8 @@ pub(crate) async fn fill(repairer: &LogRepairer, shutdown: &Shutdown) -> bool {
     true
 }
 
-/// Peers have purged what is missing, or never had it: only a new replica can take this one's
-/// place.
+/// Marks the log as beyond repair, because peers have purged the missing entries or never had them.
+/// The replica must be replaced.
 async fn give_up(repairer: &LogRepairer, hole: Hole, shutdown: &Shutdown) {
     mark!("replica-doubtful");
     tracing::error!(
@@ -150,7 +151,7 @@ async fn give_up(repairer: &LogRepairer, hole: Hole, shutdown: &Shutdown) {
     }
 }
 
-/// What damage did to the logs of this node's replicas and is not mended.
+/// Lists the unrepaired damage in the logs of this node's replicas.
 pub(crate) fn health_issues(journal: &Journal) -> Vec<HealthIssue> {
     let issue = |key: ReplicaKey| {
         let log = journal.shard(key);
@@ -166,8 +167,7 @@ pub(crate) fn health_issues(journal: &Journal) -> Vec<HealthIssue> {
     journal.keys().into_iter().filter_map(issue).collect()
 }
 
-/// Entries of this node's log for a peer that lost them, read with their checksums: so many bytes
-/// at most.
+/// Reads up to `most_bytes` of entries for a peer that lost them, verifying their checksums.
 pub(crate) async fn entries_for_peer(
     journal: &Journal,
     wanted: EntriesRequest,
@@ -186,7 +186,7 @@ pub(crate) async fn entries_for_peer(
     }
 }
 
-/// Mends what recycling found to be unreadable, for ever.
+/// Repairs entries that journal recycling found unreadable. Runs forever.
 pub(crate) async fn repair_unreadable(journal: &Journal, network: &Network) {
     loop {
         sleep(LOOK_FOR_UNREADABLE).await;
@@ -199,7 +199,7 @@ pub(crate) async fn repair_unreadable(journal: &Journal, network: &Network) {
     }
 }
 
-/// Gets entries of one replica's log from its peers. A clone is the same.
+/// Fetches entries of one replica's log from its peers. Clones share the same log.
 #[derive(Clone)]
 pub(crate) struct LogRepairer {
     log: ShardLog,
@@ -218,7 +218,7 @@ impl LogRepairer {
         Self { shard: log.shard(), log, network }
     }
 
-    /// Fills a gap, part by part: an answer has a bounded size.
+    /// Fills a gap in parts, because responses are limited in size.
     async fn fill(&self, hole: Hole) -> Result<(), Unfilled> {
         let mut from = hole.first;
         while from <= hole.last {
@@ -235,7 +235,7 @@ impl LogRepairer {
         Ok(())
     }
 
-    /// What the first peer gives that has it.
+    /// Returns the entries from the first peer that has them.
     async fn fetch(&self, wanted: EntriesRequest) -> Result<Vec<LogEntry>, Unfilled> {
         let within = self.network.options().call_timeout;
         let mut all_answered = true;
@@ -271,7 +271,7 @@ impl EntryRepair for LogRepairer {
                 }
                 continue;
             }
-            // Its id is certain, so it is its own anchor.
+            // The entry's id is known, so it serves as its own anchor.
             let anchor = self.log.id_at(index)?;
             tracing::warn!(shard = %self.shard, index, "an entry is unreadable, fetching it from a peer");
             while self.fill(Hole { first: index, last: index, anchor }).await.is_err() {
@@ -287,7 +287,7 @@ impl EntryRepair for LogRepairer {
     }
 }
 
-/// The entries that a peer gave, if they certainly are those that were lost.
+/// Returns a peer's entries if they are provably the lost ones.
 fn fitting(wanted: EntriesRequest, given: EntriesResponse) -> Result<Vec<LogEntry>, &'static str> {
     let EntriesRequest { from, to, anchor, .. } = wanted;
     if given.at_anchor != Some(anchor) && !mutants::planted!("entries-unmatched") {

@@ -1,7 +1,7 @@
-//! Brings back replicas whose disk was lost, or that must not run on under their ids (S10–S12): the
-//! catalog gives them a new incarnation, this disk notes what may run on it from then on, and only
-//! then is anything started. Refuses a disk that another one has replaced. Never changes the
-//! members of a shard: their leaders do (`replica_replacement`).
+//! Replaces replicas whose disk was lost, or that must not keep their ids (S10–S12). The catalog
+//! assigns a new incarnation, the disk records which incarnations may run, and only then does a
+//! replica start. Rejects a disk that another one has replaced. Never changes a shard's membership:
+//! its leader does that (`replica_replacement`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,24 +23,25 @@ use crate::state::{CatalogCommand, Command, Features, Refusal, Reply};
 use crate::storage::journal::Journal;
 use crate::storage::shard_store::Store;
 
-/// Shard 0 needs a quorum without this node to give out an incarnation, and may have none for long.
+/// Retry delay. To assign an incarnation, shard 0 needs a quorum without this node, and may lack
+/// one for a long time.
 const ASK_AGAIN: Duration = Duration::from_millis(500);
 const PROPOSAL_TIME: Duration = Duration::from_secs(5);
-/// A node whose replica of shard 0 hears of no leader for so long asks whether it was replaced.
+/// While shard 0 has no known leader, the node checks at this interval whether it was replaced.
 const LOOK_AGAIN: Duration = Duration::from_secs(5);
-/// A node that nothing was heard of for so long may be down.
+/// A node without a heartbeat for this long may be down.
 const SILENCE: Duration = Duration::from_secs(5);
 
-/// The disk of this node is empty, and this peer holds data of the cluster that lists it.
+/// Evidence of a lost disk: it is empty, but a peer holds data of a cluster that lists this node.
 pub(crate) struct LostDisk {
     pub(crate) peer: NodeId,
     pub(crate) cluster: ClusterId,
-    /// What a program must know to belong to it.
+    /// The features that the cluster requires.
     pub(crate) needed: Features,
 }
 
-/// Has every replica of this node replaced, because its disk is empty and should not be. Returns
-/// once this disk says under which incarnation they come back: before that it must not run one.
+/// Requests the replacement of all of this node's replicas after a disk loss. Returns once their
+/// new incarnation is persisted. No replica may run before that.
 pub(crate) async fn rejoin(
     identity: &DiskIdentity,
     leaders: &LeaderClient,
@@ -69,8 +70,8 @@ pub(crate) async fn rejoin(
     Ok(())
 }
 
-/// Has a replica replaced of which damage took what it voted or acknowledged. Until the catalog has
-/// given a new id, nothing of its shard runs here.
+/// Requests the replacement of a replica whose vote or acknowledged entries were lost to damage.
+/// The shard does not run on this node until the catalog has assigned a new id.
 pub(crate) fn replace(context: &Arc<NodeContext>, key: ReplicaKey) {
     let Some(reason) = context.parts.journal.shard(key).doubt() else { return };
     context.replicas.bar(key);
@@ -105,14 +106,14 @@ async fn replace_one(
     Ok(())
 }
 
-/// A follower of a replica here was seen to lack what it acknowledged. Returns whether that is
-/// news: it is told of more than once before it is replaced.
+/// Records that a follower lost acknowledged entries. Returns false if that is already known: the
+/// loss is reported repeatedly until the follower is replaced.
 pub(crate) fn begin_replacing(replicas: &Replicas, shard: ShardId, old: ReplicaId) -> bool {
     replicas.reverted.lock().insert((shard, old))
 }
 
-/// Has it replaced: what it voted may be lost as well (S11). It is asked for until it is done or
-/// this node ends, also when another node leads by then: what was seen stays true.
+/// Requests the replacement of a follower that lost entries, since its vote may be lost too (S11).
+/// Retries until done or shutdown, even after a leader change: the observation remains valid.
 pub(crate) fn replace_reverted(context: &Arc<NodeContext>, shard: ShardId, old: ReplicaId) {
     let context = Arc::clone(context);
     tokio::spawn(async move {
@@ -125,9 +126,9 @@ pub(crate) fn replace_reverted(context: &Arc<NodeContext>, shard: ShardId, old: 
     });
 }
 
-/// Waits for a majority of the shard without it, on nodes that run as far as is known. The replica
-/// has been filled up again meanwhile, and to end it would cost the shard more than what its vote
-/// may do: two such losses at once need an operator anyway.
+/// Replaces `old` once the shard has a majority without it on nodes believed to be up. The replica
+/// has caught up again meanwhile, so stopping it sooner would harm the shard more than its vote
+/// can: two such losses at once need an operator anyway.
 async fn replace_voter(
     leaders: &LeaderClient,
     replicas: &Replicas,
@@ -149,7 +150,7 @@ async fn replace_voter(
             let asked = CatalogCommand::ReplaceReplica { shard, old, votes: true };
             match ask_catalog(leaders, asked).await {
                 Reply::Incarnation(_) => return,
-                // Another one of its shard was replaced in the same moment.
+                // Another replica of the shard was replaced concurrently.
                 Reply::Refused(Refusal::NoMajorityWithout) => {}
                 reply => {
                     let why = why(&reply);
@@ -167,7 +168,7 @@ async fn replace_voter(
     }
 }
 
-/// The incarnation that the catalog gives.
+/// Proposes `command` and returns the incarnation that the catalog assigns.
 async fn new_incarnation(
     leaders: &LeaderClient,
     command: CatalogCommand,
@@ -179,7 +180,7 @@ async fn new_incarnation(
     }
 }
 
-/// What the catalog says instead of an incarnation.
+/// Describes a catalog reply that is not an incarnation.
 fn why(reply: &Reply) -> String {
     match reply {
         Reply::Refused(refusal) => refusal.to_string(),
@@ -187,7 +188,7 @@ fn why(reply: &Reply) -> String {
     }
 }
 
-/// What the catalog answers; asked until it does.
+/// Proposes to the catalog, retrying until it replies.
 async fn ask_catalog(leaders: &LeaderClient, command: CatalogCommand) -> Reply {
     let what = command.to_string();
     let command = Command::Catalog(command);
@@ -204,19 +205,18 @@ async fn ask_catalog(leaders: &LeaderClient, command: CatalogCommand) -> Reply {
     }
 }
 
-/// The node has a newer disk than this one.
+/// Returns whether the node has a newer disk than this one.
 pub(crate) fn is_replaced(identity: &DiskIdentity, newest: u32) -> bool {
     newest > identity.incarnation() && !mutants::planted!("old-disk-votes")
 }
 
-/// Why a disk that was replaced does not run.
+/// Builds the error for a disk that has been replaced.
 pub(crate) fn replaced(identity: &DiskIdentity, newest: u32) -> DiskReplaced {
     DiskReplaced { node: identity.node, newest, here: identity.incarnation() }
 }
 
-/// Asks the peers, for as long as one may take to answer, whether this disk was replaced. Others
-/// may not answer, and a vote of this disk is one that it could have given before: so nobody has
-/// to.
+/// Fails if a peer reports within `patience` that this disk was replaced. No response is required:
+/// peers may be down, and any vote from this disk is one that it could have cast earlier.
 pub(crate) async fn refuse_replaced(
     identity: &DiskIdentity,
     network: &Network,
@@ -226,7 +226,7 @@ pub(crate) async fn refuse_replaced(
     let mut hellos: FuturesUnordered<_> = hellos.collect();
     let newer = async {
         while let Some(answer) = hellos.next().await {
-            let newest = answer.map_or(0, |it| it.callers_disk);
+            let newest = answer.map_or(0, |hello| hello.callers_disk);
             if is_replaced(identity, newest) {
                 return Some(newest);
             }
@@ -239,8 +239,8 @@ pub(crate) async fn refuse_replaced(
     }
 }
 
-/// A disk that was replaced hears of no leader: its ids are no members any more. Asks why as long
-/// as there is none, and returns once this disk must not run on.
+/// Returns once this disk turns out to be replaced. No leader contacts such a disk, because its
+/// replicas are no longer members, so this polls the peers while shard 0 has no known leader.
 pub(crate) async fn until_replaced(
     replicas: &Replicas,
     identity: &DiskIdentity,
@@ -259,7 +259,7 @@ pub(crate) async fn until_replaced(
     }
 }
 
-/// Removes what this disk still has of replicas that must not run here any more.
+/// Removes the leftover data of replicas that may no longer run on this disk.
 pub(crate) async fn remove_replaced(
     journal: &Journal,
     store: &Store,
@@ -267,12 +267,13 @@ pub(crate) async fn remove_replaced(
     replicas: &Replicas,
 ) {
     for key in journal.keys() {
-        let runs =
-            replicas.started(key.shard).is_some_and(|it| it.replica.incarnation == key.incarnation);
+        let runs = replicas
+            .started(key.shard)
+            .is_some_and(|started| started.replica.incarnation == key.incarnation);
         if runs || key.incarnation >= identity.least_incarnation(key.shard) {
             continue;
         }
-        // The journal's mark goes last: while it stands, a crash in between is made up for.
+        // The journal forgets the replica last, so that the removal is retried after a crash.
         if let Err(error) = store.remove_shard(key).await {
             tracing::warn!(shard = %key.shard, incarnation = key.incarnation, %error, "cannot remove the files of a replaced replica yet");
             continue;

@@ -1,4 +1,4 @@
-//! Getting back what a disk has lost or damaged: entries, segments, checkpoints, whole replicas.
+//! Restores lost or damaged data: entries, segments, checkpoints, whole replicas.
 
 pub(crate) mod checkpoint_restore;
 pub(crate) mod log_repair;

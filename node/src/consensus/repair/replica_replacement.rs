@@ -1,11 +1,11 @@
-//! Replaces a lost replica, at the shard's leader (S10, S11): the new one joins as a learner,
-//! catches up, and takes the old one's place among the voters in one joint change; then the catalog
-//! hears of it. What is done shows in the shard's members alone, so whoever leads later goes on
-//! from there. Never gives out an id: the catalog does.
+//! Replaces a lost replica, on the shard's leader (S10, S11). The new replica joins as a learner,
+//! catches up, and replaces the old voter in one joint change. Then the catalog is updated. The
+//! shard's membership alone records the progress, so a later leader can resume. Never assigns an
+//! id: the catalog does.
 //!
-//! A learner becomes a voter only once it has what its leader had a moment ago, and only while a
-//! majority of the voters is as far and not to be replaced itself: a second loss must not find a
-//! quorum of replicas that have nothing.
+//! A learner is promoted only once it has the leader's recent entries, and only while a majority of
+//! the voters has them too and is not being replaced. A second loss must not leave a quorum of
+//! empty replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -30,25 +30,25 @@ use crate::mutants;
 use crate::state::catalog::Swap;
 use crate::state::{CatalogCommand, Command, majority};
 
-/// Between two looks at the replicas that are being replaced: a few elections' worth, so that it is
-/// hardly noticed.
+/// Poll interval for pending replacements: as long as a few elections, so hardly noticeable.
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
-/// A change of members waits for a quorum for ever; whoever leads then finds it done or not.
+/// Timeout of a membership change, which would otherwise wait forever for a quorum. The leader
+/// checks later whether it took effect.
 const CHANGE_TIME: Duration = Duration::from_secs(5);
-/// What is wrong with a swap that waits is told this often.
+/// Interval at which the reason for a delayed replacement is logged.
 const TELL_AGAIN: Duration = Duration::from_secs(10);
 
-/// The last entry of a leader a moment ago: who has it now, keeps up.
+/// The leader's last index at a recent time. A learner that has reached it is keeping up.
 #[derive(Debug, Clone, Copy)]
 struct CatchUpRound {
     goal: u64,
     since: Instant,
 }
 
-/// What one look leaves for the next; only of shards led here.
+/// State of a replacement between polls. Only kept for shards that this node leads.
 #[derive(Debug)]
 struct Replacement {
-    /// The replica that comes.
+    /// The new replica.
     new: ReplicaId,
     round: CatchUpRound,
     reported: Option<Instant>,
@@ -69,11 +69,11 @@ enum ReplacementDelay {
 
 /// The members of a shard as its leader sees them.
 struct Members {
-    /// Of the last configuration, towards which a joint one goes.
+    /// Voters of the last configuration, which is the target of a joint change.
     voters: BTreeSet<RaftNode>,
     all: BTreeSet<RaftNode>,
     is_joint: bool,
-    /// Committed, as applied here: nothing before it comes back.
+    /// Whether the membership is applied locally, and thus committed and cannot be rolled back.
     is_settled: bool,
     at: Option<LogId>,
     last: u64,
@@ -85,14 +85,14 @@ struct Members {
 pub(crate) struct ReplicaReplacer<'a> {
     pub(crate) replicas: &'a Replicas,
     pub(crate) leaders: &'a LeaderClient,
-    /// Those that took another one's place.
+    /// Counts completed replacements.
     pub(crate) replaced: &'a Counter,
-    /// A learner keeps up if it has what its leader had at most two of these ago.
+    /// A learner keeps up if it trails the leader by at most twice this time.
     pub(crate) election_max: Duration,
 }
 
 impl ReplicaReplacer<'_> {
-    /// Goes on with every replica that is being replaced, for ever.
+    /// Drives every pending replacement. Runs forever.
     pub(crate) async fn run(&self) {
         let mut replacements: BTreeMap<(ShardId, ReplicaId), Replacement> = BTreeMap::new();
         loop {
@@ -103,7 +103,8 @@ impl ReplicaReplacer<'_> {
             }
             let mut steps = Vec::new();
             for (id, new) in due {
-                let Some(shard) = self.replicas.get(id).filter(|it| it.leadership().ready) else {
+                let Some(shard) = self.replicas.get(id).filter(|shard| shard.leadership().ready)
+                else {
                     continue;
                 };
                 let replaced: BTreeSet<NodeId> = new.iter().map(|new| new.node).collect();
@@ -118,7 +119,7 @@ impl ReplicaReplacer<'_> {
         }
     }
 
-    /// One after the other: a shard's members change one at a time.
+    /// Advances a shard's replacements sequentially, since membership changes cannot overlap.
     async fn take_steps(
         &self,
         shard: Shard,
@@ -130,10 +131,10 @@ impl ReplicaReplacer<'_> {
                 replacement.log_delay(&shard, &reason);
             }
         }
-        replacements.into_iter().map(|it| ((shard.id(), it.new), it)).collect()
+        replacements.into_iter().map(|pending| ((shard.id(), pending.new), pending)).collect()
     }
 
-    /// The next step of one swap.
+    /// Performs the next step of one replacement.
     async fn step(
         &self,
         shard: &Shard,
@@ -144,9 +145,13 @@ impl ReplicaReplacer<'_> {
         let Some(members) = Members::of(shard) else { return Ok(()) };
         let new = replacement.new;
         let id = RaftNode(new);
-        let others: BTreeSet<RaftNode> =
-            members.all.iter().copied().filter(|it| it.0.node == new.node && *it != id).collect();
-        if others.iter().any(|it| it.0.incarnation > new.incarnation) {
+        let others: BTreeSet<RaftNode> = members
+            .all
+            .iter()
+            .copied()
+            .filter(|member| member.0.node == new.node && *member != id)
+            .collect();
+        if others.iter().any(|other| other.0.incarnation > new.incarnation) {
             return waits("this node does not know the newest incarnation yet");
         }
         if shard.replica().node == new.node && shard.replica() != new {
@@ -185,7 +190,7 @@ impl ReplicaReplacer<'_> {
         change(shard, kept.chain([id]).collect::<BTreeSet<_>>(), &members).await
     }
 
-    /// The shard's members are as the catalog wants them, and now it hears of it.
+    /// Reports to the catalog that the shard's membership now matches it.
     async fn finish(&self, shard: &Shard, new: ReplicaId) -> Result<(), ReplacementDelay> {
         let command = CatalogCommand::ReplicaReplaced { shard: shard.id(), replica: new };
         let deadline = Instant::now() + CHANGE_TIME;
@@ -210,7 +215,7 @@ impl Replacement {
         Self { new, round: CatchUpRound { goal, since: Instant::now() }, reported: None }
     }
 
-    /// What its leader had at most so long ago, if the replica has it.
+    /// Returns the round's goal if the replica reached it `within` the given time.
     fn keeps_up(&mut self, matched: u64, last: u64, within: Duration) -> Option<u64> {
         let CatchUpRound { goal, since } = self.round;
         if matched < goal {
@@ -228,7 +233,7 @@ impl Replacement {
     }
 }
 
-/// Changes the members, unless they changed since they were looked at.
+/// Changes the membership, unless it has changed since `seen` was read.
 async fn change(
     shard: &Shard,
     to: impl Into<ChangeMembers<RaftNode, EmptyNode>>,
@@ -259,7 +264,7 @@ fn settled<T>(
 }
 
 impl Members {
-    /// Nothing, where this node does not lead.
+    /// Reads the shard's members. Returns `None` if this node is not the leader.
     fn of(shard: &Shard) -> Option<Self> {
         let metrics = shard.core.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -280,15 +285,15 @@ impl Members {
         })
     }
 
-    /// A majority of the voters must have this entry and not be replaced itself; the leader, `own`,
-    /// has it.
+    /// Checks that a majority of the voters has entry `goal` and is not being replaced. The leader,
+    /// `own`, always counts.
     fn check_sound(
         &self,
         own: ReplicaId,
         goal: u64,
         replaced: &BTreeSet<NodeId>,
     ) -> Result<(), ReplacementDelay> {
-        let has = |id: &RaftNode| self.matched.get(id).is_some_and(|it| *it >= goal);
+        let has = |id: &RaftNode| self.matched.get(id).is_some_and(|index| *index >= goal);
         let sound = |id: &&RaftNode| id.0 == own || (has(id) && !replaced.contains(&id.0.node));
         let sound = self.voters.iter().filter(sound).count();
         let needed = majority::least(self.voters.len());

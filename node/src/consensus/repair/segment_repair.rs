@@ -1,7 +1,7 @@
-//! Repairs damaged segments: one at a time, from whichever peer has the bytes, while the replica
-//! votes, takes entries and serves everything else (S11). What no peer has stays refused, is named,
-//! and is tried again slowly. Never guesses a byte: what a peer gives counts once it is verified
-//! (`storage/segment/repair.rs`).
+//! Repairs damaged segments one at a time, from any peer that has the bytes, while the replica
+//! keeps voting, appending and serving other data (S11). A range that no peer has stays unreadable,
+//! is reported, and is retried with backoff. Never guesses a byte: data from a peer is used only
+//! once verified (`storage/segment/repair.rs`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,14 +18,14 @@ use crate::storage::shard_store::{
     DamagedRange, MissingRange, Rebuild, Rebuilt, Store, StoreError,
 };
 
-/// Damage is looked for this often even when nobody told of any.
+/// Interval between checks for damage when none is signalled.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
-/// A repair that failed is tried again after this, then after twice as long each time …
+/// Initial backoff after a failed repair. Doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
-/// … up to this.
+/// Maximum backoff.
 const LONGEST_PAUSE: Duration = Duration::from_secs(20);
 
-/// A segment of a replica here.
+/// A segment of a local replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct DamagedSegment {
     shard: ShardId,
@@ -44,14 +44,14 @@ enum SegmentRepairError {
     NoPeer { from_byte: u64, reasons: String },
 }
 
-/// When a repair that failed is tried again.
+/// Backoff state of a failed repair.
 #[derive(Debug, Clone, Copy)]
 struct Retry {
     at: Instant,
     pause: Duration,
 }
 
-/// Repairs what is damaged, until the node stops.
+/// Repairs damaged segments until the node stops.
 pub(crate) async fn repair_damage(replicas: &Replicas, store: &Store, network: &Network) {
     let mut later: BTreeMap<DamagedSegment, Retry> = BTreeMap::new();
     loop {
@@ -65,7 +65,7 @@ pub(crate) async fn repair_damage(replicas: &Replicas, store: &Store, network: &
         }
         later.retain(|segment, _| damaged.contains_key(segment));
         for (segment, ranges) in damaged {
-            if later.get(&segment).is_some_and(|it| it.at > Instant::now()) {
+            if later.get(&segment).is_some_and(|retry| retry.at > Instant::now()) {
                 continue;
             }
             let Some(shard) = replicas.get(segment.shard) else { continue };
@@ -73,8 +73,8 @@ pub(crate) async fn repair_damage(replicas: &Replicas, store: &Store, network: &
                 Ok(Rebuilt::Whole(bytes)) => log_repaired(segment, &ranges, bytes),
                 Ok(Rebuilt::Gone) => {}
                 Err(error) => {
-                    let file = ranges.first().map(|it| it.path.as_str()).unwrap_or_default();
-                    let pause = later.get(&segment).map_or(FIRST_PAUSE, |it| it.pause * 2);
+                    let file = ranges.first().map(|range| range.path.as_str()).unwrap_or_default();
+                    let pause = later.get(&segment).map_or(FIRST_PAUSE, |retry| retry.pause * 2);
                     let pause = pause.min(LONGEST_PAUSE);
                     later.insert(segment, Retry { at: Instant::now() + pause, pause });
                     tracing::warn!(
@@ -84,7 +84,7 @@ pub(crate) async fn repair_damage(replicas: &Replicas, store: &Store, network: &
                 }
             }
         }
-        let soon = later.values().map(|it| it.at).min();
+        let soon = later.values().map(|retry| retry.at).min();
         let soon = soon.map_or(LOOK_AGAIN, |at| at.saturating_duration_since(Instant::now()));
         tokio::select! {
             () = store.until_damaged() => {}
@@ -95,7 +95,7 @@ pub(crate) async fn repair_damage(replicas: &Replicas, store: &Store, network: &
 
 fn log_repaired(segment: DamagedSegment, ranges: &[DamagedRange], bytes: u64) {
     let DamagedSegment { shard, partition, .. } = segment;
-    let file = ranges.first().map(|it| it.path.as_str()).unwrap_or_default();
+    let file = ranges.first().map(|range| range.path.as_str()).unwrap_or_default();
     if bytes > 0 {
         mark!("repair-from-peer");
         tracing::info!(%shard, %partition, file, bytes, "damage repaired from peers");
@@ -116,13 +116,13 @@ async fn repair(
     while let Some(range) = rebuild.lacking().await? {
         take_from_any_peer(network, shard.id(), &range, &mut rebuild).await?;
     }
-    // To its end even if the node stops: one half of it would leave a handle of the old file to
-    // write through.
+    // Spawned, so that it completes even if the node stops: cancelling it halfway would leave a
+    // writable handle to the old file.
     let finishing = tokio::spawn(rebuild.finish());
     Ok(finishing.await??)
 }
 
-/// Asks one node after the other for the next bytes, until one gave some that are right.
+/// Requests the next bytes from each peer in turn, until one sends data that verifies.
 async fn take_from_any_peer(
     network: &Network,
     shard: ShardId,

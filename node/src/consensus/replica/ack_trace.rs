@@ -1,5 +1,5 @@
-//! Trace events for tests: on how many disks an entry is that a leader has just called done (S21).
-//! Never decides anything, and costs nothing where nobody listens.
+//! Trace events for tests: the number of disks that hold an entry when its leader acknowledges it
+//! (S21). Never decides anything, and costs nothing without a subscriber.
 
 use waymark_proto::ids::ShardId;
 
@@ -8,7 +8,7 @@ use crate::storage::raft_record::LogId;
 /// The target of these events.
 pub const TARGET: &str = "acked";
 
-/// So many replicas are told to have an entry on disk.
+/// Records that an entry was acknowledged as durable on this many replicas.
 pub fn acked(shard: ShardId, at: LogId, replicas: u32) {
     let (term, index) = (at.term, at.index);
     let (node, incarnation) = (at.leader.node.0, at.leader.incarnation);

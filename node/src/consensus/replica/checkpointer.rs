@@ -1,5 +1,6 @@
-//! Checkpoints a replica, and purges its log below (S6): after so many bytes, after so long, or
-//! when the journal has grown and this replica holds its oldest file. Never touches files itself.
+//! Checkpoints a replica and purges its log below the checkpoint (S6). Triggered by applied bytes,
+//! by time, or when the journal has grown and this replica pins its oldest file. Never touches
+//! files itself.
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
@@ -13,23 +14,23 @@ use crate::consensus::raft::snapshot::CheckpointError;
 use crate::coverage_marks::mark;
 use crate::mutants;
 
-/// openraft learns of a checkpoint within milliseconds; a purge that is not told now is told with
-/// the next one.
+/// Timeout for announcing a checkpoint to openraft, which normally takes milliseconds. A missed
+/// purge is covered by the next one.
 const ANNOUNCE_PATIENCE: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// When a replica is checkpointed, and how much log it keeps.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct CheckpointOptions {
-    /// At the latest after so many journal bytes …
+    /// Maximum journal bytes between checkpoints.
     pub(crate) bytes: u64,
-    /// … or so long after something was applied.
+    /// Maximum time between applying an entry and checkpointing it.
     pub(crate) interval: Duration,
     /// Journal bytes kept below the checkpoint for slow followers.
     pub(crate) kept_bytes: u64,
 }
 
-/// Where a checkpoint stood: its index, and the bytes applied until then.
+/// A checkpoint's position: its index, and the bytes applied up to it.
 struct Mark {
     index: u64,
     bytes: u64,
@@ -43,12 +44,13 @@ struct Marks {
 }
 
 impl Marks {
-    /// The newest checkpoint that leaves the kept margin above it, and to those who pull what
-    /// follows their manifests.
+    /// Returns the newest checkpoint up to which the log may be purged, keeping `kept_bytes` and
+    /// all entries after any manifest that is being pulled.
     fn purgeable(&mut self, bytes: u64, pulled: Option<u64>) -> Option<u64> {
         let limit = bytes.checked_sub(self.kept_bytes)?;
         let pulled = pulled.filter(|_| !mutants::planted!("log-not-kept-for-pulls"));
-        let may_go = |mark: &Mark| mark.bytes <= limit && pulled.is_none_or(|it| mark.index <= it);
+        let may_go =
+            |mark: &Mark| mark.bytes <= limit && pulled.is_none_or(|pin| mark.index <= pin);
         let mut upto = None;
         while self.marks.front().is_some_and(may_go) {
             upto = self.marks.pop_front().map(|mark| mark.index);
@@ -65,13 +67,13 @@ pub(crate) struct Checkpointer {
     marks: Marks,
     last: Option<u64>,
     last_bytes: u64,
-    /// The last attempt failed, and that was said.
+    /// Whether the last attempt failed. The failure has been logged.
     is_failing: bool,
 }
 
 impl Checkpointer {
     pub(crate) fn new(shard: Shard, options: CheckpointOptions) -> Self {
-        let last = shard.store().checkpoint().map(|it| it.applied.index);
+        let last = shard.store().checkpoint().map(|checkpoint| checkpoint.applied.index);
         let mut marks = VecDeque::new();
         marks.extend(last.map(|index| Mark { index, bytes: 0 }));
         Self {
@@ -85,9 +87,9 @@ impl Checkpointer {
         }
     }
 
-    /// `urged`: the journal needs this replica's oldest entries gone. Returns why there can be no
-    /// further checkpoint: the journal would grow until the disk is full, so the node must stop
-    /// (S4).
+    /// Runs until no further checkpoint is possible, and returns the reason. The node must then
+    /// stop, or the journal would fill the disk (S4). `urged` signals that the journal needs this
+    /// replica's oldest entries purged.
     pub(crate) async fn run(mut self, urged: &Notify) -> String {
         let mut due = Instant::now() + self.interval;
         loop {
@@ -113,7 +115,7 @@ impl Checkpointer {
                 }
                 Ok(()) => {}
                 Err(error) => {
-                    // Once: on a full disk it fails every second.
+                    // Log only once: on a full disk, this fails every second.
                     if !was_failing {
                         tracing::error!(shard = %self.shard.id(), %error, "checkpoint failed, the previous one stays valid");
                     }
@@ -149,14 +151,14 @@ impl Checkpointer {
         Ok(())
     }
 
-    /// Lets openraft know of the checkpoint, and only then purge.
+    /// Announces the checkpoint to openraft, and only then triggers the purge.
     async fn announce(&self, index: u64, purge_upto: Option<u64>) {
         let core = &self.shard.core;
         core.applied.unannounced.store(true, Ordering::SeqCst);
         let known = async {
             core.raft.trigger().snapshot().await.ok()?;
             let mut metrics = core.raft.metrics();
-            while metrics.borrow_watched().snapshot.is_none_or(|it| it.index < index) {
+            while metrics.borrow_watched().snapshot.is_none_or(|id| id.index < index) {
                 metrics.changed().await.ok()?;
             }
             core.raft.trigger().purge_log(purge_upto?).await.ok()
@@ -169,7 +171,7 @@ impl Checkpointer {
 mod tests {
     use super::*;
 
-    /// Checkpoints each 100 bytes, and 150 bytes kept.
+    /// Returns the purge index with a checkpoint every 100 bytes, and 150 bytes kept.
     fn purged_at(bytes: u64, pulled: Option<u64>) -> Option<u64> {
         let mark = |number: u64| Mark { index: number * 10, bytes: number * 100 };
         Marks { kept_bytes: 150, marks: (0..=5).map(mark).collect() }.purgeable(bytes, pulled)

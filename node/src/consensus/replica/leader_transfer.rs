@@ -14,8 +14,8 @@ use crate::consensus::raft::types::RaftNode;
 use crate::coverage_marks::mark;
 
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
-/// Entries that a replica may lack when proposals begin to wait for it: what is on the way while
-/// records flow.
+/// Maximum lag of the target, in entries, at which proposals are paused for it. Allows for the
+/// entries in flight under load.
 const ON_THE_WAY: u64 = 256;
 
 impl Shard {
@@ -54,8 +54,8 @@ impl Shard {
 }
 
 impl ReplicaCore {
-    /// Waits until a replica lacks at most so many entries that this leader has; false when it does
-    /// not lead.
+    /// Waits until a replica lags by `at_most` entries or fewer. Returns false if this node is not
+    /// the leader.
     async fn until_it_lacks(&self, to: ReplicaId, at_most: u64) -> bool {
         loop {
             {
@@ -67,7 +67,7 @@ impl ReplicaCore {
                 let all = metrics.replication.as_ref();
                 let matched = all.and_then(|all| all.get(&RaftNode(to)).copied().flatten());
                 let last = metrics.last_log_index.unwrap_or(0);
-                if matched.map_or(0, |it| it.index) + at_most >= last {
+                if matched.map_or(0, |id| id.index) + at_most >= last {
                     return true;
                 }
             }

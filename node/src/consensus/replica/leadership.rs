@@ -11,8 +11,9 @@ use crate::consensus::raft::observer::Leadership;
 use crate::consensus::raft::types::C;
 use crate::mutants;
 
-/// Publishes until the replica ends; returns why it did. `metrics().running_state` alone does not
-/// tell that it has: after a panic it says that all is well, but its senders are gone.
+/// Publishes leadership changes until the replica stops, and returns the cause.
+/// `metrics().running_state` alone cannot detect a stop: after a panic it still reports success,
+/// but the senders are dropped.
 pub(crate) async fn publish(shard: &Shard) -> Fatal<C> {
     let mut changes = shard.core.raft.server_metrics();
     let mut leading = shard.core.applied.leading.subscribe();
@@ -31,8 +32,8 @@ pub(crate) async fn publish(shard: &Shard) -> Fatal<C> {
         };
         set(shard, now);
         tokio::select! {
-            // Fails once the replica's task has ended, however it did. The other metrics change
-            // with every entry.
+            // Fails once the replica's task has ended for any reason. The full metrics are not
+            // watched, because they change with every entry.
             changed = changes.changed() => if changed.is_err() { break },
             _ = leading.changed() => {}
             _ = followed.changed() => {}

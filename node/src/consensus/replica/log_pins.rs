@@ -1,14 +1,13 @@
-//! Keeps a replica's log for followers that pull manifests (S9): without the entries behind its
-//! manifest, a follower that has pulled it would have nothing to go on with, and would pull the
-//! next one too. Never purges anything, and never says for how long: whoever sends a manifest lets
-//! go when too much has been kept.
+//! Pins a replica's log for followers that pull manifests (S9). Without the entries after its
+//! manifest, a follower could not resume replication and would have to pull the next one too. Never
+//! purges, and sets no limit: the manifest's sender drops its pin when too much is retained.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-/// What one replica keeps for pulls from it.
+/// The log pins of one replica.
 #[derive(Debug, Default)]
 pub(crate) struct LogPins {
     pulls: Mutex<Pulls>,
@@ -16,14 +15,14 @@ pub(crate) struct LogPins {
 
 #[derive(Debug, Default)]
 struct Pulls {
-    /// Pulls that began; each has its number.
+    /// Number of pulls started, used to assign their ids.
     begun: u64,
-    /// Where the manifest of each ends.
+    /// The last index of each pull's manifest, by pull id.
     ends: BTreeMap<u64, u64>,
 }
 
 impl LogPins {
-    /// Entries behind this index stay until what is returned is dropped.
+    /// Retains the entries after `index` until the returned pin is dropped.
     pub(crate) fn pin_after(self: &Arc<Self>, index: u64) -> LogPin {
         let mut pulls = self.pulls.lock();
         pulls.begun += 1;
@@ -32,13 +31,13 @@ impl LogPins {
         LogPin { kept: Arc::clone(self), pull }
     }
 
-    /// The lowest index behind which entries stay.
+    /// Returns the lowest index after which entries are pinned.
     pub(crate) fn lowest(&self) -> Option<u64> {
         self.pulls.lock().ends.values().min().copied()
     }
 }
 
-/// A pull for which entries stay.
+/// Retains log entries for one pull.
 #[derive(Debug)]
 pub(crate) struct LogPin {
     kept: Arc<LogPins>,

@@ -1,6 +1,5 @@
-//! Opens a replica's files, and tries again while the disk refuses: what cannot be read now may be
-//! read in a moment, and a node that stops takes all its other replicas with it. Damage is not
-//! waited for. Never builds anything.
+//! Opens a replica's files, retrying on I/O errors: they may be transient, and stopping the node
+//! would stop all its other replicas too. Damage is not retried. Never builds anything.
 
 use std::time::Duration;
 
@@ -10,12 +9,12 @@ use waymark_proto::ids::ReplicaKey;
 use crate::mutants;
 use crate::storage::shard_store::{ShardStore, Store, StoreError};
 
-/// A disk that refuses for so long has to be looked at by somebody.
+/// A disk that fails for this long needs an operator.
 const PATIENCE: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(100);
 const PAUSE_MOST: Duration = Duration::from_secs(2);
 
-/// Opens what a replica stored, again while the disk refuses.
+/// Opens a replica's store, retrying on I/O errors.
 pub(crate) async fn open_store(store: &Store, key: ReplicaKey) -> Result<ShardStore, StoreError> {
     let until = Instant::now() + PATIENCE;
     let mut pause = PAUSE;
@@ -24,7 +23,7 @@ pub(crate) async fn open_store(store: &Store, key: ReplicaKey) -> Result<ShardSt
             Err(error @ StoreError::Io { .. }) => error,
             done => return done,
         };
-        // After a sync that failed nothing opens before a restart (S4).
+        // After a failed sync, nothing can be opened until a restart (S4).
         let hopeless = store.sync_failed() || mutants::planted!("open-without-patience");
         if hopeless || Instant::now() + pause > until {
             return Err(error);

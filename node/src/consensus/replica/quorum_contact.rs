@@ -1,6 +1,5 @@
-//! Notices a leader that no quorum answers. Openraft leaves it where it is: it takes itself for the
-//! leader for as long as that lasts, while another one may have been elected. Never decides what
-//! may be read.
+//! Detects a leader that has lost contact with its quorum. openraft does not make such a leader
+//! step down, although another one may have been elected. Never decides what may be read.
 
 use std::time::Duration;
 
@@ -13,22 +12,22 @@ use super::shard::Shard;
 use crate::consensus::raft::proposal::ProposeError;
 use crate::mutants;
 
-/// Without a quorum for so long, a leader says of what it has proposed that nobody knows what
-/// becomes of it. Most pauses are over before.
+/// After this long without a quorum, a leader reports the outcome of its pending proposals as
+/// unknown. Most pauses are shorter.
 const GIVES_UP_AFTER: Duration = Duration::from_secs(3);
-/// How often that is looked at.
+/// Interval at which a pending proposal checks for quorum loss.
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
 
-/// Why nothing is known of a proposal.
+/// Why a proposal's outcome is unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum OutcomeLost {
-    /// The caller's time is over.
+    /// The caller's deadline has passed.
     #[error("the deadline passed after the proposal")]
     Late,
     /// No quorum answers this leader.
     #[error("no quorum has answered this leader since the proposal")]
     Abandoned,
-    /// The replica is no more.
+    /// The replica has stopped.
     #[error("the replica has stopped")]
     Stopped,
 }
@@ -40,15 +39,15 @@ impl From<OutcomeLost> for ProposeError {
 }
 
 impl Shard {
-    /// Looks whether a quorum has answered this leader within so long, and publishes it.
+    /// Publishes whether a quorum has responded to this leader within `patience`.
     pub(crate) fn check_quorum(&self, patience: Duration) {
         let silence = self.unanswered_for().unwrap_or_default();
         let followed = silence <= patience || mutants::planted!("believes-in-itself");
         self.core.followed.send_if_modified(|known| std::mem::replace(known, followed) != followed);
     }
 
-    /// How long ago a quorum answered this leader last; no time at all where it needs nobody else,
-    /// or does not lead. `None`: it has been elected, and none has answered it since.
+    /// Returns the time since a quorum last responded, or zero for a sole voter or a non-leader.
+    /// Returns `None` if no quorum has responded since the election.
     fn unanswered_for(&self) -> Option<Duration> {
         let metrics = self.core.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -59,10 +58,10 @@ impl Shard {
         metrics.last_quorum_acked.as_ref().map(|at| at.elapsed())
     }
 
-    /// What comes of a proposal of this leader.
+    /// Waits for the outcome of a proposal made by this leader.
     ///
     /// # Errors
-    /// When nothing comes in time, or no longer can be expected: it may be committed or not.
+    /// When the outcome is late or can no longer be expected. The entry may still be committed.
     pub async fn outcome<T>(
         &self,
         mut outcome: oneshot::Receiver<T>,
@@ -75,7 +74,7 @@ impl Shard {
                 Ok(outcome) => return outcome.map_err(|_| OutcomeLost::Stopped),
                 Err(_) if next == deadline => return Err(OutcomeLost::Late),
                 Err(_) if since.elapsed() < GIVES_UP_AFTER => {}
-                Err(_) if self.unanswered_for().is_some_and(|it| it <= GIVES_UP_AFTER) => {}
+                Err(_) if self.unanswered_for().is_some_and(|time| time <= GIVES_UP_AFTER) => {}
                 Err(_) if mutants::planted!("waits-for-nobody") => {}
                 Err(_) => return Err(OutcomeLost::Abandoned),
             }

@@ -37,10 +37,10 @@ use crate::storage::shard_store::ShardStore;
 const LEASE_PATIENCE: Duration = Duration::from_millis(500);
 const LEASE_PAUSE: Duration = Duration::from_millis(10);
 
-/// Told of a proposal's outcome, exactly once.
+/// Called exactly once with a proposal's outcome.
 pub type ProposalCallback = Box<dyn FnOnce(Result<Committed, ProposeError>) + Send>;
 
-/// One replica. A clone is the same.
+/// A handle to one replica. Clones share the same state.
 #[derive(Clone)]
 pub struct Shard {
     pub(crate) core: Arc<ReplicaCore>,
@@ -58,13 +58,13 @@ pub(crate) struct ReplicaCore {
     pub(crate) rpc: Arc<dyn RaftRpc>,
     pub(crate) log_pins: Arc<LogPins>,
     pub(crate) leadership: watch::Sender<Leadership>,
-    /// Whether a quorum answers, of a replica that leads.
+    /// Whether a quorum is responding. Only meaningful on a leader.
     pub(crate) followed: watch::Sender<bool>,
-    /// Proposals hold it shared while they are handed over, a transfer exclusively: nothing may
-    /// follow the entry that the new leader must have (S13).
+    /// Held shared while a proposal is submitted, and exclusively during a transfer: no entry may
+    /// follow the one that the new leader must have (S13).
     pub(crate) gate: RwLock<()>,
     pub(crate) transfer_patience: Duration,
-    /// Leaders that came, as this replica saw it.
+    /// Leader changes that this replica has observed.
     pub(crate) leader_changes: Counter,
 }
 
@@ -87,36 +87,36 @@ impl Shard {
         Self { core: Arc::new(core) }
     }
 
-    /// Its shard.
+    /// Returns the shard's id.
     #[must_use]
     pub fn id(&self) -> ShardId {
         self.core.applied.shard
     }
 
-    /// Its own id.
+    /// Returns this replica's id.
     #[must_use]
     pub fn replica(&self) -> ReplicaId {
         self.core.applied.replica
     }
 
-    /// Who leads, and whether this node may serve.
+    /// Returns the known leader, and whether this node may serve.
     #[must_use]
     pub fn leadership(&self) -> Leadership {
         *self.core.leadership.borrow()
     }
 
-    /// Changes of [`Shard::leadership`].
+    /// Subscribes to changes of [`Shard::leadership`].
     #[must_use]
     pub fn watch_leadership(&self) -> watch::Receiver<Leadership> {
         self.core.leadership.subscribe()
     }
 
-    /// Looks at the applied state. Short and without waiting: apply is held up meanwhile.
+    /// Reads the applied state. `look` must be quick and must not block, because it holds up apply.
     pub fn read<T>(&self, look: impl FnOnce(&ShardState) -> T) -> T {
         look(&self.core.applied.look().state)
     }
 
-    /// Segments and tables.
+    /// Returns the replica's segments and tables.
     #[must_use]
     pub fn store(&self) -> &ShardStore {
         &self.core.applied.store
@@ -174,9 +174,9 @@ impl Shard {
         }
     }
 
-    /// Proposes without waiting: entries are written in the order of the calls; `done` is called
-    /// exactly once, from the replica's own task, so it must be short. No deadline of its own: the
-    /// caller answers its clients in time and keeps `done` for the books.
+    /// Proposes without waiting for the outcome. Entries are written in call order. `done` is
+    /// called exactly once, on the replica's task, so it must be quick. There is no deadline: the
+    /// caller times out its own clients and uses `done` for bookkeeping.
     pub async fn submit(&self, command: Command, done: ProposalCallback) {
         match command.encode(self.core.applied.features.active()) {
             Ok(command) => self.hand_over(command, done).await,
@@ -196,8 +196,8 @@ impl Shard {
         let owed = PendingProposal { done: Some(done), core: Arc::downgrade(&self.core) };
         let complete = OnComplete(Box::new(move |outcome| owed.complete(outcome)));
         let _gate = self.core.gate.read().await;
-        // An error means that the replica has stopped; the responder was dropped with the request
-        // and told so.
+        // An error means that the replica has stopped. The responder was dropped with the request,
+        // which has already notified `done`.
         let _ = self.core.raft.client_write_ff(Payload(command), Some(complete)).await;
     }
 
@@ -226,8 +226,8 @@ impl Shard {
         }
     }
 
-    /// The index that a read anywhere must have applied to see all that was committed before the
-    /// call. At the leader.
+    /// Returns the index that a replica must have applied for a read to see everything committed
+    /// before the call. Leader only.
     ///
     /// # Errors
     /// As [`Shard::read_barrier`].
@@ -236,7 +236,7 @@ impl Shard {
         Ok(self.applied_index().unwrap_or(0))
     }
 
-    /// The nodes that vote; two sets of them while the membership changes.
+    /// Returns the voting nodes: two sets during a membership change.
     #[must_use]
     pub fn voters(&self) -> Vec<Vec<NodeId>> {
         let metrics = self.core.raft.metrics();
@@ -245,7 +245,7 @@ impl Shard {
         sets.map(|voters| voters.iter().map(|id| id.0.node).collect()).collect()
     }
 
-    /// Followers that vote and their last matched index, on the leader; empty elsewhere.
+    /// Returns each voting follower with its matched index. Empty unless this node leads.
     #[must_use]
     pub fn progress(&self) -> Vec<(ReplicaId, Option<u64>)> {
         let metrics = self.core.raft.metrics();
@@ -253,20 +253,19 @@ impl Shard {
         let voters: BTreeSet<RaftNode> = metrics.membership_config.voter_ids().collect();
         let all = metrics.replication.iter().flatten();
         let followers = all.filter(|(id, _)| id.0 != self.replica() && voters.contains(id));
-        followers.map(|(id, matched)| (id.0, matched.map(|it| it.index))).collect()
+        followers.map(|(id, matched)| (id.0, matched.map(|entry| entry.index))).collect()
     }
 
-    /// The last entry that a member has, as far as this leader knows, and the leader's own last
-    /// one.
+    /// Returns a member's matched index, and the leader's last log index.
     pub(crate) fn behind(&self, replica: ReplicaId) -> (Option<u64>, u64) {
         let metrics = self.core.raft.metrics();
         let metrics = metrics.borrow_watched();
         let all = metrics.replication.as_ref();
         let matched = all.and_then(|all| all.get(&RaftNode(replica)).copied().flatten());
-        (matched.map(|it| it.index), metrics.last_log_index.unwrap_or(0))
+        (matched.map(|id| id.index), metrics.last_log_index.unwrap_or(0))
     }
 
-    /// A newer replica of its node is a member, as applied here, and this one is none.
+    /// Returns whether the applied membership excludes `replica` and has a newer one on its node.
     pub(crate) fn is_replaced(&self, replica: ReplicaId) -> bool {
         let live = self.core.applied.look();
         let members = live.membership.membership();
@@ -291,16 +290,17 @@ impl ReplicaCore {
                 ProposeError::NoQuorum(shard)
             }
             ForwardReason::NotLeader | ForwardReason::LeadershipTransfer => {
-                // It may name this very node when the leadership asked for is an older one of its
-                // own.
+                // The hint may name this node if the request was for one of its earlier
+                // leaderships.
                 let leader = leader.filter(|node| *node != self.applied.replica.node);
                 ProposeError::NotLeader { shard, leader }
             }
         }
     }
 
-    /// A lower bound of the replicas that have an applied entry on disk (S21): a quorum has, or it
-    /// would not be applied, and whoever is known to match.
+    /// Returns a lower bound on the replicas that have an applied entry on disk (S21), and the
+    /// number of voters. The bound is a quorum, since the entry is applied, or the number of voters
+    /// known to match if that is higher.
     fn durability(&self, index: u64) -> (u32, u32) {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -309,12 +309,12 @@ impl ReplicaCore {
         let all = metrics.replication.iter().flatten();
         let trusts_all = mutants::planted!("ack-counts-everyone");
         let has =
-            |matched: &Option<LogId>| matched.is_some_and(|it| it.index >= index) || trusts_all;
-        // The last one is what the members are going to be, of which a learner is none yet.
+            |matched: &Option<LogId>| matched.is_some_and(|id| id.index >= index) || trusts_all;
+        // The last configuration is the target membership. Learners do not count.
         let voters = configs.last();
         let votes = |id: &RaftNode| voters.is_some_and(|voters| voters.contains(id));
         let known = all.filter(|(id, matched)| has(matched) && votes(id)).count();
-        let count = |it: usize| u32::try_from(it).unwrap_or(u32::MAX);
+        let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
         (count(quorum.max(known)), count(voters.map_or(0, BTreeSet::len)))
     }
 }
@@ -323,8 +323,7 @@ fn stopped(why: &str) -> ProposeError {
     ProposeError::OutcomeUnknown(why.to_owned())
 }
 
-/// Calls `done` once, whatever openraft does with the proposal: a replica that stops drops it
-/// without a word.
+/// Calls `done` exactly once, even if a stopping replica silently drops the proposal.
 struct PendingProposal {
     done: Option<ProposalCallback>,
     /// Weak: the replica's own queue must not keep it alive.

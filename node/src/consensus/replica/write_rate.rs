@@ -1,5 +1,5 @@
-//! Measures how fast partitions grow, between two looks at their segments: it tells when a limit of
-//! bytes will be reached. Never looks itself, and forgets a partition that nobody asks about.
+//! Estimates how fast partitions grow from samples of their segments, to predict when a size limit
+//! will be reached. Never takes samples itself, and evicts partitions that are no longer queried.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,33 +9,33 @@ use waymark_proto::ids::TopicPartition;
 
 use crate::storage::shard_store::SegmentInfo;
 
-/// Looks that follow each other sooner count as one: a rate over less is chance.
+/// Minimum interval between samples. A rate over a shorter time is noise.
 const SHORTEST: Duration = Duration::from_secs(1);
-/// What a time as long as this shows weighs as much as all that was seen before.
+/// A sample that spans this long has the same weight as all earlier samples together.
 const HALF: Duration = Duration::from_secs(30);
-/// A partition that was not asked about for this long is forgotten: what it grew by meanwhile tells
-/// nothing of today.
+/// A partition that is not queried for this long is evicted: its growth over that time says nothing
+/// about the current rate.
 const FORGOTTEN: Duration = Duration::from_secs(600);
 
-/// Where a partition ended at a look.
+/// The end of a partition at its last sample.
 #[derive(Debug, Clone, Copy)]
 struct Seen {
     at: Instant,
-    /// First offset of its newest segment …
+    /// Base offset of the newest segment.
     base: i64,
-    /// … and that segment's bytes.
+    /// Size of the newest segment.
     bytes: u64,
-    /// Bytes a second.
+    /// Bytes per second.
     rate: Option<u64>,
 }
 
-/// The partitions that were looked at lately.
+/// Growth rates of recently sampled partitions.
 #[derive(Debug, Default)]
 pub(crate) struct WriteRates(BTreeMap<TopicPartition, Seen>);
 
 impl WriteRates {
-    /// Takes a look at a partition's segments; returns the bytes a second that it grows by, once
-    /// two looks were taken.
+    /// Records a sample of a partition's segments. Returns its growth in bytes per second, once
+    /// there are two samples.
     pub(crate) fn measure(
         &mut self,
         at: TopicPartition,
@@ -50,17 +50,17 @@ impl WriteRates {
         if elapsed < SHORTEST {
             return seen.rate;
         }
-        let after = segments.iter().filter(|it| it.base_offset > seen.base);
-        let same = segments.iter().find(|it| it.base_offset == seen.base);
-        // A partition that was opened anew may hold less than it did.
-        let grown = after.map(|it| it.bytes).sum::<u64>()
-            + same.map_or(0, |it| it.bytes.saturating_sub(seen.bytes));
+        let after = segments.iter().filter(|segment| segment.base_offset > seen.base);
+        let same = segments.iter().find(|segment| segment.base_offset == seen.base);
+        // A reopened partition may be smaller than before.
+        let grown = after.map(|segment| segment.bytes).sum::<u64>()
+            + same.map_or(0, |segment| segment.bytes.saturating_sub(seen.bytes));
         let rate = blend(seen.rate, per_second(grown, elapsed), elapsed);
         *seen = Seen { rate: Some(rate), ..fresh };
         Some(rate)
     }
 
-    /// Forgets what was not looked at lately.
+    /// Evicts partitions that were not sampled recently.
     pub(crate) fn forget(&mut self, now: Instant) {
         self.0.retain(|_, seen| now.saturating_duration_since(seen.at) < FORGOTTEN);
     }
@@ -71,7 +71,7 @@ fn per_second(bytes: u64, elapsed: Duration) -> u64 {
     u64::try_from(rate).unwrap_or(u64::MAX)
 }
 
-/// The longer the time that a rate was measured over, the more it counts.
+/// Averages the old and new rates, weighting the new one by the time it was measured over.
 fn blend(before: Option<u64>, now: u64, elapsed: Duration) -> u64 {
     let Some(before) = before else { return now };
     let (old, new) = (HALF.as_millis(), elapsed.as_millis());

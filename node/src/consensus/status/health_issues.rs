@@ -1,4 +1,4 @@
-//! Lists what is wrong with this node's replicas, and notes for operators. Never repairs.
+//! Lists problems with this node's replicas, and notes for operators. Never repairs.
 
 use waymark_proto::ids::ShardId;
 
@@ -9,31 +9,30 @@ use crate::consensus::repair::log_repair;
 use crate::storage::journal::Journal;
 use crate::storage::shard_store::DamagedRange;
 
-/// More than these are not told one by one.
+/// Maximum number of problems reported.
 const MOST: usize = 32;
 
 impl Consensus {
-    /// What is wrong with replicas of this node.
+    /// Returns the problems with this node's replicas.
     #[must_use]
     pub fn health_issues(&self) -> Vec<HealthIssue> {
         let context = &self.context;
         health_issues(&context.replicas, &context.parts.journal, &context.network)
     }
 
-    /// What operators should know of this node though nothing is wrong.
+    /// Returns this node's informational notes for operators.
     #[must_use]
     pub fn notes(&self) -> Vec<Note> {
         self.context.diagnostics.notes.lock().clone()
     }
 
-    /// From now on this is what peers hear of this node that operators should know though nothing
-    /// is wrong.
+    /// Sets the informational notes that this node includes in its status report.
     pub fn set_notes(&self, notes: Vec<Note>) {
         *self.context.diagnostics.notes.lock() = notes;
     }
 }
 
-/// What is wrong with replicas of this node.
+/// Collects the problems with this node's replicas.
 pub(crate) fn health_issues(
     replicas: &Replicas,
     journal: &Journal,

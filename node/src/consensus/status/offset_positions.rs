@@ -1,6 +1,6 @@
-//! Reports where offsets stand in the partitions that this node leads and serves. Reads of segments
-//! wait for the disk, a few at a time; what the deadline leaves out is left out. Never tells of a
-//! partition that it does not lead.
+//! Reports the status of offsets in the partitions that this node leads and serves. Segment reads
+//! hit the disk and run a few at a time. Lookups that miss the deadline are omitted. Never reports
+//! a partition that this node does not lead.
 
 use futures::{StreamExt, stream};
 use parking_lot::Mutex;
@@ -14,13 +14,13 @@ use crate::consensus::replica::shard::Shard;
 use crate::consensus::replica::write_rate::WriteRates;
 use crate::storage::shard_store::SegmentInfo;
 
-/// Partitions looked at at a time: more would only queue at the disk.
+/// Maximum concurrent lookups. More would only queue at the disk.
 const AT_ONCE: usize = 16;
 
 impl Consensus {
-    /// Asks a node, this one or another, where offsets stand in partitions that it leads; another
-    /// one about at most [`crate::consensus::MOST_POSITIONS`]. What it does not lead or cannot look
-    /// up in time is not in the answer.
+    /// Requests the status of offsets from this node or a peer. A peer accepts at most
+    /// [`crate::consensus::MOST_POSITIONS`] offsets. The response omits partitions that the node
+    /// does not lead or cannot look up in time.
     ///
     /// # Errors
     /// When the node does not answer in time.
@@ -38,7 +38,7 @@ impl Consensus {
     }
 }
 
-/// Answers a peer, or this node itself.
+/// Handles a request from a peer or from this node.
 pub(crate) async fn answer(
     replicas: &Replicas,
     rates: &Mutex<WriteRates>,
@@ -56,7 +56,7 @@ pub(crate) async fn answer(
     statuses.take_until(sleep_until(deadline)).filter_map(futures::future::ready).collect().await
 }
 
-/// The replicas here of the partitions asked about.
+/// Returns the local replica of each requested partition.
 fn hosts(
     replicas: &Replicas,
     asked: &[(TopicPartition, i64)],
@@ -97,8 +97,8 @@ async fn offset_status(
     let first = offset.max(status.log_start);
     match shard.store().append_time(at, first).await {
         Ok(append_time_ms) => {
-            // What lies below the log start waits for its removal, and decides nothing.
-            let below = segments.partition_point(|it| it.next_offset <= status.log_start);
+            // Segments below the log start await removal, and do not affect the forecast.
+            let below = segments.partition_point(|segment| segment.next_offset <= status.log_start);
             let outlook = outlook(&segments[below..], first, growth);
             Some(OffsetStatus { append_time_ms, outlook, ..status })
         }
@@ -109,14 +109,14 @@ async fn offset_status(
     }
 }
 
-/// What decides when the record at an offset is removed.
+/// Collects the inputs for predicting when the record at `offset` is removed.
 fn outlook(segments: &[SegmentInfo], offset: i64, growth: Option<u64>) -> Option<RemovalForecast> {
-    let before = segments.partition_point(|it| it.next_offset <= offset);
+    let before = segments.partition_point(|segment| segment.next_offset <= offset);
     let (held, after) = segments.split_at(segments.len().min(before + 1));
     let own = held.get(before)?;
-    // Segments go oldest first: none goes by age before all that are older may.
-    let newest_ms = held.iter().map(|it| it.max_timestamp).max()?;
-    let bytes_after: u64 = after.iter().map(|it| it.bytes).sum();
+    // Segments are removed oldest first, so none expires before all earlier ones have.
+    let newest_ms = held.iter().map(|segment| segment.max_timestamp).max()?;
+    let bytes_after: u64 = after.iter().map(|segment| segment.bytes).sum();
     Some(RemovalForecast {
         newest_ms,
         newest_segment: after.is_empty(),

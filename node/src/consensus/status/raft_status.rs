@@ -1,5 +1,5 @@
-//! Reports a replica's log and vote, for tests that look at all replicas and disks at once. As of
-//! now; it asks nobody and decides nothing.
+//! Reports a replica's current log and vote, for tests that check all replicas and disks together.
+//! Sends no requests and decides nothing.
 
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
@@ -11,7 +11,7 @@ use crate::consensus::replica::shard::Shard;
 use crate::storage::journal::ShardLog;
 use crate::storage::raft_record::{LogId, Vote};
 
-/// Where a replica's log and vote stand.
+/// The state of a replica's log and vote.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RaftStatus {
     /// The last entry applied.
@@ -26,15 +26,14 @@ pub struct RaftStatus {
     pub durable_vote: Option<Vote>,
     /// The vote that Raft believes to be durable.
     pub believed_vote: Vote,
-    /// It leads, whether it may serve already or not.
+    /// Whether the replica is the leader, ready or not.
     pub leads: bool,
-    /// Where it leads: up to where it believes each replica, itself included, to have the log on
-    /// disk.
+    /// On a leader, the last entry it believes to be durable on each replica, including itself.
     pub believed: Vec<(ReplicaId, LogId)>,
 }
 
 impl Consensus {
-    /// Each file of this node's journal with how many of its first bytes are durable.
+    /// Returns each journal file with the length of its durable prefix.
     #[must_use]
     pub fn durable_bytes(&self) -> Vec<(String, u64)> {
         self.context.parts.journal.durable_bytes()
@@ -42,15 +41,15 @@ impl Consensus {
 }
 
 impl Shard {
-    /// Where its log and vote stand.
+    /// Returns the state of this replica's log and vote.
     #[must_use]
     pub fn raft_status(&self) -> RaftStatus {
         let log = self.log();
         let metrics = self.core.raft.metrics();
         let metrics = metrics.borrow_watched();
         let (vote, believed_vote) = (log.vote(), from_raft_vote(metrics.vote));
-        // Once it has voted again, its metrics still tell of the leadership before, when its log
-        // may be cut already.
+        // After a new vote, the metrics may still describe the previous leadership, although the
+        // log may already be truncated.
         let is_of_now = vote.is_none_or(|vote| vote.rank() <= believed_vote.rank());
         let held = metrics.replication.iter().flatten().filter(|_| is_of_now);
         let held = held.filter_map(|(id, matched)| Some((id.0, from_raft_log_id((*matched)?))));
@@ -66,13 +65,13 @@ impl Shard {
         }
     }
 
-    /// The id of the entry at an index of its log, the purge mark's own index included.
+    /// Returns the id of the entry at `index`, which may be the last purged index.
     #[must_use]
     pub fn entry_id(&self, index: u64) -> Option<LogId> {
         self.log().id_at(index)
     }
 
-    /// Whether its journal holds an entry as durable, or has purged it.
+    /// Returns whether an entry is durable in the journal, or already purged.
     #[must_use]
     pub fn has_on_disk(&self, id: LogId) -> bool {
         self.log().is_durable(id)

@@ -1,5 +1,5 @@
-//! Decides whether this node is ready, by its own replicas alone: what happens elsewhere must not
-//! take clients away from it.
+//! Decides whether this node is ready, based only on its own replicas: problems on other nodes must
+//! not divert its clients.
 
 use waymark_proto::ids::{NodeId, ShardId};
 
@@ -7,17 +7,17 @@ use crate::consensus::node::context::Consensus;
 use crate::consensus::node::replicas::Replicas;
 
 impl Consensus {
-    /// Whether every replica of this node runs and knows who leads it.
+    /// Returns whether every replica on this node is running and knows its leader.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         is_ready(self.context.node, &self.context.replicas)
     }
 }
 
-/// The catalog has its first pool, and every replica that it places on this node runs and knows who
-/// leads it. One that is being replaced is nobody's to wait for: its shard may have been lost with
-/// it. Nor is one whose shard is not initialized yet, once there are others: a first topic with
-/// another replication factor makes new shards, and takes nothing from the topics that are there.
+/// Returns whether the catalog has its first pool, and every replica assigned to this node is
+/// running and knows its leader. Ignores replicas being replaced, whose shard may have been lost
+/// with them. Also ignores uninitialized shards of later pools: the first topic with a new
+/// replication factor creates shards, which does not affect existing topics.
 pub(crate) fn is_ready(node: NodeId, replicas: &Replicas) -> bool {
     let led = |shard: ShardId| {
         replicas.get(shard).is_some_and(|shard| shard.leadership().leader.is_some())
@@ -26,7 +26,7 @@ pub(crate) fn is_ready(node: NodeId, replicas: &Replicas) -> bool {
         let mut all = catalog.shards().peekable();
         let first_pool = all.peek().map(|shard| shard.replicas.len())?;
         let here = all.filter(|shard| {
-            let is_here = shard.replicas.iter().any(|it| it.node == node);
+            let is_here = shard.replicas.iter().any(|replica| replica.node == node);
             let counts = shard.initialized || shard.replicas.len() == first_pool;
             is_here && counts && catalog.swap(shard.shard, node).is_none()
         });

@@ -1,5 +1,5 @@
-//! Reports the shards that this node leads: who keeps up, and where their partitions stand. As of
-//! now, from what is applied and what openraft measures; it asks nobody.
+//! Reports the shards that this node leads, with their in-sync replicas and partition status. Uses
+//! only the applied state and openraft's current metrics, and sends no requests.
 
 use std::time::Duration;
 
@@ -18,11 +18,11 @@ use crate::consensus::repair::replica_replacement;
 use crate::consensus::replica::shard::Shard;
 use crate::storage::journal::Journal;
 
-/// Replicas that lag by fewer entries than this are in sync: what is on the way while records flow.
+/// Maximum lag of an in-sync replica, in entries. Allows for the entries in flight under load.
 const IN_SYNC: u64 = 256;
 const LOOK_AGAIN: Duration = Duration::from_millis(2);
 
-/// Answers a peer, or this node itself.
+/// Builds the status report for a peer or for this node.
 pub(crate) async fn answer(
     context: &NodeContext,
     question: &StatusRequest,
@@ -51,17 +51,17 @@ pub(crate) async fn answer(
     }
 }
 
-/// A peer that just committed something waits here for the moment that the news needs to arrive.
+/// Waits until the local catalog has applied `index`, which the caller has just committed.
 async fn await_catalog(replicas: &Replicas, index: u64, deadline: Instant) {
-    let seen = || replicas.catalog().and_then(|it| it.applied_index());
+    let seen = || replicas.catalog().and_then(|shard| shard.applied_index());
     while seen() < Some(index) && Instant::now() < deadline {
         sleep(LOOK_AGAIN).await;
     }
 }
 
-/// Whether a replica of this node may run, whether it does or not. Of one with damage that its
-/// start has not looked at yet nothing is said: a checkpoint may cover what was lost. None covers a
-/// log of which the journal has nothing left.
+/// Returns whether a local replica may run, regardless of whether it is running. Returns `None` for
+/// a damaged replica that startup has not checked yet, because a checkpoint may cover the loss. No
+/// checkpoint covers a log that is entirely missing from the journal.
 fn fate(
     key: ReplicaKey,
     journal: &Journal,
@@ -77,7 +77,7 @@ fn fate(
     is_judged.then_some(fate)
 }
 
-/// The shards that this node leads and serves.
+/// Returns the shards that this node leads and serves.
 pub(crate) fn led(replicas: &Replicas) -> Vec<LedShard> {
     let ready = replicas.all().into_iter().filter(|shard| shard.leadership().ready);
     ready.map(|shard| led_shard(&shard)).collect()
@@ -85,7 +85,7 @@ pub(crate) fn led(replicas: &Replicas) -> Vec<LedShard> {
 
 fn led_shard(shard: &Shard) -> LedShard {
     let applied = shard.applied_index().unwrap_or(0);
-    let close = |matched: Option<u64>| matched.is_some_and(|it| it + IN_SYNC >= applied);
+    let close = |matched: Option<u64>| matched.is_some_and(|index| index + IN_SYNC >= applied);
     let followers = shard.progress().into_iter().filter(|(_, matched)| close(*matched));
     let mut in_sync: Vec<NodeId> = followers.map(|(id, _)| id.node).collect();
     in_sync.push(shard.replica().node);
@@ -93,22 +93,23 @@ fn led_shard(shard: &Shard) -> LedShard {
     LedShard { shard: shard.id(), term: shard.leadership().term, in_sync }
 }
 
-/// How far the replicas are that come instead of others, in the shards that this node leads.
+/// Returns the progress of replacement replicas in the shards that this node leads.
 pub(crate) fn catching(replicas: &Replicas) -> Vec<CatchUpProgress> {
     let each =
         replica_replacement::swaps(replicas).into_iter().filter_map(|(shard, node, swap)| {
-            let led = replicas.get(shard).filter(|it| it.leadership().ready)?;
+            let led = replicas.get(shard).filter(|replica| replica.leadership().ready)?;
             let (matched, last) = led.behind(ReplicaId { node, incarnation: swap.new });
             Some(CatchUpProgress { shard, node, matched: matched.unwrap_or(0), last })
         });
     each.collect()
 }
 
-/// Where the partitions of a topic stand that this node leads.
+/// Returns the status of each partition of `topic` that this node leads.
 fn statuses(replicas: &Replicas, topic: TopicId) -> Vec<PartitionStatus> {
-    let hosting = replicas.read_catalog(|catalog| catalog.topic(topic).map(|it| it.by_shard()));
+    let hosting =
+        replicas.read_catalog(|catalog| catalog.topic(topic).map(|entry| entry.by_shard()));
     let here = hosting.into_iter().flatten().filter_map(|(shard, numbers)| {
-        let shard = replicas.get(shard).filter(|it| it.leadership().ready)?;
+        let shard = replicas.get(shard).filter(|shard| shard.leadership().ready)?;
         Some(numbers.into_iter().filter_map(move |number| {
             status(&shard, TopicPartition { topic, partition: PartitionId(number) })
         }))

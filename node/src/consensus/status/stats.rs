@@ -1,5 +1,5 @@
-//! Statistics of the replicas on this node for metrics: terms, positions, how far followers are. As
-//! of now, from what openraft measures; it asks nobody and waits for nothing.
+//! Statistics of this node's replicas for metrics: terms, positions and follower lag. Reads
+//! openraft's current metrics; sends no requests and never waits.
 
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
@@ -10,7 +10,7 @@ use crate::consensus::network::{CatchUpProgress, PullStats};
 use crate::consensus::node::context::Consensus;
 use crate::consensus::replica::shard::Shard;
 
-/// Where a replica stands.
+/// Statistics of one replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaStats {
     /// Its shard.
@@ -19,50 +19,49 @@ pub struct ReplicaStats {
     pub term: u64,
     /// Raft index of the last entry applied; 0 before the first.
     pub applied: u64,
-    /// It leads, whether it may serve already or not.
+    /// Whether the replica is the leader, ready or not.
     pub leads: bool,
-    /// Leaders that came since the replica was started here.
+    /// Leader changes since the replica started.
     pub leader_changes: u64,
-    /// Entries that each follower that votes lacks; only where it leads.
+    /// Each voting follower's lag in entries. Empty unless the replica leads.
     pub lags: Vec<(NodeId, u64)>,
 }
 
-/// Bytes that wait for the disks of a node.
+/// Bytes waiting to be written to a node's disks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WaitingBytes {
-    /// Of entries that the journal has not synced.
+    /// Bytes of entries that the journal has not synced.
     pub journal: usize,
-    /// Of committed batches that are in no segment yet.
+    /// Bytes of committed batches that are not in a segment yet.
     pub segments: usize,
 }
 
 impl Consensus {
-    /// Replicas of shards led here that took another one's place, since the node started.
+    /// Returns how many replicas this node has replaced as leader since it started.
     #[must_use]
     pub fn replaced(&self) -> u64 {
         self.context.diagnostics.replaced.get()
     }
 
-    /// Followers of shards led here that had lost entries which they had acknowledged, since the
-    /// node started.
+    /// Returns how many of this node's followers have lost acknowledged entries since it started.
     #[must_use]
     pub fn reversions(&self) -> u64 {
         self.context.diagnostics.reversions.get()
     }
 
-    /// Replicas that come instead of others, in the shards led here, and how far they are.
+    /// Returns the progress of replacement replicas in the shards that this node leads.
     #[must_use]
     pub fn catching(&self) -> Vec<CatchUpProgress> {
         report_builder::catching(&self.context.replicas)
     }
 
-    /// Segment bytes between this node and others, since it started.
+    /// Returns the segment bytes transferred to and from peers since this node started.
     #[must_use]
     pub fn pull_stats(&self) -> &PullStats {
         self.context.network.pull_stats()
     }
 
-    /// Bytes of this node that its disks have not taken yet.
+    /// Returns the bytes waiting to be written to this node's disks.
     #[must_use]
     pub fn waiting_bytes(&self) -> WaitingBytes {
         let parts = &self.context.parts;
@@ -70,7 +69,7 @@ impl Consensus {
         WaitingBytes { journal, segments }
     }
 
-    /// Where every replica of this node stands, sorted by shard.
+    /// Returns the statistics of every replica on this node, sorted by shard.
     #[must_use]
     pub fn replica_stats(&self) -> Vec<ReplicaStats> {
         self.shards().iter().map(stats).collect()

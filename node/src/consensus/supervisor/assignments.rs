@@ -1,4 +1,4 @@
-//! Lists the replicas that belong on this node, as the catalog and the disk say. Never starts one.
+//! Lists the replicas assigned to this node, according to catalog and disk. Never starts one.
 
 use waymark_proto::ids::{NodeId, ReplicaId, ReplicaKey, ShardId};
 
@@ -12,16 +12,16 @@ use crate::storage::journal::Journal;
 pub(crate) struct ReplicaAssignment {
     pub(crate) entry: ShardEntry,
     pub(crate) replica: ReplicaId,
-    /// It takes the place of another one of this node.
+    /// Whether the replica replaces an earlier one on this node.
     pub(crate) is_new: bool,
 }
 
-/// Shard 0 is in no catalog of its own: the disk says which replica of it runs here.
+/// Returns the assignment for shard 0. No catalog lists it, so it comes from the disk's identity.
 pub(crate) fn of_catalog(context: &NodeContext) -> ReplicaAssignment {
     let first = |node| ReplicaId { node, incarnation: 0 };
     let entry = ShardEntry {
         shard: ShardId::CATALOG,
-        replicas: context.nodes.iter().map(|it| first(it.node)).collect(),
+        replicas: context.nodes.iter().map(|peer| first(peer.node)).collect(),
         initializer: context.bootstrap_node(),
         initialized: false,
         replication: u32::try_from(context.nodes.len()).unwrap_or(u32::MAX),
@@ -31,10 +31,10 @@ pub(crate) fn of_catalog(context: &NodeContext) -> ReplicaAssignment {
     ReplicaAssignment { entry, replica, is_new: incarnation > 0 }
 }
 
-/// Replicas that the journal knows, for the time in which the catalog cannot be read here.
+/// Returns the replicas found in the journal, for use while the local catalog is unavailable.
 pub(crate) fn of_journal(journal: &Journal, node: NodeId) -> Vec<ReplicaAssignment> {
     let keys = journal.keys();
-    // Sorted: of each shard the highest incarnation comes last.
+    // The keys are sorted, so each shard's highest incarnation comes last.
     let newest = keys.chunk_by(|one, next| one.shard == next.shard).filter_map(<[_]>::last);
     let assignment = |key: &ReplicaKey| {
         let replica = ReplicaId { node, incarnation: key.incarnation };
@@ -50,7 +50,7 @@ pub(crate) fn of_journal(journal: &Journal, node: NodeId) -> Vec<ReplicaAssignme
     newest.filter(|key| key.shard != ShardId::CATALOG).map(assignment).collect()
 }
 
-/// The shards with a replica on a node.
+/// Returns the replicas that the catalog assigns to a node.
 pub(crate) fn of_node(catalog: &Catalog, node: NodeId) -> Vec<ReplicaAssignment> {
     let assignments = catalog.shards().filter_map(|entry| {
         let replica = catalog.replica_on(entry.shard, node)?;

@@ -1,4 +1,4 @@
-//! Looks how full this node's disk is (S19), and says so once when its level changes. Never refuses
+//! Monitors this node's free disk space (S19), and logs each change of level. Never rejects
 //! anything itself.
 
 use std::sync::Arc;
@@ -11,10 +11,10 @@ use crate::consensus::node::free_space::FreeSpace;
 use crate::coverage_marks::mark;
 use crate::storage::disk::Disk;
 
-/// How often the disk is asked.
+/// Poll interval.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
-/// Looks for ever.
+/// Polls the disk's free space forever.
 pub(crate) async fn watch_disk_space(
     disk: &dyn Disk,
     options: &DiskSpaceOptions,
@@ -30,7 +30,7 @@ pub(crate) async fn watch_disk_space(
                 answered = true;
                 note(space.free, options, free_space);
             }
-            // What it said last counts on.
+            // The last measurement remains in effect.
             Err(error) => {
                 if std::mem::replace(&mut answered, false) {
                     tracing::warn!(node = %free_space.node, %error, "cannot read how full the disk is");

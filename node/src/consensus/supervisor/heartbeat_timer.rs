@@ -1,7 +1,7 @@
-//! Sends the heartbeats of all shards that this node leads at the same moment, so that those
-//! towards one node travel in one call. Each shard's own timer would spread them over the interval,
-//! a call each. Never sends one itself: openraft does, and takes in the answers. What came of the
-//! beats before is looked at with each.
+//! Triggers the heartbeats of all shards that this node leads at the same moment, so that those for
+//! one node share a call. Per-shard timers would spread them over the interval, one call each.
+//! openraft does the sending and handles the responses. Each tick also checks whether a quorum has
+//! responded to earlier heartbeats.
 
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
@@ -12,11 +12,11 @@ use crate::consensus::node::options::ConsensusOptions;
 use crate::consensus::node::replicas::Replicas;
 use crate::consensus::replica::shard::Shard;
 
-/// Beats for ever.
+/// Triggers heartbeats forever.
 pub(crate) async fn beat(replicas: &Replicas, options: &ConsensusOptions) {
     let every = options.heartbeat;
     let mut beats = interval(every);
-    // After a stall one heartbeat says as much as all that were missed.
+    // After a stall, one heartbeat makes up for all the missed ones.
     beats.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         beats.tick().await;
@@ -31,7 +31,7 @@ pub(crate) async fn beat(replicas: &Replicas, options: &ConsensusOptions) {
     }
 }
 
-/// Leads, whether it may serve yet or not.
+/// Returns whether the replica is the leader, ready or not.
 fn leads(shard: &Shard) -> bool {
     shard.core.raft.server_metrics().borrow_watched().state == ServerState::Leader
 }

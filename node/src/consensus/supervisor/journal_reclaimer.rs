@@ -11,9 +11,8 @@ use crate::storage::journal::Journal;
 
 const RECLAIM_PAUSE: Duration = Duration::from_secs(1);
 
-/// Urges the replicas that hold the oldest journal file to checkpoint, once the journal has grown
-/// beyond what all replicas keep when each checkpoints in its turn, and what is kept for pulls (S3,
-/// S6, S9).
+/// Requests a checkpoint from the replicas that pin the oldest journal file, once the journal
+/// exceeds the size that regular checkpoints and active pulls account for (S3, S6, S9).
 pub(crate) async fn reclaim(journal: &Journal, replicas: &Replicas, options: &ConsensusOptions) {
     let most = options.checkpoint_bytes.saturating_mul(2);
     let most = most.saturating_add(options.catchup_log_bytes);

@@ -1,6 +1,6 @@
-//! Moves leaderships back to the nodes that the catalog prefers (S13) after a failure moved them,
-//! away from a node whose disk stalls (S4), and at once from one whose disk runs full (S19). Never
-//! forces a move: the target must be alive and level.
+//! Transfers leadership: back to the catalog's preferred node after a failover (S13), away from a
+//! node whose disk stalls (S4), and immediately away from one whose disk fills up (S19). Never
+//! forces a transfer: the target must be alive and caught up.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::consensus::raft::types::RaftNode;
 use crate::consensus::replica::shard::Shard;
 use crate::state::majority;
 
-/// Moves leaders for ever.
+/// Rebalances leaders forever.
 pub(crate) async fn balance(context: &NodeContext) {
     loop {
         let is_urgent = until_due(&context.free_space, &context.options).await;
@@ -33,9 +33,9 @@ pub(crate) async fn balance(context: &NodeContext) {
     }
 }
 
-/// Waits for the next look; tells whether this node's disk is low. Then it comes at once, and soon
-/// again: until it no longer leads, this node writes records to what is left, or keeps their
-/// senders waiting.
+/// Waits for the next round, and returns whether this node is low on disk space. Low space triggers
+/// a round immediately and shortens the interval: while this node leads, it either writes records
+/// into its reserve or keeps producers waiting.
 async fn until_due(free_space: &FreeSpace, options: &ConsensusOptions) -> bool {
     if free_space.own_level() != SpaceLevel::Records {
         sleep(options.heartbeat).await;
@@ -59,7 +59,7 @@ async fn move_leader(context: &NodeContext, shard: &Shard) {
     }
 }
 
-/// Who should lead instead: the preferred node, and while this one's disk is full whoever has room.
+/// Picks a transfer target: the preferred node or, if this disk is full, any node with space.
 fn better_leader(context: &NodeContext, shard: &Shard) -> Option<NodeId> {
     if context.free_space.own_level() == SpaceLevel::Nothing && !others_suffice(context, shard) {
         return None;
@@ -76,8 +76,8 @@ fn better_leader(context: &NodeContext, shard: &Shard) -> Option<NodeId> {
     preferred.or_else(|| shard.progress().into_iter().map(|(id, _)| id.node).find(fits))
 }
 
-/// The others are a majority without this node, which refuses the entries of the next leader: where
-/// they are none, only this one can still commit anything.
+/// Returns whether the other nodes form a majority without this one, which would reject the next
+/// leader's entries. If they do not, only this node can still commit.
 fn others_suffice(context: &NodeContext, shard: &Shard) -> bool {
     majority::in_each(&shard.voters(), |node| {
         *node != context.node
@@ -93,8 +93,8 @@ fn preferred(context: &NodeContext, shard: ShardId) -> Option<NodeId> {
     context.replicas.read_catalog(|catalog| Some(catalog.shard(shard)?.initializer))
 }
 
-/// The target hears this leader, which sends a `heartbeat` this often, and lacks little. What it
-/// lacks then comes while proposals pause.
+/// Returns whether the target has responded within three `heartbeat` intervals and lags only
+/// slightly. The target receives the remaining entries while proposals are paused.
 fn is_level(shard: &Shard, node: NodeId, heartbeat: Duration) -> bool {
     let metrics = shard.core.raft.metrics();
     let metrics = metrics.borrow_watched();
@@ -103,12 +103,12 @@ fn is_level(shard: &Shard, node: NodeId, heartbeat: Duration) -> bool {
     let mut there = replication.iter().filter(|(id, _)| id.0.node == node && votes(id));
     let Some((id, matched)) = there.next_back() else { return false };
     let last = metrics.last_log_index.unwrap_or(0);
-    let close = matched.is_some_and(|it| it.index + 1000 >= last);
+    let close = matched.is_some_and(|entry| entry.index + 1000 >= last);
     let acked = metrics.heartbeat.as_ref().and_then(|all| all.get(id)).and_then(Option::as_ref);
     close && acked.is_some_and(|at| at.elapsed() < heartbeat * 3)
 }
 
-/// Gives every leadership up when the journal takes longer than two elections to sync: the
+/// Transfers every leadership away when a journal sync takes longer than two election timeouts: the
 /// followers would be faster.
 pub(crate) async fn leave_stalled_disk(context: &NodeContext) {
     let limit = context.options.election_max * 2;
@@ -132,8 +132,8 @@ impl Consensus {
     }
 }
 
-/// Hands a leadership to the follower that has most; true when there was none to hand over, or it
-/// moved.
+/// Transfers leadership to the most up-to-date follower. Returns true on success, or if there was
+/// nothing to transfer.
 pub(crate) async fn hand_over(shard: &Shard) -> bool {
     let best = shard.progress().into_iter().max_by_key(|(_, matched)| *matched);
     match best {

@@ -1,5 +1,5 @@
-//! Answers the calls of other nodes to this node's replicas. A node that knows no cluster yet
-//! answers no Raft request: it has to persist the cluster first (S12).
+//! Handles peer RPCs for this node's replicas. A node serves no Raft request until it has persisted
+//! its cluster id (S12).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -49,15 +49,16 @@ impl PeerHandler for NodePeerHandler {
         let before = bytes();
         let store = shard.store().clone();
         let kept = (store.hold(), shard.core.log_pins.pin_after(index));
-        // While no checkpoint is newer, the next manifest would be this one again.
-        let is_newest = move || store.checkpoint().is_none_or(|it| it.applied.index <= index);
+        // Without a newer checkpoint, a restarted pull would get the same manifest.
+        let is_newest =
+            move || store.checkpoint().is_none_or(|newest| newest.applied.index <= index);
         let grown = move || if is_newest() { 0 } else { bytes().saturating_sub(before) };
         Some(PullHeld { kept: Box::new(kept), grown: Box::new(grown) })
     }
 
     fn is_replaced(&self, shard: ShardId, replica: ReplicaId) -> bool {
         let here = self.0.replicas.get(shard);
-        here.is_some_and(|it| it.is_replaced(replica)) && !mutants::planted!("old-disk-votes")
+        here.is_some_and(|local| local.is_replaced(replica)) && !mutants::planted!("old-disk-votes")
     }
 
     fn log_reverted(&self, shard: ShardId, follower: ReplicaId, acknowledged: u64, lacks: u64) {
@@ -163,7 +164,7 @@ impl PeerHandler for NodePeerHandler {
     }
 }
 
-/// What a replica of this node holds of a partition.
+/// Returns the status of a partition on the local replica.
 pub(crate) async fn replica_status(
     replicas: &Replicas,
     ReplicaStatusRequest { shard, at, digest_of }: ReplicaStatusRequest,
@@ -176,7 +177,7 @@ pub(crate) async fn replica_status(
     if let Some((from, to)) = digest_of {
         seen.digest = match shard.store().digest(at, from, to).await {
             Ok(digest) => Some(Ok(digest)),
-            // It lags, or retention has gone on: no damage.
+            // Not damage: the replica lags, or retention has removed the range.
             Err(StoreError::OutOfRange { .. }) => None,
             Err(error) => Some(Err(error.to_string())),
         };

@@ -25,14 +25,14 @@ use crate::state::{Catalog, Features};
 
 /// Replicas started at the same time: each reads its checkpoint and the end of its log.
 const STARTS_AT_ONCE: usize = 8;
-/// The catalog is read this often even when nothing says that it has changed.
+/// Interval at which the catalog is reread without a change notification.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
 /// Starts shard 0, then follows the catalog for ever.
 pub(crate) async fn supervise(context: &Arc<NodeContext>) {
     start_in_background(context, assignments::of_catalog(context)).await;
     if context.replicas.catalog().is_none() {
-        // Its replica waits for peers or to be replaced; the others need not.
+        // The catalog's replica awaits peers or replacement. The other replicas can start anyway.
         for assignment in assignments::of_journal(&context.parts.journal, context.node) {
             start_in_background(context, assignment).await;
         }
@@ -44,7 +44,7 @@ pub(crate) async fn supervise(context: &Arc<NodeContext>) {
         lost_disk::remove_replaced(journal, store, &context.identity, &context.replicas).await;
         note_features(&context.identity, context.features.active()).await;
         let Some(shard0) = context.replicas.catalog() else {
-            // It may have been replaced meanwhile.
+            // The catalog's replica may have been replaced meanwhile.
             start_in_background(context, assignments::of_catalog(context)).await;
             sleep(LOOK_AGAIN).await;
             continue;
@@ -68,7 +68,7 @@ pub(crate) async fn supervise(context: &Arc<NodeContext>) {
         }
         let start = |assignment: ReplicaAssignment| start_in_background(context, assignment);
         stream::iter(assigned.clone()).for_each_concurrent(STARTS_AT_ONCE, start).await;
-        for entry in assigned.iter().map(|it| &it.entry) {
+        for entry in assigned.iter().map(|assignment| &assignment.entry) {
             if !entry.initialized
                 && entry.initializer == context.node
                 && reported.insert(entry.shard)
@@ -89,23 +89,23 @@ pub(crate) async fn supervise(context: &Arc<NodeContext>) {
     }
 }
 
-/// Features that are active in the cluster stand in this disk's identity too, whichever way the
-/// disk came to the cluster: an older program must not start on it.
+/// Records the cluster's active features in this disk's identity, however the disk joined, so that
+/// an older program cannot start on it.
 async fn note_features(identity: &DiskIdentity, active: Features) {
     if let Err(error) = identity.need(active).await {
         tracing::warn!(node = %identity.node, %error, "cannot record on the disk yet which features it needs");
     }
 }
 
-/// Replaces the replica of shard 0 where the catalog that it keeps itself names a newer one. Tells
-/// whether it does.
+/// Replaces the replica of shard 0 if its own catalog names a newer incarnation. Returns whether
+/// the replica is being replaced.
 async fn replace_catalog(
     context: &Arc<NodeContext>,
     shard0: &Shard,
 ) -> Result<bool, IdentityError> {
     let newest = shard0.read(|state| {
         let replica = state.catalog()?.replica_on(ShardId::CATALOG, context.node);
-        replica.map(|it| it.incarnation)
+        replica.map(|id| id.incarnation)
     });
     let least = || context.identity.least_incarnation(ShardId::CATALOG);
     if let Some(newest) = newest.filter(|newest| *newest > least()) {
@@ -118,10 +118,10 @@ async fn replace_catalog(
     Ok(is_old)
 }
 
-/// Starts a replica; one that has to wait for peers keeps nobody waiting.
+/// Starts a replica, and returns early if it has to wait for peers.
 async fn start_in_background(context: &Arc<NodeContext>, assignment: ReplicaAssignment) {
     let (shard, starting) = (assignment.entry.shard, Arc::clone(context));
-    // Boxed: what it holds while it starts is deeper than the compiler looks.
+    // Boxed: the startup future would exceed the compiler's recursion limit.
     let start = async move { ensure_running(&starting, &assignment).await }.boxed();
     checkpoint_restore::run_beside(&context.replicas, &context.shutdown, shard, start).await;
 }
@@ -138,7 +138,7 @@ async fn ensure_running(context: &Arc<NodeContext>, assignment: &ReplicaAssignme
         Some(running) if running.replica.incarnation < replica.incarnation => {
             return running.stop.cancel();
         }
-        // A catalog that is behind names an older one.
+        // A lagging catalog names an older incarnation.
         Some(running) if running.replica != replica => return,
         Some(_) if context.replicas.get(shard).is_none() => return,
         Some(_) => {}
@@ -158,8 +158,8 @@ async fn ensure_running(context: &Arc<NodeContext>, assignment: &ReplicaAssignme
     }
 }
 
-/// Starts a replica whose log is whole, now or once peers have given what is missing; has any other
-/// one replaced.
+/// Starts a replica whose log is intact, or becomes so after repair from peers. Otherwise requests
+/// its replacement.
 async fn start_if_sound(context: &Arc<NodeContext>, entry: &ShardEntry, replica: ReplicaId) {
     let key = ReplicaKey { shard: entry.shard, incarnation: replica.incarnation };
     let started = StartedReplica::new(replica);
@@ -188,8 +188,8 @@ fn replace(context: &Arc<NodeContext>, key: ReplicaKey) {
     lost_disk::replace(context, key);
 }
 
-/// Not a replica of which this disk cannot know what it voted, whatever a catalog says that may be
-/// behind (S10).
+/// Returns false for a replica whose votes this disk may not have, even if a lagging catalog still
+/// assigns it (S10).
 fn may_run(identity: &DiskIdentity, replicas: &Replicas, key: ReplicaKey) -> bool {
     key.incarnation >= identity.least_incarnation(key.shard) && !replicas.is_barred(key)
 }

@@ -1,5 +1,5 @@
-//! One replica from its start to its end: opens it from disk, publishes its leadership, checkpoints
-//! it, and opens it again when it has died. Never decides whether a replica belongs here.
+//! Lifecycle of one replica: opens it from disk, publishes its leadership, checkpoints it, and
+//! reopens it after a failure. Never decides whether a replica belongs on this node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,9 +26,9 @@ use crate::storage::journal::JournalError;
 
 const RESTART_PAUSE: Duration = Duration::from_millis(500);
 const RESTART_PAUSE_MOST: Duration = Duration::from_secs(30);
-/// A replica that died this often in a row cannot be helped by a restart.
+/// Maximum consecutive restarts. Beyond that, restarting is assumed not to help.
 const MOST_RESTARTS: u32 = 5;
-/// Living this long ends a row of restarts.
+/// Running this long resets the restart count.
 const HEALTHY_AFTER: Duration = Duration::from_secs(60);
 
 /// Why a replica cannot be opened from this disk.
@@ -86,8 +86,8 @@ async fn open_parts(
 ) -> Result<Shard, OpenFailure> {
     let key = ReplicaKey { shard, incarnation: replica.incarnation };
     let journal = context.parts.journal.clone();
-    // Raft takes all that it reads here for durable, and an earlier process may have queued what is
-    // not on disk yet, or what the disk refused (S4).
+    // Raft assumes that everything it reads at startup is durable, but an earlier run may have
+    // queued writes that are not synced yet, or that failed (S4).
     if !mutants::planted!("reopened-before-sync") {
         journal.barrier().await?;
     }
@@ -95,7 +95,7 @@ async fn open_parts(
     let stores = &context.parts.store;
     let store =
         checkpoint_restore::open_store(stores, &log, key, &context.replicas, network).await?;
-    if log.last_purged() > store.checkpoint().map(|it| it.applied) {
+    if log.last_purged() > store.checkpoint().map(|checkpoint| checkpoint.applied) {
         return Err(OpenFailure::CutAboveCheckpoint);
     }
     let repairer = LogRepairer::new(log.clone(), network.clone());
@@ -156,8 +156,7 @@ async fn run(context: Arc<NodeContext>, first: Shard, started: StartedReplica) {
     }
 }
 
-/// Returns once a replica's raft has ended and nothing is applied any more: its log may be opened
-/// anew, or removed.
+/// Stops a replica's Raft and waits for apply to end. The log may then be reopened or removed.
 async fn stop(shard: &Shard) {
     let apply = &shard.core.applied.shutdown;
     apply.begin();
@@ -165,8 +164,8 @@ async fn stop(shard: &Shard) {
     apply.ended().await;
 }
 
-/// Ends a replica whose log goes on with an entry that this program cannot apply: a restart would
-/// end there again.
+/// Permanently stops a replica whose next entry this program cannot apply: a restart would fail on
+/// the same entry.
 async fn end_before(replicas: &Replicas, shard: &Shard, later: &LaterEntry) {
     let (id, replica) = (shard.id(), shard.replica());
     let program = env!("CARGO_PKG_VERSION");
@@ -180,7 +179,7 @@ async fn end_before(replicas: &Replicas, shard: &Shard, later: &LaterEntry) {
     stop(shard).await;
 }
 
-/// Ends a replica whose place another one of this node takes.
+/// Stops a replica that a newer one on this node replaces.
 async fn end_replaced(replicas: &Replicas, shard: &Shard) {
     let (id, replica) = (shard.id(), shard.replica());
     tracing::warn!(shard = %id, %replica, "replica replaced, shutting it down");

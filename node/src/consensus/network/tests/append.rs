@@ -21,7 +21,7 @@ async fn until(mut holds: impl FnMut() -> bool) {
     timeout(Duration::from_secs(20), wait).await.expect("happens soon");
 }
 
-/// The nodes, a replica of a shard on the second one, and the way to it from the first one.
+/// Starts the nodes. Also returns a replica on node 2, and node 1's client for it.
 async fn start(options: &NetworkOptions, shard: u32) -> (Nodes, Arc<FakeReplica>, ShardNetwork) {
     let nodes = Nodes::start(options);
     let target = nodes.node(2).replica(shard);
@@ -29,7 +29,7 @@ async fn start(options: &NetworkOptions, shard: u32) -> (Nodes, Arc<FakeReplica>
     (nodes, target, way)
 }
 
-/// Appends these requests in a stream that ends with them.
+/// Sends these requests on one stream, ends it, and returns the responses.
 async fn answers(way: &mut ShardNetwork, requests: Vec<AppendEntriesRequest<C>>) -> Vec<Item> {
     let output = way.stream_append(stream::iter(requests), option()).await.unwrap();
     timeout(SOON, output.collect()).await.expect("the output ends")
@@ -46,8 +46,8 @@ async fn answers_keep_the_order_of_the_requests_and_end_with_them() {
     until(|| target.streams.load(SeqCst) == 0).await;
 }
 
-/// Appends entries up to 9, then something after 20 and after 7 to a follower that says it lacks
-/// those; what its leader's node was told of that.
+/// Appends entries up to 9, then appends after 20 and after 7 while the follower reports conflicts.
+/// Returns the reversions reported to the leader's node.
 async fn reversions_after_appends() -> Vec<(u64, u64)> {
     let (nodes, target, mut way) = start(&NetworkOptions::default(), 5).await;
     let requests = (0..10).map(|index| append(index, 10));
@@ -108,7 +108,7 @@ async fn the_window_counts_bytes_and_always_lets_one_request_through() {
     assert_eq!(output.collect::<Vec<_>>().await.len(), 5);
 }
 
-/// How many requests of two shards reach a node that answers none, where little may wait for it.
+/// Returns how many requests of two shards reach an unresponsive node, given a small node window.
 async fn reached_without_answers() -> usize {
     let options = NetworkOptions { node_window_bytes: 12_000, ..NetworkOptions::default() };
     let nodes = Nodes::start(&options);
@@ -146,8 +146,8 @@ async fn a_window_of_a_node_that_is_ignored_is_caught() {
     assert_eq!(reached_without_answers().await, 40);
 }
 
-/// Sends these requests one after the other, without an end; how many reached the replica soon, and
-/// in the end.
+/// Sends these requests on a stream that stays open. Returns how many reached the replica promptly,
+/// and how many eventually.
 async fn reached(shard: u32, requests: Vec<AppendEntriesRequest<C>>) -> (usize, usize) {
     let options = NetworkOptions {
         commit_notify_delay: Duration::from_secs(10),
@@ -286,7 +286,7 @@ async fn a_replica_that_is_not_there_or_has_stopped_is_unreachable() {
     }
 }
 
-/// What a replica on a full node is given of an append with an entry.
+/// Appends an entry to a node with a full disk. Returns how many requests reach its replica.
 async fn taken_by_a_full_node() -> usize {
     let (nodes, target, mut way) = start(&NetworkOptions::default(), 5).await;
     nodes.node(2).host.full.store(true, SeqCst);

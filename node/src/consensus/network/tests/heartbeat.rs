@@ -1,4 +1,4 @@
-//! Gathered heartbeats, votes and transfers.
+//! Batched heartbeats, votes and transfers.
 
 use futures::{StreamExt, future, stream};
 use openraft::errors::RPCError;
@@ -63,7 +63,7 @@ async fn a_heartbeat_is_answered_by_its_replica() {
     assert!(conflict_is_seen().await);
 }
 
-/// What a leader's node is told of a follower that lacks what its heartbeats name.
+/// Returns the reversions reported when a follower lacks the entry that a heartbeat refers to.
 async fn reversions_after_heartbeats() -> Vec<(u64, u64)> {
     let nodes = Nodes::start(&NetworkOptions::default());
     let follower = nodes.node(2).replica(0);

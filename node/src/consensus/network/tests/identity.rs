@@ -1,4 +1,4 @@
-//! Tests of who may talk to whom (S12), and of proposals by one hop.
+//! Tests of peer admission (S12) and of forwarded proposals.
 
 use futures::{StreamExt, stream};
 use openraft::errors::RPCError;

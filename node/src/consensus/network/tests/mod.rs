@@ -1,5 +1,4 @@
-//! The peer network under test: real HTTP/2 over connections in memory, replicas and files that
-//! only pretend.
+//! Tests of the peer network: real HTTP/2 over in-memory connections, with fake replicas and files.
 
 mod append;
 mod heartbeat;
@@ -43,7 +42,7 @@ use replica::{FakeFiles, FakeReplica};
 
 const CLUSTER: ClusterId = ClusterId([7; 16]);
 
-/// Keeps planted bugs out of a test that shares its process with tests that plant.
+/// Disables planted bugs, which other tests in the same process may enable.
 fn sound() -> impl Sized {
     crate::mutants::disabled()
 }
@@ -132,28 +131,27 @@ impl Dial for WireDial {
     }
 }
 
-/// What stands behind a node's peer service.
+/// A fake handler for a node's peer service.
 #[derive(Default)]
 struct FakeHost {
     node: u32,
     cluster: Mutex<Option<ClusterId>>,
     replicas: Mutex<BTreeMap<u32, Arc<FakeReplica>>>,
-    /// Real replicas; they come before the pretended ones.
+    /// Real replicas, which take precedence over the fake ones.
     rafts: Mutex<BTreeMap<u32, Arc<dyn RaftRpc>>>,
     files: Mutex<Option<Arc<FakeFiles>>>,
-    /// It takes no entries.
+    /// Whether the node rejects entries.
     full: AtomicBool,
-    /// Its disk stands still.
+    /// Whether the node's disk is stalled.
     stalled: watch::Sender<bool>,
-    /// Another one of its node came instead.
+    /// The replica to report as replaced.
     replaced: Mutex<Option<ReplicaId>>,
-    /// Followers that lost what they had acknowledged: up to where, and what they lack.
+    /// Reported reversions, as the acknowledged index and the missing index.
     reverted: Mutex<Vec<(u64, u64)>>,
-    /// Pulls for which something is kept, beside this one reference; and by how much the log has
-    /// grown since.
+    /// Cloned by each pull that holds a pin. `grown` is the log growth reported to those pulls.
     kept: Arc<()>,
     grown: Arc<AtomicU64>,
-    /// Calls with a `HeartbeatInfo`: one for each call with heartbeats, on both sides.
+    /// Counts each `HeartbeatInfo` received: one per heartbeat call, on both sides.
     heard: AtomicU64,
 }
 
@@ -251,11 +249,11 @@ struct TestNode {
 }
 
 impl TestNode {
-    /// The replica of a shard on this node, which is made when first asked for.
+    /// Returns this node's replica of a shard, creating it on first use.
     fn replica(&self, shard: u32) -> Arc<FakeReplica> {
         Arc::clone(self.host.replicas.lock().entry(shard).or_default())
     }
-    /// The way from this node's replica of a shard to another node's.
+    /// Returns a client from this node's replica of a shard to another node's.
     async fn towards(&self, node: u32, shard: u32, heartbeats: bool) -> ShardNetwork {
         let from = replica(self.host.node);
         let mut factory = self.network.factory(ShardId(shard), from);

@@ -1,11 +1,11 @@
-//! Tests of the call that asks a node where offsets stand.
+//! Tests of the RPC that queries the status of offsets.
 
 use waymark_proto::ids::{PartitionId, TopicId};
 
 use super::super::{MOST_POSITIONS, PeerError};
 use super::*;
 
-/// A node's answer by which it is recognised.
+/// Builds a response whose leader epoch identifies the node.
 pub(super) fn all_at_epoch(node: u32, asked: &[(TopicPartition, i64)]) -> Vec<OffsetStatus> {
     let status = |(at, offset): &(TopicPartition, i64)| OffsetStatus {
         at: *at,

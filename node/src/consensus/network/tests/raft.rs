@@ -1,6 +1,5 @@
-//! The network under real replicas of openraft, with a log and a state machine in memory: it
-//! elects, replicates, keeps an idle leader's lease, survives broken connections, and brings a late
-//! replica up by a manifest.
+//! Runs real openraft replicas over the network, with an in-memory log and state machine. Covers
+//! elections, replication, an idle leader's lease, broken connections, and catch-up by manifest.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -284,8 +283,8 @@ async fn an_idle_leader_without_heartbeats_that_end_loses_its_lease() {
     assert!(write(&rafts[0], 10).await.is_err());
 }
 
-/// What a follower answers to a manifest that ends within its log, and to the entry that follows
-/// the log afterwards. It knows of no commit.
+/// Sends a follower a manifest that ends within its log, then its next entry, and checks the
+/// responses. The follower knows of no commit.
 async fn offered_what_its_log_has() -> Result<(), String> {
     let nodes = Nodes::start(&NetworkOptions::default());
     let follower = start(nodes.node(2), Manifest::new()).await;

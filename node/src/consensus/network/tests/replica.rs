@@ -1,4 +1,4 @@
-//! Replicas and segment files that only pretend.
+//! Fake replicas and segment files.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::SeqCst};
@@ -21,14 +21,14 @@ use super::super::raft_rpc::{FilesHeld, RaftRpc, ReplicaStopped, SegmentFiles};
 use crate::consensus::raft::types::{C, Snapshot, Vote};
 use crate::storage::shard_store::{MissingRange, StoreError};
 
-/// Grants everything, remembers counts, answers appends only while its gate is open.
+/// Grants everything, counts requests, and responds to appends only while its gate is open.
 #[derive(Debug)]
 pub(super) struct FakeReplica {
     pub(super) open: watch::Sender<bool>,
     pub(super) taken: Arc<AtomicUsize>,
     pub(super) streams: Arc<AtomicUsize>,
     pub(super) beats: AtomicUsize,
-    /// It lacks what comes before whatever it is sent.
+    /// Whether to respond to every append with a conflict.
     pub(super) conflicts: Arc<AtomicBool>,
     pub(super) stopped: AtomicBool,
     pub(super) installed: Mutex<Vec<(Vote, Bytes)>>,
@@ -109,7 +109,7 @@ impl RaftRpc for FakeReplica {
         pre: bool,
     ) -> Result<VoteResponse<C>, ReplicaStopped> {
         self.check()?;
-        // Told apart by the answer: a pre-vote is granted, a vote is not.
+        // Grants only pre-votes, so that tests can distinguish the two by the response.
         Ok(VoteResponse::new(request.vote, request.last_log_id, pre))
     }
     async fn transfer_leader(
@@ -134,7 +134,7 @@ impl RaftRpc for FakeReplica {
 #[derive(Debug, Default)]
 pub(super) struct FakeFiles {
     pub(super) segments: Mutex<BTreeMap<i64, Vec<u8>>>,
-    /// Bytes it still gives before it fails; pulled bytes are counted beside.
+    /// Bytes left to serve before reads fail. `given` counts the bytes served.
     pub(super) gives: Mutex<Option<usize>>,
     pub(super) given: AtomicU64,
     /// Each chunk takes this long to write.
@@ -145,7 +145,7 @@ pub(super) fn at() -> TopicPartition {
     TopicPartition { topic: TopicId([3; 16]), partition: PartitionId(0) }
 }
 
-/// What a segment must hold.
+/// Returns the expected contents of a segment.
 fn fill(base: i64, len: usize) -> Vec<u8> {
     (0..len).map(|i| (i as i64 + base).to_le_bytes()[0]).collect()
 }

@@ -57,13 +57,13 @@ async fn a_follower_pulls_what_it_lacks_and_then_installs() {
     assert_eq!(*target.segments.lock(), *source.segments.lock());
     assert_eq!(source.given.load(SeqCst), 700_005, "only what was missing");
     let counted = [1, 2].map(|node| nodes.node(node).network.pull_stats());
-    let counted = counted.map(|it| (it.pulled.get(), it.given.get()));
+    let counted = counted.map(|stats| (stats.pulled.get(), stats.given.get()));
     assert_eq!(counted, [(0, 700_005), (700_005, 0)]);
     let installed = nodes.node(2).replica(0).installed.lock().clone();
     assert_eq!(installed, [(leader_vote(1), source.manifest())]);
 }
 
-/// Whether a follower whose disk stands still says that a snapshot is installed.
+/// Returns whether a follower with a stalled disk reports a snapshot as installed.
 async fn installs_without_its_disk() -> bool {
     let nodes = Nodes::start(&NetworkOptions::default());
     let source = give_files(nodes.node(1), FakeFiles::holding(&SEGMENTS));
@@ -176,8 +176,8 @@ async fn another_manifest_replaces_the_pull_and_keeps_what_was_pulled() {
     assert_eq!(files.segments.lock().len(), 2);
 }
 
-/// What comes of a pull while the log grows by so much, and for how many pulls something was kept
-/// meanwhile.
+/// Runs a pull while the log grows by `bytes`. Returns whether it succeeded, and how many pins were
+/// held meanwhile.
 async fn pulled_while_the_log_grows_by(bytes: u64) -> (bool, usize) {
     let (nodes, source, _) = slow_pull();
     nodes.node(2).replica(0);

@@ -1,4 +1,4 @@
-//! Measures how fast entries go through real sockets: a number to look at, not a check.
+//! Measures append throughput over real sockets. A benchmark, not a check.
 
 use futures::{StreamExt, stream};
 use openraft::network::RaftNetworkV2;

@@ -1,4 +1,4 @@
-//! Every request and answer reads back from its message, also after a trip through bytes.
+//! Round-trip tests of every request and response, through messages and bytes.
 
 use openraft::raft::{
     StreamAppendError, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
@@ -10,7 +10,7 @@ use super::super::wire::*;
 use super::*;
 use crate::consensus::raft::membership::tests::{any_log_id, any_membership, any_replica};
 
-/// Through bytes and back.
+/// Encodes and decodes a message.
 #[allow(clippy::needless_pass_by_value, reason = "reads better where it is used")]
 fn trip<M: Message + Default>(message: M) -> M {
     M::decode(Bytes::from(message.encode_to_vec())).unwrap()

@@ -1,12 +1,12 @@
-//! Recovers a shard that has lost most of its replicas (S11): on a node that is stopped, a sound
-//! replica's log gets one entry more, which says that the lost ones are no members. What this
-//! replica has is then all there is. Never acts on its own: whatever only lost replicas had is lost
-//! with it, so somebody has to say that this is so; never on a shard that could still elect a
-//! leader by itself; and never where another sound replica has more.
+//! Recovers a shard that has lost a majority of its replicas (S11). On a stopped node, it appends a
+//! membership entry to an intact replica's log that removes the lost replicas. That log becomes
+//! authoritative. Data that only the lost replicas had is lost, so an operator must confirm the
+//! recovery. Never runs on a shard that could still elect a leader, or if another intact replica
+//! has a newer log.
 //!
-//! Why an entry and not another start of the shard: a replica that reads its log takes the newest
-//! members in it for the members, so the ones that are left elect a leader, and the leader has
-//! every lost one replaced (`replica_replacement`).
+//! An entry suffices, without reinitializing the shard: a replica uses the newest membership in its
+//! log, so the survivors elect a leader, which then replaces every lost replica
+//! (`replica_replacement`).
 
 mod replay;
 mod voter_state;
@@ -32,37 +32,37 @@ use crate::storage::shard_store::{Store, StoreError};
 pub use self::replay::topic_names;
 pub use self::voter_state::VoterState;
 
-/// Terms that only the lost replicas knew are less than this ahead: it would take days of elections
-/// that never end. They vote no more, but consumers remember the leader epochs that they saw, and
-/// refuse leaders of lower ones.
+/// Term increase that skips any term known only to the lost replicas: exceeding it would take days
+/// of failed elections. Those replicas no longer vote, but consumers remember the leader epochs
+/// they saw, and reject leaders with lower ones.
 const TERMS_AHEAD: u64 = 1 << 20;
 
-/// Why a shard is not to be recovered, or not like this.
+/// Why a shard cannot be recovered as requested.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
-    /// This node has no replica of it.
+    /// This node has no replica of the shard.
     #[error("shard {0} has no replica on this node: recover it on a node that has one")]
     NotHere(ShardId),
-    /// The replica here is no better than the lost ones.
+    /// The local replica is not intact either.
     #[error(
         "the replica of shard {shard} on this node is not sound ({why}): recover the shard on a node whose replica is"
     )]
     NotSound {
-        /// Which shard.
+        /// The shard.
         shard: ShardId,
-        /// What is wrong with it.
+        /// The problem with the replica.
         why: String,
     },
-    /// It needs no recovery.
+    /// The shard needs no recovery.
     #[error(
         "shard {shard} has {sound} sound replicas of {voters}, a majority: start their nodes, and it elects a leader by itself"
     )]
     HasMajority {
-        /// Which shard.
+        /// The shard.
         shard: ShardId,
-        /// Replicas that are not lost.
+        /// Number of intact replicas.
         sound: usize,
-        /// All that vote.
+        /// Number of voters.
         voters: usize,
     },
     /// Another sound replica has entries that this one lacks.
@@ -71,65 +71,65 @@ pub enum RecoveryError {
          the shard on that node"
     )]
     OtherHasMore {
-        /// Which shard.
+        /// The shard.
         shard: ShardId,
-        /// Where to recover it.
+        /// The node on which to recover it.
         node: NodeId,
-        /// The term of the last entry there.
+        /// The term of that replica's last entry.
         term: u64,
         /// Its index.
         index: u64,
     },
-    /// Nobody knows whether its replica is lost.
+    /// A node cannot be queried, so it is unknown whether its replica is lost.
     #[error(
         "node {node} cannot be asked about its replica ({why}): start it, or say with --gone {node} that its disk never comes back"
     )]
     Unasked {
-        /// Which node.
+        /// The node.
         node: NodeId,
-        /// What happened.
+        /// The cause.
         why: String,
     },
-    /// What was said to be gone is there.
+    /// A node that was declared gone has responded.
     #[error("node {0} was said to be gone, and it answers: leave out --gone {0}")]
     NotGone(NodeId),
-    /// The journal refuses.
+    /// The journal failed.
     #[error(transparent)]
     Journal(#[from] JournalError),
-    /// The store refuses.
+    /// The store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The disk refuses.
+    /// Writing the membership entry failed.
     #[error("the members of shard {shard} could not be written: {why}")]
     Unwritten {
-        /// Which shard.
+        /// The shard.
         shard: ShardId,
-        /// What happened.
+        /// The cause.
         why: String,
     },
-    /// An entry of the log says nothing that can be read.
+    /// A log entry cannot be decoded.
     #[error("the log of shard {shard} cannot be read: {why}")]
     Unreadable {
-        /// Which shard.
+        /// The shard.
         shard: ShardId,
-        /// What is wrong.
+        /// The cause.
         why: String,
     },
 }
 
-/// A partition of the shard, as the replica here has it.
+/// A partition of the shard, as stored by the local replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Kept {
-    /// Which.
+    /// The partition.
     pub at: TopicPartition,
-    /// The first offset that it does not have.
+    /// The first offset that the replica does not have.
     pub end: i64,
 }
 
-/// What the node that is to recover a shard stands on. It does not run.
+/// Storage and configuration of the stopped node on which a shard is recovered.
 #[derive(Debug)]
 pub struct OfflineNode<'a> {
-    /// Its mark.
+    /// Its identity.
     pub identity: &'a Identity,
     /// Its journal.
     pub journal: &'a Journal,
@@ -137,32 +137,32 @@ pub struct OfflineNode<'a> {
     pub store: &'a Store,
     /// All nodes of the cluster.
     pub nodes: &'a [ConfiguredNode],
-    /// The way to them.
+    /// Opens connections to them.
     pub dial: Arc<dyn Dial>,
-    /// How long that may take.
+    /// Network limits and timeouts.
     pub network: NetworkOptions,
 }
 
-/// A shard that lost most of its replicas, looked at and not yet changed.
+/// A plan, not yet executed, to recover a shard that lost a majority of its replicas.
 #[derive(Debug)]
 pub struct Recovery {
-    /// Which.
+    /// The shard.
     pub shard: ShardId,
-    /// The last entry of the replica here: everything up to it is kept.
+    /// The local replica's last entry. Everything up to it is kept.
     pub last: LogId,
-    /// All that vote, and what becomes of them.
+    /// All voters and their states.
     pub voters: BTreeMap<ReplicaId, VoterState>,
-    /// Its partitions here.
+    /// The local replica's partitions.
     pub kept: Vec<Kept>,
     here: ReplicaId,
     log: ShardLog,
 }
 
 impl Recovery {
-    /// Looks at the shard here and asks the nodes of its other replicas. Changes nothing.
+    /// Inspects the local replica and queries the nodes of the other replicas. Changes nothing.
     ///
     /// # Errors
-    /// When it must not be recovered on this node, or not yet.
+    /// When the shard must not be recovered on this node, or not yet.
     pub async fn plan(
         parts: &OfflineNode<'_>,
         shard: ShardId,
@@ -176,7 +176,7 @@ impl Recovery {
         let configs: Vec<BTreeSet<ReplicaId>> = membership
             .get_joint_config()
             .iter()
-            .map(|it| it.iter().map(|id| id.0).collect())
+            .map(|config| config.iter().map(|id| id.0).collect())
             .collect();
         let all: BTreeSet<ReplicaId> = configs.iter().flatten().copied().collect();
         if !all.contains(&here) {
@@ -197,7 +197,7 @@ impl Recovery {
             }
         }
         let recovery = Self { shard, last, voters, kept: kept(&state), here, log };
-        // Those who answered may be enough.
+        // The nodes that responded may already form a majority.
         recovery.check_stuck(&configs)?;
         if let Some(error) = unasked {
             return Err(error);
@@ -233,15 +233,15 @@ impl Recovery {
         Ok(())
     }
 
-    /// Those that stay.
+    /// Returns the replicas that remain members.
     fn members(&self) -> BTreeSet<RaftNode> {
         let left = self.voters.iter().filter(|(_, fate)| !matches!(fate, VoterState::Lost { .. }));
         left.map(|(id, _)| RaftNode(*id)).collect()
     }
 
-    /// The greatest index that a lost replica is known to have had, where it had entries that are
-    /// not here. It may be one that is here, too, with another entry: then what this log has there
-    /// was never committed, or what is lost was not.
+    /// Returns the highest index known from a lost replica that had entries missing locally. The
+    /// local log may hold a different entry at that index, in which case at least one of the two
+    /// was never committed.
     #[must_use]
     pub fn lost_up_to(&self) -> Option<u64> {
         let beyond = self.voters.values().filter_map(|fate| match fate {
@@ -254,10 +254,10 @@ impl Recovery {
         beyond.max()
     }
 
-    /// Makes what is left all there is; durable on return. The node may start then.
+    /// Makes the surviving replicas the only members. Durable on return; the node may then start.
     ///
     /// # Errors
-    /// When the journal refuses.
+    /// When the journal fails.
     pub async fn execute(&self) -> Result<(), RecoveryError> {
         let term = self.log.vote().map_or(0, |vote| vote.term).max(self.last.term) + TERMS_AHEAD;
         self.log.save_vote(Vote { term, voted_for: self.here, committed: false }).await?;

@@ -1,6 +1,5 @@
-//! Reads this node's replica of a shard while nothing runs: its checkpoint, and all of its log,
-//! committed or not. Damage ends it with the reason. Never changes more than the next start of the
-//! replica would.
+//! Reads a replica while its node is stopped: the checkpoint and the whole log, committed or not.
+//! Fails with the reason on damage. Never changes more than the replica's next start would.
 
 use std::collections::BTreeMap;
 
@@ -24,8 +23,8 @@ pub(super) fn newest(parts: &OfflineNode<'_>, shard: ShardId) -> Option<ReplicaK
     (key.incarnation >= parts.identity.floor(shard)).then_some(key)
 }
 
-/// Brings log and checkpoint in line, as the next start of the replica would (`log_repair`,
-/// `checkpoint_restore`), and says what keeps it from that.
+/// Aligns log and checkpoint as the replica's next start would (`log_repair`,
+/// `checkpoint_restore`), or returns the reason why that is impossible.
 async fn make_whole(
     store: &ShardStore,
     log: &ShardLog,
@@ -45,14 +44,13 @@ async fn make_whole(
     if let Some(checkpoint) = &checkpoint {
         checkpoint_restore::follow_checkpoint(log, checkpoint)?;
     }
-    if log.last_purged() > checkpoint.map(|it| it.applied) {
+    if log.last_purged() > checkpoint.map(|checkpoint| checkpoint.applied) {
         return Err(not_sound(shard, "its log was cut above its newest checkpoint"));
     }
     Ok(())
 }
 
-/// Everything that a replica's log says, committed or not: the checkpoint, and each entry behind
-/// it.
+/// Rebuilds state and membership from the checkpoint and every later entry, committed or not.
 pub(super) async fn replay(
     parts: &OfflineNode<'_>,
     key: ReplicaKey,
@@ -99,8 +97,7 @@ pub(super) async fn replay(
     Ok((state, membership))
 }
 
-/// The topics that the catalog here knows, by id. Without a catalog that can be read topics have no
-/// names.
+/// Returns the topic names in the local catalog, by id. Empty if the catalog is unreadable.
 pub async fn topic_names(parts: &OfflineNode<'_>) -> BTreeMap<TopicId, String> {
     let Some(key) = newest(parts, ShardId::CATALOG) else {
         return BTreeMap::new();

@@ -1,5 +1,5 @@
-//! Asks the other nodes about the replicas of a shard that lost its majority. Changes nothing
-//! there, and never guesses: who does not answer is neither lost nor sound.
+//! Queries peers about the replicas of a shard that lost its majority. Changes nothing on them, and
+//! never guesses: a replica whose node does not respond counts as neither lost nor sound.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,31 +11,31 @@ use super::RecoveryError;
 use crate::consensus::network::{Network, ReplicaCondition, StatusRequest};
 use crate::storage::raft_record::LogId;
 
-/// A node that is up answers at once.
+/// Request timeout. A running node responds immediately.
 const ANSWER_TIME: Duration = Duration::from_secs(5);
 
-/// What becomes of a replica that votes.
+/// A voter's state in a recovery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum VoterState {
-    /// It is the one here.
+    /// The local replica.
     Here,
-    /// It may run, and stays a member.
+    /// The replica may run, and stays a member.
     Sound {
-        /// The last entry that its log has.
+        /// The last entry in its log.
         last: Option<LogId>,
     },
-    /// It must never run again, and is no member any more.
+    /// The replica must never run again, and is removed from the membership.
     Lost {
-        /// Why.
+        /// The reason.
         why: &'static str,
-        /// The last entry that its log still has.
+        /// The last entry remaining in its log.
         last: Option<LogId>,
-        /// Up to which index damage took the end of its log, where that is known.
+        /// The highest index lost to damage at the end of its log, if known.
         lost_to: Option<u64>,
     },
 }
 
-/// What becomes of a replica on another node.
+/// Determines the state of a replica on another node.
 pub(super) async fn voter_state(
     network: &Network,
     shard: ShardId,
