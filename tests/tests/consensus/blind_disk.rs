@@ -1,4 +1,4 @@
-//! A disk that cannot be read for a while: what a replica's log does meanwhile.
+//! Tests a replica's log on a disk that is temporarily unreadable.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,13 +17,13 @@ use waymark_tests::disk::{Faults, SimDisk};
 
 fn entry(index: u64) -> Entry {
     let leader = ReplicaId { node: NodeId(0), incarnation: 0 };
-    // Its bytes count in the cache, which has room for none.
+    // A payload counts against the cache, which has no capacity.
     let payload = EntryPayload::Normal(Payload(Bytes::from_static(b"a command")));
     Entry { log_id: to_raft_log_id(LogId { term: 1, leader, index }), payload }
 }
 
-/// Entries that a log gives which asks its disk while that cannot read for a second; `None`: an
-/// error, which ends a replica.
+/// Reads the log while its disk fails reads for a second. Returns the number of entries, or `None`
+/// on an error, which would stop a replica.
 async fn given_by_a_blind_disk() -> Option<usize> {
     let disk = SimDisk::new(1);
     let options =

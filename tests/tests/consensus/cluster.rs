@@ -27,15 +27,15 @@ use waymark_proto::transport::{Purpose, TcpDial, server};
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 pub(crate) const GROUP: &str = "readers";
-/// Added to a node's number: where its disk is kept while it has another one.
+/// Added to a node's number to name the folder where its old disk is set aside.
 const ASIDE: u32 = 100;
 
-/// Writes down what it is told.
+/// An observer that records its notifications.
 #[derive(Debug, Default)]
 pub(crate) struct Notes {
     /// Highest applied index per shard.
     pub(crate) applied: Mutex<BTreeMap<ShardId, u64>>,
-    /// Per shard: the first time that it was ready, and what had been applied by then.
+    /// The applied index at which each shard first became ready.
     pub(crate) first_ready: Mutex<BTreeMap<ShardId, Option<u64>>>,
 }
 
@@ -105,7 +105,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Configured and not started.
+    /// Configures a cluster without starting it.
     pub(crate) fn of(count: u32, options: ConsensusOptions) -> Self {
         let held: Vec<std::net::TcpListener> =
             (0..count).map(|_| std::net::TcpListener::bind("127.0.0.1:0").unwrap()).collect();
@@ -129,7 +129,7 @@ impl Cluster {
         }
     }
 
-    /// Started, and all shards initialized.
+    /// Starts a cluster and waits until all shards are initialized.
     pub(crate) fn running(count: u32, options: ConsensusOptions) -> Self {
         let mut cluster = Self::of(count, options);
         for node in 1..=count {
@@ -186,12 +186,12 @@ impl Cluster {
         }
     }
 
-    /// Ends all tasks of a node without a word to anyone.
+    /// Aborts all tasks of a node, without a graceful shutdown.
     pub(crate) fn kill(&mut self, node: u32) {
         self.nodes.remove(&node);
     }
 
-    /// Kills them at the same moment: none of them hears that another one is gone.
+    /// Kills nodes simultaneously, so that none of them notices another's failure.
     pub(crate) fn kill_at_once(&mut self, nodes: &[u32]) {
         let killed: Vec<_> = nodes.iter().filter_map(|node| self.nodes.remove(node)).collect();
         std::thread::scope(|threads| {
@@ -207,7 +207,7 @@ impl Cluster {
         }
     }
 
-    /// Its disk is gone, and may be put back.
+    /// Moves a node's disk away, so that it can be restored later.
     pub(crate) fn put_aside(&self, node: u32) {
         std::fs::rename(self.folder(node), self.folder(node + ASIDE)).unwrap();
     }
@@ -263,8 +263,8 @@ impl Cluster {
         self.nodes.iter().find(|(_, node)| leads(node)).map(|(id, _)| *id)
     }
 
-    /// Commits an offset of partition `key`, through any node that runs. Where a leader is lost in
-    /// the middle, again: the same offset twice is one.
+    /// Commits an offset of partition `key` through any running node. Retries if the leader is lost
+    /// midway, since committing the same offset is idempotent.
     pub(crate) fn commit(
         &self,
         shard: ShardId,
@@ -298,7 +298,7 @@ impl Cluster {
         ))
     }
 
-    /// Runs on a node's own threads, beside the test.
+    /// Spawns a future on a node's runtime, concurrently with the test.
     pub(crate) fn beside<T: Send + 'static>(
         &self,
         node: u32,
@@ -313,7 +313,7 @@ impl Cluster {
 
     pub(crate) fn committed(&self, node: u32, shard: ShardId, key: i32) -> Option<i64> {
         let shard = self.nodes.get(&node)?.consensus.shard(shard)?;
-        shard.read(|state| state.committed(GROUP, partition(key)).map(|it| it.offset))
+        shard.read(|state| state.committed(GROUP, partition(key)).map(|commit| commit.offset))
     }
 }
 

@@ -1,5 +1,5 @@
-//! Replicas are compared as of one entry, with all that they know beside records: whoever applied
-//! an entry in another way than the others is found.
+//! Compares the replicas' state, other than records, at one entry. This detects a replica that
+//! applied an entry differently.
 
 use std::time::Duration;
 
@@ -10,11 +10,11 @@ use waymark_proto::ids::{NodeId, ShardId};
 use crate::cluster::{Cluster, options};
 
 const SHARD: ShardId = ShardId(1);
-/// What the planted bug drops.
+/// An offset whose commit the planted bug drops.
 const DROPPED: i64 = 3;
 const ROUND: Duration = Duration::from_millis(500);
 
-/// Each replica's digest as of the newest entry, once all of them have come to it.
+/// Returns each replica's digest at the newest entry, once all have applied it.
 fn digests(cluster: &Cluster) -> Vec<[u8; 16]> {
     let compare = async || {
         let consensus = &cluster.nodes[&1].consensus;
@@ -35,8 +35,8 @@ fn digests(cluster: &Cluster) -> Vec<[u8; 16]> {
     found.unwrap_or_default()
 }
 
-/// Node 3 is away while an offset is committed, and applies it alone, perhaps with a bug; whether
-/// its state is then that of the others.
+/// Commits an offset while node 3 is down, then lets that node apply it alone, optionally with a
+/// bug. Returns whether its state matches the others'.
 fn is_alike_after_applying_alone(with_bug: bool) -> bool {
     let planted = mutants::plant("commit-dropped");
     planted.set_active(false);

@@ -39,7 +39,7 @@ fn a_disk_of_another_node_is_refused() {
     assert!(error.contains("its disk belongs to node 2"), "{error}");
 }
 
-/// Makes a stopped node's disk one of another cluster, as if somebody had mounted the wrong one.
+/// Changes the cluster id on a stopped node's disk, as if the wrong disk had been mounted.
 fn estrange(cluster: &Cluster, node: u32) -> ClusterId {
     let other = ClusterId([0x5a; 16]);
     cluster.block_on(async {
@@ -50,7 +50,7 @@ fn estrange(cluster: &Cluster, node: u32) -> ClusterId {
     other
 }
 
-/// Longer than a node without a quorum waits before it asks whose its peers are.
+/// Longer than a node without a quorum waits before it checks its peers' cluster ids.
 const LONG: Duration = Duration::from_secs(7);
 
 fn why_it_stops(cluster: &Cluster, node: u32, within: Duration) -> Option<String> {
@@ -69,8 +69,8 @@ fn a_disk_of_another_cluster_stops_its_node_and_nobody_else() {
     let other = estrange(&cluster, 3);
     cluster.start(1).unwrap();
     cluster.start(3).unwrap();
-    // One stranger among two peers, and the other one is silent: that says nothing about who is
-    // wrong.
+    // One peer belongs to another cluster and the other is down, so neither node can tell which is
+    // misconfigured.
     assert_eq!(why_it_stops(&cluster, 1, LONG), None);
     assert_eq!(why_it_stops(&cluster, 3, Duration::ZERO), None);
     cluster.start(2).unwrap();
@@ -86,8 +86,8 @@ fn a_disk_of_another_cluster_stops_its_node_and_nobody_else() {
     assert_eq!(why_it_stops(&cluster, 2, Duration::ZERO), None);
 }
 
-/// Index applied by the time that the shard was first called ready. Entry 0 is the first
-/// membership, so a leader's own entry is 1 at the least.
+/// Returns the applied index at which the shard first became ready. Entry 0 is the initial
+/// membership, so a leader's own entry has at least index 1.
 fn applied_when_first_ready() -> u64 {
     let cluster = Cluster::running(1, options());
     let first = cluster.nodes[&1].notes.first_ready.lock().clone();

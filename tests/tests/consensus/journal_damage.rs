@@ -1,6 +1,6 @@
-//! Damage to the journal of one node of three (S11): what is certain is mended from peers before a
-//! replica runs or a read returns, what is not keeps the replica from running, and everything else
-//! serves.
+//! Damage to the journal of one node in three (S11). Known losses are repaired from peers before a
+//! replica runs or a read returns. A loss of unknown extent keeps the replica from running.
+//! Everything else keeps serving.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -22,7 +22,7 @@ fn journal_file(cluster: &Cluster, node: u32) -> PathBuf {
     files.max_by_key(holds).unwrap()
 }
 
-/// Where flushes begin.
+/// Returns the byte offsets at which flushes begin.
 fn flushes(bytes: &[u8]) -> Vec<usize> {
     let blocks = (0..bytes.len()).step_by(BLOCK);
     blocks.filter(|at| bytes[*at..].starts_with(b"WAYMARKJ")).collect()
@@ -43,14 +43,14 @@ fn has_all(cluster: &Cluster, node: u32) -> bool {
     (0..KEYS).all(|key| cluster.committed(node, SHARD, key) == Some(1))
 }
 
-/// Flips a bit of a payload in every third flush that has one, but the newest ones.
+/// Flips a payload bit in every third flush with a payload, except the newest flushes.
 fn rot_payloads(cluster: &Cluster) -> usize {
     let path = journal_file(cluster, 3);
     let mut bytes = std::fs::read(&path).unwrap();
     let starts = flushes(&bytes);
     let payload = |start: &usize| {
         let body = &bytes[*start..(*start + BLOCK).min(bytes.len())];
-        body.windows(64).position(|it| it == [b'x'; 64]).map(|at| start + at)
+        body.windows(64).position(|window| window == [b'x'; 64]).map(|at| start + at)
     };
     let payloads: Vec<usize> = starts.iter().filter_map(payload).collect();
     let hurt: Vec<usize> = payloads.iter().rev().skip(6).step_by(3).copied().collect();
@@ -71,7 +71,7 @@ fn entries_that_damage_took_are_fetched_before_the_replica_runs() {
     assert_eq!(journal.damage().len(), hurt);
     assert!(journal.stats().mended.get() >= hurt as u64, "{:?}", journal.stats());
     assert_eq!(cluster.nodes[&3].consensus.health_issues(), []);
-    // It votes and leads as ever.
+    // The repaired node votes and leads as usual.
     cluster.kill(1);
     cluster.wait("a leader without node 1", |cluster| cluster.leader(SHARD).is_some());
     cluster.commit(SHARD, KEYS, 1).unwrap();
@@ -91,7 +91,7 @@ fn a_replica_waits_for_a_peer_that_has_what_it_lacks() {
     cluster.start(3).unwrap();
     let waits = |cluster: &Cluster| {
         let troubles = cluster.nodes[&3].consensus.health_issues();
-        troubles.iter().any(|it| it.shard == SHARD && it.what.contains("waits for peers"))
+        troubles.iter().any(|issue| issue.shard == SHARD && issue.what.contains("waits for peers"))
     };
     cluster.wait("node 3 says what it waits for", waits);
     assert!(cluster.nodes[&3].consensus.shard(SHARD).is_none(), "it runs with holes");
@@ -99,23 +99,23 @@ fn a_replica_waits_for_a_peer_that_has_what_it_lacks() {
     cluster.wait("node 3 has everything again", |cluster| has_all(cluster, 3));
 }
 
-/// Keys of which an offset is committed while node 3 lacks its replicas.
+/// Number of keys whose offsets are committed while node 3 lacks its replicas.
 const COMMITTED_LATE: i32 = 5;
 
-/// Zeroes the flushes of a node that is down, from its first commit up to the last flush. Those
-/// before it stay: a journal lists only replicas of which something is left.
+/// Zeroes a stopped node's flushes, from its first commit up to the last flush. Earlier flushes
+/// stay, because a journal only lists replicas that still have data in it.
 pub(crate) fn put_in_doubt(cluster: &Cluster, node: u32) {
     let path = journal_file(cluster, node);
     let mut bytes = std::fs::read(&path).unwrap();
     let starts = flushes(&bytes);
-    let commit = bytes.windows(64).position(|it| it == [b'x'; 64]).unwrap();
+    let commit = bytes.windows(64).position(|window| window == [b'x'; 64]).unwrap();
     let first = starts.iter().rfind(|start| **start < commit).unwrap();
     bytes[*first..starts[starts.len() - 1]].fill(0);
     std::fs::write(&path, bytes).unwrap();
 }
 
-/// Puts node 3 in doubt, and says which of its replicas run under their ids all the same after a
-/// start.
+/// Puts node 3 in doubt and restarts it. Returns the shards whose replicas still run under their
+/// old ids.
 fn run_in_doubt() -> (Cluster, Vec<ShardId>) {
     let mut cluster = with_a_node_down();
     put_in_doubt(&cluster, 3);
@@ -142,7 +142,7 @@ fn a_replica_whose_vote_is_in_doubt_comes_back_under_another_id_and_the_others_s
         let all = (0..KEYS).all(|key| {
             cluster.committed(3, SHARD, key) == Some(if key < COMMITTED_LATE { 2 } else { 1 })
         });
-        shard.is_some_and(|it| it.replica().incarnation > 0) && all
+        shard.is_some_and(|shard| shard.replica().incarnation > 0) && all
     };
     cluster.wait("node 3 has everything again", is_back);
     cluster.kill(3);
@@ -160,7 +160,7 @@ fn a_doubtful_replica_that_runs_is_found() {
 fn rot_the_newest_payload(cluster: &Cluster, node: u32) {
     let path = journal_file(cluster, node);
     let bytes = std::fs::read(&path).unwrap();
-    let at = bytes.windows(64).rposition(|it| it == [b'x'; 64]).unwrap();
+    let at = bytes.windows(64).rposition(|window| window == [b'x'; 64]).unwrap();
     let file = std::fs::OpenOptions::new().write(true).open(&path).unwrap();
     std::os::unix::fs::FileExt::write_all_at(&file, &[b'x' ^ 4], at as u64).unwrap();
     file.sync_all().unwrap();
@@ -178,8 +178,8 @@ fn a_read_that_meets_damage_fetches_the_entry_and_the_leader_leads_on() {
     cluster.wait("node 1 leads", |cluster| cluster.leader(SHARD) == Some(1));
     let term = cluster.nodes[&1].consensus.shard(SHARD).unwrap().leadership().term;
     let mended = |cluster: &Cluster| cluster.nodes[&1].journal.stats().mended.get();
-    // The stream to the node that is down may hold the entry from before the damage; then nothing
-    // reads it.
+    // The stream to the stopped node may have buffered the entry before the damage, in which case
+    // it is not read again.
     for round in 1..=10 {
         cluster.kill(3);
         for key in 0..KEYS {

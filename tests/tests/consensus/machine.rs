@@ -1,4 +1,4 @@
-//! Log and state machine alone: openraft's suite, and what a restart believes (S5).
+//! Log and state machine in isolation: openraft's test suite, and the state after a restart (S5).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -74,8 +74,8 @@ fn entry(index: u64) -> Entry {
     Entry { log_id, payload: EntryPayload::Normal(Payload(command)) }
 }
 
-/// Ten entries in the log, five of them applied, then a checkpoint and a restart: what does the
-/// replica believe?
+/// Appends ten entries, applies five, checkpoints and restarts. Returns the applied index and the
+/// snapshot's index.
 async fn believed_after_a_restart() -> (Option<u64>, Option<u64>) {
     let folder = tempfile::tempdir().unwrap();
     {
@@ -95,7 +95,7 @@ async fn believed_after_a_restart() -> (Option<u64>, Option<u64>) {
     };
     let (applied, _) = machine.applied_state().await.unwrap();
     let snapshot = machine.get_current_snapshot().await.unwrap().unwrap();
-    (applied.map(|it| it.index), snapshot.meta.last_log_id.map(|it| it.index))
+    (applied.map(|id| id.index), snapshot.meta.last_log_id.map(|id| id.index))
 }
 
 #[tokio::test]
@@ -110,8 +110,8 @@ async fn a_checkpoint_that_claims_more_than_was_applied_is_caught() {
     assert_ne!(believed_after_a_restart().await, (Some(4), Some(4)));
 }
 
-/// Whether a checkpoint gets finished although the journal cannot sync the entries that it covers
-/// (S6).
+/// Returns whether a checkpoint completes although the journal cannot sync the entries that it
+/// covers (S6).
 async fn checkpoint_overtakes_the_journal() -> bool {
     let folder = tempfile::tempdir().unwrap();
     let disk = Arc::new(StalledDisk::over(RealDisk::open(folder.path()).unwrap()));
@@ -140,8 +140,8 @@ async fn a_checkpoint_that_overtakes_the_journal_is_caught() {
     assert!(checkpoint_overtakes_the_journal().await);
 }
 
-/// Whether a machine that waits for its log, for ever, has ended before it was let go, and whether
-/// it is once it was told to.
+/// Blocks a state machine on its log forever. Returns whether it counts as ended before it is
+/// dropped, and whether it ends once shutdown is requested.
 async fn ends() -> (bool, bool) {
     let folder = tempfile::tempdir().unwrap();
     let (_log, mut machine) = open(&folder).await;
@@ -161,7 +161,7 @@ async fn a_replica_has_ended_once_nothing_is_applied_any_more() {
     assert_eq!(ends().await, (false, true));
 }
 
-/// Two lives of one replica must not write its rows at the same time.
+/// A stopped replica and its restarted successor must not write rows concurrently.
 #[tokio::test]
 async fn a_replica_has_ended_once_nobody_writes_a_checkpoint_of_it_any_more() {
     let _sound = mutants::disabled();

@@ -1,5 +1,5 @@
-//! Shards that lost most of their replicas (S11): by themselves they wait, and an operator lets
-//! them go on with what is left.
+//! Shards that lost a majority of their replicas (S11) wait until an operator recovers them from
+//! the surviving replicas.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,13 +20,14 @@ use crate::cluster::{Cluster, options, store_options};
 use crate::journal_damage::put_in_doubt;
 
 const SHARD: ShardId = ShardId(1);
-/// The last flushes of every journal are about this one, so that they do not tell how the other
-/// one's log ends.
+/// The last flushes of every journal belong to this shard, so they do not reveal where the log of
+/// `SHARD` ends.
 const OTHER: ShardId = ShardId(2);
 const KEYS: i32 = 40;
 const TRIES: usize = 8;
 
-/// What an operator does on a node that is down; with `accept`, all that may be recovered is.
+/// Plans recovery on a stopped node, as an operator would. With `accept`, executes every valid
+/// plan.
 fn recover(
     cluster: &Cluster,
     node: u32,
@@ -70,13 +71,13 @@ fn recover(
 }
 
 fn of_shard(looked: &[Result<Recovery, RecoveryError>]) -> &Recovery {
-    let of_shard = looked.iter().flatten().find(|it| it.shard == SHARD);
+    let of_shard = looked.iter().flatten().find(|plan| plan.shard == SHARD);
     of_shard.unwrap_or_else(|| panic!("it may not be recovered: {looked:?}"))
 }
 
-/// A cluster of which nodes 2 and 3 run again, after damage that leaves their replicas of the shard
-/// in doubt. Where the last flush happens to tell how the shard's log ends, damage before it does
-/// not; then with another cluster.
+/// Returns a cluster whose nodes 2 and 3 have restarted after damage that puts their replicas of
+/// the shard in doubt. Retries with a new cluster if the last flush happens to reveal where the
+/// shard's log ends, since earlier damage then causes no doubt.
 fn with_two_in_doubt(before: impl Fn(&mut Cluster)) -> Cluster {
     for _ in 0..TRIES {
         let mut cluster = full();
@@ -122,7 +123,7 @@ fn has_all(cluster: &Cluster, node: u32) -> bool {
 
 fn is_back(cluster: &Cluster, node: u32) -> bool {
     let shard = cluster.nodes[&node].consensus.shard(SHARD);
-    shard.is_some_and(|it| it.replica().incarnation > 0) && has_all(cluster, node)
+    shard.is_some_and(|shard| shard.replica().incarnation > 0) && has_all(cluster, node)
 }
 
 fn takes_commits(cluster: &Cluster) -> bool {
@@ -167,7 +168,7 @@ fn nodes_that_are_gone_are_left_behind_when_somebody_says_so_and_come_back_empty
     cluster.wipe(2);
     cluster.wipe(3);
     let unasked =
-        |it: &Result<Recovery, RecoveryError>| matches!(it, Err(RecoveryError::Unasked { .. }));
+        |plan: &Result<Recovery, RecoveryError>| matches!(plan, Err(RecoveryError::Unasked { .. }));
     assert!(recover(&cluster, 1, &[], true).iter().all(unasked));
     assert!(recover(&cluster, 1, &[2, 3], true).iter().all(Result::is_ok));
     cluster.start(1).unwrap();
@@ -190,7 +191,7 @@ fn what_only_the_lost_replicas_had_is_told_before_it_is_given_up() {
             cluster.commit(SHARD, key, 1).unwrap();
         }
     });
-    let answers = |it: &Result<Recovery, RecoveryError>| matches!(it, Err(RecoveryError::NotGone(node)) if *node == NodeId(3));
+    let answers = |plan: &Result<Recovery, RecoveryError>| matches!(plan, Err(RecoveryError::NotGone(node)) if *node == NodeId(3));
     assert!(recover(&cluster, 1, &[3], true).iter().all(answers), "a node that answers is gone");
     let looked = recover(&cluster, 1, &[], false);
     let of_shard = of_shard(&looked);
@@ -219,13 +220,14 @@ fn a_shard_is_recovered_where_the_newest_of_its_sound_replicas_is() {
     }
     cluster.start(2).unwrap();
     let of_catalog = &recover(&cluster, 1, &[3, 4, 5], true)[0];
-    let other = |it: &RecoveryError| matches!(it, RecoveryError::OtherHasMore { node, .. } if *node == NodeId(2));
+    let other = |error: &RecoveryError| matches!(error, RecoveryError::OtherHasMore { node, .. } if *node == NodeId(2));
     assert!(of_catalog.as_ref().is_err_and(other), "{of_catalog:?}");
     cluster.start(1).unwrap();
     cluster.kill(2);
     let of_catalog = &recover(&cluster, 2, &[3, 4, 5], true)[0];
     let of_catalog = of_catalog.as_ref().expect("it is recovered where more is");
-    let sound = of_catalog.voters.values().filter(|it| matches!(it, VoterState::Sound { .. }));
+    let sound =
+        of_catalog.voters.values().filter(|state| matches!(state, VoterState::Sound { .. }));
     assert_eq!(sound.count(), 1, "{:?}", of_catalog.voters);
     cluster.start(2).unwrap();
     cluster.wait("both go on", |cluster| {

@@ -1,5 +1,5 @@
-//! Nodes whose disks are lost: they come back under new replica ids, catch up and vote again, and a
-//! disk that was taken for lost never runs again (S10–S12).
+//! Nodes that lose their disk rejoin under new replica ids, catch up and vote again. A disk that
+//! was declared lost never runs again (S10–S12).
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use waymark_proto::ids::{NodeId, ShardId};
 use crate::cluster::{Cluster, options};
 
 const SHARDS: u32 = 3;
-/// Longer than a few looks of a leader at what it replaces.
+/// Longer than a few of the leader's polls for pending replacements.
 const A_WHILE: Duration = Duration::from_secs(3);
 
 fn catalog<T>(cluster: &Cluster, node: u32, look: impl Fn(&Catalog) -> T) -> Option<T> {
@@ -146,8 +146,8 @@ fn a_replica_that_keeps_its_id_without_its_votes_is_caught() {
     assert_eq!(incarnation_after_a_loss(), 0);
 }
 
-/// Replicas that took a place among the voters although their node is gone since before it could
-/// have caught up.
+/// Returns how many replicas were promoted to voter although their node went down before they could
+/// catch up.
 fn swapped_without_having_caught_up() -> usize {
     let mut cluster = Cluster::running(3, options());
     commit_everywhere(&cluster, 1);
@@ -175,7 +175,7 @@ fn a_voter_that_has_nothing_is_caught() {
     assert!(swapped_without_having_caught_up() > 0);
 }
 
-/// Why a disk that was taken for lost does not run, once its node has come back on another one.
+/// Returns the error that stops a disk declared lost, after its node rejoined on a new one.
 fn why_the_old_disk_stops() -> Option<String> {
     let mut cluster = Cluster::running(3, options());
     commit_everywhere(&cluster, 1);

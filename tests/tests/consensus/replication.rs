@@ -107,12 +107,12 @@ fn without_a_quorum_a_proposal_is_never_acknowledged() {
     cluster.commit(SHARD, 9, 1).unwrap();
 }
 
-/// What a proposal is told that was under way when its leader lost all followers.
+/// Returns the error of a proposal that is in flight when its leader loses all followers.
 fn told_alone() -> String {
     let mut cluster = Cluster::running(3, options());
     cluster.wait("shard 1 led by node 1", |cluster| cluster.leader(SHARD) == Some(1));
     let leader = cluster.nodes[&1].consensus.clone();
-    // One after the other, so that one is under way whenever the last follower goes.
+    // Propose in a loop, so that a proposal is in flight when the last follower is killed.
     let proposing = cluster.beside(1, async move {
         loop {
             let deadline = Instant::now() + Duration::from_secs(6);

@@ -1,4 +1,4 @@
-//! A disk whose journal can be made to hang: what waits for it must wait, the rest goes on.
+//! A disk whose journal writes can be stalled, while all other I/O continues.
 
 use std::io;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! A cluster activates new features: no program meets an entry that it does not know, whoever is
-//! down, slow or replaced.
+//! Feature activation: no program encounters an unknown entry, whichever nodes are down, slow or
+//! replaced.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use waymark_proto::ids::{NodeId, ShardId};
 
 use crate::cluster::{Cluster, PATIENCE, options};
 
-/// Where an identity is written before it takes the old one's place.
+/// The temporary file to which an identity is written before it replaces the old one.
 const NEW_IDENTITY: &str = "identity.new";
 
 /// Three nodes, of which the last one runs a program that knows no feature.
@@ -39,12 +39,14 @@ fn active(cluster: &Cluster, node: u32) -> Features {
     cluster.nodes[&node].consensus.features().active()
 }
 
-/// Whether each node's disk says that it needs these.
+/// Returns whether every node's disk requires these features.
 fn disks_need(cluster: &Cluster, features: Features) -> bool {
     let consensus = &cluster.nodes[&1].consensus;
     let programs = cluster.block_on(consensus.programs(Instant::now() + PATIENCE));
     let names = features.names().into_iter().collect();
-    programs.iter().all(|(_, program)| program.as_ref().is_ok_and(|it| it.needed == names))
+    programs
+        .iter()
+        .all(|(_, program)| program.as_ref().is_ok_and(|program| program.needed == names))
 }
 
 #[test]
@@ -76,13 +78,13 @@ fn an_upgrade_is_finished_once_every_program_is_new_and_every_disk_says_so() {
     });
 }
 
-/// Whether features stay inactive while one disk cannot say that it needs them.
+/// Returns whether features stay inactive while one disk cannot record them.
 fn waits_for_every_disk() -> bool {
     let mut cluster = with_an_older_program();
     cluster.stop(3);
     cluster.start(3).unwrap();
     cluster.wait("node 3 is back", |cluster| cluster.commit(ShardId(3), 1, 1).is_ok());
-    // A folder in the way of the file.
+    // A directory at that path makes the write fail.
     let in_the_way = cluster.folder(3).join(NEW_IDENTITY);
     std::fs::create_dir(&in_the_way).unwrap();
     let waited = match finish(&cluster) {
@@ -105,8 +107,8 @@ fn activating_features_before_the_disks_need_them_is_caught() {
     assert!(!waits_for_every_disk());
 }
 
-/// Whether an older program on an empty disk is kept out of a cluster that needs more than it
-/// knows.
+/// Returns whether an older program on an empty disk is kept out of a cluster whose features it
+/// lacks.
 fn keeps_an_older_program_out() -> bool {
     let mut cluster = Cluster::running(3, options());
     cluster.wait("every node knows what is active", |cluster| {
