@@ -39,31 +39,24 @@ pub(crate) async fn run(words: &[&str], dial: Arc<dyn Dial>) -> (Exit, String, S
 }
 
 /// A temporary file that is removed on drop.
-struct Lines(std::path::PathBuf);
+struct Lines(tempfile::NamedTempFile);
 
 impl Lines {
-    fn new(name: &str, bytes: &[u8]) -> Self {
-        let path = std::env::temp_dir().join(format!("waymark-{}-{name}", std::process::id()));
-        std::fs::write(&path, bytes).unwrap();
-        Self(path)
+    fn new(bytes: &[u8]) -> Self {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), bytes).unwrap();
+        Self(file)
     }
 
     fn path(&self) -> &str {
-        self.0.to_str().unwrap()
-    }
-}
-
-impl Drop for Lines {
-    fn drop(&mut self) {
-        // A leftover temporary file does not fail the test.
-        let _ = std::fs::remove_file(&self.0);
+        self.0.path().to_str().unwrap()
     }
 }
 
 #[tokio::test]
 async fn lines_come_back_as_they_were_sent() {
     let fake = Fake::start(1);
-    let lines = Lines::new("back", b"first\n\nthird\r\nlast without line feed");
+    let lines = Lines::new(b"first\n\nthird\r\nlast without line feed");
     let (exit, out, error) = waymark(&fake, &["produce", TOPIC, lines.path()]).await;
     assert_eq!((exit, error.as_str()), (Exit::Done, ""));
     assert!(out.starts_with("4 records acknowledged, "), "{out}");
@@ -76,7 +69,7 @@ async fn lines_come_back_as_they_were_sent() {
 #[tokio::test]
 async fn keys_headers_and_places_are_printed_as_the_format_says() {
     let fake = Fake::start(2);
-    let lines = Lines::new("keys", b"a:1\nb:2\n");
+    let lines = Lines::new(b"a:1\nb:2\n");
     let words = ["produce", TOPIC, lines.path(), "--key-separator", ":", "-p", "1", "-H", "h=x"];
     assert_eq!(waymark(&fake, &words).await.0, Exit::Done);
     let words = ["consume", TOPIC, "-e", "-f", "%t/%p@%o %k=%v %h\\n"];
@@ -91,7 +84,7 @@ async fn keys_headers_and_places_are_printed_as_the_format_says() {
 #[tokio::test]
 async fn a_member_goes_on_after_what_was_printed_and_not_after_what_was_fetched() {
     let fake = Fake::start(1);
-    let lines = Lines::new("group", b"0\n1\n2\n3\n");
+    let lines = Lines::new(b"0\n1\n2\n3\n");
     waymark(&fake, &["produce", TOPIC, lines.path()]).await;
     let one = ["consume", TOPIC, "--group", "g", "-n", "1"];
     assert_eq!(waymark(&fake, &one).await, (Exit::Done, "0\n".to_owned(), String::new()));
@@ -111,7 +104,7 @@ async fn a_member_goes_on_after_what_was_printed_and_not_after_what_was_fetched(
 #[tokio::test]
 async fn named_partitions_are_read_without_joining_and_committed_on_demand() {
     let fake = Fake::start(2);
-    let lines = Lines::new("manual", b"0\n1\n2\n");
+    let lines = Lines::new(b"0\n1\n2\n");
     waymark(&fake, &["produce", TOPIC, lines.path(), "-p", "1"]).await;
     let look = ["consume", TOPIC, "--group", "g", "-p", "1", "-n", "2"];
     let commit = ["consume", TOPIC, "--group", "g", "-p", "1", "-n", "2", "--commit"];
@@ -125,7 +118,7 @@ async fn named_partitions_are_read_without_joining_and_committed_on_demand() {
 #[tokio::test]
 async fn a_member_that_is_interrupted_commits_and_leaves() {
     let fake = Fake::start(2);
-    let lines = Lines::new("interrupted", b"0\n1\n2\n");
+    let lines = Lines::new(b"0\n1\n2\n");
     waymark(&fake, &["produce", TOPIC, lines.path(), "-p", "0"]).await;
     let interrupt = CancellationToken::new();
     let words = ["waymark", "consume", TOPIC, "--group", "g", "-q", "--bootstrap", "alive:1"];
@@ -168,7 +161,7 @@ async fn what_a_member_cannot_do_says_what_to_do_instead() {
 #[tokio::test]
 async fn offsets_of_a_topic_are_one_object() {
     let fake = Fake::start(2);
-    let lines = Lines::new("offsets", b"a\nb\n");
+    let lines = Lines::new(b"a\nb\n");
     waymark(&fake, &["produce", TOPIC, lines.path(), "-p", "1"]).await;
     let (exit, out, _) = waymark(&fake, &["offsets", "list", TOPIC, "--output", "json"]).await;
     assert_eq!(exit, Exit::Done);
@@ -180,7 +173,7 @@ async fn offsets_of_a_topic_are_one_object() {
 #[tokio::test]
 async fn a_missing_topic_says_how_to_make_it() {
     let fake = Fake::start(1);
-    let lines = Lines::new("missing", b"a\n");
+    let lines = Lines::new(b"a\n");
     for words in [&["consume", "nope"][..], &["produce", "nope", lines.path()]] {
         let (exit, _, error) = waymark(&fake, words).await;
         assert_eq!(exit, Exit::Refused, "{error}");
@@ -192,7 +185,7 @@ async fn a_missing_topic_says_how_to_make_it() {
 async fn a_record_that_was_refused_is_named_by_its_line_and_counted() {
     let fake = Fake::start(1);
     fake.faults([Fault::Refuse(Code::PolicyViolation, Class::Fix)]);
-    let lines = Lines::new("refused", b"a\n");
+    let lines = Lines::new(b"a\n");
     let (exit, out, error) =
         waymark(&fake, &["produce", TOPIC, lines.path(), "--output", "json"]).await;
     assert_eq!(exit, Exit::Refused);

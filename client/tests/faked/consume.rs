@@ -10,15 +10,7 @@ use waymark_client::{
 use crate::fake_node::{Fake, TOPIC};
 
 async fn filled(partitions: i32, records: i32) -> Fake {
-    let fake = Fake::start(partitions);
-    let config = ProducerConfig::default().linger(Duration::ZERO).compression(Compression::Lz4);
-    let producer = fake.client().await.producer(config).await.unwrap();
-    for i in 0..records {
-        let record = ProducerRecord::new(TOPIC).partition(i % partitions).value(format!("v{i}"));
-        drop(producer.send(record).await.unwrap());
-    }
-    producer.close(Duration::from_secs(10)).await.unwrap();
-    fake
+    Fake::filled(partitions, records, Compression::Lz4).await
 }
 
 fn config() -> ConsumerConfig {
@@ -30,6 +22,13 @@ fn config() -> ConsumerConfig {
 
 async fn consumer(fake: &Fake, config: ConsumerConfig) -> Consumer {
     fake.client().await.consumer(config).unwrap()
+}
+
+/// Returns a consumer that reads partition 0.
+async fn assigned(fake: &Fake, config: ConsumerConfig) -> Consumer {
+    let consumer = consumer(fake, config).await;
+    consumer.assign([(TOPIC, 0)]).await.unwrap();
+    consumer
 }
 
 async fn values(consumer: &Consumer, count: usize) -> Vec<(i32, i64, String)> {
@@ -63,8 +62,7 @@ async fn every_record_comes_once_in_order_per_partition() {
 async fn frames_from_before_a_seek_are_never_handed_out() {
     let fake = filled(1, 100).await;
     fake.lock().stale_after_remove = true;
-    let consumer = consumer(&fake, config()).await;
-    consumer.assign([(TOPIC, 0)]).await.unwrap();
+    let consumer = assigned(&fake, config()).await;
     for target in [90, 10, 50, 99, 0] {
         consumer.seek((TOPIC, 0), target).unwrap();
         let got = values(&consumer, 1).await;
@@ -81,8 +79,7 @@ async fn the_node_never_sends_more_than_credit_and_one_batch() {
         let value = "x".repeat(10 << 10);
         producer.send_and_wait(ProducerRecord::new(TOPIC).partition(0).value(value)).await.unwrap();
     }
-    let consumer = consumer(&fake, config().fetch_max_bytes(100 << 10)).await;
-    consumer.assign([(TOPIC, 0)]).await.unwrap();
+    let consumer = assigned(&fake, config().fetch_max_bytes(100 << 10)).await;
     tokio::time::sleep(Duration::from_millis(200)).await;
     let ahead = fake.lock().sent_bytes;
     assert!(ahead >= 90 << 10, "it reads ahead: {ahead}");
@@ -105,13 +102,11 @@ async fn a_paused_partition_waits_and_does_not_starve_the_other() {
 #[tokio::test]
 async fn reading_goes_on_at_the_committed_offset() {
     let fake = filled(1, 20).await;
-    let first = consumer(&fake, config()).await;
-    first.assign([(TOPIC, 0)]).await.unwrap();
+    let first = assigned(&fake, config()).await;
     values(&first, 7).await;
     first.commit_sync().await.unwrap();
     first.close(Duration::from_secs(5)).await.unwrap();
-    let second = consumer(&fake, config()).await;
-    second.assign([(TOPIC, 0)]).await.unwrap();
+    let second = assigned(&fake, config()).await;
     assert_eq!(values(&second, 1).await[0].1, 7);
     let committed = second.committed([(TOPIC, 0)]).await.unwrap();
     assert_eq!(committed[&(TOPIC, 0).into()].offset, 7);
@@ -120,8 +115,7 @@ async fn reading_goes_on_at_the_committed_offset() {
 #[tokio::test]
 async fn commits_carry_rising_numbers_and_the_last_stands() {
     let fake = filled(1, 20).await;
-    let consumer = consumer(&fake, config()).await;
-    consumer.assign([(TOPIC, 0)]).await.unwrap();
+    let consumer = assigned(&fake, config()).await;
     for _ in 0..10 {
         values(&consumer, 1).await;
         drop(consumer.commit_async());
@@ -139,8 +133,7 @@ async fn a_consumer_whose_clock_is_behind_commits_above_what_others_have() {
     let fake = filled(1, 20).await;
     let others = i64::MAX / 2;
     fake.lock().highest_seq = others;
-    let consumer = consumer(&fake, config()).await;
-    consumer.assign([(TOPIC, 0)]).await.unwrap();
+    let consumer = assigned(&fake, config()).await;
     values(&consumer, 1).await;
     consumer.commit_sync().await.unwrap();
     values(&consumer, 1).await;
@@ -155,8 +148,7 @@ async fn automatic_commits_cover_only_what_is_finished() {
     let fake = filled(1, 20).await;
     let interval = Duration::from_millis(10);
     let consumer =
-        consumer(&fake, config().enable_auto_commit(true).auto_commit_interval(interval)).await;
-    consumer.assign([(TOPIC, 0)]).await.unwrap();
+        assigned(&fake, config().enable_auto_commit(true).auto_commit_interval(interval)).await;
     values(&consumer, 5).await;
     tokio::time::sleep(Duration::from_millis(100)).await;
     // The fifth record is not finished until the application polls for the sixth.
@@ -176,8 +168,7 @@ async fn without_a_start_and_without_a_policy_assigning_says_so() {
 #[tokio::test]
 async fn an_offset_that_is_gone_is_reset_by_policy() {
     let fake = filled(1, 100).await;
-    let consumer = consumer(&fake, config()).await;
-    consumer.assign([(TOPIC, 0)]).await.unwrap();
+    let consumer = assigned(&fake, config()).await;
     fake.lock().logs.get_mut(&0).unwrap().log_start = 40;
     consumer.seek((TOPIC, 0), 3).unwrap();
     assert_eq!(values(&consumer, 1).await[0].1, 40);
@@ -211,8 +202,7 @@ async fn an_offset_that_is_gone_without_a_policy_stops_that_partition_only() {
 #[tokio::test]
 async fn a_cancelled_receive_loses_nothing() {
     let fake = filled(1, 50).await;
-    let consumer = consumer(&fake, config()).await;
-    consumer.assign([(TOPIC, 0)]).await.unwrap();
+    let consumer = assigned(&fake, config()).await;
     let mut next = 0;
     while next < 50 {
         let brief = Duration::from_micros(50);
@@ -226,8 +216,7 @@ async fn a_cancelled_receive_loses_nothing() {
 #[tokio::test]
 async fn records_come_as_a_stream_and_in_polls() {
     let fake = filled(1, 30).await;
-    let consumer = consumer(&fake, config().max_poll_records(10)).await;
-    consumer.assign([(TOPIC, 0)]).await.unwrap();
+    let consumer = assigned(&fake, config().max_poll_records(10)).await;
     let streamed: Vec<_> = consumer.stream().take(5).collect().await;
     assert!(streamed.into_iter().all(|record| record.is_ok()));
     let polled = consumer.poll(Duration::from_secs(5)).await.unwrap();

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use waymark_client::{
-    AutoCommit, CommitAfter, Consumer, ConsumerConfig, ConsumerRecord, Error, ErrorCode, Notice,
-    OffsetReset, OwnedPartition, ProducerConfig, ProducerRecord, RebalanceContext,
-    RebalanceListener, Subscription, async_trait,
+    AutoCommit, CommitAfter, Compression, Consumer, ConsumerConfig, ConsumerRecord, Error,
+    ErrorCode, Notice, OffsetReset, OwnedPartition, ProducerConfig, ProducerRecord,
+    RebalanceContext, RebalanceListener, Subscription, async_trait,
 };
 use waymark_proto::v1::{CommitCause, RetryClass};
 
@@ -21,15 +21,7 @@ const BRIEF: Duration = Duration::from_millis(50);
 
 /// Each partition gets `records` records.
 async fn filled(partitions: i32, records: i32) -> Fake {
-    let fake = Fake::start(partitions);
-    let config = ProducerConfig::default().linger(Duration::ZERO);
-    let producer = fake.client().await.producer(config).await.unwrap();
-    for i in 0..records * partitions {
-        let record = ProducerRecord::new(TOPIC).partition(i % partitions).value(format!("v{i}"));
-        drop(producer.send(record).await.unwrap());
-    }
-    producer.close(SOON).await.unwrap();
-    fake
+    Fake::filled(partitions, records * partitions, Compression::None).await
 }
 
 fn config() -> ConsumerConfig {
@@ -49,6 +41,13 @@ async fn subscribed(fake: &Fake, seed: u64, config: ConsumerConfig) -> Consumer 
     let consumer = consumer(fake, seed, config).await;
     consumer.subscribe([TOPIC]).await.unwrap();
     consumer
+}
+
+/// Adds a second member, and waits until partition 1 is being revoked from the first.
+async fn second_member(fake: &Fake) -> Consumer {
+    let second = subscribed(fake, 2, config()).await;
+    fake.until(|inner| inner.group.owners.get(&1).is_some_and(|owner| owner.revoking)).await;
+    second
 }
 
 async fn next(consumer: &Consumer) -> ConsumerRecord {
@@ -182,8 +181,7 @@ async fn a_revoke_waits_for_what_is_in_hand_and_the_next_owner_starts_exactly_th
             break;
         }
     }
-    let second = subscribed(&fake, 2, config()).await;
-    fake.until(|inner| inner.group.owners.get(&1).is_some_and(|owner| owner.revoking)).await;
+    let second = second_member(&fake).await;
     assert!(second.poll(BRIEF * 4).await.unwrap().is_empty(), "the record is still in hand");
     // The first member polls again, and gets records only from the partition that it keeps.
     let after = first.poll(BRIEF).await.unwrap();
@@ -204,8 +202,7 @@ async fn asked_back_at_work(fake: &Fake, meanwhile: impl AsyncFnOnce(&Consumer))
     let first = subscribed(fake, 1, config().enable_auto_commit(false)).await;
     while next(&first).await.partition != 1 {}
     meanwhile(&first).await;
-    let second = subscribed(fake, 2, config()).await;
-    fake.until(|inner| inner.group.owners.get(&1).is_some_and(|owner| owner.revoking)).await;
+    let second = second_member(fake).await;
     [first, second]
 }
 
@@ -244,8 +241,7 @@ async fn partitions_that_stay_go_on_while_another_one_is_drained() {
     let (first, diary) = with_diary(&fake, config(), diary).await;
     locations(&first, 10).await;
     let member = id(&first);
-    let second = subscribed(&fake, 2, config()).await;
-    fake.until(|inner| inner.group.owners.get(&1).is_some_and(|owner| owner.revoking)).await;
+    let second = second_member(&fake).await;
     next(&first).await;
     // While the listener is blocked in the revoke, the other partition keeps delivering on the same
     // cursor.
@@ -274,8 +270,7 @@ async fn without_automatic_commits_the_next_owner_starts_at_what_revoked_has_com
     let read = locations(&first, 70).await;
     let location =
         i64::try_from(read.iter().filter(|(partition, _)| *partition == 1).count()).unwrap();
-    let second = subscribed(&fake, 2, config()).await;
-    fake.until(|inner| inner.group.owners.get(&1).is_some_and(|owner| owner.revoking)).await;
+    let second = second_member(&fake).await;
     nothing(&first).await;
     settled(&fake, 2).await;
     assert!(fake.lock().group.finals.is_empty());
@@ -287,8 +282,7 @@ async fn without_automatic_commits_the_next_owner_starts_at_what_revoked_has_com
 #[tokio::test]
 async fn the_ledger_is_told_whether_somebody_waited_for_a_commit() {
     let fake = filled(1, 50).await;
-    let consumer = consumer(&fake, 1, config().enable_auto_commit(false)).await;
-    consumer.subscribe([TOPIC]).await.unwrap();
+    let consumer = subscribed(&fake, 1, config().enable_auto_commit(false)).await;
     locations(&consumer, 10).await;
     consumer.commit_sync().await.unwrap();
     assert_eq!(fake.lock().commit_causes, [CommitCause::Sync]);
@@ -310,8 +304,7 @@ async fn commits_leave_the_time_between_them_that_is_asked_for_and_a_hand_over_d
     first.commit_sync().await.unwrap();
     assert!(start.elapsed() >= asked, "{:?}", start.elapsed());
     let start = tokio::time::Instant::now();
-    let _second = subscribed(&fake, 2, config()).await;
-    fake.until(|inner| inner.group.owners.get(&1).is_some_and(|owner| owner.revoking)).await;
+    let _second = second_member(&fake).await;
     nothing(&first).await;
     settled(&fake, 2).await;
     assert!(start.elapsed() < asked, "{:?}", start.elapsed());
@@ -324,8 +317,7 @@ async fn a_drain_past_its_deadline_is_a_loss() {
     let timeout = Duration::from_secs(2);
     let (first, diary) = with_diary(&fake, config().drain_timeout(timeout), Diary::default()).await;
     while next(&first).await.partition != 1 {}
-    let _second = subscribed(&fake, 2, config()).await;
-    fake.until(|inner| inner.group.owners.get(&1).is_some_and(|owner| owner.revoking)).await;
+    let _second = second_member(&fake).await;
     tokio::time::sleep(timeout + BRIEF).await;
     settled(&fake, 2).await;
     assert_eq!(diary.read(), ["assigned 0", "assigned 1", "lost 1"]);

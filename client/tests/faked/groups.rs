@@ -1,22 +1,18 @@
 //! Tests of the group commands, from arguments to output, against a coordinator with canned
 //! responses.
 
-#![allow(clippy::disallowed_methods, reason = "a test fixture")]
-
 use std::collections::VecDeque;
-use std::io;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tokio::sync::mpsc;
 use tonic::{Request, Response, Status};
 use waymark_client::cli::Exit;
-use waymark_proto::transport::{self, BoxedIo, Connecting, Dial, Purpose};
+use waymark_proto::transport::{self, Purpose};
 use waymark_proto::v1 as wire;
 use wire::{FailureCode as Code, RetryClass as Class};
 
 use crate::commands::run;
-use crate::fake_node::failure;
+use crate::fake_node::{Fake, Wire, failure};
 
 /// The coordinator's canned responses, and the requests that it has received.
 #[derive(Debug, Clone, Default)]
@@ -63,30 +59,18 @@ impl GroupServiceState {
 #[derive(Debug, Clone)]
 struct FakeGroupService {
     service: Arc<Mutex<GroupServiceState>>,
-    connections: mpsc::UnboundedSender<io::Result<BoxedIo>>,
-}
-
-impl Dial for FakeGroupService {
-    fn connect(&self, _: &str) -> Connecting {
-        let fake = self.clone();
-        Box::pin(async move {
-            let (near, far) = tokio::io::duplex(1 << 20);
-            fake.connections.send(Ok(BoxedIo::new(far, None))).unwrap();
-            Ok(BoxedIo::new(near, None))
-        })
-    }
+    dial: Wire,
 }
 
 impl FakeGroupService {
     fn start(service: GroupServiceState) -> Self {
-        let (connections, receiver) = mpsc::unbounded_channel();
-        let fake = Self { service: Arc::new(Mutex::new(service)), connections };
-        let server = fake.clone();
+        let (dial, incoming) = Wire::listen();
+        let fake = Self { service: Arc::new(Mutex::new(service)), dial };
+        let (server, cluster) = (fake.clone(), Fake::start(1));
         tokio::spawn(async move {
-            let incoming = tokio_stream::wrappers::UnboundedReceiverStream::new(receiver);
             transport::server(Purpose::Client)
-                .add_service(wire::group_service_server::GroupServiceServer::new(server.clone()))
-                .add_service(wire::cluster_service_server::ClusterServiceServer::new(server))
+                .add_service(wire::group_service_server::GroupServiceServer::new(server))
+                .add_service(wire::cluster_service_server::ClusterServiceServer::new(cluster))
                 .serve_with_incoming(incoming)
                 .await
                 .unwrap();
@@ -99,7 +83,7 @@ impl FakeGroupService {
         let mut words = vec!["group"];
         words.extend(line.split(' '));
         words.extend(["--bootstrap", "alive:1", "--timeout", "5s"]);
-        run(&words, Arc::new(self.clone())).await
+        run(&words, Arc::new(self.dial.clone())).await
     }
 }
 
@@ -240,37 +224,6 @@ impl wire::group_service_server::GroupService for FakeGroupService {
 
     not_in_the_box! {
         heartbeat(MemberUpdate) -> CoordinatorUpdate;
-    }
-}
-
-#[tonic::async_trait]
-impl wire::cluster_service_server::ClusterService for FakeGroupService {
-    async fn get_server_info(
-        &self,
-        _: Request<wire::GetServerInfoRequest>,
-    ) -> RpcResult<wire::GetServerInfoResponse> {
-        Ok(Response::new(wire::GetServerInfoResponse::default()))
-    }
-
-    type WatchMetadataStream = tokio_stream::Empty<Result<wire::GetMetadataResponse, Status>>;
-
-    async fn watch_metadata(
-        &self,
-        _: Request<wire::WatchMetadataRequest>,
-    ) -> RpcResult<Self::WatchMetadataStream> {
-        Err(Status::unimplemented("not in the box"))
-    }
-
-    not_in_the_box! {
-        find_coordinators(FindCoordinatorsRequest) -> FindCoordinatorsResponse;
-        describe_cluster(DescribeClusterRequest) -> DescribeClusterResponse;
-        get_health(GetHealthRequest) -> GetHealthResponse;
-        verify_replicas(VerifyReplicasRequest) -> VerifyReplicasResponse;
-        verify_state(VerifyStateRequest) -> VerifyStateResponse;
-        describe_upgrade(DescribeUpgradeRequest) -> DescribeUpgradeResponse;
-        finalize_features(FinalizeFeaturesRequest) -> FinalizeFeaturesResponse;
-        transfer_leaders(TransferLeadersRequest) -> TransferLeadersResponse;
-        get_metadata(GetMetadataRequest) -> GetMetadataResponse;
     }
 }
 

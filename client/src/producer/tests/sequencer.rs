@@ -6,7 +6,7 @@ use super::*;
 use crate::config::Compression;
 use crate::error::ServerError;
 use crate::producer::encode::OpenRecords;
-use crate::producer::queue::{Opening, Queue, Unfinished};
+use crate::producer::queue::{Opening, Queue, Unfinished, too_late};
 use crate::record::{ProducerRecord, TopicPartition};
 
 const ME: ProducerIdentity = ProducerIdentity { id: 9, epoch: 0 };
@@ -115,8 +115,7 @@ async fn an_ack_behind_a_batch_given_up_shows_that_it_was_appended() {
     let (_, two) = (batch(&mut sequencer), batch(&mut sequencer));
     let late = Instant::now() + Duration::from_secs(61);
     sequencer.inflight[1].ticket.expires = late + Duration::from_secs(60);
-    let given_up = sequencer
-        .expire(late, |maybe| crate::producer::queue::too_late(Duration::ZERO, maybe, None));
+    let given_up = sequencer.expire(late, |maybe| too_late(Duration::ZERO, maybe, None));
     assert_eq!(given_up.len(), 1);
     let class = given_up[0].verdict.as_ref().unwrap_err().class();
     assert_eq!(class, ErrorClass::Ambiguous);
@@ -132,7 +131,7 @@ async fn a_batch_given_up_says_why_the_last_attempt_was_refused() {
     let full = || refused(FailureCode::StorageFull, RetryClass::Retry, None);
     assert!(answered(&mut sequencer, one, full()).is_empty(), "it goes again");
     let reported = sequencer.refusal().cloned();
-    let late = crate::producer::queue::too_late(Duration::ZERO, false, reported.as_ref());
+    let late = too_late(Duration::ZERO, false, reported.as_ref());
     assert!(late.is(FailureCode::StorageFull));
     assert_eq!(late.class(), ErrorClass::Retryable, "it was not appended");
     sequencer.repeat(5, Instant::now());
@@ -162,10 +161,7 @@ async fn a_batch_given_up_unsent_raises_the_epoch_for_what_follows() {
     let mut sequencer = PartitionSequencer::new(ME);
     let _ = batch(&mut sequencer);
     let late = Instant::now() + Duration::from_secs(61);
-    drop(
-        sequencer
-            .expire(late, |maybe| crate::producer::queue::too_late(Duration::ZERO, maybe, None)),
-    );
+    drop(sequencer.expire(late, |maybe| too_late(Duration::ZERO, maybe, None)));
     let _ = batch(&mut sequencer);
     assert_eq!(sequences(&sequencer), [(1, 0)]);
 }

@@ -290,22 +290,20 @@ impl Inner {
         Ok(())
     }
 
+    fn owns(&self, member: &str, commit: &wire::OffsetCommit) -> bool {
+        self.group.owners.get(&commit.partition.unwrap()).is_some_and(|owner| {
+            owner.member == member && Some(owner.fencing_epoch) == commit.fencing_epoch
+        })
+    }
+
     fn take(&mut self, member: &str, last: &wire::OffsetCommit) -> wire::OffsetResult {
         let (partition, offset) = (last.partition.unwrap(), last.offset.unwrap());
-        let owner = self.group.owners.get(&partition);
-        let owns = owner.is_some_and(|owner| {
-            owner.member == member && Some(owner.fencing_epoch) == last.fencing_epoch
-        });
+        let owns = self.owns(member, last);
         if owns {
             self.committed.insert((GROUP.to_owned(), partition), offset);
             self.group.finals.push((partition, offset));
         }
-        let refused = (!owns).then(|| failure(Code::NotOwner, Class::Fenced));
-        wire::OffsetResult {
-            topic: last.topic.clone(),
-            partition: last.partition,
-            failure: refused,
-        }
+        offset_result(last, (!owns).then(|| failure(Code::NotOwner, Class::Fenced)))
     }
 
     fn release(&mut self, message: &wire::MemberUpdate) {
@@ -331,11 +329,7 @@ impl Inner {
     fn behind(&self, request: &wire::CommitOffsetsRequest) -> Vec<wire::OffsetResult> {
         let actual = Some(self.highest_seq);
         let refused = wire::Failure { actual, ..failure(Code::CommitSeqBehind, Class::Fix) };
-        let result = |commit: &wire::OffsetCommit| {
-            let (topic, partition) = (commit.topic.clone(), commit.partition);
-            wire::OffsetResult { topic, partition, failure: Some(refused.clone()) }
-        };
-        request.offsets.iter().map(result).collect()
+        request.offsets.iter().map(|commit| offset_result(commit, Some(refused.clone()))).collect()
     }
 
     /// Returns the result for each offset of a refused commit, or nothing if all are accepted.
@@ -345,13 +339,7 @@ impl Inner {
             let late = request.commit_seq_in_line && request.commit_seq <= self.highest_seq;
             return if late { self.behind(request) } else { Vec::new() };
         }
-        let owns = |commit: &wire::OffsetCommit| {
-            let owner = self.group.owners.get(&commit.partition.unwrap());
-            owner.is_some_and(|owner| {
-                owner.member == member.member_id
-                    && Some(owner.fencing_epoch) == commit.fencing_epoch
-            })
-        };
+        let owns = |commit: &wire::OffsetCommit| self.owns(&member.member_id, commit);
         if request.offsets.iter().all(owns) {
             return Vec::new();
         }
@@ -361,11 +349,14 @@ impl Inner {
             } else {
                 failure(Code::NotOwner, Class::Fenced)
             };
-            let (topic, partition) = (commit.topic.clone(), commit.partition);
-            wire::OffsetResult { topic, partition, failure: Some(refused) }
+            offset_result(commit, Some(refused))
         };
         request.offsets.iter().map(result).collect()
     }
+}
+
+fn offset_result(item: &wire::OffsetCommit, failure: Option<wire::Failure>) -> wire::OffsetResult {
+    wire::OffsetResult { topic: item.topic.clone(), partition: item.partition, failure }
 }
 
 #[tonic::async_trait]

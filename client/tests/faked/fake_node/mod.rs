@@ -22,11 +22,13 @@ mod topics;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::{Notify, mpsc};
-use waymark_client::{Client, ClientConfig};
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::UnboundedReceiverStream;
+use waymark_client::{Client, ClientConfig, Compression, ProducerConfig, ProducerRecord};
 use waymark_proto::transport::{self, BoxedIo, Connecting, Dial, Purpose};
 use waymark_proto::v1 as wire;
 
@@ -104,23 +106,31 @@ pub struct Inner {
 #[derive(Debug, Clone)]
 pub struct Fake {
     pub inner: Arc<Mutex<Inner>>,
-    pub notify: Arc<Notify>,
-    connections: mpsc::UnboundedSender<io::Result<BoxedIo>>,
+    dial: Wire,
 }
 
+/// Connects to one server in memory. Refuses addresses that start with `dead`.
 #[derive(Debug, Clone)]
-struct Wire(Fake);
+pub struct Wire(mpsc::UnboundedSender<io::Result<BoxedIo>>);
+
+impl Wire {
+    /// Returns a dialler and the server's incoming connections.
+    pub fn listen() -> (Self, UnboundedReceiverStream<io::Result<BoxedIo>>) {
+        let (connections, receiver) = mpsc::unbounded_channel();
+        (Self(connections), UnboundedReceiverStream::new(receiver))
+    }
+}
 
 impl Dial for Wire {
     fn connect(&self, address: &str) -> Connecting {
-        let fake = self.0.clone();
+        let connections = self.0.clone();
         let alive = !address.starts_with("dead");
         Box::pin(async move {
             if !alive {
                 return Err(io::ErrorKind::ConnectionRefused.into());
             }
             let (near, far) = tokio::io::duplex(1 << 20);
-            let _ = fake.connections.send(Ok(BoxedIo::new(far, None)));
+            let _ = connections.send(Ok(BoxedIo::new(far, None)));
             Ok(BoxedIo::new(near, None))
         })
     }
@@ -128,15 +138,10 @@ impl Dial for Wire {
 
 impl Fake {
     pub fn start(partitions: i32) -> Self {
-        let (connections, receiver) = mpsc::unbounded_channel();
+        let (dial, incoming) = Wire::listen();
         let group = groups::FakeGroup { dealing: true, ..groups::FakeGroup::default() };
         let inner = Inner { partitions, next_producer: 100, group, ..Inner::default() };
-        let fake = Self {
-            inner: Arc::new(Mutex::new(inner)),
-            notify: Arc::new(Notify::new()),
-            connections,
-        };
-        let incoming = tokio_stream::wrappers::UnboundedReceiverStream::new(receiver);
+        let fake = Self { inner: Arc::new(Mutex::new(inner)), dial };
         let server = fake.clone();
         tokio::spawn(async move {
             transport::server(Purpose::Client)
@@ -156,16 +161,29 @@ impl Fake {
         fake
     }
 
+    /// Starts a fake with `records` records in total, spread round-robin over its partitions.
+    pub async fn filled(partitions: i32, records: i32, compression: Compression) -> Self {
+        let fake = Self::start(partitions);
+        let config = ProducerConfig::default().linger(Duration::ZERO).compression(compression);
+        let producer = fake.client().await.producer(config).await.unwrap();
+        for i in 0..records {
+            let record = ProducerRecord::new(TOPIC).partition(i % partitions);
+            drop(producer.send(record.value(format!("v{i}"))).await.unwrap());
+        }
+        producer.close(Duration::from_secs(10)).await.unwrap();
+        fake
+    }
+
     pub fn lock(&self) -> MutexGuard<'_, Inner> {
         self.inner.lock()
     }
 
     pub fn config(&self) -> ClientConfig {
-        let first = std::time::Duration::from_millis(1);
+        let first = Duration::from_millis(1);
         ClientConfig::new(["dead:1", "alive:1"])
             .seed(1)
             .retry_backoff(first, 10 * first)
-            .dial(Arc::new(Wire(self.clone())))
+            .dial(Arc::new(self.dial.clone()))
     }
 
     pub async fn client(&self) -> Client {
@@ -179,10 +197,10 @@ impl Fake {
 
     /// Waits until the condition holds.
     pub async fn until(&self, holds: impl Fn(&Inner) -> bool) {
-        let patience = std::time::Duration::from_secs(20);
+        let patience = Duration::from_secs(20);
         let waiting = async {
             while !holds(&self.lock()) {
-                tokio::time::sleep(std::time::Duration::from_millis(1)).await;
+                tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
         tokio::time::timeout(patience, waiting).await.expect("it never came to hold");

@@ -42,7 +42,6 @@ impl wire::produce_service_server::ProduceService for Fake {
                         }),
                         Err(status) => Err(status),
                     };
-                    fake.notify.notify_waiters();
                     let broken = answer.is_err();
                     if answers.send(answer).await.is_err() || broken {
                         return;
