@@ -215,12 +215,10 @@ async fn dropping_the_output_stops_the_reading_of_the_input() {
 #[tokio::test(start_paused = true)]
 async fn a_blocked_shard_does_not_stop_another() {
     let _sound = sound();
-    let nodes = Nodes::start(&NetworkOptions::default());
+    let (nodes, blocked, mut slow) = start(&NetworkOptions::default(), 5).await;
     nodes.node(2).replica(6);
-    let blocked = nodes.node(2).replica(5);
     blocked.open.send_replace(false);
     let endless = stream::iter((0..).map(|index| append(index, 200_000)));
-    let mut slow = nodes.node(1).towards(2, 5, false).await;
     let mut stuck = pin!(slow.stream_append(endless, option()).await.unwrap());
     assert!(timeout(SOON, stuck.next()).await.is_err());
     let mut way = nodes.node(1).towards(2, 6, false).await;
@@ -314,13 +312,11 @@ async fn a_full_node_that_takes_entries_is_noticed() {
 #[tokio::test(start_paused = true)]
 async fn a_full_node_goes_on_answering_its_leader_and_takes_entries_once_it_has_room() {
     let _sound = sound();
-    let nodes = Nodes::start(&NetworkOptions::default());
-    nodes.node(2).replica(5);
+    let (nodes, _, mut way) = start(&NetworkOptions::default(), 5).await;
     let full = &nodes.node(2).host.full;
     full.store(true, SeqCst);
     let mut beats = nodes.node(1).towards(2, 5, true).await;
     beats.append_entries(heartbeat(0), option()).await.expect("a heartbeat");
-    let mut way = nodes.node(1).towards(2, 5, false).await;
     let empty = answers(&mut way, vec![heartbeat(0)]).await;
     assert!(matches!(empty[..], [Ok(Ok(_))]), "an append without entries: {empty:?}");
     full.store(false, SeqCst);

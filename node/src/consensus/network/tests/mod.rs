@@ -81,12 +81,7 @@ fn append(index: u64, bytes: usize) -> AppendEntriesRequest<C> {
 }
 
 fn heartbeat(index: u64) -> AppendEntriesRequest<C> {
-    AppendEntriesRequest {
-        vote: leader_vote(1),
-        prev_log_id: Some(log_id(index)),
-        entries: vec![],
-        leader_commit: None,
-    }
+    AppendEntriesRequest { entries: vec![], ..append(index + 1, 0) }
 }
 
 fn option() -> RPCOption {
@@ -252,6 +247,11 @@ impl TestNode {
     /// Returns this node's replica of a shard, creating it on first use.
     fn replica(&self, shard: u32) -> Arc<FakeReplica> {
         Arc::clone(self.host.replicas.lock().entry(shard).or_default())
+    }
+    fn give_files(&self, files: FakeFiles) -> Arc<FakeFiles> {
+        let files = Arc::new(files);
+        *self.host.files.lock() = Some(Arc::clone(&files));
+        files
     }
     /// Returns a client from this node's replica of a shard to another node's.
     async fn towards(&self, node: u32, shard: u32, heartbeats: bool) -> ShardNetwork {

@@ -252,10 +252,8 @@ async fn leadership_moves_by_a_transfer() {
 async fn a_late_replica_pulls_a_manifest_and_goes_on_from_there() {
     let _sound = sound();
     let nodes = Nodes::start(&NetworkOptions::default());
-    let files = Arc::new(FakeFiles::holding(&[(0, 600_000)]));
-    *nodes.node(1).host.files.lock() = Some(Arc::clone(&files));
-    let pulled = Arc::new(FakeFiles::default());
-    *nodes.node(2).host.files.lock() = Some(Arc::clone(&pulled));
+    let files = nodes.node(1).give_files(FakeFiles::holding(&[(0, 600_000)]));
+    let pulled = nodes.node(2).give_files(FakeFiles::default());
     let leader = start(nodes.node(1), files.manifest()).await;
     leader.initialize(members([1])).await.unwrap();
     sleep(Duration::from_secs(3)).await;

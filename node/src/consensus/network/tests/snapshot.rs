@@ -17,12 +17,6 @@ fn snapshot(manifest: Bytes) -> Snapshot {
     Snapshot { meta, snapshot: manifest }
 }
 
-fn give_files(node: &TestNode, files: FakeFiles) -> Arc<FakeFiles> {
-    let files = Arc::new(files);
-    *node.host.files.lock() = Some(Arc::clone(&files));
-    files
-}
-
 async fn send(
     nodes: &Nodes,
     term: u64,
@@ -33,25 +27,27 @@ async fn send(
     way.full_snapshot(leader_vote(term), snapshot(manifest), never, option()).await
 }
 
-/// A node that holds all segments, and a second one that has none and writes slowly.
-fn slow_pull() -> (Nodes, Arc<FakeFiles>, Arc<FakeFiles>) {
+/// Starts the nodes with all segments on node 1, and a replica with `files` on node 2.
+fn pull_into(files: FakeFiles) -> (Nodes, Arc<FakeFiles>, Arc<FakeFiles>) {
     let nodes = Nodes::start(&NetworkOptions::default());
-    let source = give_files(nodes.node(1), FakeFiles::holding(&SEGMENTS));
-    let slow = FakeFiles { write_time: Duration::from_secs(3), ..FakeFiles::default() };
-    let target = give_files(nodes.node(2), slow);
+    let source = nodes.node(1).give_files(FakeFiles::holding(&SEGMENTS));
+    let target = nodes.node(2).give_files(files);
+    nodes.node(2).replica(0);
     (nodes, source, target)
+}
+
+/// Like `pull_into`, with a follower that has no segments and writes slowly.
+fn slow_pull() -> (Nodes, Arc<FakeFiles>, Arc<FakeFiles>) {
+    pull_into(FakeFiles { write_time: Duration::from_secs(3), ..FakeFiles::default() })
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_pulls_what_it_lacks_and_then_installs() {
     let _sound = sound();
-    let nodes = Nodes::start(&NetworkOptions::default());
-    let source = give_files(nodes.node(1), FakeFiles::holding(&SEGMENTS));
     // The first segment is half there.
     let mut half = FakeFiles::holding(&SEGMENTS[..1]);
     half.segments.get_mut().get_mut(&0).unwrap().truncate(300_000);
-    let target = give_files(nodes.node(2), half);
-    nodes.node(2).replica(0);
+    let (nodes, source, target) = pull_into(half);
     let answer = send(&nodes, 1, source.manifest()).await.unwrap();
     assert_eq!(answer.vote, leader_vote(1));
     assert_eq!(*target.segments.lock(), *source.segments.lock());
@@ -65,10 +61,7 @@ async fn a_follower_pulls_what_it_lacks_and_then_installs() {
 
 /// Returns whether a follower with a stalled disk reports a snapshot as installed.
 async fn installs_without_its_disk() -> bool {
-    let nodes = Nodes::start(&NetworkOptions::default());
-    let source = give_files(nodes.node(1), FakeFiles::holding(&SEGMENTS));
-    give_files(nodes.node(2), FakeFiles::holding(&SEGMENTS));
-    nodes.node(2).replica(0);
+    let (nodes, source, _) = pull_into(FakeFiles::holding(&SEGMENTS));
     nodes.node(2).host.stalled.send_replace(true);
     let early = timeout(Duration::from_secs(1), send(&nodes, 1, source.manifest())).await.is_ok();
     nodes.node(2).host.stalled.send_replace(false);
@@ -91,10 +84,7 @@ async fn an_install_that_does_not_wait_for_the_disk_is_caught() {
 #[tokio::test(start_paused = true)]
 async fn a_full_node_pulls_nothing() {
     let _sound = sound();
-    let nodes = Nodes::start(&NetworkOptions::default());
-    let source = give_files(nodes.node(1), FakeFiles::holding(&SEGMENTS));
-    let target = give_files(nodes.node(2), FakeFiles::default());
-    nodes.node(2).replica(0);
+    let (nodes, source, target) = pull_into(FakeFiles::default());
     nodes.node(2).host.full.store(true, SeqCst);
     send(&nodes, 1, source.manifest()).await.expect_err("there is no room for it");
     assert!(target.segments.lock().is_empty());
@@ -106,12 +96,9 @@ async fn a_full_node_pulls_nothing() {
 #[tokio::test(start_paused = true)]
 async fn a_pull_survives_the_loss_of_its_source() {
     let _sound = sound();
-    let nodes = Nodes::start(&NetworkOptions::default());
-    let leader = give_files(nodes.node(1), FakeFiles::holding(&SEGMENTS));
+    let (nodes, leader, target) = pull_into(FakeFiles::default());
     *leader.gives.lock() = Some(600_000);
-    let other = give_files(nodes.node(3), FakeFiles::holding(&SEGMENTS));
-    let target = give_files(nodes.node(2), FakeFiles::default());
-    nodes.node(2).replica(0);
+    let other = nodes.node(3).give_files(FakeFiles::holding(&SEGMENTS));
     send(&nodes, 1, leader.manifest()).await.unwrap();
     assert_eq!(*target.segments.lock(), *other.segments.lock());
     assert!(leader.given.load(SeqCst) > 0 && other.given.load(SeqCst) > 0);
@@ -120,12 +107,9 @@ async fn a_pull_survives_the_loss_of_its_source() {
 #[tokio::test(start_paused = true)]
 async fn a_leader_whose_segment_is_rotten_does_not_hold_the_pull_for_ever() {
     let _sound = sound();
-    let nodes = Nodes::start(&NetworkOptions::default());
-    let leader = give_files(nodes.node(1), FakeFiles::holding(&SEGMENTS));
+    let (nodes, leader, target) = pull_into(FakeFiles::default());
     leader.segments.lock().get_mut(&0).unwrap()[7] ^= 1;
-    let other = give_files(nodes.node(3), FakeFiles::holding(&SEGMENTS));
-    let target = give_files(nodes.node(2), FakeFiles::default());
-    nodes.node(2).replica(0);
+    let other = nodes.node(3).give_files(FakeFiles::holding(&SEGMENTS));
     send(&nodes, 1, leader.manifest()).await.unwrap();
     assert_eq!(*target.segments.lock(), *other.segments.lock());
 }
@@ -180,7 +164,6 @@ async fn another_manifest_replaces_the_pull_and_keeps_what_was_pulled() {
 /// held meanwhile.
 async fn pulled_while_the_log_grows_by(bytes: u64) -> (bool, usize) {
     let (nodes, source, _) = slow_pull();
-    nodes.node(2).replica(0);
     let leader = &nodes.node(1).host;
     let meanwhile = async {
         sleep(Duration::from_secs(2)).await;
@@ -205,8 +188,8 @@ async fn a_pull_that_moves_nothing_is_given_up_as_unreachable() {
     let _sound = sound();
     let nodes = Nodes::start(&NetworkOptions::default());
     let manifest = FakeFiles::holding(&SEGMENTS).manifest();
-    give_files(nodes.node(1), FakeFiles::default());
-    give_files(nodes.node(2), FakeFiles::default());
+    nodes.node(1).give_files(FakeFiles::default());
+    nodes.node(2).give_files(FakeFiles::default());
     nodes.node(2).replica(0);
     let start = Instant::now();
     let stuck = send(&nodes, 1, manifest).await;
@@ -219,7 +202,6 @@ async fn a_pull_that_moves_nothing_is_given_up_as_unreachable() {
 async fn openraft_s_cancel_ends_the_call_at_once() {
     let _sound = sound();
     let (nodes, source, _) = slow_pull();
-    nodes.node(2).replica(0);
     let mut way = nodes.node(1).towards(2, 0, false).await;
     let cancel = async {
         sleep(Duration::from_secs(1)).await;
