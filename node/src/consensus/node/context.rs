@@ -31,7 +31,7 @@ pub struct Consensus {
 /// The dependencies of consensus.
 #[derive(Debug)]
 pub struct ConsensusParts {
-    /// The environment: disk, network, clock and randomness.
+    /// The environment: disk, tables, network, clock and randomness.
     pub env: Env,
     /// The opened journal.
     pub journal: Journal,
