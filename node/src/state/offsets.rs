@@ -267,46 +267,28 @@ mod tests {
         }
     }
 
-    fn stored(offsets: &Offsets, partition: i32) -> Option<i64> {
-        offsets
-            .groups
-            .get("g")
-            .and_then(|group| group.get(&at(partition)))
-            .map(|found| found.offset)
+    fn named(member: &str, commit_seq: i64, offset: i64) -> CommitOffsets {
+        by(Some(member), commit_seq, vec![item(0, offset)])
     }
 
     #[test]
     fn a_late_commit_of_the_same_member_does_not_undo_a_newer_one() {
         let _alone = without_bugs();
         let mut offsets = Offsets::default();
-        assert_eq!(offsets.commit(by(Some("m"), 2, vec![item(0, 20)]), &FREE), [Ok(())]);
-        assert_eq!(
-            offsets.commit(by(Some("m"), 1, vec![item(0, 10)]), &FREE),
-            [Err(Refusal::Superseded)]
-        );
-        assert_eq!(stored(&offsets, 0), Some(20));
-        assert_eq!(
-            offsets.commit(by(Some("m"), 3, vec![item(0, 5)]), &FREE),
-            [Ok(())],
-            "a seek back"
-        );
-        assert_eq!(
-            offsets.commit(by(Some("n"), 1, vec![item(0, 7)]), &FREE),
-            [Ok(())],
-            "another member"
-        );
+        assert_eq!(offsets.commit(named("m", 2, 20), &FREE), [Ok(())]);
+        assert_eq!(offsets.commit(named("m", 1, 10), &FREE), [Err(Refusal::Superseded)]);
+        assert_eq!(offsets.get("g", at(0)), Some(20));
+        assert_eq!(offsets.commit(named("m", 3, 5), &FREE), [Ok(())], "a seek back");
+        assert_eq!(offsets.commit(named("n", 1, 7), &FREE), [Ok(())], "another member");
     }
 
     #[test]
     fn a_commit_without_sequence_does_not_reopen_older_sequences() {
         let _alone = without_bugs();
         let mut offsets = Offsets::default();
-        offsets.commit(by(Some("m"), 5, vec![item(0, 50)]), &FREE);
-        assert_eq!(offsets.commit(by(Some("m"), 0, vec![item(0, 60)]), &FREE), [Ok(())]);
-        assert_eq!(
-            offsets.commit(by(Some("m"), 4, vec![item(0, 40)]), &FREE),
-            [Err(Refusal::Superseded)]
-        );
+        offsets.commit(named("m", 5, 50), &FREE);
+        assert_eq!(offsets.commit(named("m", 0, 60), &FREE), [Ok(())]);
+        assert_eq!(offsets.commit(named("m", 4, 40), &FREE), [Err(Refusal::Superseded)]);
     }
 
     fn in_line(member: &str, commit_seq: i64, offset: i64) -> CommitOffsets {
@@ -321,7 +303,7 @@ mod tests {
         offsets.commit(in_line("m", 5, 50), &FREE);
         offsets.commit(in_line("n", 6, 20), &FREE);
         offsets.commit(in_line("m", 5, 50), &FREE);
-        stored(&offsets, 0)
+        offsets.get("g", at(0))
     }
 
     #[test]
@@ -352,7 +334,7 @@ mod tests {
     fn numbers_of_who_is_not_in_line_keep_nobody_out() {
         let _alone = without_bugs();
         let mut offsets = Offsets::default();
-        offsets.commit(by(Some("m"), i64::MAX, vec![item(0, 1)]), &FREE);
+        offsets.commit(named("m", i64::MAX, 1), &FREE);
         assert_eq!(offsets.commit(in_line("n", 7, 2), &FREE), [Ok(())]);
     }
 
@@ -386,14 +368,14 @@ mod tests {
         assert_eq!(offsets, Offsets::default());
         let each = CommitOffsets { all_or_nothing: false, ..by(None, 0, items) };
         assert_eq!(offsets.commit(each, &FREE), [Ok(()), Err(refused)]);
-        assert_eq!(stored(&offsets, 0), Some(1));
+        assert_eq!(offsets.get("g", at(0)), Some(1));
     }
 
     #[test]
     fn a_superseded_item_does_not_keep_the_others_out() {
         let _alone = without_bugs();
         let mut offsets = Offsets::default();
-        offsets.commit(by(Some("m"), 9, vec![item(0, 90)]), &FREE);
+        offsets.commit(named("m", 9, 90), &FREE);
         let verdicts = offsets.commit(by(Some("m"), 5, vec![item(0, 50), item(1, 51)]), &FREE);
         assert_eq!(verdicts, [Err(Refusal::Superseded), Ok(())]);
     }
@@ -414,7 +396,7 @@ mod tests {
     fn an_exact_repeat_of_a_conditional_commit_is_fine() {
         let _alone = without_bugs();
         let mut offsets = Offsets::default();
-        offsets.commit(by(Some("m"), 1, vec![item(0, 1)]), &FREE);
+        offsets.commit(named("m", 1, 1), &FREE);
         let conditional = OffsetCommit { expected_offset: Some(1), ..item(0, 2) };
         for _ in 0..2 {
             assert_eq!(

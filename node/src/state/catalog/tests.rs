@@ -6,24 +6,13 @@ use super::*;
 use crate::mutants;
 use crate::state::command::Command;
 use crate::state::majority;
-use crate::state::tests::arbitrary::{bootstrap, pool, topic};
+use crate::state::tests::arbitrary::{bootstrap, create, pool, topic};
 
 fn bootstrapped() -> Catalog {
     let mut catalog = Catalog::default();
     catalog.apply(bootstrap(3)).unwrap();
     catalog.apply(pool(3, 3)).unwrap();
     catalog
-}
-
-fn create(id: TopicId, name: &str, partitions: i32) -> CatalogCommand {
-    CatalogCommand::CreateTopic {
-        topic: id,
-        name: name.to_owned(),
-        partitions,
-        replication: 3,
-        configs: Vec::new(),
-        time_ms: 1,
-    }
 }
 
 fn done(catalog: &mut Catalog, id: TopicId) {

@@ -34,6 +34,17 @@ pub(in crate::state) fn topic(number: u8) -> TopicId {
     TopicId([number; 16])
 }
 
+pub(in crate::state) fn create(id: TopicId, name: &str, partitions: i32) -> CatalogCommand {
+    CatalogCommand::CreateTopic {
+        topic: id,
+        name: name.to_owned(),
+        partitions,
+        replication: 3,
+        configs: Vec::new(),
+        time_ms: 1,
+    }
+}
+
 fn any_topic() -> impl Strategy<Value = TopicId> {
     (1_u8..4).prop_map(topic)
 }

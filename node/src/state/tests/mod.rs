@@ -145,14 +145,7 @@ fn a_topic_that_was_deleted_is_neither_opened_late_nor_created_again() {
     let _alone = without_bugs();
     let mut state = ShardState::new(ShardId::CATALOG);
     let at = |index| EntryAt { index, term: 1, leader: Default::default() };
-    let create = || CatalogCommand::CreateTopic {
-        topic: arbitrary::topic(1),
-        name: "a".to_owned(),
-        partitions: 1,
-        replication: 3,
-        configs: Vec::new(),
-        time_ms: 1,
-    };
+    let create = || arbitrary::create(arbitrary::topic(1), "a", 1);
     let delete = CatalogCommand::DeleteTopic { topic: arbitrary::topic(1) };
     let gone = CatalogCommand::TopicStep { topic: arbitrary::topic(1), version: 2 };
     for (index, command) in

@@ -11,7 +11,7 @@ use super::*;
 use crate::state::command::{Command, CommitOffsets, Committer, OffsetCommit};
 use crate::state::reply::Reply;
 use crate::state::shard::{EntryAt, ShardState};
-use crate::state::tests::arbitrary::without_bugs;
+use crate::state::tests::arbitrary::{topic, without_bugs};
 
 const GROUP: &str = "g";
 const MEMBERS: [&str; 4] = ["a", "b", "c", "d"];
@@ -76,10 +76,6 @@ fn step() -> impl Strategy<Value = GroupStep> {
     ]
 }
 
-fn topic(number: u8) -> TopicId {
-    TopicId([number; 16])
-}
-
 /// A member's last received assignment: the generation, and its partitions with fencing epochs.
 #[derive(Debug, Clone, Default)]
 struct Knows {
@@ -111,6 +107,16 @@ impl GroupModel {
             fences: BTreeMap::new(),
             model: BTreeMap::new(),
         }
+    }
+
+    /// Creates a group whose members each join and then receive their assignment.
+    fn with_members(members: &[usize]) -> Self {
+        let mut life = Self::new();
+        for who in members {
+            life.join(*who, false);
+            life.heartbeat(*who);
+        }
+        life
     }
 
     fn apply(&mut self, command: Command) -> Reply {
@@ -272,10 +278,10 @@ impl GroupModel {
         Ok(())
     }
 
-    fn join(&mut self, who: usize, both_topics: bool) {
-        let join = Join {
-            member: MEMBERS[who].into(),
-            instance: (who == 0).then(|| "seat".to_owned()),
+    fn join_of(&self, member: &str, both_topics: bool) -> Join {
+        Join {
+            member: member.into(),
+            instance: None,
             takes_over: false,
             rack: String::new(),
             subscription: Subscription {
@@ -285,7 +291,12 @@ impl GroupModel {
             topics: self.topics(both_topics),
             assignor: None,
             limits: Limits { session_ms: 1, processing_ms: 1, drain_ms: 1 },
-        };
+        }
+    }
+
+    fn join(&mut self, who: usize, both_topics: bool) {
+        let instance = (who == 0).then(|| "seat".to_owned());
+        let join = Join { instance, ..self.join_of(MEMBERS[who], both_topics) };
         let again = self.group().is_some_and(|group| group.members.contains_key(MEMBERS[who]));
         self.change(GroupChange::Join(join.clone()));
         if !again {

@@ -2,11 +2,13 @@
 
 use super::*;
 
-fn joined(life: &mut GroupModel, who: &[usize]) {
-    for who in who {
-        life.join(*who, false);
-        life.heartbeat(*who);
-    }
+/// Builds a group in which `b` has unsubscribed from the second topic and still holds it.
+fn unsubscribed() -> GroupModel {
+    let mut life = GroupModel::new();
+    life.join(1, true);
+    life.heartbeat(1);
+    life.join(1, false);
+    life
 }
 
 fn at(partition: i32) -> TopicPartition {
@@ -30,8 +32,7 @@ fn kinds(life: &GroupModel) -> Vec<EventKind> {
 #[test]
 fn a_member_that_keeps_its_partitions_commits_on_while_others_join() {
     let _alone = without_bugs();
-    let mut life = GroupModel::new();
-    joined(&mut life, &[1]);
+    let mut life = GroupModel::with_members(&[1]);
     life.join(2, false);
     life.join(3, false);
     // The member has not seen the new generations yet, and commits its partitions.
@@ -42,10 +43,7 @@ fn a_member_that_keeps_its_partitions_commits_on_while_others_join() {
 #[test]
 fn what_nobody_reads_any_more_is_its_owners_until_that_has_given_it_up() {
     let _alone = without_bugs();
-    let mut life = GroupModel::new();
-    life.join(1, true);
-    life.heartbeat(1);
-    life.join(1, false);
+    let mut life = unsubscribed();
     let unread = |life: &GroupModel| -> Vec<TopicPartition> {
         let holdings = life.group().unwrap().holdings.keys();
         holdings.filter(|at| at.topic == topic(2)).copied().collect()
@@ -72,10 +70,7 @@ fn what_nobody_reads_any_more_is_its_owners_until_that_has_given_it_up() {
 #[test]
 fn who_reads_an_unread_topic_next_starts_where_its_last_owner_stops() {
     let _alone = without_bugs();
-    let mut life = GroupModel::new();
-    life.join(1, true);
-    life.heartbeat(1);
-    life.join(1, false);
+    let mut life = unsubscribed();
     life.join(2, true);
     let unread = TopicPartition { topic: topic(2), partition: PartitionId(0) };
     let owner =
@@ -113,8 +108,7 @@ fn of_a_topic_that_is_gone_or_moved_back_nothing_is_left_to_finish() {
 fn a_reset_of_an_old_log_hands_over_at_once_and_one_in_place_leaves_an_owner_its_time() {
     let _alone = without_bugs();
     for (in_place, owner) in [(false, "c"), (true, "b")] {
-        let mut life = GroupModel::new();
-        joined(&mut life, &[1]);
+        let mut life = GroupModel::with_members(&[1]);
         life.join(2, false);
         let holdings = &life.group().unwrap().holdings;
         let moves = holdings.iter().find(|(_, held)| held.revoke.is_some()).map(|(at, _)| *at);
@@ -136,10 +130,7 @@ fn a_reset_of_an_old_log_hands_over_at_once_and_one_in_place_leaves_an_owner_its
 #[test]
 fn who_is_late_with_what_nobody_reads_loses_it() {
     let _alone = without_bugs();
-    let mut life = GroupModel::new();
-    life.join(1, true);
-    life.heartbeat(1);
-    life.join(1, false);
+    let mut life = unsubscribed();
     life.step(GroupStep::Overdue).unwrap();
     assert_eq!(life.group().unwrap().held_by("b").count(), 3);
     life.commit(1, 5, false).unwrap();
@@ -149,8 +140,7 @@ fn who_is_late_with_what_nobody_reads_loses_it() {
 #[test]
 fn a_seat_outlives_its_process_and_moves_nobody_else() {
     let _alone = without_bugs();
-    let mut life = GroupModel::new();
-    joined(&mut life, &[0, 1]);
+    let mut life = GroupModel::with_members(&[0, 1]);
     settle(&mut life).unwrap();
     let held = |life: &GroupModel, who: &str| -> Vec<TopicPartition> {
         life.group().unwrap().held_by(who).map(|(at, _)| at).collect()
@@ -158,7 +148,7 @@ fn a_seat_outlives_its_process_and_moves_nobody_else() {
     let (seat, other) = (held(&life, "a"), held(&life, "b"));
     life.step(GroupStep::Leave { who: 0, to_return: true, processed: 1 }).unwrap();
     assert_eq!(held(&life, "a"), seat, "its partitions wait");
-    let mut again = join_of("a2");
+    let mut again = life.join_of("a2", false);
     again.instance = Some("seat".to_owned());
     life.change(GroupChange::Join(again));
     assert_eq!((held(&life, "a2"), held(&life, "b")), (seat, other));
@@ -168,25 +158,11 @@ fn a_seat_outlives_its_process_and_moves_nobody_else() {
     assert_eq!(stranger, Err(Refusal::InstanceFenced));
 }
 
-fn join_of(member: &str) -> Join {
-    Join {
-        member: member.into(),
-        instance: None,
-        takes_over: false,
-        rack: String::new(),
-        subscription: Subscription { names: ["t1".to_owned()].into(), pattern: String::new() },
-        topics: [(topic(1), TopicFacts { name: "t1".to_owned(), partitions: 3 })].into(),
-        assignor: None,
-        limits: Limits { session_ms: 1, processing_ms: 1, drain_ms: 1 },
-    }
-}
-
 #[test]
 fn a_seat_in_use_is_refused_unless_it_may_be_taken_over() {
     let _alone = without_bugs();
-    let mut life = GroupModel::new();
-    joined(&mut life, &[0]);
-    let mut second = join_of("a2");
+    let mut life = GroupModel::with_members(&[0]);
+    let mut second = life.join_of("a2", false);
     second.instance = Some("seat".to_owned());
     let refused = life.change(GroupChange::Join(second.clone()));
     assert_eq!(refused, Reply::Refused(Refusal::InstanceInUse("seat".to_owned())));
@@ -199,8 +175,7 @@ fn a_seat_in_use_is_refused_unless_it_may_be_taken_over() {
 #[test]
 fn a_group_that_is_made_again_goes_on_above_its_old_fencing_epochs() {
     let _alone = without_bugs();
-    let mut life = GroupModel::new();
-    joined(&mut life, &[1, 2]);
+    let mut life = GroupModel::with_members(&[1, 2]);
     let fence = |life: &GroupModel| {
         let group = life.group().unwrap();
         group.holdings.values().map(|held| group.fencing_epoch(held)).max().unwrap()
@@ -239,8 +214,7 @@ fn an_offset_expires_only_when_announced_and_due_and_nobody_came() {
 #[test]
 fn a_reset_fences_what_was_in_hand_and_an_undo_puts_it_back() {
     let _alone = without_bugs();
-    let mut life = GroupModel::new();
-    joined(&mut life, &[1]);
+    let mut life = GroupModel::with_members(&[1]);
     life.commit(1, 7, false).unwrap();
     let stood = life.model.clone();
     let then = life.clock - 1;
@@ -257,8 +231,7 @@ fn a_reset_fences_what_was_in_hand_and_an_undo_puts_it_back() {
 /// Returns the committed offset after a delayed duplicate of a reset arrives, when the member has
 /// already made further progress.
 fn after_a_late_reset() -> Option<i64> {
-    let mut life = GroupModel::new();
-    joined(&mut life, &[1]);
+    let mut life = GroupModel::with_members(&[1]);
     life.commit(1, 9, false).unwrap();
     let reset = GroupChange::ResetInPlace(GroupReset {
         items: vec![(at(0), Some(3))],
@@ -289,8 +262,7 @@ fn a_late_repeat_of_a_reset_that_moves_is_caught() {
 #[test]
 fn many_commits_are_folded_and_an_undo_into_a_fold_replays_rather_than_skips() {
     let _alone = without_bugs();
-    let mut life = GroupModel::new();
-    joined(&mut life, &[1]);
+    let mut life = GroupModel::with_members(&[1]);
     let mut stood = Vec::new();
     for _ in 0..200 {
         life.commit(1, 1, false).unwrap();
@@ -318,7 +290,7 @@ fn a_deleted_topic_comes_back_neither_with_a_late_join_nor_with_a_late_commit() 
     let outside = Committer::Outside { name: String::new(), in_line: false };
     let late = commit_by(outside, vec![life.stopped(at(0), 9)]);
     assert_eq!(life.apply(late), Reply::Committed(vec![Err(Refusal::NoTopic(topic(1)))]));
-    life.change(GroupChange::Join(join_of("b")));
+    life.change(GroupChange::Join(life.join_of("b", false)));
     assert!(
         life.group().unwrap().holdings.keys().next().is_none(),
         "nobody would ever take it away again"
@@ -329,8 +301,7 @@ fn a_deleted_topic_comes_back_neither_with_a_late_join_nor_with_a_late_commit() 
 #[test]
 fn a_fact_tells_the_generation_that_the_group_had_after_it() {
     let _alone = without_bugs();
-    let mut life = GroupModel::new();
-    joined(&mut life, &[1]);
+    let mut life = GroupModel::with_members(&[1]);
     let generation = life.group().unwrap().generation;
     let mut release = life.release(1, true, 5).unwrap();
     release.partitions.clear();
@@ -344,8 +315,7 @@ fn a_fact_tells_the_generation_that_the_group_had_after_it() {
 #[test]
 fn a_partition_that_a_commit_names_twice_has_moved_once() {
     let _alone = without_bugs();
-    let mut life = GroupModel::new();
-    joined(&mut life, &[1]);
+    let mut life = GroupModel::with_members(&[1]);
     let mut release = life.release(1, true, 5).unwrap();
     release.partitions.clear();
     release.offsets = vec![life.stopped(at(0), 3), life.stopped(at(0), 7)];
@@ -359,9 +329,8 @@ fn a_partition_that_a_commit_names_twice_has_moved_once() {
 #[test]
 fn whose_seat_was_taken_is_told_so_when_it_commits() {
     let _alone = without_bugs();
-    let mut life = GroupModel::new();
-    joined(&mut life, &[0]);
-    let mut second = join_of("a2");
+    let mut life = GroupModel::with_members(&[0]);
+    let mut second = life.join_of("a2", false);
     (second.instance, second.takes_over) = (Some("seat".to_owned()), true);
     life.change(GroupChange::Join(second));
     let mut commit = |instance: Option<&str>| {

@@ -4,9 +4,7 @@ use super::*;
 
 /// Builds a group in which `b` has made progress and is asked to release one partition to `c`.
 fn asked_back() -> GroupModel {
-    let mut life = GroupModel::new();
-    life.join(1, false);
-    life.heartbeat(1);
+    let mut life = GroupModel::with_members(&[1]);
     life.commit(1, 2, false).unwrap();
     life.join(2, false);
     life.heartbeat(1);
@@ -104,11 +102,7 @@ fn what_the_ledger_has_dropped_is_not_known() {
 #[test]
 fn who_left_is_known_to_have_left_and_who_was_expelled_is_not() {
     let _alone = without_bugs();
-    let mut life = GroupModel::new();
-    for who in [1, 2, 3] {
-        life.join(who, false);
-        life.heartbeat(who);
-    }
+    let mut life = GroupModel::with_members(&[1, 2, 3]);
     life.step(GroupStep::Leave { who: 1, to_return: false, processed: 1 }).unwrap();
     life.step(GroupStep::Expel { who: 2 }).unwrap();
     let has_left = |life: &GroupModel| MEMBERS.map(|id| life.group().unwrap().has_left(id));
@@ -121,11 +115,7 @@ fn who_left_is_known_to_have_left_and_who_was_expelled_is_not() {
 #[test]
 fn who_left_to_return_and_did_not_is_known_to_have_left() {
     let _alone = without_bugs();
-    let mut life = GroupModel::new();
-    for who in [0, 1] {
-        life.join(who, false);
-        life.heartbeat(who);
-    }
+    let mut life = GroupModel::with_members(&[0, 1]);
     life.step(GroupStep::Leave { who: 0, to_return: true, processed: 1 }).unwrap();
     let members = vec![(MEMBERS[0].into(), ExpelCause::DidNotReturn, 9)];
     life.change(GroupChange::Expel { members, note: String::new() });
