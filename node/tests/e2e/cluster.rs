@@ -4,7 +4,7 @@
 use std::fmt::{Debug, Write};
 use std::fs::{self, File, OpenOptions};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -241,14 +241,7 @@ impl Cluster {
         let at = self.at(node);
         let mut child = self.children[at].take().unwrap();
         drop(child.stdin.take());
-        let deadline = Instant::now() + PATIENCE;
-        let status = loop {
-            if let Some(status) = child.try_wait().unwrap() {
-                break status;
-            }
-            assert!(Instant::now() < deadline, "node {node} did not stop");
-            sleep(LOOK_AGAIN).await;
-        };
+        let status = wait_for_exit(&mut child, &format!("node {node} stops")).await;
         assert!(status.success(), "node {node} ended with {status}");
     }
 
@@ -256,11 +249,7 @@ impl Cluster {
     pub(crate) async fn refusal(&mut self, node: u32) -> String {
         let at = self.at(node);
         let mut child = self.children[at].take().unwrap();
-        let deadline = Instant::now() + PATIENCE;
-        while child.try_wait().unwrap().is_none() {
-            assert!(Instant::now() < deadline, "node {node} still runs");
-            sleep(LOOK_AGAIN).await;
-        }
+        wait_for_exit(&mut child, &format!("node {node} refuses to run")).await;
         self.log(node).lines().last().unwrap_or_default().to_owned()
     }
 
@@ -355,6 +344,11 @@ pub(crate) async fn eventually<T, E: Debug>(
         }
         sleep(LOOK_AGAIN).await;
     }
+}
+
+/// Waits for a process to exit. `what` describes the expected exit in the timeout message.
+pub(crate) async fn wait_for_exit(child: &mut Child, what: &str) -> ExitStatus {
+    eventually(what, async || child.try_wait().unwrap().ok_or("it still runs")).await
 }
 
 pub(crate) fn connect(address: &str) -> Channel {

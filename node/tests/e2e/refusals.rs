@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 use waymark_proto::stored::StoredIdentity;
 
-use crate::cluster::{LOOK_AGAIN, PATIENCE, serves};
+use crate::cluster::{LOOK_AGAIN, PATIENCE, serves, wait_for_exit};
 use crate::resources::{Turn, free_ports};
 
 /// Size of a journal flush header, which ends with its checksum.
@@ -53,17 +53,8 @@ impl Process {
 
     /// Waits for the process to exit, and returns its exit code and output.
     async fn end(&mut self) -> (Option<i32>, String) {
-        let deadline = Instant::now() + PATIENCE;
-        loop {
-            if let Some(status) = self.child.try_wait().unwrap() {
-                return (status.code(), fs::read_to_string(&self.log).unwrap());
-            }
-            assert!(
-                Instant::now() < deadline,
-                "the node runs on a directory that it must not take"
-            );
-            sleep(LOOK_AGAIN).await;
-        }
+        let status = wait_for_exit(&mut self.child, "the node refuses the directory").await;
+        (status.code(), fs::read_to_string(&self.log).unwrap())
     }
 }
 
