@@ -1,5 +1,5 @@
-//! Types and calls by which the layers above hear of damage and begin a repair. Readers find
-//! damage, and `segment` repairs it.
+//! Types and methods through which the upper layers learn of damage and start a repair. Readers
+//! detect damage, and `segment` repairs it.
 
 use std::sync::Arc;
 
@@ -9,32 +9,32 @@ use waymark_proto::ids::{ReplicaKey, TopicPartition};
 use super::segment::{ReplicaStore, read_manifest};
 use super::shard_store::{Checkpoint, ShardStore, Store, StoreError};
 
-/// Bytes of a segment that are not what was written: refused to readers until a peer has given them
-/// again (G6).
+/// A corrupt byte range of a segment. Reads of it are refused until it is repaired from a peer
+/// (G6).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DamagedRange {
     /// The partition.
     pub at: TopicPartition,
-    /// The segment.
+    /// Base offset of the segment.
     pub base_offset: i64,
-    /// Its file.
+    /// Path of the segment file.
     pub path: String,
     /// First byte that is damaged.
     pub from_byte: u64,
-    /// Byte after the last one that may be.
+    /// Exclusive end of the bytes that may be damaged.
     pub to_byte: u64,
-    /// Offsets that may be concerned: from, to.
+    /// Offsets that may be affected: from, to.
     pub offsets: (i64, i64),
-    /// What is wrong.
+    /// Description of the damage.
     pub what: String,
 }
 
 impl Store {
-    /// A replica whose checkpoint is damaged: it believes nothing until a peer's manifest is
-    /// installed, for which all that it has counts as pulled.
+    /// Opens a replica whose checkpoint is damaged. No local data is trusted until a peer's
+    /// manifest is installed; for that install, the existing files count as already pulled.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// On an I/O error.
     pub async fn open_without_checkpoint(&self, key: ReplicaKey) -> Result<ShardStore, StoreError> {
         let replica = ReplicaStore::open_without_checkpoint(Arc::clone(&self.context), key).await?;
         let replica = Arc::new(replica);
@@ -42,12 +42,12 @@ impl Store {
         Ok(replica)
     }
 
-    /// Resolves when damage was found since the last time; for one who waits.
+    /// Resolves when damage has been found since the previous call. Supports a single waiter.
     pub async fn until_damaged(&self) {
         self.context.damage.notified().await;
     }
 
-    /// Damaged ranges of all replicas that are not repaired yet.
+    /// Returns the number of unrepaired damaged ranges across all replicas.
     #[must_use]
     pub fn open_damage(&self) -> usize {
         self.replicas.damaged()
@@ -55,10 +55,10 @@ impl Store {
 }
 
 impl Checkpoint {
-    /// The checkpoint that a manifest tells of.
+    /// Decodes the checkpoint that a manifest describes.
     ///
     /// # Errors
-    /// When it is none.
+    /// If the bytes are not a valid manifest.
     pub fn of(manifest: Bytes) -> Result<Self, StoreError> {
         read_manifest(manifest)
     }

@@ -1,7 +1,7 @@
-//! The digest by which replicas are compared (S21): FNV-1a of 128 bits. It finds what differs by
-//! mistake, not what was forged.
+//! The digest used to compare replicas (S21): 128-bit FNV-1a. It detects accidental differences,
+//! not forgery.
 
-/// A digest that grows.
+/// An incremental digest.
 #[derive(Debug, Clone, Copy)]
 pub struct Digest(u128);
 
@@ -12,7 +12,7 @@ impl Default for Digest {
 }
 
 impl Digest {
-    /// Goes on with these bytes.
+    /// Feeds `bytes` into the digest.
     pub fn add(&mut self, bytes: &[u8]) {
         const PRIME: u128 = 0x0000_0000_0100_0000_0000_0000_0000_013b;
         for byte in bytes {
@@ -20,7 +20,7 @@ impl Digest {
         }
     }
 
-    /// Of all bytes so far.
+    /// Returns the digest of all bytes added so far.
     #[must_use]
     pub fn finish(self) -> [u8; 16] {
         self.0.to_be_bytes()

@@ -1,6 +1,6 @@
-//! The Disk seam: everything that this node does to files goes through here, so that the simulation
-//! can lose, tear and reorder what was not synced. Owns the contract only; it never touches a file
-//! (see `real_disk` and the tests' disk).
+//! The disk abstraction. All file I/O of a node goes through these traits, so that the simulation
+//! can lose, tear and reorder unsynced writes. Defines the contract only; `real_disk` and the
+//! tests' disk implement it.
 //!
 //! Paths are relative to the data directory and use `/`. A write is visible to reads at once and
 //! durable only after [`DiskFile::sync`]; a created, renamed or removed name is durable only after
@@ -13,37 +13,36 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 
-/// Direct writes start at a multiple of this and are a multiple of it long; journal blocks have
-/// this size.
+/// Alignment of the offset and length of direct writes, and the size of a journal block.
 pub const BLOCK: usize = 4096;
 
 /// How a file is opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OpenMode {
-    /// It must exist; only reads.
+    /// Read-only. The file must exist.
     Read,
-    /// It must exist; reads and buffered writes.
+    /// Reads and buffered writes. The file must exist.
     Existing,
     /// Created when missing; reads and buffered writes.
     Write,
-    /// As `Write`, but past the page cache where the file system allows it: every write is aligned
-    /// to [`BLOCK`].
+    /// Like `Write`, but bypasses the page cache where the file system allows it. Every write must
+    /// be aligned to [`BLOCK`].
     Direct,
 }
 
-/// What [`DiskFile::allocate`] has given a file.
+/// The result of [`DiskFile::allocate`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Allocation {
-    /// Its length and its space.
+    /// The length is set and the space is reserved.
     Reserved,
-    /// Its length alone: a write may still meet a full disk.
+    /// Only the length is set: a write may still fail on a full disk.
     LengthOnly,
 }
 
-/// How full the file system is.
+/// Capacity and free space of the file system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Space {
-    /// Bytes in all.
+    /// Total size in bytes.
     pub total: u64,
     /// Bytes that this process may still use.
     pub free: u64,
@@ -54,43 +53,42 @@ pub struct Space {
 pub trait Disk: Send + Sync + Debug + 'static {
     /// Opens a file; its folder must exist.
     async fn open(&self, path: &str, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>>;
-    /// Names in a folder, files and folders, sorted; empty when the folder is missing.
+    /// Returns the sorted names of a folder's files and subfolders; empty if the folder is missing.
     async fn list(&self, dir: &str) -> io::Result<Vec<String>>;
-    /// Creates a folder and those above it.
+    /// Creates a folder and its missing parents.
     async fn create_dir(&self, dir: &str) -> io::Result<()>;
-    /// Replaces `to` by `from` in one step.
+    /// Atomically replaces `to` with `from`.
     async fn rename(&self, from: &str, to: &str) -> io::Result<()>;
-    /// Gives a file a second name, in a folder that exists. Its content lives as long as one of its
-    /// names.
+    /// Creates a hard link in an existing folder. A file's content lives until its last link is
+    /// removed.
     async fn link(&self, path: &str, second: &str) -> io::Result<()> {
         let _ = (path, second);
         Err(io::ErrorKind::Unsupported.into())
     }
     /// Removes a file.
     async fn remove(&self, path: &str) -> io::Result<()>;
-    /// Removes a folder with all that is in it; no error when it is missing.
+    /// Removes a folder recursively. A missing folder is not an error.
     async fn remove_dir(&self, dir: &str) -> io::Result<()>;
     /// Makes the names in a folder durable.
     async fn sync_dir(&self, dir: &str) -> io::Result<()>;
     /// Makes everything written so far durable, in all files: cheaper than many single syncs.
     async fn sync_all(&self) -> io::Result<()>;
-    /// Whether [`Self::sync_all`] fails when something could not be written; some systems are
-    /// silent then.
+    /// Whether [`Self::sync_all`] reports write-back errors; some systems swallow them.
     fn tells_of_every_failure(&self) -> bool {
         true
     }
-    /// How full the disk is.
+    /// Returns the disk's capacity and free space.
     async fn space(&self) -> io::Result<Space>;
 }
 
-/// Which half of a flush has failed. What was refused may be written again at the same place. After
-/// a failed sync nobody can tell what the disk holds (S4).
+/// The step of a flush that failed. A failed write may be retried at the same position. After a
+/// failed sync the content of the disk is unknown (S4).
 #[derive(Debug, thiserror::Error)]
 pub enum FlushError {
-    /// The write: nothing of it counts.
+    /// The write failed: none of its bytes count as written.
     #[error("{0}")]
     Write(io::Error),
-    /// The sync.
+    /// The sync failed.
     #[error("{0}")]
     Sync(io::Error),
 }
@@ -103,20 +101,20 @@ impl From<FlushError> for io::Error {
     }
 }
 
-/// An open file. Cloned handles share the file; every method may run beside every other.
+/// An open file. Cloned handles share the file; all methods may run concurrently.
 #[async_trait]
 #[allow(clippy::len_without_is_empty, reason = "nobody asks whether a file is empty")]
 pub trait DiskFile: Send + Sync + Debug + 'static {
-    /// Its length in bytes.
+    /// Returns the file's length in bytes.
     async fn len(&self) -> io::Result<u64>;
-    /// The bytes at `offset`, fewer when the file ends before.
+    /// Reads `len` bytes at `offset`, or fewer at the end of the file.
     async fn read_at(&self, offset: u64, len: usize) -> io::Result<Bytes>;
-    /// Writes the buffers one after the other from `offset`; all or an error.
+    /// Writes the buffers consecutively from `offset`. A partial write is an error.
     async fn write_at(&self, offset: u64, data: Vec<Bytes>) -> io::Result<()>;
-    /// Writes an aligned buffer at an aligned offset and gives the buffer back for the next time.
+    /// Writes an aligned buffer at an aligned offset and returns the buffer for reuse.
     async fn write_blocks(&self, offset: u64, data: AlignedBuf) -> (io::Result<()>, AlignedBuf);
-    /// Writes an aligned buffer and syncs the file, in one trip to the disk: for journal flushes,
-    /// which follow each other.
+    /// Writes an aligned buffer and syncs the file in a single operation. Meant for journal
+    /// flushes, which are sequential.
     async fn write_blocks_and_sync(
         &self,
         offset: u64,
@@ -128,16 +126,16 @@ pub trait DiskFile: Send + Sync + Debug + 'static {
             Err(error) => (Err(FlushError::Write(error)), data),
         }
     }
-    /// Cuts or extends the file with zeros.
+    /// Truncates the file, or extends it with zeros.
     async fn set_len(&self, len: u64) -> io::Result<()>;
     /// Makes the file at least `len` bytes long, with their space reserved where the file system
     /// can.
     async fn allocate(&self, len: u64) -> io::Result<Allocation>;
-    /// How many names it has.
+    /// Returns the number of hard links to the file.
     async fn names(&self) -> io::Result<u64> {
         Ok(1)
     }
-    /// Gives the space of whole blocks back. They read as zeros from then on, and the length stays.
+    /// Deallocates whole blocks. They read as zeros afterwards; the file's length is unchanged.
     async fn punch(&self, offset: u64, len: u64) -> io::Result<()> {
         let _ = (offset, len);
         Err(io::ErrorKind::Unsupported.into())
@@ -174,7 +172,7 @@ impl AlignedBuf {
         self.len
     }
 
-    /// No content.
+    /// Whether the buffer is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len == 0
@@ -186,7 +184,7 @@ impl AlignedBuf {
         self.storage.len() - self.start
     }
 
-    /// Forgets the content, keeps the allocation.
+    /// Clears the content and keeps the allocation.
     pub fn clear(&mut self) {
         self.len = 0;
     }

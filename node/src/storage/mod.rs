@@ -1,6 +1,6 @@
-//! Storage: what a node keeps on its disk. Owns the journal (every replica's log and votes),
-//! segments (committed batches), tables and checkpoints, all on the Disk seam. Never decides what
-//! is committed: consensus does, and hands it down.
+//! A node's persistent storage: the journal (every replica's log and votes), segments (committed
+//! batches), tables and checkpoints, all built on the `Disk` trait. Never decides which entries are
+//! committed; the consensus layer does.
 
 mod damaged_range;
 pub mod digest;

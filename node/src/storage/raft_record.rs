@@ -1,10 +1,10 @@
-//! The shapes of what Raft keeps on disk, in words of our own, so that neither the journal nor a
-//! stored byte ever depends on the consensus library's types. It never interprets a payload.
+//! Our own types for Raft's persistent state, so that neither the journal nor the on-disk format
+//! depends on the types of the consensus library. Never interprets a payload.
 
 use bytes::Bytes;
 use waymark_proto::ids::ReplicaId;
 
-/// A position in a shard's Raft log: the leader that wrote it, and where.
+/// The id of an entry in a shard's Raft log: its term, leader and index.
 ///
 /// Ordered as Raft orders logs: by term, then leader, then index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -29,15 +29,15 @@ pub struct Vote {
 }
 
 impl Vote {
-    /// Votes only ever grow in this order: of all votes found in a journal, the greatest counts,
-    /// not the last (S3).
+    /// Returns the key by which votes only increase. Among the votes in a journal the greatest
+    /// wins, not the last (S3).
     #[must_use]
     pub fn rank(&self) -> (u64, ReplicaId, bool) {
         (self.term, self.voted_for, self.committed)
     }
 }
 
-/// What an entry is for.
+/// The type of a log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EntryKind {
     /// A new leader's first entry.
@@ -51,10 +51,10 @@ pub enum EntryKind {
 /// One entry of a shard's Raft log. A clone shares the payload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogEntry {
-    /// Where it stands.
+    /// The entry's id.
     pub id: LogId,
-    /// What it is for.
+    /// The entry's type.
     pub kind: EntryKind,
-    /// Its bytes; empty for a blank entry.
+    /// The payload; empty for a blank entry.
     pub payload: Bytes,
 }

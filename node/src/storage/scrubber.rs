@@ -1,5 +1,5 @@
-//! Starts scrubs of segments and checkpoints, round by round through all replicas of the node.
-//! Never decides what a flaw means, and keeps no replica and no disk alive.
+//! Periodically scrubs the segments and checkpoints of all replicas of the node. Never decides how
+//! damage is handled, and keeps neither a replica nor the disk alive.
 
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
@@ -8,8 +8,8 @@ use super::segment::{ScrubPace, scrub};
 use super::segment_writer::OpenReplicas;
 use super::shard_store::StoreOptions;
 
-/// Scrubs until told to stop. The first round begins after one interval: a start has checked the
-/// newest already.
+/// Scrubs until `stopping` is cancelled. The first round begins after one interval, because startup
+/// has already checked the newest data.
 pub(super) fn scrub_all(
     options: &StoreOptions,
     replicas: &OpenReplicas,

@@ -1,6 +1,6 @@
-//! Writes and syncs segments behind apply, in one task of the node, a short run at a time, before a
-//! checkpoint needs it. Never decides what a checkpoint holds, and keeps no replica and no disk
-//! alive.
+//! The node's background task that writes and syncs segments after apply, a short run at a time,
+//! ahead of the checkpoint. Never decides a checkpoint's content, and keeps neither a replica nor
+//! the disk alive.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -13,7 +13,7 @@ use waymark_proto::ids::ReplicaKey;
 
 use super::segment::{Reclaimer, ReplicaStore, StoreContext, WritePass};
 
-/// Between two looks for space while there is little.
+/// Interval between reclaim passes while disk space is low.
 const LOW_DISK_PAUSE: Duration = Duration::from_secs(10);
 
 /// Replicas that are open. A clone is the same list.
@@ -29,19 +29,19 @@ impl OpenReplicas {
         self.lock().push(Arc::downgrade(replica));
     }
 
-    /// Ends what somebody still holds of this replica.
+    /// Ends all instances of this replica's store that are still referenced.
     pub(super) async fn end(&self, key: ReplicaKey) {
-        for replica in self.alive().into_iter().filter(|it| it.key == key) {
+        for replica in self.alive().into_iter().filter(|replica| replica.key == key) {
             replica.end().await;
         }
     }
 
-    /// Damage that is not repaired yet.
+    /// Returns the number of unrepaired damaged ranges.
     pub(super) fn damaged(&self) -> usize {
         self.alive().iter().map(|replica| replica.damaged().len()).sum()
     }
 
-    /// Those that are open now, without keeping them so.
+    /// Returns weak references to the replicas that are currently open.
     pub(super) fn open_now(&self) -> Vec<Weak<ReplicaStore>> {
         self.alive().iter().map(Arc::downgrade).collect()
     }
@@ -52,14 +52,14 @@ impl OpenReplicas {
         open.iter().filter_map(Weak::upgrade).collect()
     }
 
-    /// Writes what waits in all replicas.
+    /// Writes the pending frames of all replicas.
     pub(super) async fn write_all(&self, pass: WritePass) {
         for replica in self.alive() {
             let written = replica.write_waiting(pass).await;
             let was_refused = replica.refused.swap(written.is_err(), Ordering::Relaxed);
             match written {
-                // It stays readable from memory, and the journal has it; the checkpoint will say so
-                // too. Said once: it is tried again many times a second.
+                // The data stays readable from memory and is safe in the journal; the checkpoint
+                // reports the error too. Log once: the write is retried many times a second.
                 Err(error) if !was_refused => tracing::error!(%error, "segments cannot be written"),
                 Ok(()) if was_refused => {
                     tracing::info!(shard = %replica.key.shard, "segments can be written again")
@@ -81,8 +81,8 @@ impl OpenReplicas {
     }
 }
 
-/// Gives back space of journal files that no segment needs, now and then, and soon again while the
-/// disk is nearly full. Until told to stop, or until the store is gone.
+/// Periodically frees journal file space that no segment needs, more often while the disk is nearly
+/// full. Runs until `stopping` is cancelled or the store is dropped.
 pub(super) async fn reclaim_all(
     context: Weak<StoreContext>,
     replicas: OpenReplicas,
@@ -101,7 +101,7 @@ pub(super) async fn reclaim_all(
     }
 }
 
-/// Writes and syncs until told to stop, or until the store and all its replicas are gone.
+/// Writes and syncs until `stopping` is cancelled, or the store and all its replicas are dropped.
 pub(super) fn behind_apply(
     context: &Arc<StoreContext>,
     replicas: OpenReplicas,
@@ -117,15 +117,15 @@ pub(super) fn behind_apply(
     }
 }
 
-/// Writes what waits: long runs as soon as there are any, the rest now and then.
+/// Writes pending frames: long runs immediately, the rest periodically.
 async fn write(
     context: &Weak<StoreContext>,
     enough: &Notify,
     replicas: &OpenReplicas,
     stopping: &CancellationToken,
 ) {
-    // When the short runs were written last. Not put off by long ones: a short run keeps all of the
-    // message in memory that it came with.
+    // The time when short runs were last written. Long runs do not postpone the sweep, because a
+    // short run keeps the whole message that it arrived in alive.
     let mut swept = Instant::now();
     while let Some(options) = context.upgrade().map(|context| context.options.clone()) {
         let sweep = tokio::select! {
@@ -133,11 +133,11 @@ async fn write(
             () = enough.notified() => false,
             () = sleep_until(swept + options.segment_write_after) => true,
         };
-        // Many short runs can fill the room too.
+        // Many short runs can also reach the limit of pending bytes.
         let is_full = context.upgrade().is_some_and(|context| context.is_full());
         if sweep || is_full {
             swept = Instant::now();
-            // Where appliers wait for room, nothing waits for the journal.
+            // While apply is blocked, do not wait for the journal's sync.
             replicas.write_all(WritePass { least: 1, unsynced_too: is_full }).await;
         } else {
             let least = options.segment_write_bytes as u64;
@@ -146,7 +146,7 @@ async fn write(
     }
 }
 
-/// Never ends by itself: it goes with the writing.
+/// Syncs long runs in a loop. Cancelled when the write loop returns.
 async fn sync(unsynced: &Notify, replicas: &OpenReplicas) {
     loop {
         unsynced.notified().await;

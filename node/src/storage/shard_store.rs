@@ -1,6 +1,5 @@
-//! Interface of the store for the layers above: segments, tables and checkpoints. Owns their
-//! vocabulary and the handles; how files are laid out belongs to `segment`, and what happens to
-//! them in the background to `segment_writer`.
+//! The store's interface for the upper layers: the types and handles for segments, tables and
+//! checkpoints. `segment` owns the file layout, and `segment_writer` the background work.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -30,48 +29,48 @@ pub struct StoreOptions {
     pub segment_write_bytes: usize,
     /// … or once the oldest has waited this long.
     pub segment_write_after: Duration,
-    /// A segment is synced ahead of the checkpoint once so many of its bytes are not.
+    /// A segment is synced ahead of the checkpoint once it has this many unsynced bytes.
     pub segment_sync_bytes: usize,
-    /// Batches of one partition that came in one entry and have at least so many bytes together
-    /// stay in the journal file in which they were synced; 0: none do.
+    /// Batches of one partition in one entry that total at least this many bytes stay in the
+    /// journal file in which they were synced. 0 disables this.
     pub refer_bytes: usize,
-    /// How often space of journal files is looked for that no segment needs.
+    /// Interval between passes that free journal file space that no segment needs.
     pub reclaim_interval: Duration,
-    /// Free bytes below which the node takes no records.
+    /// Free bytes below which the node rejects records.
     pub min_free_bytes: u64,
-    /// Pending bytes of the whole node; beyond it apply waits.
+    /// Limit of pending bytes for the whole node. Apply waits when it is reached.
     pub pending_bytes: usize,
-    /// Open segment files kept.
+    /// Maximum number of segment files kept open.
     pub open_files: usize,
     /// Bytes between two entries of a segment's offset index.
     pub index_interval_bytes: usize,
-    /// Bytes per second that a scrub of all replicas reads; 0: there is none.
+    /// Read rate of the scrub, across all replicas. 0 disables scrubbing.
     pub scrub_bytes_per_second: u64,
-    /// Between the beginnings of two scrubs.
+    /// Interval between the starts of two scrubs.
     pub scrub_interval: Duration,
 }
 
 /// Whole batches, back to back, as stored.
 #[derive(Debug, Clone, Default)]
 pub struct ReadBatches {
-    /// The batches; the first one may begin below the offset asked for.
+    /// The batches. The first one may begin below the requested offset.
     pub bytes: Bytes,
-    /// Where to go on reading.
+    /// The offset for the next read.
     pub next_offset: i64,
 }
 
 /// A segment as the leader's retention sees it; oldest first.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SegmentInfo {
-    /// Its first offset, which names it.
+    /// The first offset, which is also the file's name.
     pub base_offset: i64,
     /// Offset after its last record.
     pub next_offset: i64,
     /// Bytes, frames included.
     pub bytes: u64,
-    /// Its largest timestamp.
+    /// The largest timestamp in the segment.
     pub max_timestamp: i64,
-    /// It will not grow any more.
+    /// Whether the segment is closed to appends.
     pub sealed: bool,
 }
 
@@ -86,15 +85,15 @@ pub struct Cut {
     pub rows: Vec<Row>,
 }
 
-/// A durable checkpoint: what recovery believes and what a snapshot is (its manifest). A clone
-/// shares the content.
+/// A durable checkpoint: the starting point of recovery and, as a manifest, the Raft snapshot. A
+/// clone shares the content.
 #[derive(Debug, Clone)]
 pub struct Checkpoint {
-    /// Encoded form, as in its file: travels to followers as the manifest.
+    /// The encoded form, as in the file. Sent to followers as the manifest.
     pub encoded: Bytes,
-    /// Whose.
+    /// The shard that the checkpoint belongs to.
     pub shard: ShardId,
-    /// Which replica wrote it.
+    /// The replica that wrote the checkpoint.
     pub replica: ReplicaId,
     /// The last applied entry.
     pub applied: LogId,
@@ -107,30 +106,30 @@ pub struct Checkpoint {
 pub struct MissingRange {
     /// The partition.
     pub at: TopicPartition,
-    /// The segment.
+    /// Base offset of the segment.
     pub base_offset: i64,
-    /// First byte lacking.
+    /// First missing byte.
     pub from_byte: u64,
-    /// Byte after the last one lacking.
+    /// Exclusive end of the missing bytes.
     pub to_byte: u64,
 }
 
-/// What the store counts of itself, for all replicas of the node.
+/// Counters of the store, for all replicas of the node.
 #[derive(Debug, Default)]
 pub struct StoreStats {
-    /// How long checkpoints took that became durable.
+    /// Duration of successful checkpoints.
     pub checkpoints: Histogram,
-    /// Checkpoints that failed; the one before stays in force.
+    /// Failed checkpoints. The previous checkpoint remains valid.
     pub failed_checkpoints: Counter,
     /// Damaged ranges that were found.
     pub damaged_ranges: Counter,
-    /// Segments that were put together anew.
+    /// Segments that were rebuilt.
     pub repaired_segments: Counter,
     /// Bytes that scrubs have read.
     pub scrubbed_bytes: Counter,
     /// Bytes of segments that stay in journal files.
     pub referred_bytes: Counter,
-    /// Bytes of such files that were given back because no segment needed them.
+    /// Bytes of journal files that were freed because no segment needed them.
     pub reclaimed_bytes: Counter,
 }
 
@@ -143,11 +142,11 @@ pub struct Store {
 }
 
 impl Store {
-    /// Opens the store and starts the segment writer. Tables are emptied: what they hold is never
-    /// believed (S5).
+    /// Opens the store and starts the segment writer. Clears the tables, whose content is never
+    /// trusted after a restart (S5).
     ///
     /// # Errors
-    /// When the disk or the tables refuse.
+    /// If the disk or the table engine fails.
     pub async fn open(
         disk: Arc<dyn Disk>,
         tables: Arc<dyn TableEngine>,
@@ -169,30 +168,30 @@ impl Store {
         tokio::spawn(scrub_all(&store.context.options, &store.replicas, store.stopping.clone()));
         Ok(store)
     }
-    /// Recovers one replica (S5): loads its checkpoint, refills its tables, cuts its segments back
-    /// to the checkpoint's positions and removes what the checkpoint does not name.
+    /// Recovers one replica (S5): loads its checkpoint, refills its tables, truncates its segments
+    /// to the checkpoint's positions and removes files that the checkpoint does not list.
     ///
-    /// A damaged segment is no error: it is known as such and waits for its repair. Whoever still
-    /// holds what was opened of this replica before can store nothing more.
+    /// A damaged segment is not an error: it is recorded and awaits repair. Earlier handles of this
+    /// replica can no longer write.
     ///
     /// # Errors
-    /// When the disk refuses; [`StoreError::Damaged`] when the checkpoint is damaged.
+    /// On an I/O error, or with [`StoreError::Damaged`] if the checkpoint is damaged.
     pub async fn open_shard(&self, key: ReplicaKey) -> Result<ShardStore, StoreError> {
         self.replicas.end(key).await;
         let replica = Arc::new(ReplicaStore::open(Arc::clone(&self.context), key).await?);
         self.replicas.add(&replica);
         Ok(replica)
     }
-    /// Removes all that is stored of a replica that runs no more and never will. Whoever still
-    /// holds it can store nothing more.
+    /// Removes all data of a replica that has stopped for good. Remaining handles can no longer
+    /// write.
     ///
     /// # Errors
-    /// When the disk or the tables refuse.
+    /// If the disk or the table engine fails.
     pub async fn remove_shard(&self, key: ReplicaKey) -> Result<(), StoreError> {
         self.replicas.end(key).await;
         self.context.remove_replica(key).await
     }
-    /// Bytes that wait for segments, of the whole node: they count in admission (S8).
+    /// Returns the node's bytes that are not yet written to segments. Admission counts them (S8).
     #[must_use]
     pub fn pending_bytes(&self) -> usize {
         self.context.pending.load(Ordering::Relaxed)
@@ -202,12 +201,12 @@ impl Store {
     pub fn sync_failed(&self) -> bool {
         self.context.trusted().is_err()
     }
-    /// What it counted since it was opened.
+    /// Returns the counters since the store was opened.
     #[must_use]
     pub fn stats(&self) -> &StoreStats {
         &self.context.stats
     }
-    /// Writes what is pending and stops.
+    /// Stops the background tasks and writes all pending frames.
     pub async fn shutdown(&self) {
         self.stopping.cancel();
         self.replicas.write_all(WritePass::ALL).await;

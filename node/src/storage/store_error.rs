@@ -1,44 +1,44 @@
-//! Errors of segments, tables and checkpoints. Never decides what follows from it.
+//! Errors of segments, tables and checkpoints. Callers decide how to handle them.
 
 use std::io::ErrorKind;
 
 use waymark_proto::ids::TopicPartition;
 
 impl StoreError {
-    /// A file or a folder is not there.
+    /// Whether the error was caused by a missing file or folder.
     pub(super) fn is_missing_file(&self) -> bool {
         matches!(self, Self::Io { source, .. } if source.kind() == ErrorKind::NotFound)
     }
 }
 
-/// Why the store says no.
+/// An error of the store.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// The disk refused.
+    /// An I/O error.
     #[error("{path}: {source}")]
     Io {
         /// The file.
         path: String,
-        /// The disk's own words.
+        /// The underlying error.
         source: std::io::Error,
     },
-    /// Damage: never served (G6).
+    /// The data is damaged and is never served (G6).
     #[error("{path} is damaged at byte {offset}: {what}")]
     Damaged {
         /// The file.
         path: String,
-        /// Where.
+        /// Byte offset of the damage.
         offset: u64,
-        /// What is wrong.
+        /// Description of the damage.
         what: String,
     },
     /// The partition has no files here.
     #[error("partition {0} is not stored here")]
     NoPartition(TopicPartition),
-    /// The offset lies outside what is stored.
+    /// The offset is outside the stored range.
     #[error("offset {offset} is outside {start}..{end}")]
     OutOfRange {
-        /// Asked for.
+        /// The requested offset.
         offset: i64,
         /// First offset stored.
         start: i64,

@@ -1,6 +1,6 @@
-//! The walk over the chain of flushes, from the oldest file needed to the newest, and over damage
-//! on the way: a flush that cannot be read does not hide those after it (S11). It never decides
-//! what a torn tail is (see `recovery`) nor what a loss means for a log (see `flush_replay`).
+//! Walks the chain of flushes from the oldest needed file to the newest, skipping damage: an
+//! unreadable flush does not hide later ones (S11). Never classifies a torn tail (see `recovery`)
+//! or decides how a loss affects a log (see `flush_replay`).
 
 use std::ops::Range;
 
@@ -17,10 +17,10 @@ use super::walk::{FlushReader, Sighting, continues};
 #[derive(Debug)]
 pub(super) struct Candidate {
     pub(super) file: JournalFile,
-    /// Where its first whole flush stands, and that flush's header: at its beginning unless that is
-    /// torn or damaged.
+    /// Position and header of the first intact flush. The position is 0 unless the start of the
+    /// file is torn or damaged.
     pub(super) head: Option<(u64, FlushHeader)>,
-    /// Every header in it, when it does not begin with a whole flush.
+    /// All headers in the file, if it does not begin with an intact flush.
     pub(super) sightings: Vec<Sighting>,
 }
 
@@ -35,7 +35,7 @@ impl Candidate {
         let sightings = walk.headers_behind().await?;
         let mut head: Option<(u64, FlushHeader)> = None;
         for seen in &sightings {
-            // A recycled file still holds flushes of its earlier lives, under lower numbers.
+            // A recycled file still holds stale flushes with lower file numbers.
             if head.is_none_or(|(_, head)| head.file < seen.header.file) {
                 walk.at = seen.start;
                 let whole = walk.whole_flush().await?;
@@ -45,26 +45,26 @@ impl Candidate {
         Ok(Self { file, head, sightings })
     }
 
-    /// The file number, when any flush in it is whole.
+    /// Returns the file number, if the file has an intact flush.
     pub(super) fn number(&self) -> Option<u64> {
         self.head.map(|(_, header)| header.file)
     }
 
-    /// The highest file number that any header of this journal in it has.
+    /// Returns the highest file number among the file's headers that belong to `journal`.
     pub(super) fn last_number(&self, journal: u64) -> Option<u64> {
         let ours = self.sightings.iter().filter(|seen| seen.header.journal == journal);
         self.number().max(ours.map(|seen| seen.header.file).max())
     }
 }
 
-/// The last whole flush read, and where the next one was expected.
+/// The last intact flush read, and the position at which the next one was expected.
 struct Last<'a> {
     header: FlushHeader,
     file: &'a JournalFile,
     end: u64,
 }
 
-/// Where the chain begins.
+/// The start of the chain.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ChainStart {
     /// The journal's id.
@@ -73,15 +73,15 @@ pub(super) struct ChainStart {
     pub(super) oldest: u64,
 }
 
-/// Walks the chain from the oldest file needed to its end and replays it; what is unreadable is
-/// told to the replay in its place, and returned.
+/// Replays the chain from the oldest needed file to its end. Reports each unreadable range to
+/// `replay` in chain order, and returns them all.
 pub(super) async fn replay_chain(
     files: &[Candidate],
     chain_start: ChainStart,
     replay: &mut Replay,
 ) -> Result<Vec<Lost>, JournalError> {
     let oldest = chain_start.oldest;
-    let numbered = files.iter().filter_map(|it| Some((it.number()?, it)));
+    let numbered = files.iter().filter_map(|file| Some((file.number()?, file)));
     let mut chain: Vec<_> = numbered.filter(|(number, _)| *number >= oldest).collect();
     chain.sort_by_key(|(number, _)| *number);
     let mut all_lost = Vec::new();
@@ -111,8 +111,8 @@ pub(super) async fn replay_chain(
     Ok(all_lost)
 }
 
-/// Replays one file; behind its last flush it looks for more only if the next file does not go on
-/// from there.
+/// Replays one file. Searches past its last flush only if the next file does not continue from that
+/// flush.
 async fn replay_file<'a>(
     mut walk: FlushReader<'a>,
     start: u64,
@@ -145,7 +145,7 @@ async fn replay_file<'a>(
     }
 }
 
-/// What is lost between the last flush of one file and the first whole one of a later file.
+/// Determines the loss between the last flush of a file and the first intact flush of a later file.
 async fn before_file(
     files: &[Candidate],
     last: Option<&Last<'_>>,
@@ -157,7 +157,7 @@ async fn before_file(
     let from = last.map_or(oldest, |last| last.header.file + 1);
     let hidden: Vec<&Candidate> = hidden(files, journal, from..head.file).collect();
     let tail = last.map(|last| (last.file, last.end, u64::MAX));
-    let whole = hidden.iter().map(|it| (&it.file, 0, u64::MAX));
+    let whole = hidden.iter().map(|candidate| (&candidate.file, 0, u64::MAX));
     let front = (start > 0).then_some((&next.file, 0, start));
     let regions: Vec<Region<'_>> = tail.into_iter().chain(whole).chain(front).collect();
     let before = last.map_or(Err(oldest), |last| Ok(&last.header));
@@ -177,15 +177,16 @@ async fn before_file(
     Ok(Lost { path, offset, what, touched, single })
 }
 
-/// Files that headers in them place between two file numbers, without a whole flush there.
+/// Returns the files whose headers have a file number in `numbers`, but that have no intact flush
+/// with such a number.
 pub(super) fn hidden(
     files: &[Candidate],
     journal: u64,
     numbers: Range<u64>,
 ) -> impl Iterator<Item = &Candidate> {
-    files.iter().filter(move |it| {
-        let number = it.number().filter(|number| *number >= numbers.start);
-        number.is_none() && it.last_number(journal).is_some_and(|at| numbers.contains(&at))
+    files.iter().filter(move |file| {
+        let number = file.number().filter(|number| *number >= numbers.start);
+        number.is_none() && file.last_number(journal).is_some_and(|at| numbers.contains(&at))
     })
 }
 

@@ -1,6 +1,6 @@
-//! Finds out what was lost between two whole flushes: how many flushes, and whose entries stood in
-//! them, as far as the headers tell that survived (S1, S11). It never decides what that means for a
-//! log (see `flush_replay`).
+//! Determines from the surviving headers how many flushes were lost between two intact ones, and
+//! which replicas had entries in them (S1, S11). Never decides how that affects a log (see
+//! `flush_replay`).
 
 use std::collections::BTreeMap;
 
@@ -15,8 +15,8 @@ use super::walk::{FlushReader, Sighting};
 /// A part of a file that is unreadable, or may be.
 pub(super) type Region<'a> = (&'a JournalFile, u64, u64);
 
-/// The indexes of each replica in lost flushes, none when they held no entry of it. `None` when one
-/// is gone with both of its headers: anything of any replica may have stood in it.
+/// Each replica's index range in the lost flushes; empty if they held none of its entries. `None`
+/// if a flush lost both of its headers, so that it may have held any frame of any replica.
 pub(super) type Touched = Option<BTreeMap<ReplicaKey, IndexRange>>;
 
 /// Flushes that were durable once and cannot be read.
@@ -24,12 +24,12 @@ pub(super) type Touched = Option<BTreeMap<ReplicaKey, IndexRange>>;
 pub(super) struct Lost {
     /// The file, or the folder when a whole file is gone.
     pub(super) path: String,
-    /// Where the damage begins.
+    /// Byte offset at which the damage begins.
     pub(super) offset: u64,
     pub(super) what: String,
-    /// Whose entries stood in them.
+    /// The affected replicas and their index ranges.
     pub(super) touched: Touched,
-    /// Only one flush is lost, and the one before it and the one after it are whole.
+    /// Exactly one flush is lost, and both of its neighbours are intact.
     pub(super) single: bool,
 }
 
@@ -38,16 +38,16 @@ pub(super) struct Lost {
 pub struct Damage {
     /// The file, or the folder when a whole file is gone.
     pub path: String,
-    /// The byte at which it begins.
+    /// Byte offset at which the damage begins.
     pub offset: u64,
-    /// What is wrong there.
+    /// Description of the damage.
     pub what: String,
-    /// The replicas that it touches; `None` when that cannot be told, so that it may be all.
+    /// The affected replicas. `None` if they are unknown, so that all may be affected.
     pub replicas: Option<Vec<ReplicaKey>>,
 }
 
 impl Lost {
-    /// Says what was found.
+    /// Logs the loss and returns its public description.
     pub(super) fn tell(&self) -> Damage {
         let Self { path, offset, what, touched, single } = self;
         let shards = touched.as_ref().map_or_else(
@@ -70,21 +70,20 @@ impl Lost {
     }
 }
 
-/// What stands at the two ends of the loss.
+/// The flushes on either side of a loss.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Ends<'a> {
-    /// The last whole flush before it; `None` when the chain begins with the loss, in the file with
-    /// this number.
+    /// The last intact flush before the loss or, if the chain begins with the loss, `Err` with the
+    /// number of the oldest file.
     pub(super) before: Result<&'a FlushHeader, u64>,
-    /// What the first flush after it follows.
+    /// The base link of the first flush after the loss.
     pub(super) after: FlushLink,
 }
 
 /// Headers that survived in the lost part, with their lists of shards.
 type Survivors = BTreeMap<(u64, u32), (Sighting, Option<Vec<ShardRange>>)>;
 
-/// Finds out what was lost between two ends, by the headers that survived in the regions between
-/// them.
+/// Reconstructs the loss between `ends` from the headers that survived in `regions`.
 pub(super) async fn between(
     ends: Ends<'_>,
     regions: &[Region<'_>],
@@ -110,14 +109,13 @@ pub(super) async fn between(
         wanted = seen.header.base;
     }
     let closed = is_reached(ends.before, wanted);
-    // Numbers follow each other within one life of the node, so one number that is missing is one
-    // flush.
+    // Flush numbers are consecutive between restarts, so one missing number means one lost flush.
     let by_number = ends.before.is_ok_and(|before| before.number + 1 == ends.after.number);
     Ok((touched, by_number || (closed && flushes == 1)))
 }
 
-/// Whether the flush that is looked for is the one before the loss, or the one that it contains
-/// (S2).
+/// Whether `wanted` is the flush before the loss, or the base of that flush if a restart superseded
+/// it (S2).
 fn is_reached(before: Result<&FlushHeader, u64>, wanted: FlushLink) -> bool {
     before.is_ok_and(|before| wanted == before.link() || wanted == before.base)
 }
@@ -127,7 +125,7 @@ async fn survivors(regions: &[Region<'_>], journal: u64) -> Result<Survivors, Jo
     for (file, from, to) in regions {
         let mut walk = FlushReader::starting(file, *from);
         let seen = walk.headers_behind().await?;
-        for seen in seen.iter().filter(|it| it.header.journal == journal && it.start < *to) {
+        for seen in seen.iter().filter(|seen| seen.header.journal == journal && seen.start < *to) {
             let ranges = walk.ranges(seen).await?;
             let link = seen.header.link();
             let known = survivors.entry((link.number, link.checksum)).or_insert((*seen, None));

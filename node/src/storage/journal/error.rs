@@ -1,4 +1,4 @@
-//! Errors of the journal. Never decides what follows from it.
+//! Errors of the journal. Callers decide how to handle them.
 
 use std::io;
 
@@ -9,12 +9,12 @@ use super::DIR;
 /// Why a journal cannot be opened or used.
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
-    /// The disk refused.
+    /// An I/O error.
     #[error("journal {path}: {source}")]
     Io {
         /// The file.
         path: String,
-        /// The disk's own words.
+        /// The underlying error.
         source: io::Error,
     },
     /// Damage: not a torn tail (S2).
@@ -22,9 +22,9 @@ pub enum JournalError {
     Damaged {
         /// The file.
         path: String,
-        /// Where.
+        /// Byte offset of the damage.
         offset: u64,
-        /// What is wrong there.
+        /// Description of the damage.
         what: String,
     },
     /// Written by a newer version of the program.
@@ -35,19 +35,19 @@ pub enum JournalError {
     Newer {
         /// The file.
         path: String,
-        /// Its format.
+        /// The file's format version.
         found: u16,
-        /// The highest format known here.
+        /// The highest format version that this build supports.
         known: u16,
     },
-    /// This node has a journal, and it is gone.
+    /// This node had a journal, which is now missing.
     #[error(
         "the journal of this node is lost: its folder {DIR:?} {what}. What the node voted and acknowledged went with it, so \
          it must not run on. Nothing was changed: put the folder back as it was when the node ran last (never an older \
          copy), or empty the whole data directory and have the node's replicas replaced"
     )]
     Lost {
-        /// What was found instead.
+        /// Description of the folder's state.
         what: &'static str,
     },
     /// The journal of another data directory.
@@ -57,12 +57,12 @@ pub enum JournalError {
          the node ran last"
     )]
     Foreign {
-        /// Its id.
+        /// The id of the journal on disk.
         found: u64,
-        /// The id that it must have.
+        /// The expected id.
         expected: u64,
     },
-    /// Replicas in the journal of a disk that belongs to nobody.
+    /// The journal holds replicas, but the data directory has no identity.
     #[error(
         "the disk holds data but no identity, so nobody knows whose replicas the folder {DIR:?} holds. Nothing was changed: \
          put the file \"identity\" back, or empty the whole data directory and have the node's replicas replaced"
@@ -71,19 +71,19 @@ pub enum JournalError {
     /// Append with a gap or over an existing index.
     #[error("shard {}: entry {got} does not follow {expected}", .key.shard)]
     NotContiguous {
-        /// Whose log.
+        /// The replica that owns the log.
         key: ReplicaKey,
         /// The index that must come next.
         expected: u64,
-        /// The index that came.
+        /// The index of the rejected entry.
         got: u64,
     },
-    /// Entries asked for are gone or were never there.
+    /// The requested entries were removed or never existed.
     #[error("shard {}: entries from {from} on are not in the journal", .key.shard)]
     Missing {
-        /// Whose log.
+        /// The replica that owns the log.
         key: ReplicaKey,
-        /// First index asked for.
+        /// The first requested index.
         from: u64,
     },
     /// An entry that would not fit a flush.
@@ -92,11 +92,11 @@ pub enum JournalError {
         .key.shard
     )]
     TooLarge {
-        /// Whose log.
+        /// The replica that owns the log.
         key: ReplicaKey,
-        /// The entry.
+        /// The entry's index.
         index: u64,
-        /// Its bytes.
+        /// The payload's length in bytes.
         len: usize,
         /// The limit.
         limit: usize,
@@ -104,7 +104,7 @@ pub enum JournalError {
     /// The replica was forgotten; its incarnation is never used again (S10).
     #[error("the replica of shard {} was removed, in incarnation {}", .key.shard, .key.incarnation)]
     Forgotten {
-        /// Which.
+        /// The removed replica.
         key: ReplicaKey,
     },
     /// A flush failed: nothing more is accepted by this process (S4).
@@ -113,13 +113,13 @@ pub enum JournalError {
 }
 
 impl JournalError {
-    /// The disk has no room for what was to be made.
+    /// Whether the error was caused by a full disk.
     #[must_use]
     pub fn is_full_disk(&self) -> bool {
         matches!(self, Self::Io { source, .. } if is_full_disk(source))
     }
 
-    /// Whether the journal would be refused at every start, until what is on the disk has changed.
+    /// Whether every start would fail with this error until the content of the disk changes.
     #[must_use]
     pub fn is_permanent(&self) -> bool {
         matches!(
@@ -133,7 +133,7 @@ impl JournalError {
     }
 }
 
-/// The disk, or the quota, has no room.
+/// Whether the disk is full or the quota is exceeded.
 pub(super) fn is_full_disk(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }

@@ -1,5 +1,5 @@
-//! Refuses a journal that is not the expected one, or is missing (S10, S11): a node that forgot its
-//! votes must not vote again. It only looks, so a refusal leaves every byte as it was.
+//! Refuses a journal that is missing or is not the expected one (S10, S11): a node that forgot its
+//! votes must not vote again. The checks only read, so a refusal leaves the disk unchanged.
 
 use super::files::slots;
 use super::recovery::Recovered;
@@ -7,17 +7,17 @@ use super::{DIR, JournalError};
 use crate::mutants;
 use crate::storage::disk::Disk;
 
-/// What a journal must turn out to be.
+/// The journal that the caller expects to find.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Expected {
-    /// Anything: it is taken as it is found, or created.
+    /// Any journal. A missing journal is created.
     #[default]
     Anything,
-    /// Nobody's: no replica has anything in it. It is created when there is none.
+    /// A journal without data of any replica. A missing journal is created.
     Unused,
-    /// One that exists. Its id was not written down.
+    /// An existing journal whose id was not recorded.
     Existing,
-    /// The one with this id.
+    /// The journal with this id.
     Id(u64),
 }
 
@@ -27,7 +27,8 @@ impl Expected {
         exists && !mutants::planted!("lost-journal-is-recreated")
     }
 
-    /// A folder that is missing or empty; looked at before it is made anew.
+    /// Fails if a journal must exist but its folder is missing or empty. Runs before the folder is
+    /// created.
     pub(super) async fn check_folder(self, disk: &dyn Disk) -> Result<(), JournalError> {
         let failed = |source| JournalError::Io { path: DIR.to_owned(), source };
         if self.exists() && slots(disk).await.map_err(failed)?.is_empty() {
@@ -36,7 +37,7 @@ impl Expected {
         Ok(())
     }
 
-    /// What recovery found.
+    /// Checks the result of recovery against the expectation.
     pub(super) fn check(self, recovered: &Recovered) -> Result<(), JournalError> {
         match (self, recovered.journal) {
             (Self::Existing | Self::Id(_), None) if self.exists() => {

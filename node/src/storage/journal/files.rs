@@ -15,26 +15,25 @@ use crate::coverage_marks::mark;
 use crate::mutants;
 use crate::storage::disk::{AlignedBuf, Allocation, BLOCK, Disk, DiskFile, OpenMode};
 
-/// Spare files kept; more are removed, so that the journal shrinks again after a burst. Checkpoints
-/// free many files at a time.
+/// Maximum number of spare files. Checkpoints free many files at a time; the excess is removed, so
+/// that the journal shrinks again after a burst.
 const MOST_SPARES: usize = 16;
-/// Of these, so many are kept for a disk on which no other file can be made: only a checkpoint
-/// frees space there, and a checkpoint needs the journal (S19).
+/// Number of spares reserved for a disk that is too full for a new file: only a checkpoint frees
+/// space there, and a checkpoint needs the journal (S19).
 const HELD_BACK: usize = 2;
 /// Bytes written at a time while a file is prepared.
 const PREPARE_CHUNK: usize = 256 * 1024;
 /// A file is prepared this much faster than the one before it fills, so that it is ready in time.
 const AHEAD: u64 = 2;
 
-/// How full the current file is: a file that is prepared beside it goes no faster than it must, or
-/// its zeros would hold up the flushes. A new file of 64 MiB at the disk's full speed is a pause of
-/// a tenth of a second.
+/// Paces the zeroing of a new file by the fill level of the current one, so that the zeros do not
+/// delay flushes. Zeroing 64 MiB at the disk's full speed stalls them for a tenth of a second.
 #[derive(Debug, Default)]
 struct ZeroingPace {
-    /// Bytes of the current file that are used; `u64::MAX` once the new one is waited for. Only
-    /// rises.
+    /// Used bytes of the current file, or `u64::MAX` once the flusher waits for the new file. Never
+    /// decreases.
     filled: AtomicU64,
-    /// `filled` rose. One waiter: the file being prepared.
+    /// Notified when `filled` increases. The only waiter is the task that prepares the file.
     rose: Notify,
 }
 
@@ -44,7 +43,7 @@ impl ZeroingPace {
         self.rose.notify_one();
     }
 
-    /// Returns once the new file may have this many bytes.
+    /// Waits until zeroing may advance to `bytes`.
     async fn allows(&self, bytes: u64) {
         while bytes > self.filled.load(Ordering::Relaxed).saturating_mul(AHEAD) {
             self.rose.notified().await;
@@ -57,11 +56,11 @@ impl ZeroingPace {
 pub(super) struct JournalFile {
     /// `journal/<slot>.wal`; the slot says nothing about the content.
     pub(super) path: String,
-    /// Its length.
+    /// The file's length.
     pub(super) bytes: u64,
-    /// For the flusher alone.
+    /// Handle used only by the flusher.
     pub(super) write: Arc<dyn DiskFile>,
-    /// For readers and recovery.
+    /// Handle for readers and recovery.
     pub(super) read: Arc<dyn DiskFile>,
 }
 
@@ -81,10 +80,9 @@ impl JournalFile {
         }
     }
 
-    /// Creates a file whose space is reserved, and with a nearly full disk, or on a file system
-    /// that cannot reserve, one full of zeros: a flush must not be the first to find that there is
-    /// no room (S4). Written blocks sync faster than reserved ones, but writing them twice costs
-    /// more.
+    /// Creates a file and reserves its space. If the disk is nearly full or the file system cannot
+    /// reserve, fills the file with zeros, so that a flush is never the first write to hit a full
+    /// disk (S4). Written blocks sync faster than reserved ones, but writing them twice costs more.
     async fn create(
         disk: Arc<dyn Disk>,
         slot: u32,
@@ -105,7 +103,7 @@ impl JournalFile {
             disk.sync_dir(DIR).await
         };
         if let Err(source) = made.await {
-            // Half made. It holds nothing, and on a disk that is full its room is needed.
+            // The partial file holds no data, and a full disk needs the space.
             let _ = disk.remove(&path).await;
             return Err(JournalError::Io { path, source });
         }
@@ -121,7 +119,7 @@ impl JournalFile {
     }
 }
 
-/// Writes zeros, no faster than the file before fills.
+/// Fills a file with zeros, paced by the fill level of the current file.
 async fn fill(file: &dyn DiskFile, bytes: u64, pace: &ZeroingPace) -> io::Result<()> {
     let mut zeros = AlignedBuf::with_capacity(PREPARE_CHUNK);
     let mut at = 0;
@@ -138,11 +136,11 @@ async fn fill(file: &dyn DiskFile, bytes: u64, pace: &ZeroingPace) -> io::Result
     Ok(())
 }
 
-/// How files are made.
+/// Options for new files.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct NewFile {
     pub(super) bytes: u64,
-    /// With less free space than this, a file is full of zeros.
+    /// With less free space than this, a new file is filled with zeros.
     pub(super) reserve_bytes: u64,
 }
 
@@ -156,7 +154,7 @@ pub(super) async fn slots(disk: &dyn Disk) -> io::Result<Vec<u32>> {
     Ok(names.iter().filter_map(|name| name.strip_suffix(".wal")?.parse().ok()).collect())
 }
 
-/// Files that hold nothing wanted. Only the flusher's task uses it.
+/// The pool of files without live data. Only the flusher's task uses it.
 #[derive(Debug)]
 pub(super) struct FilePool {
     disk: Arc<dyn Disk>,
@@ -166,11 +164,11 @@ pub(super) struct FilePool {
     spares: VecDeque<JournalFile>,
     /// The next file.
     preparing: Option<Preparing>,
-    /// A file to be held back.
+    /// A file being prepared as a reserve for a full disk.
     stocking: Option<Preparing>,
 }
 
-/// A file that is made in the background.
+/// A file that is being created in the background.
 #[derive(Debug)]
 struct Preparing {
     slot: u32,
@@ -188,8 +186,8 @@ impl FilePool {
         Self { disk, new_file, next_slot, spares: VecDeque::new(), preparing: None, stocking: None }
     }
 
-    /// A file to write to from its beginning: a spare, the one being prepared, or a new one; and on
-    /// a full disk one that was held back for it.
+    /// Returns a file to write from its start: a spare, the file being prepared, or a new file. On
+    /// a full disk, falls back to a reserved spare.
     pub(super) async fn take(&mut self) -> Result<JournalFile, JournalError> {
         if self.has_spare()
             && let Some(spare) = self.spares.pop_front()
@@ -235,8 +233,8 @@ impl FilePool {
         Preparing { slot, pace, task: AbortOnDropHandle::new(tokio::spawn(made)) }
     }
 
-    /// Makes a file to be held back where too few come back from the journal, because segments keep
-    /// them. Full of zeros: on a full disk, reserved space may not be enough.
+    /// Creates a reserve file if too few files return to the pool because segments keep them. The
+    /// file is filled with zeros: on a full disk, preallocated space may not be enough.
     fn stock(&mut self) {
         self.take_stocked();
         if self.spares.len() < HELD_BACK && self.stocking.is_none() {
@@ -245,22 +243,22 @@ impl FilePool {
     }
 
     fn take_stocked(&mut self) {
-        let done = self.stocking.take_if(|it| it.task.is_finished());
-        if let Some(Ok(Ok(file))) = done.and_then(|it| it.task.now_or_never()) {
+        let done = self.stocking.take_if(|stocking| stocking.task.is_finished());
+        if let Some(Ok(Ok(file))) = done.and_then(|done| done.task.now_or_never()) {
             self.spares.push_back(file);
         }
     }
 
-    /// The current file is used up to here.
+    /// Reports that `bytes` of the current file are used.
     pub(super) fn filled(&self, bytes: u64) {
         for preparing in self.preparing.iter().chain(&self.stocking) {
             preparing.pace.reach(bytes);
         }
     }
 
-    /// Takes a file back, or removes it when there are enough. A file of another size, from before
-    /// a change of the configuration, is always removed; and so is the name of one that has a
-    /// second one, because segments refer to what stands in it (S8).
+    /// Returns a file to the pool, or removes it if the pool is full. Always removes a file whose
+    /// size predates a configuration change. Unlinks a file that has another hard link, because
+    /// segments refer to its content (S8).
     pub(super) async fn put_back(&mut self, file: JournalFile) {
         let is_unshared = file.read.names().await.is_ok_and(|names| names == 1)
             || mutants::planted!("linked-file-recycled");
@@ -272,19 +270,19 @@ impl FilePool {
         if is_unshared && fits {
             self.spares.push_back(file);
         } else if let Err(error) = self.disk.remove(&file.path).await {
-            // It holds nothing wanted and its name is not used again before the next start, which
-            // tries again.
+            // The journal does not need the file or reuse its name before the next start, which
+            // retries the removal.
             tracing::warn!(path = file.path, %error, "a spare journal file could not be removed");
         }
     }
 
-    /// Stops preparing and lets the disk go.
+    /// Cancels file preparation and releases the disk.
     pub(super) async fn close(self) {
         for Preparing { slot, task, .. } in self.preparing.into_iter().chain(self.stocking) {
             task.abort();
             if task.await.is_err() {
-                // Half prepared. What a kill leaves behind is used as it is: it only makes the
-                // syncs of its first use slower.
+                // Partly prepared. If a kill leaves such a file behind, it is used as it is, which
+                // only slows the syncs of its first use.
                 let _ = self.disk.remove(&path_of(slot)).await;
             }
         }

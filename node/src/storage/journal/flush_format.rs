@@ -1,6 +1,6 @@
-//! The bytes of one whole flush: header, list of shards, frames, zeros, list and header again (S1).
-//! A flush is encoded once, straight into the buffer that goes to the disk. It never decides what
-//! goes into a flush or where it goes.
+//! The on-disk format of a flush: header, list of shards, frames, padding, list and header again
+//! (S1). A flush is encoded once, directly into the write buffer. Never decides the content or the
+//! position of a flush.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use super::header::{FlushHeader, FlushLink, HEADER, RANGE, ShardRange, encode_ra
 use super::log_replay::IndexRange;
 use crate::storage::disk::AlignedBuf;
 
-/// What a flush is stamped with, beside what follows from its frames.
+/// The header fields of a flush that are not derived from its frames.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Stamp {
     pub(super) journal: u64,
@@ -23,20 +23,20 @@ pub(super) struct Stamp {
     pub(super) base: FlushLink,
 }
 
-/// A flush whose frames stand in the buffer and whose header does not yet: where it goes is decided
-/// by its length.
+/// A flush whose frames are encoded but whose header is not: the header names the file, which
+/// depends on the length of the flush.
 #[derive(Debug)]
 pub(super) struct Draft {
     ranges: Vec<u8>,
     frames_len: usize,
     frame_count: usize,
     frames_crc: u32,
-    /// Where each frame starts, counted from the first byte of the flush.
+    /// Offset of each frame from the start of the flush.
     pub(super) starts: Vec<u32>,
 }
 
 impl Draft {
-    /// Encodes frames into the emptied buffer.
+    /// Clears the buffer and encodes the frames into it.
     pub(super) fn encode(frames: &[JournalFrame], buf: &mut AlignedBuf) -> Self {
         let ranges = encode_ranges(&ranges_of(frames));
         buf.clear();
@@ -105,7 +105,7 @@ fn ranges_of(frames: &[JournalFrame]) -> Vec<ShardRange> {
     ranges.into_iter().map(of_shard).collect()
 }
 
-/// A whole flush read back, every checksum of it verified.
+/// An intact flush read from disk, with all checksums verified.
 #[derive(Debug, Clone)]
 pub(super) struct Flush {
     pub(super) header: FlushHeader,
@@ -114,7 +114,7 @@ pub(super) struct Flush {
 }
 
 impl Flush {
-    /// Verifies the flush that fills `bytes` exactly; `None` when anything of it is bad.
+    /// Decodes the flush that fills `bytes` exactly. Returns `None` if any check fails.
     pub(super) fn decode(bytes: &Bytes) -> Option<Self> {
         let header = FlushHeader::decode(bytes)?;
         let total = header.total_len as usize;
@@ -183,7 +183,7 @@ mod tests {
             let frames_end = header.frames_at() + header.frames_len as usize;
             let closing = bytes.len() - header.frames_at();
             bytes[sector..sector + 512].fill(0xa5);
-            // Padding says nothing, so a sector of padding alone may be lost.
+            // Padding is not checksummed, so a sector of only padding may be lost.
             prop_assume!(sector < frames_end || sector + 512 > closing);
             prop_assert!(Flush::decode(&bytes.into()).is_none());
         }

@@ -1,6 +1,5 @@
-//! Turns the flushes that recovery accepts into logs, and the last flush into the frames that write
-//! it again (S2, S3). What a lost flush means for a log belongs to `log_replay`. It never reads a
-//! file.
+//! Rebuilds logs from the flushes that recovery accepts, and produces the frames that rewrite the
+//! last flush (S2, S3). `log_replay` decides how a lost flush affects a log. Never reads a file.
 
 use std::collections::BTreeMap;
 
@@ -18,18 +17,18 @@ use crate::storage::raft_record::{EntryKind, LogEntry, LogId};
 #[derive(Debug, Default)]
 pub(super) struct Replay {
     logs: BTreeMap<ReplicaKey, ReplayedLog>,
-    /// Losses met so far.
+    /// Number of losses encountered so far.
     losses: u32,
-    /// More flushes than one were lost, and not all of them are known: a replica that comes up only
-    /// later may have had something in them.
+    /// Several flushes were lost, some with unknown content: a replica that first appears later in
+    /// the replay may have had frames in them.
     forgets: bool,
 }
 
 impl Replay {
-    /// Takes in one flush that starts at `at` of its file.
+    /// Applies a flush that starts at offset `at` of its file.
     ///
     /// # Errors
-    /// What is wrong, when the frames contradict those before them.
+    /// If the frames contradict earlier frames.
     pub(super) fn apply(&mut self, flush: &Flush, at: u64) -> Result<(), String> {
         let file = flush.header.file;
         for (start, frame) in &flush.frames {
@@ -46,7 +45,7 @@ impl Replay {
             return Ok(());
         }
         if frame.key == NODE {
-            // An earlier recovery's finding, after which what comes is new.
+            // An earlier recovery recorded this loss; replicas that appear after it are new.
             if let FrameFact::Doubt(doubt) = frame.fact {
                 self.forgets = false;
                 self.logs.entry(NODE).or_default().doubt(doubt, location.file, self.losses);
@@ -78,8 +77,8 @@ impl Replay {
         Ok(())
     }
 
-    /// Takes in that flushes were lost before the next one, which is `None` where the loss ends the
-    /// journal. A vote of a single lost flush is repeated in the next one (S3).
+    /// Records that flushes were lost before `next`, which is `None` if the loss is at the end of
+    /// the journal. The votes of a single lost flush are repeated in the next one (S3).
     pub(super) fn lose(&mut self, lost: &Lost, next: Option<&Flush>) {
         self.losses += 1;
         let (losses, vote) = (self.losses, !lost.single || next.is_none());
@@ -101,8 +100,8 @@ impl Replay {
         }
     }
 
-    /// The frames that write the last flush again, so that it may be lost: what is still true of
-    /// it, truncations first.
+    /// Returns the frames that rewrite the last flush, so that losing the original is harmless: its
+    /// facts that still hold, truncations first.
     pub(super) fn repeat(&self, last: &Flush, at: u64) -> Vec<JournalFrame> {
         let mut frames = Vec::new();
         for key in keys_of(last) {
@@ -129,10 +128,10 @@ impl Replay {
         frames
     }
 
-    /// The logs, once all flushes are in.
+    /// Returns the logs after all flushes have been applied.
     ///
     /// # Errors
-    /// What is wrong, when a log has a hole.
+    /// If a log has a hole that no loss explains, or if no replica is readable.
     pub(super) fn finish(self, cache_bytes: usize) -> Result<ReplicaLogs, String> {
         let mut logs = ReplicaLogs::new(cache_bytes);
         for (key, mut partial) in self.logs {
@@ -143,7 +142,9 @@ impl Replay {
             let mut missing = false;
             for (index, offset_spec) in spots {
                 match offset_spec {
-                    LogSlot::Found(it) => logs.restore(key, it.id, it.kind, (it.location, it.len)),
+                    LogSlot::Found(entry) => {
+                        logs.restore(key, entry.id, entry.kind, (entry.location, entry.len));
+                    }
                     LogSlot::Missing => {
                         missing = true;
                         logs.restore_missing(key, index);
@@ -189,7 +190,7 @@ fn truncates_to(frame: &JournalFrame) -> Option<Option<LogId>> {
     }
 }
 
-/// Of several truncations the deepest decides.
+/// Returns the first index that a truncation removes. Among several truncations the lowest wins.
 fn floor(to: &Option<LogId>) -> u64 {
     to.map_or(0, |last| last.index.saturating_add(1))
 }
@@ -199,7 +200,7 @@ fn low_bits(at: u64) -> u32 {
     u32::try_from(at).unwrap_or(u32::MAX)
 }
 
-/// Frames that carry the marks which stand in a file: votes, purge marks and doubts of all
+/// Returns frames that carry forward the votes, purge marks and doubts stored in `file`, for all
 /// replicas.
 pub(super) fn marks_in(logs: &ReplicaLogs, file: u64) -> Vec<JournalFrame> {
     let mut frames = Vec::new();
@@ -213,7 +214,7 @@ pub(super) fn marks_in(logs: &ReplicaLogs, file: u64) -> Vec<JournalFrame> {
     frames
 }
 
-/// Frames that say what damage left in doubt.
+/// Returns a frame for each doubt that damage caused.
 pub(super) fn doubts(logs: &ReplicaLogs) -> Vec<JournalFrame> {
     let doubts = logs.replicas.iter().filter_map(|(key, log)| Some((*key, log.doubt?)));
     doubts
@@ -221,9 +222,8 @@ pub(super) fn doubts(logs: &ReplicaLogs) -> Vec<JournalFrame> {
         .collect()
 }
 
-/// Notes that a flush is durable: where its entries, votes and marks stand from now on. Frames from
-/// number `firsts` on only repeat those of the flush before, whose file stays the one that must not
-/// go.
+/// Records the locations of a durable flush's entries, votes and marks. Frames from index `firsts`
+/// on only repeat the previous flush, whose file remains the one that must be kept.
 pub(super) fn settle(
     logs: &mut ReplicaLogs,
     frames: &[JournalFrame],
@@ -255,7 +255,7 @@ pub(super) fn settle(
     debug_assert_ne!(flush_at.file, NOWHERE);
 }
 
-/// A carried entry.
+/// Returns a frame that carries an entry forward.
 pub(super) fn carried_entry(
     key: ReplicaKey,
     id: LogId,

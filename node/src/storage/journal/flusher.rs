@@ -22,17 +22,17 @@ use super::{FlushCallback, JournalError, JournalOptions};
 use crate::mutants;
 use crate::storage::disk::{AlignedBuf, Disk, FlushError};
 
-/// A full disk is asked again after this pause.
+/// Retry interval on a full disk.
 const FULL_PAUSE: Duration = Duration::from_secs(1);
 
-/// What one flush takes from the queue.
+/// The frames and callbacks of one flush.
 #[derive(Default)]
 struct FlushBatch {
     frames: Vec<JournalFrame>,
-    /// Of `frames`, how many came from the queue, and their bytes.
+    /// Number and total size of the `frames` that came from the queue.
     fresh: usize,
     fresh_bytes: usize,
-    /// Of `frames`, how many do not only repeat what the flush before said; the rest come last.
+    /// Number of leading `frames` that are not repeats of the previous flush.
     firsts: usize,
     done: Vec<FlushCallback>,
 }
@@ -45,7 +45,7 @@ enum WakeReason {
     Stop,
 }
 
-/// The flusher; a task of its own from `run` on.
+/// The flusher. `run` is spawned as its own task.
 pub(super) struct Flusher {
     pub(super) shared: Arc<Shared>,
     pub(super) options: JournalOptions,
@@ -54,21 +54,22 @@ pub(super) struct Flusher {
     buf: AlignedBuf,
     /// Frames taken from the queue.
     taken: u64,
-    /// The file being written, and where the next flush goes in it.
+    /// The current file, and the offset of the next flush in it.
     file: Option<(u64, JournalFile)>,
     at: u64,
-    /// Of the next flush. `file` here is the highest file number used.
+    /// The stamp of the next flush. Its `file` is the highest file number used.
     stamp: Stamp,
-    /// Votes and doubts that the last flush did not only repeat itself, carried ones included: they
-    /// are repeated in the next one (S3), so that one lost flush loses none.
+    /// Votes and doubts that were new or carried in the last flush. The next flush repeats them
+    /// (S3), so that they survive the loss of a single flush.
     repeated: Vec<JournalFrame>,
-    /// It was started: a full disk is waited for.
+    /// Set by `run`. From then on a full disk causes retries, not an error.
     running: bool,
-    /// The last flush said something, so an empty one must close it when nothing comes (S2).
+    /// The last flush had new frames, so an empty flush must close it if the journal goes idle
+    /// (S2).
     unclosed: bool,
 }
 
-/// A full disk is waited for. Says so once when that begins, and once when there is room.
+/// Retry state on a full disk. Logs once when the wait begins and once when space is available.
 #[derive(Debug, Default)]
 struct WaitForRoom {
     waits: bool,
@@ -90,8 +91,8 @@ impl WaitForRoom {
 }
 
 impl Flusher {
-    /// Writes the flush that makes a recovery sound: it contains the last one found and supersedes
-    /// it (S2).
+    /// Writes the flush that completes recovery: it contains and supersedes the last flush found
+    /// (S2).
     pub(super) async fn start(
         disk: Arc<dyn Disk>,
         options: JournalOptions,
@@ -153,7 +154,7 @@ impl Flusher {
             }
         };
         let shared = Arc::clone(&self.shared);
-        // The disk is let go first: whoever waits for the end may open it again.
+        // Release the disk first: a caller that waits for the shutdown may reopen it.
         self.pool.close().await;
         shared.close(&why, unfinished);
     }
@@ -178,8 +179,8 @@ impl Flusher {
         }
     }
 
-    /// Takes from the queue what fits one flush, then what is carried: both under one hold of the
-    /// lock, so a carried fact is true after everything that stands before it.
+    /// Takes as many queued frames as fit one flush, then the carried frames. Both happen in one
+    /// critical section, so a carried fact still holds after all frames that precede it.
     fn gather(&mut self) -> FlushBatch {
         let mut state = self.shared.lock();
         let mut batch = FlushBatch::default();
@@ -203,8 +204,8 @@ impl Flusher {
         let room = self.options.flush_bytes.saturating_sub(batch.fresh_bytes);
         let carried = self.carrier.carry(&state, room);
         if carried.is_empty() {
-            // What was to be carried may be gone since the last flush; without another look nothing
-            // would ever end it.
+            // The entries to carry may have been removed since the last flush. Without choosing
+            // again, the carrier would stay busy forever.
             self.carrier.choose(&state, self.options.file_bytes);
         }
         batch.frames.extend(carried);
@@ -229,7 +230,7 @@ impl Flusher {
         Ok(())
     }
 
-    /// Encodes, writes and syncs one flush, then notes where everything stands.
+    /// Encodes, writes and syncs one flush, then records the locations of its frames.
     async fn write(&mut self, batch: &mut FlushBatch) -> Result<(), JournalError> {
         let draft = Draft::encode(&batch.frames, &mut self.buf);
         let file = self.room_for(draft.total_len()).await?;
@@ -250,16 +251,16 @@ impl Flusher {
         self.pool.filled(self.at);
         self.stamp.base = header.link();
         self.stamp.number += 1;
-        // One entry far above the usual must not keep its room for ever.
+        // Shrink the buffer after an unusually large entry.
         if self.buf.capacity() > 4 * self.options.flush_bytes {
             self.buf = AlignedBuf::with_capacity(self.options.flush_bytes);
         }
         Ok(())
     }
 
-    /// What was encoded comes to its place, durable. Some file systems need new space to write over
-    /// a prepared file: on a full disk it is written again at the same place until there is room
-    /// (S19), because what was refused is in no doubt.
+    /// Writes and syncs the encoded flush. Some file systems need new space to overwrite a prepared
+    /// file, so on a full disk the write is retried at the same position until there is room (S19).
+    /// This is safe because a refused write leaves nothing in doubt.
     async fn put_down_when_possible(&mut self, file: &JournalFile) -> io::Result<()> {
         let mut waiting = WaitForRoom::default();
         loop {
@@ -308,15 +309,16 @@ impl Flusher {
         Ok(file)
     }
 
-    /// At a start and at the end nobody waits for room, because nobody could say stop.
+    /// Whether to wait for disk space. False during startup and shutdown, when nothing could cancel
+    /// the wait.
     fn may_wait(&self) -> bool {
         self.running
             && !self.shared.lock().stopping
             && !mutants::planted!("full-disk-ends-the-journal")
     }
 
-    /// A disk without room for one more file is waited for (S19): nothing of the flush was written,
-    /// so nothing is in doubt.
+    /// Takes a file from the pool, retrying while the disk is full (S19). No byte of the flush has
+    /// been written yet, so nothing is in doubt.
     async fn fresh_file(&mut self) -> Result<JournalFile, JournalError> {
         let mut waiting = WaitForRoom::default();
         loop {
@@ -332,7 +334,7 @@ impl Flusher {
         }
     }
 
-    /// After the sync: places, cache, and files that nothing needs any more.
+    /// Updates locations and the cache after a sync, and releases files that are no longer needed.
     async fn note(&mut self, batch: &mut FlushBatch, draft: &Draft, flush_at: FrameLocation) {
         let released = {
             let mut state = self.shared.lock();

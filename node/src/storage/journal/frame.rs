@@ -26,43 +26,43 @@ const FACT_PURGE: u8 = 4;
 const FACT_FORGET: u8 = 5;
 const FACT_DOUBT: u8 = 6;
 
-/// The fact stood in the journal before and is written again (S3): it never implies a truncation.
+/// The fact is rewritten from earlier in the journal (S3). It never implies a truncation.
 const FLAG_CARRIED: u8 = 1;
-/// Of a vote: a quorum granted it.
+/// Vote flag: a quorum granted the vote.
 const FLAG_COMMITTED: u8 = 2;
-/// Of a truncation: nothing is left.
+/// Truncation flag: the whole log is removed.
 const FLAG_TO_NOTHING: u8 = 4;
-/// Of a doubt: the vote may be a lesser one than was given.
+/// Doubt flag: the stored vote may be lower than the last vote cast.
 const FLAG_VOTE: u8 = 8;
-/// Of a doubt: the end of the log may be another one. The frame's index says up to where entries
-/// may be lost.
+/// Doubt flag: the end of the log is uncertain. The frame's index is the highest index that may be
+/// lost.
 const FLAG_END: u8 = 16;
 
-/// What one frame says.
+/// The content of a frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum FrameFact {
     /// An entry of the log.
     Entry(LogEntry),
-    /// A vote; the greatest counts, wherever it stands.
+    /// A vote. The greatest vote wins, regardless of its position.
     Vote(Vote),
-    /// Everything after this entry is gone; everything, when `None`.
+    /// Removes all entries after this one, or the whole log if `None`.
     Truncate(Option<LogId>),
-    /// Everything up to here is gone, and is in a checkpoint.
+    /// Removes all entries up to this one, which a checkpoint covers.
     Purge(LogId),
-    /// The replica never existed.
+    /// Removes the replica as if it had never existed.
     Forget,
-    /// Damage took something of this log (S11). Stands in the flush that supersedes what a recovery
-    /// found, so that the finding outlives the damaged bytes.
+    /// Part of this log was lost to damage (S11). Written in the flush that completes a recovery,
+    /// so that the finding outlives the damaged bytes.
     Doubt(Doubt),
 }
 
-/// What damage left in doubt of one replica. With nothing in doubt, entries inside of its log are
-/// missing and known to be.
+/// The parts of a replica's state that damage made uncertain. If neither field is set, the log only
+/// has known holes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Doubt {
     /// A greater vote than the one found may have been given.
     pub(super) vote: bool,
-    /// The log may end elsewhere; what was lost lies at or below this index.
+    /// The end of the log is uncertain; all lost entries are at or below this index.
     pub(super) end: Option<u64>,
 }
 
@@ -76,16 +76,16 @@ impl Doubt {
 /// A fact about one replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct JournalFrame {
-    /// Whose log.
+    /// The replica that owns the log.
     pub(super) key: ReplicaKey,
-    /// Written again, not for the first time.
+    /// Whether the frame rewrites an earlier one.
     pub(super) carried: bool,
-    /// What it says.
+    /// The frame's content.
     pub(super) fact: FrameFact,
 }
 
-/// A payload is summed and copied in parts that fit a processor's first cache, where the copy finds
-/// what the sum has read.
+/// A payload is checksummed and copied in chunks that fit the L1 cache, so that the copy finds the
+/// bytes still cached.
 const SUMMED_AT_ONCE: usize = 24 << 10;
 
 impl JournalFrame {
@@ -155,8 +155,8 @@ impl JournalFrame {
         }
     }
 
-    /// The frame at the start of `bytes`, its checksum and its length; its payload shares `bytes`.
-    /// `None` when there is no whole, undamaged frame.
+    /// Decodes the frame at the start of `bytes` and returns it with its checksum and length. The
+    /// payload shares `bytes`. Returns `None` if the frame is incomplete or corrupt.
     pub(super) fn decode(bytes: &Bytes) -> Option<(Self, u32, usize)> {
         let head: &[u8; HEAD] = bytes.get(..HEAD)?.try_into().ok()?;
         let len = HEAD.checked_add(usize::try_from(u32_at(head, 4)).ok()?)?;
@@ -296,7 +296,7 @@ pub(super) mod tests {
             let bit = at.index(out.len() * 8);
             out.as_mut_slice()[bit / 8] ^= 1 << (bit % 8);
             let decoded = JournalFrame::decode(&Bytes::copy_from_slice(out.as_slice()));
-            // A flip that grows the length asks for bytes that are not there; both are refusals.
+            // A flip either breaks the checksum or makes the length exceed the input.
             prop_assert_eq!(decoded, None);
         }
 

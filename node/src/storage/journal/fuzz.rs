@@ -1,7 +1,7 @@
-//! Fuzz targets: whatever a disk gives, the journal's decoders refuse or read it, and never panic.
-//! What a checksum would stop is given a good one, so that the fields behind it are read too.
-//! `cargo test` runs each for a moment with random bytes; `cargo bolero test` runs one for as long
-//! as it is let, guided by coverage.
+//! Fuzz targets: the journal's decoders accept or reject any input, and never panic. Inputs are
+//! also tried with a valid checksum, so that the fields it protects are decoded too. `cargo test`
+//! runs each target briefly with random bytes; `cargo bolero test` runs one, guided by coverage,
+//! until it is stopped.
 
 use bolero::check;
 use bytes::Bytes;

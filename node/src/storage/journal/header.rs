@@ -1,9 +1,8 @@
-//! The bytes of a flush header: who wrote the flush, what it follows, how long it is and whose
-//! entries it holds. It never looks at frames.
+//! The on-disk format of a flush header: the flush's writer, predecessor, length and shards. Never
+//! inspects frames.
 //!
-//! The header stands at the first byte of a flush, followed by its list of shards; the same list
-//! and the same header close the flush, ending with its last byte, so that either of the two
-//! survives damage to the other.
+//! A flush starts with the header, followed by the list of shards. It ends with copies of the list
+//! and the header, so that either copy survives damage to the other.
 
 use waymark_proto::ids::{ReplicaKey, ShardId};
 
@@ -17,12 +16,12 @@ pub(super) const HEADER: usize = 96;
 pub(super) const RANGE: usize = 24;
 
 const MAGIC: [u8; 8] = *b"WAYMARKJ";
-/// Of everything in a flush. A file that begins with a higher one is refused, so an older program
-/// never takes what a newer one wrote for nothing.
+/// Format version of the whole flush. A file that begins with a higher version is refused, so an
+/// older program never mistakes a newer journal for an empty one.
 pub(super) const VERSION: u16 = 1;
 pub(super) const CRC_AT: usize = HEADER - 4;
 
-/// One flush, named by its number and proven by the checksum of its header.
+/// A reference to a flush: its number and the checksum of its header.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct FlushLink {
     /// The flush's number; 0 for "before the first one".
@@ -35,7 +34,7 @@ pub(super) struct FlushLink {
 /// vote or a mark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ShardRange {
-    /// Whose log.
+    /// The replica that owns the log.
     pub(super) key: ReplicaKey,
     /// Lowest index inside.
     pub(super) first: u64,
@@ -43,21 +42,21 @@ pub(super) struct ShardRange {
     pub(super) last: u64,
 }
 
-/// What a flush says of itself.
+/// The metadata of a flush.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct FlushHeader {
-    /// Drawn once per data directory: flushes of another journal never count.
+    /// Random id, generated once per data directory. Flushes of another journal are ignored.
     pub(super) journal: u64,
-    /// Raised at every start.
+    /// Incremented at every start.
     pub(super) epoch: u64,
-    /// Number of the file; a recycled file gets a new one, so what it held before never counts.
+    /// Number of the file. A recycled file gets a new number, which invalidates its old flushes.
     pub(super) file: u64,
     /// Number of the flush.
     pub(super) number: u64,
     /// The lowest file number that recovery needs.
     pub(super) oldest_live: u64,
-    /// The flush that this one follows. Whatever was written between the two is contained in this
-    /// one: normally nothing, after a restart the last flush found (S2).
+    /// The predecessor of this flush. This flush contains everything written between the two:
+    /// normally nothing, and after a restart the last flush found (S2).
     pub(super) base: FlushLink,
     /// Bytes of the whole flush, a multiple of `BLOCK`.
     pub(super) total_len: u32,
@@ -65,8 +64,8 @@ pub(super) struct FlushHeader {
     pub(super) frames_len: u32,
     /// Number of frames.
     pub(super) frame_count: u32,
-    /// CRC32C over the checksums of all frames in their order: every byte is summed once, none is
-    /// left out.
+    /// CRC32C over the checksums of all frames in order, so that every byte is checksummed exactly
+    /// once.
     pub(super) frames_crc: u32,
     /// Rows in the list of shards.
     pub(super) range_count: u32,
@@ -75,7 +74,7 @@ pub(super) struct FlushHeader {
 }
 
 impl FlushHeader {
-    /// The header's bytes, its checksum last.
+    /// Encodes the header, with its checksum last.
     pub(super) fn encode(&self) -> [u8; HEADER] {
         let mut out = [0; HEADER];
         out[..8].copy_from_slice(&MAGIC);
@@ -102,7 +101,7 @@ impl FlushHeader {
         out
     }
 
-    /// The header in the first bytes of `bytes`, when it is whole, undamaged and makes sense.
+    /// Decodes the header at the start of `bytes`, if it is complete, intact and consistent.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let bytes: &[u8; HEADER] = bytes.get(..HEADER)?.try_into().ok()?;
         if bytes[..8] != MAGIC
@@ -129,9 +128,9 @@ impl FlushHeader {
         (u64::from(header.total_len) == expected).then_some(header)
     }
 
-    /// The format version of a flush that a newer version of the program wrote, when such a one
-    /// begins here. A header that is whole as soon as it says our version is ours and rotten there:
-    /// damage, which `decode` refuses.
+    /// Returns the format version if `bytes` starts with a flush written by a newer program. If the
+    /// checksum matches with our own version substituted, the header is ours with a corrupt version
+    /// field: that is damage, which `decode` rejects.
     pub(super) fn newer_version(bytes: &[u8]) -> Option<u16> {
         let mut header: [u8; HEADER] = bytes.get(..HEADER)?.try_into().ok()?;
         let version = u16::from_le_bytes([header[8], header[9]]);
@@ -143,7 +142,7 @@ impl FlushHeader {
         (!ours).then_some(version)
     }
 
-    /// How the next flush refers to this one.
+    /// Returns the link by which the next flush refers to this one.
     pub(super) fn link(&self) -> FlushLink {
         FlushLink { number: self.number, checksum: u32_at(&self.encode(), CRC_AT) }
     }
@@ -154,12 +153,12 @@ impl FlushHeader {
     }
 }
 
-/// Bytes of a flush with so many shards and so many bytes of frames.
+/// Returns the size of a flush with `ranges` shards and `frames_len` bytes of frames.
 pub(super) fn total_len(ranges: u64, frames_len: u64) -> u64 {
     (2 * (HEADER as u64 + ranges * RANGE as u64) + frames_len).next_multiple_of(BLOCK as u64)
 }
 
-/// The list of shards.
+/// Encodes the list of shards.
 pub(super) fn encode_ranges(ranges: &[ShardRange]) -> Vec<u8> {
     let mut out = Vec::with_capacity(ranges.len() * RANGE);
     for range in ranges {
@@ -171,7 +170,7 @@ pub(super) fn encode_ranges(ranges: &[ShardRange]) -> Vec<u8> {
     out
 }
 
-/// The list of shards that a header vouches for; `None` when the bytes are not that list.
+/// Decodes the list of shards. Returns `None` if its length or checksum does not match the header.
 pub(super) fn decode_ranges(header: &FlushHeader, bytes: &[u8]) -> Option<Vec<ShardRange>> {
     let whole = bytes.len() == header.range_count as usize * RANGE
         && crc32c::crc32c(bytes) == header.ranges_crc;
@@ -222,10 +221,10 @@ mod tests {
         fn a_list_of_shards_reads_back_unless_a_bit_is_flipped(
             rows in prop::collection::vec(any::<[u32; 6]>(), 1..9), at in any::<prop::sample::Index>(),
         ) {
-            let row = |it: &[u32; 6]| ShardRange {
-                key: ReplicaKey { shard: ShardId(it[0]), incarnation: it[1] },
-                first: u64::from(it[2]) << 7 | u64::from(it[3]),
-                last: u64::from(it[4]) << 9 | u64::from(it[5]),
+            let row = |words: &[u32; 6]| ShardRange {
+                key: ReplicaKey { shard: ShardId(words[0]), incarnation: words[1] },
+                first: u64::from(words[2]) << 7 | u64::from(words[3]),
+                last: u64::from(words[4]) << 9 | u64::from(words[5]),
             };
             let ranges: Vec<_> = rows.iter().map(row).collect();
             let mut bytes = encode_ranges(&ranges);

@@ -1,13 +1,12 @@
-//! One log while it is replayed: what its frames say in their order, and what a lost flush leaves
-//! of that certainty (S2, S11). It never knows of another log.
+//! Replays a single log: applies its frames in order and tracks which parts a lost flush makes
+//! uncertain (S2, S11). Never accesses another log.
 //!
-//! A lost flush may have held a truncation and entries instead of what was cut off, so from then on
-//! nothing known inside of its range counts, until something later says where the log ends: an
-//! entry appended behind it, or a truncation. Entries of that later entry's own leader stay
-//! certain, because a leader never writes an index twice: by log matching everything before them
-//! stands too. What is missing then is a hole between certain entries. A truncation that was lost
-//! with nothing behind it is no harm: what it cut off was never committed, and comes back in its
-//! old place.
+//! A lost flush may have held a truncation and replacement entries. Known entries within its range
+//! are therefore untrusted until a later frame, an append or a truncation, establishes the end of
+//! the log. Entries from the same leader as that later entry stay certain, because a leader never
+//! writes an index twice; by log matching, so do all entries before them. The missing entries then
+//! form a hole between certain entries. A lost truncation with no later entries is harmless: the
+//! truncated entries were never committed, and reappear at their old indexes.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -17,7 +16,7 @@ use super::state::FrameLocation;
 use crate::mutants;
 use crate::storage::raft_record::{EntryKind, LogEntry, LogId, Vote};
 
-/// Indexes of one log, both ends included. Empty when the first one lies above the last one.
+/// An inclusive range of log indexes. Empty if `first > last`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct IndexRange {
     pub(super) first: u64,
@@ -25,7 +24,7 @@ pub(super) struct IndexRange {
 }
 
 impl IndexRange {
-    /// The range of a flush of which nothing is known.
+    /// The range of a flush whose content is unknown.
     pub(super) const ANYTHING: Self = Self { first: 0, last: u64::MAX };
     pub(super) const EMPTY: Self = Self { first: u64::MAX, last: 0 };
 
@@ -39,17 +38,17 @@ impl IndexRange {
     }
 }
 
-/// More missing entries than this are no hole to be filled one by one.
+/// The largest hole that is repaired entry by entry.
 const MOST_MISSING: u64 = 1 << 22;
 
-/// An entry as replay has met it last.
+/// The most recently replayed copy of an entry.
 #[derive(Debug)]
 pub(super) struct ReplayedEntry {
     pub(super) id: LogId,
     pub(super) kind: EntryKind,
     pub(super) len: u32,
     pub(super) location: FrameLocation,
-    /// Losses met before it: a later one may have replaced it.
+    /// Number of losses before this entry. A later lost flush may have replaced it.
     losses: u32,
 }
 
@@ -63,17 +62,17 @@ pub(super) struct ReplayedLog {
     pub(super) purged_file: u64,
     pub(super) doubt_file: u64,
     pub(super) entries: BTreeMap<u64, ReplayedEntry>,
-    /// A flush that held something of it was lost; the number of losses then.
+    /// The loss count at the latest lost flush that affected this log.
     lost_at: Option<u32>,
-    /// A greater vote may have been lost, unless one comes later.
+    /// A greater vote may have been lost. A later vote clears this flag.
     vote_lost: bool,
-    /// An earlier recovery found its vote lost: nothing but forgetting it ends that.
+    /// An earlier recovery found the vote lost. Only forgetting the replica clears this flag.
     vote_doubted: bool,
-    /// Indexes that lost flushes held, while nothing later says where the log ends.
+    /// Indexes in lost flushes, kept until a later frame establishes the end of the log.
     end_lost: Option<IndexRange>,
 }
 
-/// What stands at an index of a replayed log.
+/// The content of one index of a replayed log.
 #[derive(Debug)]
 pub(super) enum LogSlot {
     Found(ReplayedEntry),
@@ -81,7 +80,8 @@ pub(super) enum LogSlot {
 }
 
 impl ReplayedLog {
-    /// A flush was lost that held a part of this log, perhaps a vote that no later flush repeats.
+    /// Records the loss of a flush with part of this log. `vote` is set if the flush may have held
+    /// a vote that no later flush repeats.
     pub(super) fn lose(&mut self, range: IndexRange, vote: bool, losses: u32) {
         self.lost_at = Some(losses);
         self.vote_lost |= vote;
@@ -90,7 +90,7 @@ impl ReplayedLog {
         }
     }
 
-    /// What an earlier recovery left in doubt.
+    /// Applies a doubt that an earlier recovery recorded.
     pub(super) fn doubt(&mut self, doubt: Doubt, file: u64, losses: u32) {
         let range = doubt.end.map_or(IndexRange::EMPTY, |last| IndexRange { first: 0, last });
         self.lose(range, false, losses);
@@ -150,7 +150,7 @@ impl ReplayedLog {
         let purged = self.purged.is_some_and(|purged| to.index <= purged.index);
         let known = self.entries.get(&to.index).is_some_and(|found| found.id == to);
         if self.lost_at.is_some() && !purged && !known {
-            // The log ended with it, and nothing shows that until something is appended behind it.
+            // The log ended with `to`, but no entry proves that until the next append.
             self.entries.remove(&to.index);
             self.end_lost = Some(IndexRange { first: to.index, last: to.index });
         }
@@ -173,23 +173,23 @@ impl ReplayedLog {
         self.entries.split_off(&from);
     }
 
-    /// The log ended before this index once, and what came there or stood before it has this id.
+    /// Records that the log once ended before `end`. `id` is the entry appended at `end`, or the
+    /// entry just before it.
     fn ends_before(&mut self, end: u64, id: LogId) {
         let Some(IndexRange { first, last }) = self.end_lost.take() else { return };
         if first >= end {
             return;
         }
-        let own = self.entries.range(first..end).rev().find(|(_, it)| same_leader(it.id, id));
+        let own = self.entries.range(first..end).rev().find(|(_, entry)| same_leader(entry.id, id));
         let from = own.map_or(first, |(index, _)| index + 1);
         let losses = self.lost_at.unwrap_or(0);
-        self.entries.retain(|index, it| {
+        self.entries.retain(|index, entry| {
             let lost = (from..end).contains(index) && *index <= last;
-            !lost || it.losses >= losses
+            !lost || entry.losses >= losses
         });
     }
 
-    /// Whether what stands behind an entry that is certain belongs there, although a loss came
-    /// after it.
+    /// Whether the entries after `certain` are a valid continuation of it, despite a later loss.
     fn goes_on_after(&self, certain: LogId) -> bool {
         let behind = certain.index.saturating_add(1);
         let Some((index, next)) = self.entries.range(behind..).next() else { return true };
@@ -199,17 +199,17 @@ impl ReplayedLog {
         *index == behind && (later || fits)
     }
 
-    /// What is left in doubt; `None` when nothing is missing either.
+    /// Returns the remaining doubt, or `None` if nothing is in doubt and no entry is missing.
     pub(super) fn doubts(&self, missing: bool) -> Option<Doubt> {
         let vote = self.vote_lost || self.vote_doubted;
         let doubt = Doubt { vote, end: self.end_lost.map(|lost| lost.last) };
         (doubt.is_grave() || missing).then_some(doubt)
     }
 
-    /// The whole log, index by index, with what is missing in it.
+    /// Returns every index of the log, including the missing entries.
     ///
     /// # Errors
-    /// What is wrong, when entries are missing and no loss explains it.
+    /// If entries are missing and no loss explains it.
     pub(super) fn spots(&mut self) -> Result<Vec<(u64, LogSlot)>, String> {
         let entries = std::mem::take(&mut self.entries);
         let Some((&first, _)) = entries.first_key_value() else { return Ok(Vec::new()) };
@@ -250,7 +250,7 @@ impl ReplayedLog {
     }
 }
 
-/// A leader appends and never takes back, so two entries of it belong to one log.
+/// A leader only appends, so two entries from the same leader belong to the same log.
 pub(super) fn same_leader(one: LogId, other: LogId) -> bool {
     (one.term, one.leader) == (other.term, other.leader)
 }

@@ -5,22 +5,22 @@
 //! ```text
 //! ShardLog ── memory and queue under one lock ──► flusher ── one write, one sync ──► file 7 │ file 8 │ spare
 //!    ▲                                              │
-//!    └── cache, or disk with the frame's checksum   └── then: places, callbacks, recycling of the oldest file
+//!    └── cache, or disk with the frame's checksum   └── then: locations, callbacks, recycling of the oldest file
 //! ```
 //!
 //! | file | owns |
 //! |---|---|
-//! | `frame`, `header`, `flush_format` | bytes |
+//! | `frame`, `header`, `flush_format` | the on-disk format |
 //! | `state`, `queue` | memory, under the one lock |
 //! | `flusher`, `recycle`, `files` | writing, carrying forward, the pool of files |
-//! | `walk`, `chain`, `damage`, `recovery` | what a restart believes, over damage |
-//! | `flush_replay`, `log_replay` | what that makes of each log, and what damage leaves in doubt (S11) |
-//! | `expected` | which journal a restart may take for its own |
-//! | `read`, `shard_log` | what callers see |
-//! | `stats` | what the journal counts of itself |
+//! | `walk`, `chain`, `damage`, `recovery` | finding the valid flushes at startup, despite damage |
+//! | `flush_replay`, `log_replay` | rebuilding each log, and the doubts that damage causes (S11) |
+//! | `expected` | refusing a missing or foreign journal |
+//! | `read`, `shard_log` | the interface for callers |
+//! | `stats` | counters |
 //!
-//! Damage to the last flush that nothing follows cannot be told from a torn write and is cut like
-//! one (S2); the empty flush written after an idle moment keeps that window short.
+//! Damage to the very last flush is indistinguishable from a torn write and is truncated like one
+//! (S2). The empty flush written after a short idle time keeps that window small.
 
 mod chain;
 mod damage;
@@ -69,7 +69,7 @@ use super::disk::{BLOCK, Disk};
 /// The journal's folder.
 const DIR: &str = "journal";
 
-/// Called exactly once when the entries handed over with it are durable, or never will be.
+/// Called exactly once, when the entries appended with it are durable or have failed for good.
 pub type FlushCallback = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 /// Sizes and limits of the journal.
@@ -78,20 +78,20 @@ pub struct JournalOptions {
     /// Bytes of each preallocated file; rounded up to whole blocks, at least 64 KiB, below 4 GiB.
     /// An entry may take a quarter of it.
     pub file_bytes: u64,
-    /// With less free space than this, a new file is written full before it is used, not only
+    /// With less free space than this, a new file is filled with zeros before use, not only
     /// reserved.
     pub reserve_bytes: u64,
     /// Bytes of the tail cache, for all shards of the node. Entries not yet durable are kept beyond
     /// it.
     pub cache_bytes: usize,
-    /// Most bytes of one flush, unless a single entry is larger; at most a quarter of a file.
+    /// Maximum bytes of a flush, unless a single entry is larger; at most a quarter of a file.
     pub flush_bytes: usize,
     /// Idle time after which an empty closing flush is written (S2).
     pub closing_flush_after: Duration,
     /// A number drawn at random by the caller: the journal's id if it is created now,
     /// ignored otherwise.
     pub new_journal_id: u64,
-    /// What is known of it already; anything else is refused before a byte is written.
+    /// The expected journal. Any other is refused before a byte is written.
     pub expected: Expected,
 }
 
@@ -119,8 +119,8 @@ impl JournalOptions {
     }
 }
 
-/// Why a replica must not run; of one that the journal does not know, because all that it knew may
-/// be lost.
+/// Returns the reason why a replica must not run. This can apply to a replica unknown to the
+/// journal, because all of its frames may have been lost.
 fn doubt_of(logs: &ReplicaLogs, key: ReplicaKey) -> Option<String> {
     let Some(log) = logs.replicas.get(&key) else {
         let forgot_up_to = logs.replicas.get(&NODE)?.doubt?.end?;
@@ -136,11 +136,11 @@ fn doubt_of(logs: &ReplicaLogs, key: ReplicaKey) -> Option<String> {
     }
 }
 
-/// What all handles share. The flusher ends when the last one is dropped, after what is queued.
+/// State shared by all handles. When the last is dropped, the flusher drains the queue and exits.
 #[derive(Debug)]
 struct Handle {
     shared: Arc<Shared>,
-    /// Most bytes of a frame.
+    /// Maximum size of a frame in bytes.
     entry_limit: usize,
     id: u64,
     damage: Vec<Damage>,
@@ -169,9 +169,9 @@ impl Journal {
     /// Recovers (S1, S2) and starts the flusher.
     ///
     /// # Errors
-    /// When the disk refuses, no flush is readable at all, or the journal is not the expected one,
-    /// or of a newer version. Nothing was written then, unless it was the disk that refused. Other
-    /// damage is no error: see [`Journal::doubtful`] and [`ShardLog::holes`].
+    /// On an I/O error, if no flush is readable, or if the journal is not the expected one or has a
+    /// newer format. Except after an I/O error, nothing has been written. Other damage is not an
+    /// error: see [`Journal::doubtful`] and [`ShardLog::holes`].
     pub async fn open(disk: Arc<dyn Disk>, options: JournalOptions) -> Result<Self, JournalError> {
         let options = options.within_bounds();
         let expected = options.expected;
@@ -193,13 +193,13 @@ impl Journal {
         Ok(Self { handle: Arc::new(Handle { shared, entry_limit, id, damage }) })
     }
 
-    /// Drawn when it was created: no other journal has it.
+    /// Returns the journal's unique id, chosen at random when it was created.
     #[must_use]
     pub fn id(&self) -> u64 {
         self.handle.id
     }
 
-    /// Most bytes of one entry's payload.
+    /// Returns the maximum size of an entry's payload in bytes.
     #[must_use]
     pub fn payload_limit(&self) -> usize {
         self.handle.entry_limit - HEAD
@@ -229,28 +229,28 @@ impl Journal {
         }
     }
 
-    /// Keys of all replicas that the journal knows anything of, sorted.
+    /// Returns the sorted keys of all replicas known to the journal.
     #[must_use]
     pub fn keys(&self) -> Vec<ReplicaKey> {
         let state = self.handle.shared.lock();
         state.logs.replicas.keys().copied().filter(|key| *key != NODE).collect()
     }
 
-    /// Nothing of any replica is in it, and none was lost.
+    /// Whether the journal holds no replica and has lost none.
     #[must_use]
     pub fn is_blank(&self) -> bool {
         self.handle.shared.lock().logs.replicas.is_empty()
     }
 
-    /// What was found to be damaged when it was opened, oldest first.
+    /// Returns the damage found when the journal was opened, oldest first.
     #[must_use]
     pub fn damage(&self) -> &[Damage] {
         &self.handle.damage
     }
 
-    /// Replicas of which damage took the vote or the end of the log, and why: they must not run
-    /// under their ids again (S11 c). Sorted; the same after every restart until they are
-    /// forgotten.
+    /// Returns the replicas that lost their vote or the end of their log to damage, with the
+    /// reason. They must not run under their ids again (S11 c). The list is sorted and persists
+    /// across restarts until the replicas are forgotten.
     #[must_use]
     pub fn doubtful(&self) -> Vec<(ReplicaKey, String)> {
         let logs = &self.handle.shared.lock().logs;
@@ -258,8 +258,8 @@ impl Journal {
         all.filter_map(|key| Some((*key, doubt_of(logs, *key)?))).collect()
     }
 
-    /// Takes the entries that could not be read when their file was recycled: it stays until they
-    /// are mended or purged.
+    /// Takes the entries that recycling could not read. Their file is kept until they are repaired
+    /// or purged.
     #[must_use]
     pub fn take_unreadable(&self) -> Vec<(ReplicaKey, u64)> {
         std::mem::take(&mut self.handle.shared.lock().unreadable).into_iter().collect()
@@ -282,7 +282,8 @@ impl Journal {
         }
     }
 
-    /// Bytes handed over and not yet durable. Admission upstream bounds them.
+    /// Returns the bytes that are queued but not yet durable. Admission control upstream bounds
+    /// them.
     #[must_use]
     pub fn queued_bytes(&self) -> usize {
         self.handle.shared.lock().queued_bytes
@@ -294,8 +295,8 @@ impl Journal {
         self.handle.shared.lock().files.values().map(|file| file.bytes).sum()
     }
 
-    /// Each file of the chain with how many of its first bytes are durable: all of what was synced,
-    /// whatever follows. Of no use to the journal itself; whoever has the disk at hand may compare.
+    /// Returns each file of the chain with the length of its synced prefix. The journal does not
+    /// use this itself; a caller with access to the disk can check it.
     #[must_use]
     pub fn durable_bytes(&self) -> Vec<(String, u64)> {
         let state = self.handle.shared.lock();
@@ -309,7 +310,7 @@ impl Journal {
         files.map(|(number, file)| (file.path.clone(), durable(*number, file.bytes))).collect()
     }
 
-    /// What it counted since it was opened.
+    /// Returns the counters since the journal was opened.
     #[must_use]
     pub fn stats(&self) -> &JournalStats {
         &self.handle.shared.stats

@@ -1,6 +1,6 @@
-//! The one lock of the journal and what is under it: the logs in memory and the queue of the
-//! flusher. Something is made visible and queued under one hold of the lock, so the order on disk
-//! is the order in which readers saw it. It never waits and never touches a file.
+//! The journal's only lock and the state it protects: the in-memory logs and the flusher's queue. A
+//! change becomes visible and is queued in one critical section, so the order on disk is the order
+//! in which readers saw it. Never waits under the lock and never touches a file.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -15,39 +15,38 @@ use super::state::{NOWHERE, ReplicaLogs};
 use super::stats::JournalStats;
 use super::{FlushCallback, JournalError};
 
-/// A step of the flusher's queue.
+/// An item in the flusher's queue.
 pub(super) enum Queued {
-    /// To be written.
+    /// A frame to write.
     Frame(JournalFrame),
-    /// To be called once everything before it is durable.
+    /// A callback to run once all earlier frames are durable.
     Done(FlushCallback),
 }
 
-/// Everything under the lock.
+/// The state protected by the lock.
 pub(super) struct QueueState {
     pub(super) logs: ReplicaLogs,
-    /// Not bounded here: `append` cannot wait. Whoever admits entries bounds them by
-    /// `queued_bytes`.
+    /// Unbounded, because `append` cannot wait. Admission control bounds it using `queued_bytes`.
     pub(super) queue: VecDeque<Queued>,
-    /// Bytes of the queue's frames, and of the flush under way.
+    /// Bytes of the queued frames and of the flush in flight.
     pub(super) queued_bytes: usize,
     /// Frames ever queued.
     pub(super) queued_frames: u64,
     /// The chain, by file number; the last one is being written.
     pub(super) files: BTreeMap<u64, JournalFile>,
-    /// The file written last, and how much of it is durable; all of those before it is.
+    /// The file written last and its durable length. All earlier files are fully durable.
     pub(super) durable_to: (u64, u64),
-    /// Replicas forgotten since the start: nothing may bring one back.
+    /// Replicas forgotten since startup. Writes for them are refused.
     forgotten: BTreeSet<ReplicaKey>,
-    /// Entries that recycling could not read: whoever can mend them is to be asked.
+    /// Entries that recycling could not read and that need repair.
     pub(super) unreadable: BTreeSet<(ReplicaKey, u64)>,
-    /// Why nothing more is accepted.
+    /// The reason why the journal no longer accepts writes.
     closed: Option<String>,
     /// The flusher ends once the queue is empty.
     pub(super) stopping: bool,
 }
 
-/// What all handles and the flusher share.
+/// State shared by all handles and the flusher.
 pub(super) struct Shared {
     state: Mutex<QueueState>,
     /// Wakes the flusher.
@@ -86,13 +85,13 @@ impl Shared {
         }
     }
 
-    /// A panic under the lock would be a bug; the state behind it is still the best there is to
-    /// refuse work with.
+    /// Locks the state. A panic under the lock would be a bug, but the state is still good enough
+    /// to refuse further work.
     pub(super) fn lock(&self) -> MutexGuard<'_, QueueState> {
         self.state.lock()
     }
 
-    /// Queues a step and waits until it and all before it are durable.
+    /// Runs `queue` under the lock and waits until everything queued so far is durable.
     pub(super) async fn wait_for(
         &self,
         queue: impl FnOnce(&mut QueueState) -> Result<(), JournalError> + Send,
@@ -102,7 +101,7 @@ impl Shared {
             let mut state = self.lock();
             queue(&mut state)?;
             state.queue.push_back(Queued::Done(Box::new(move |result| {
-                // Whoever waited may have given up.
+                // The caller may have been cancelled.
                 let _ = tell.send(result);
             })));
         }
@@ -113,7 +112,7 @@ impl Shared {
         }
     }
 
-    /// Ends the journal for every caller, queued and to come (S4).
+    /// Closes the journal and fails all queued and future writes (S4).
     pub(super) fn close(&self, why: &Result<(), String>, unfinished: Vec<FlushCallback>) {
         let text = match why {
             Ok(()) => "the journal was shut down".to_owned(),
@@ -137,7 +136,7 @@ impl Shared {
 }
 
 impl QueueState {
-    /// Refuses what comes after the end, and what comes for a replica that was forgotten.
+    /// Fails if the journal is closed or the replica was forgotten.
     pub(super) fn check_open(&self, key: Option<ReplicaKey>) -> Result<(), JournalError> {
         if let Some(why) = &self.closed {
             return Err(JournalError::Failed(why.clone()));
@@ -156,7 +155,7 @@ impl QueueState {
         self.queue.push_back(Queued::Frame(frame));
     }
 
-    /// Queues a fact that stood in the journal before, or belongs to what did.
+    /// Queues a fact that rewrites or amends earlier content of the journal.
     pub(super) fn push_carried(&mut self, key: ReplicaKey, fact: FrameFact) {
         let frame = JournalFrame { key, carried: true, fact };
         self.queued_bytes += frame.encoded_len();

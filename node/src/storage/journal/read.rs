@@ -1,8 +1,8 @@
 //! Reads entries: from the tail cache, or from disk with the frame's own checksum (G6). It never
 //! serves a byte that does not verify.
 //!
-//! A place may move while it is read, because its file is recycled; a frame that does not verify is
-//! therefore damage only if its place is still the same afterwards.
+//! Recycling may move an entry during a read. A frame that fails verification therefore counts as
+//! damage only if the entry's location is unchanged afterwards.
 
 use std::ops::Range;
 
@@ -20,8 +20,8 @@ use crate::storage::raft_record::{EntryKind, LogEntry, LogId};
 const READ_BYTES: u64 = 1 << 20;
 /// … unless more than this many bytes of other shards lie between them.
 const READ_GAP: u64 = 64 * 1024;
-/// A place can move only when a file is recycled, which takes flushes; so often in a row is not a
-/// race any more.
+/// Maximum attempts of a read. An entry moves only when its file is recycled, which takes several
+/// flushes, so this many moves in a row cannot be a race.
 const ATTEMPTS: usize = 16;
 
 /// One entry to be returned.
@@ -42,7 +42,7 @@ impl Planned {
     }
 }
 
-/// Reads entries as far as they exist.
+/// Reads the entries of a range that exist.
 pub(super) async fn read(
     shared: &Shared,
     key: ReplicaKey,
@@ -52,8 +52,8 @@ pub(super) async fn read(
     read_under(shared, key, indexes, max_bytes, None).await.map(|(_, entries)| entries)
 }
 
-/// Reads entries up to the first one that is missing, and the id of another entry, all of one
-/// moment.
+/// Reads entries up to the first missing one, and the id of the entry at `anchor`, from one
+/// consistent view of the log.
 pub(super) async fn read_under(
     shared: &Shared,
     key: ReplicaKey,
@@ -80,7 +80,7 @@ pub(super) async fn read_under(
     Err(JournalError::Missing { key, from: moved.unwrap_or(indexes.start) })
 }
 
-/// What to return and where to find it, as of now.
+/// Collects the entries to return and their current locations.
 fn plan(
     shared: &Shared,
     key: ReplicaKey,
@@ -117,7 +117,7 @@ fn plan(
     (anchored, planned)
 }
 
-/// The entries, or the first one whose frame does not verify.
+/// Returns the planned entries, or the first one whose frame fails verification.
 async fn fetch(
     key: ReplicaKey,
     planned: Vec<Planned>,
@@ -180,7 +180,7 @@ impl ReadAhead {
     }
 }
 
-/// Where a read that starts with the first planned frame ends.
+/// Returns the end offset of a read that starts at the first planned frame.
 fn run_end(planned: &[Planned], file: u64, start: u64) -> u64 {
     let mut end = planned[0].end().unwrap_or(start);
     for next in &planned[1..] {
@@ -195,7 +195,7 @@ fn run_end(planned: &[Planned], file: u64, start: u64) -> u64 {
     end
 }
 
-/// One frame of a file; `None` when it does not verify.
+/// Reads one frame. Returns `None` if it fails verification.
 pub(super) async fn read_frame(
     file: &JournalFile,
     at: u64,

@@ -1,18 +1,16 @@
-//! Finds out at a start which files form the journal, where it ends, and whether a bad block is a
-//! torn tail or damage (S1, S2). It only reads and syncs, so whatever is refused here or before
-//! stays as it was; the flush that makes the result sound is the flusher's first.
+//! Determines at startup which files form the journal, where it ends, and whether a bad block is a
+//! torn tail or damage (S1, S2). Only reads and syncs, so a refused journal stays unchanged. The
+//! flusher's first flush completes the recovery.
 //!
-//! 1. Of each file, the first whole flush. The newest file is walked to its end, over what is
-//!    unreadable if whole flushes follow; the last one there tells the oldest file needed.
-//! 2. Anywhere behind the end, in that file or in files newer still, a header that follows a flush
-//!    not seen proves that something durable is unreadable: damage. Otherwise the end is clean or
-//!    torn.
-//! 3. The chain is walked and replayed from the oldest file needed (`chain`). What damage took is
-//!    said of each replica that it touched (S11), and written into the flush that supersedes what
-//!    was found.
+//! 1. Find the first intact flush of each file. Walk the newest file to its end, skipping
+//!    unreadable ranges if intact flushes follow. Its last flush names the oldest file needed.
+//! 2. Scan past the end, in that file and in newer ones. A header that follows an unseen flush
+//!    proves that durable data is unreadable: damage. Otherwise the end is clean or torn.
+//! 3. Replay the chain from the oldest file needed (`chain`). Losses are recorded for each affected
+//!    replica (S11), and written into the flush that supersedes the last one found.
 //!
-//! After a restart writing goes on in a fresh file, so the remains of a torn flush are never
-//! followed by anything.
+//! After a restart, writing continues in a fresh file, so nothing ever follows the remains of a
+//! torn flush.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +28,7 @@ use crate::coverage_marks::mark;
 use crate::mutants;
 use crate::storage::disk::Disk;
 
-/// What recovery found.
+/// The result of recovery.
 #[derive(Debug)]
 pub(super) struct Recovered {
     pub(super) logs: ReplicaLogs,
@@ -38,8 +36,8 @@ pub(super) struct Recovered {
     pub(super) chain: BTreeMap<u64, JournalFile>,
     /// Files free to be written.
     pub(super) free: Vec<JournalFile>,
-    /// Files that only the last flush found says are free. It may not be durable, so they wait for
-    /// the flush that supersedes it.
+    /// Files freed only by the last flush found. That flush may not be durable, so they are not
+    /// reused until it is superseded.
     pub(super) free_once_superseded: Vec<JournalFile>,
     /// A slot number above all in use.
     pub(super) next_slot: u32,
@@ -47,24 +45,24 @@ pub(super) struct Recovered {
     pub(super) journal: Option<u64>,
     pub(super) oldest_live: u64,
     pub(super) highest: Highest,
-    /// What the next flush follows: the flush before the last one, which the next one contains.
+    /// The base of the next flush: the second to last flush, since the next one contains the last.
     pub(super) base: FlushLink,
-    /// The last flush, to be written again, and what damage left in doubt.
+    /// Frames that rewrite the last flush and record the doubts that damage caused.
     pub(super) repeat: Vec<JournalFrame>,
-    /// What is unreadable, oldest first.
+    /// The unreadable ranges, oldest first.
     pub(super) lost: Vec<Lost>,
 }
 
-/// The end of the chain: the last flush of the newest file, and the position behind it.
+/// The end of the chain: the last flush of the newest file, and the position after it.
 #[derive(Debug)]
 struct ChainEnd {
     last: Flush,
     last_at: u64,
     at: u64,
-    /// The oldest file needed as the flush before the last one says it; 0 when that stands in
-    /// another file.
+    /// The oldest needed file according to the second to last flush; 0 if that flush is in another
+    /// file.
     certain_oldest: u64,
-    /// Every header behind it in its file.
+    /// All headers after the last flush in its file.
     behind: Vec<Sighting>,
 }
 
@@ -73,8 +71,8 @@ pub(super) async fn recover(
     options: &JournalOptions,
 ) -> Result<Recovered, JournalError> {
     let found = async {
-        // A file whose preparation a kill cut short has a name that a power cut may still take, and
-        // it is about to be used.
+        // If a kill interrupted a file's preparation, its directory entry may not be durable yet,
+        // and the file is about to be used.
         if !mutants::planted!("trust-the-listing") {
             disk.sync_dir(DIR).await?;
         }
@@ -86,7 +84,8 @@ pub(super) async fn recover(
     for slot in found {
         files.push(Candidate::look(JournalFile::open(disk, slot).await?).await?);
     }
-    let Some(newest) = files.iter().filter(|it| it.head.is_some()).max_by_key(|it| it.number())
+    let Some(newest) =
+        files.iter().filter(|file| file.head.is_some()).max_by_key(|file| file.number())
     else {
         return new_journal(options, files, next_slot).await;
     };
@@ -129,25 +128,28 @@ pub(super) async fn recover(
     })
 }
 
-/// The highest numbers in any header that could be taken for one of the chain.
+/// Returns the highest numbers in any header that could be mistaken for part of the chain.
 fn highest(files: &[Candidate], end: &ChainEnd) -> Highest {
     let last = &end.last.header;
     let mut highest = Highest::default();
     for Candidate { head, sightings, .. } in files {
         head.iter().for_each(|(_, head)| highest.see(head));
         let later = sightings.iter().map(|seen| &seen.header);
-        later.filter(|it| it.journal == last.journal).for_each(|it| highest.see(it));
+        later
+            .filter(|header| header.journal == last.journal)
+            .for_each(|header| highest.see(header));
     }
     highest.see(last);
-    // A recycled file still holds flushes of its earlier lives; they carry another file number.
+    // A recycled file still holds stale flushes, which have another file number.
     let behind = end.behind.iter().map(|seen| &seen.header);
-    let behind = behind.filter(|it| it.journal == last.journal && it.file == last.file);
-    behind.for_each(|it| highest.see(it));
+    let behind = behind.filter(|header| header.journal == last.journal && header.file == last.file);
+    behind.for_each(|header| highest.see(header));
     highest
 }
 
-/// No flush is whole: the journal was never opened before, or its creation was cut short. Its first
-/// flush is synced before anything is served, so any header elsewhere means that flushes were lost.
+/// Handles a folder without an intact flush: the journal is new, or its creation was interrupted.
+/// The first flush is synced before anything is served, so a header of any later flush means that
+/// flushes were lost.
 async fn new_journal(
     options: &JournalOptions,
     files: Vec<Candidate>,
@@ -175,7 +177,7 @@ async fn new_journal(
     })
 }
 
-/// Walks a file to its last whole flush, over what is unreadable before it.
+/// Walks a file to its last intact flush, skipping unreadable ranges.
 async fn end_of(candidate: &Candidate) -> Result<ChainEnd, JournalError> {
     let start = candidate.head.map_or(0, |(start, _)| start);
     let mut walk = FlushReader::starting(&candidate.file, start);
@@ -201,8 +203,8 @@ async fn end_of(candidate: &Candidate) -> Result<ChainEnd, JournalError> {
     }
 }
 
-/// Torn or damaged (S2): looks behind the end of the chain for proof that something durable is
-/// missing.
+/// Distinguishes a torn tail from damage (S2): searches past the end of the chain for proof that a
+/// durable flush is missing.
 async fn lost_behind(
     newest: &Candidate,
     files: &[Candidate],
@@ -216,12 +218,16 @@ async fn lost_behind(
             || (torn && mutants::planted!("torn-is-damage"))
     };
     let here = || end.behind.iter().filter(|seen| seen.header.file == last.file);
-    if here().any(|it| it.header.journal == last.journal && it.header.base.number == last.number) {
+    if here()
+        .any(|seen| seen.header.journal == last.journal && seen.header.base.number == last.number)
+    {
         mark!("torn-tail");
     }
     let later: Vec<_> = hidden(files, last.journal, last.file + 1..u64::MAX).collect();
     let there = || {
-        let all = later.iter().flat_map(|it| it.sightings.iter().map(|seen| (&it.file, seen)));
+        let all = later
+            .iter()
+            .flat_map(|candidate| candidate.sightings.iter().map(|seen| (&candidate.file, seen)));
         all.filter(|(_, seen)| seen.header.file > last.file && proves(seen))
     };
     let proof = here().filter(proves).map(|seen| (&newest.file, seen)).chain(there());
@@ -229,22 +235,22 @@ async fn lost_behind(
         return Ok(None);
     };
     let tail = (&newest.file, end.at, u64::MAX);
-    let whole = later.iter().map(|it| (&it.file, 0, u64::MAX));
+    let whole = later.iter().map(|candidate| (&candidate.file, 0, u64::MAX));
     let regions: Vec<_> = std::iter::once(tail).chain(whole).collect();
     let ends = Ends { before: Ok(last), after: proof.header.base };
     let (touched, _) = between(ends, &regions, last.journal).await?;
     let touched = touched.filter(|_| !mutants::planted!("torn-is-damage"));
-    // The first flush of a file is whole or torn itself and proves a loss before it; any other one
-    // proves that the first was durable and is unreadable now.
+    // A file's first flush, intact or torn, proves a loss before that file. Any other flush proves
+    // that the file's first flush was durable and is now unreadable.
     let here = proof.header.file == last.file || proof.start == 0;
     let (file, offset) = if here { (&newest.file, end.at) } else { (file, 0) };
     let what = unreadable(last, &proof.header);
     Ok(Some(Lost { path: file.path.clone(), offset, what, touched, single: false }))
 }
 
-/// The files of the chain by number, files that are certainly free, and files that only the last
-/// flush frees. A file of the chain in which no flush is whole stays in it: what it held is known
-/// only while it is there.
+/// Splits the files into the chain (by number), files that are certainly free, and files that only
+/// the last flush frees. A chain file without an intact flush stays in the chain, because it is the
+/// only record of its lost content.
 fn divide(
     files: Vec<Candidate>,
     ChainStart { journal, oldest }: ChainStart,
@@ -257,8 +263,8 @@ fn divide(
         let whole = candidate.number().filter(|number| *number >= oldest);
         let hidden = candidate.last_number(journal);
         let hidden = hidden.filter(|number| (oldest..newest).contains(number));
-        // Beyond the newest: torn, or all that is left of something durable until the next flush
-        // says what was lost.
+        // A file beyond the newest is either torn, or the only trace of durable flushes until the
+        // next flush records the loss.
         let beyond = candidate.last_number(journal).is_some_and(|number| number > newest);
         match (whole, hidden, candidate.number()) {
             (Some(number), ..) => drop(chain.insert(number, candidate.file)),

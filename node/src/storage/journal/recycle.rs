@@ -1,9 +1,9 @@
-//! Recycles the journal's oldest file (S3): when it is worth it, and which entries have to be
-//! written again first. It never writes; the flusher takes what it hands over into the next flush.
+//! Decides when to recycle the journal's oldest file (S3), and which entries must first be carried
+//! forward, that is, rewritten. Never writes; the flusher adds the carried frames to its next
+//! flush.
 //!
-//! A file is free again in three steps, each durable before the next: everything wanted in it
-//! stands in newer files; a header says that recovery starts at a newer file; the file is given
-//! back.
+//! A file is freed in three steps, each durable before the next: its live data is copied to newer
+//! files; a header moves the start of recovery to a newer file; the file returns to the pool.
 
 use bytes::Bytes;
 use waymark_proto::ids::ReplicaKey;
@@ -17,15 +17,14 @@ use crate::coverage_marks::mark;
 use crate::mutants;
 use crate::storage::raft_record::{EntryKind, LogId};
 
-/// A file of which at most this part is still wanted is recycled at once: carrying it is nearly
-/// free.
+/// A file that is at most `1 / CHEAP_PART` live is recycled at once: carrying it is nearly free.
 const CHEAP_PART: u64 = 8;
-/// Shorter chains are not worth carrying for.
+/// Chains of up to this many files are not worth shortening.
 const SHORT_CHAIN: u64 = 3;
-/// Files of credit that a long time without recycling may gather.
+/// Maximum credit, in files, that can accumulate while nothing is recycled.
 const MOST_CREDIT: u64 = 4;
 
-/// An entry to be carried, its payload at hand.
+/// An entry to be carried, with its payload loaded.
 #[derive(Debug)]
 struct Ready {
     key: ReplicaKey,
@@ -34,40 +33,40 @@ struct Ready {
     payload: Bytes,
 }
 
-/// The recycling under way. Only the flusher's task uses it.
+/// The state of recycling. Only the flusher's task uses it.
 #[derive(Debug, Default)]
 pub(super) struct Carrier {
     /// The file being emptied.
     target: Option<u64>,
     ready: Vec<Ready>,
-    /// Nothing wanted stands in files below this one, durably.
+    /// Files below this number hold no live data, according to the durable state.
     clear_below: u64,
-    /// Nothing wanted will stand in files below the first number once as many frames as the second
-    /// are durable: memory runs ahead of the queue, and what a queued truncation or purge removes
-    /// is wanted until that frame is durable.
+    /// `(file, frames)`: files below `file` hold no live data once `frames` frames are durable.
+    /// Memory runs ahead of the disk, and entries that a queued truncation or purge removes stay
+    /// live until that frame is durable.
     clear_soon: Option<(u64, u64)>,
-    /// A file with an entry that cannot be read, and the bytes wanted in it then: it stays until
-    /// fewer are.
+    /// A file with an unreadable entry, and its live bytes at that time. Recycling is retried only
+    /// after they have decreased.
     stuck: Option<(u64, u64)>,
-    /// Bytes that may be carried only to make the chain shorter: as many as were written for the
-    /// first time. Without this bound an idle journal could carry the same entries round and round.
+    /// Budget of bytes that may be carried just to shorten the chain; each newly written byte earns
+    /// one. Without this bound an idle journal could carry the same entries forever.
     credit: u64,
 }
 
 impl Carrier {
-    /// Whether another flush is needed even if nobody asks for one.
+    /// Whether another flush is needed even if the queue is empty.
     pub(super) fn is_busy(&self) -> bool {
         self.target.is_some()
     }
 
-    /// The next flush makes so many frames durable.
+    /// Records that `durable` frames in total will be durable after the next flush.
     pub(super) fn confirm(&mut self, durable: u64) {
         if let Some((below, _)) = self.clear_soon.take_if(|(_, frames)| *frames <= durable) {
             self.clear_below = self.clear_below.max(below);
         }
     }
 
-    /// Fresh bytes were written.
+    /// Adds credit for newly written bytes.
     pub(super) fn earn(&mut self, fresh: u64, file_bytes: u64) {
         self.credit = (self.credit + fresh).min(MOST_CREDIT * file_bytes);
     }
@@ -124,9 +123,9 @@ impl Carrier {
         }
     }
 
-    /// The frames to carry in the next flush: marks of the target and entries loaded before, as far
-    /// as they still stand there. The first entry goes whatever its size, or a large one would
-    /// never be carried.
+    /// Returns the frames to carry in the next flush: the target's marks, and the loaded entries
+    /// that are still located in it. The first entry is taken regardless of its size, or a large
+    /// entry would never be carried.
     pub(super) fn carry(&mut self, state: &QueueState, room: usize) -> Vec<JournalFrame> {
         let Some(target) = self.target else { return Vec::new() };
         if mutants::planted!("carry-nothing") {
@@ -154,8 +153,8 @@ impl Carrier {
         frames
     }
 
-    /// After a flush: is the target clear, and which file is next? Runs under the lock, with all
-    /// places settled.
+    /// Checks after a flush whether the target is clear, and picks the next target. Runs under the
+    /// lock, after all locations have been updated.
     pub(super) fn choose(&mut self, state: &QueueState, file_bytes: u64) {
         let Some((&newest, _)) = state.files.last_key_value() else { return };
         let clear_below = state.logs.oldest_file().map_or(newest, |oldest| oldest.min(newest));
@@ -164,7 +163,7 @@ impl Carrier {
         }
         let soon = self.clear_soon.map_or(0, |(below, _)| below);
         let oldest = state.files.keys().next().copied().filter(|oldest| *oldest < newest);
-        // A target that is clear but not yet given back needs one more flush.
+        // A target that is clear but not yet released needs one more flush.
         self.target = oldest.filter(|oldest| {
             *oldest < self.clear_below.max(soon) || self.is_worth_it(*oldest, state, file_bytes)
         });
@@ -178,7 +177,7 @@ impl Carrier {
         if self.stuck.is_some_and(|(file, then)| file == oldest && wanted >= then) {
             return false;
         }
-        // A target once chosen is finished: what was carried so far would have been for nothing.
+        // Always finish the current target, or the entries carried so far would be wasted work.
         if self.target == Some(oldest) || wanted <= file_bytes / CHEAP_PART {
             return true;
         }

@@ -1,5 +1,5 @@
-//! One replica's view of the journal: what Raft asks of its log. It never writes to a file; it
-//! changes memory and queues the frame under one hold of the lock.
+//! One replica's view of the journal: the log operations that Raft needs. Never writes to a file;
+//! it updates memory and queues the frame in one critical section.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -19,23 +19,23 @@ use crate::storage::raft_record::{LogEntry, LogId, Vote};
 /// alive.
 const COPY_BELOW: usize = 64 * 1024;
 
-/// Where an entry's payload stands.
+/// The location of an entry's payload on disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PayloadLocation {
-    /// The number of the journal file, which no other one ever has.
+    /// The number of the journal file. Numbers are never reused.
     pub file: u64,
-    /// The file's name, which another one may have later.
+    /// The file's path. Paths may be reused.
     pub path: String,
-    /// The payload's first byte in it.
+    /// Offset of the payload in the file.
     pub at: u64,
 }
 
 /// Whether an entry's payload can be read from the journal's files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PayloadOnDisk {
-    /// It is there, and survives the power.
+    /// The payload is durable at this location.
     Synced(PayloadLocation),
-    /// Its flush is still to come.
+    /// The entry has not been flushed yet.
     Unsynced,
     /// The log does not hold the entry any more.
     Gone,
@@ -91,7 +91,7 @@ impl ShardLog {
         self.look(|log| Some(held(log))).unwrap_or(false)
     }
 
-    /// Whether and where an applied entry's payload stands in the journal's files.
+    /// Returns whether and where an applied entry's payload is stored in the journal's files.
     #[must_use]
     pub fn payload_on_disk(&self, index: u64, term: u64) -> PayloadOnDisk {
         let state = self.handle.shared.lock();
@@ -108,7 +108,7 @@ impl ShardLog {
         }
     }
 
-    /// Whether a file, by its number, is still the journal's own.
+    /// Whether the file with this number is still part of the journal's chain.
     #[must_use]
     pub fn is_in_journal(&self, file: u64) -> bool {
         self.handle.shared.lock().files.contains_key(&file)
@@ -120,7 +120,7 @@ impl ShardLog {
         self.look(|log| log.row(index).filter(|row| row.term == term)?.payload.clone())
     }
 
-    /// The shard whose log it is.
+    /// Returns the shard that owns this log.
     #[must_use]
     pub fn shard(&self) -> ShardId {
         self.key.shard
@@ -132,7 +132,7 @@ impl ShardLog {
         self.look(|log| log.id_at(index))
     }
 
-    /// Up to where the log reached before damage took its end; `None` also when nothing tells.
+    /// Returns the highest index that the log may have had before damage took its end, if known.
     #[must_use]
     pub fn lost_end(&self) -> Option<u64> {
         let anywhere = IndexRange::ANYTHING.last;
@@ -145,10 +145,10 @@ impl ShardLog {
         self.look(|log| Some(log.kept_bytes())).unwrap_or(0)
     }
 
-    /// Readable when this returns, durable when `done` is called. An empty log takes any first
-    /// index; after a purge mark comes the index behind it.
+    /// Appends entries. They are readable on return and durable when `done` is called. An empty log
+    /// accepts any first index, unless it has a purge mark, which the entry must follow.
     ///
-    /// The queue is not bounded here, because this cannot wait: whoever admits entries looks at
+    /// The queue is unbounded, because this method cannot wait: admission control checks
     /// [`Journal::queued_bytes`](super::Journal::queued_bytes).
     ///
     /// # Errors
@@ -199,8 +199,8 @@ impl ShardLog {
         Ok(())
     }
 
-    /// Durable on return. Votes only grow: a lesser one than the greatest is written and changes
-    /// nothing.
+    /// Saves a vote, which is durable on return. Votes only increase: saving a lower vote rewrites
+    /// the greatest one.
     ///
     /// # Errors
     /// When the journal has failed.
@@ -211,8 +211,8 @@ impl ShardLog {
             let known = log.vote.filter(|known| known.rank() >= vote.rank());
             let greatest = known.unwrap_or(vote);
             log.vote = Some(greatest);
-            // Never a lesser one, so that any vote found behind a lost flush is at least as great
-            // as those lost with it.
+            // Never write a lower vote, so that any vote found after a lost flush is at least as
+            // great as the lost votes.
             state.push(self.key, FrameFact::Vote(greatest));
             Ok(())
         };
@@ -253,21 +253,21 @@ impl ShardLog {
         })
     }
 
-    /// Why this replica must not run under its id again; `None` for any other.
+    /// Returns the reason why this replica must not run under its id again, if there is one.
     #[must_use]
     pub fn doubt(&self) -> Option<String> {
         doubt_of(&self.handle.shared.lock().logs, self.key)
     }
 
-    /// Entries that damage took from the middle of the log, lowest first. Until they are mended,
-    /// reads of them fail.
+    /// Returns the ranges lost to damage in the middle of the log, lowest first. Reads of them fail
+    /// until they are repaired.
     #[must_use]
     pub fn holes(&self) -> Vec<Hole> {
         self.look(|log| Some(log.holes())).unwrap_or_default()
     }
 
-    /// For a peer: entries as far as they are here, at most `max_bytes` of payload or one entry,
-    /// and this log's own entry at another index, all as of one moment.
+    /// Reads the available entries for a peer (at most `max_bytes` of payload, or one entry) and
+    /// the id of the entry at `anchor`, from one consistent view of the log.
     ///
     /// # Errors
     /// On a damaged entry.
@@ -280,8 +280,8 @@ impl ShardLog {
         read::read_under(&self.handle.shared, self.key, indexes, max_bytes, Some(anchor)).await
     }
 
-    /// Nobody has what is missing up to here any more: the replica must be replaced. Durable on
-    /// return.
+    /// Records that no peer has the missing entries up to `upto`, so that the replica must be
+    /// replaced. Durable on return.
     ///
     /// # Errors
     /// When the journal has failed.
@@ -298,11 +298,11 @@ impl ShardLog {
         given_up.await
     }
 
-    /// Puts entries where they are missing, or where these very ones are unreadable; never changes
-    /// what a log says (S11). Durable on return.
+    /// Restores missing entries, or unreadable entries with the same ids. Never changes the log's
+    /// logical content (S11). Durable on return.
     ///
     /// # Errors
-    /// When an entry has no place here, or the journal has failed.
+    /// If an entry matches neither a hole nor an existing entry, or the journal has failed.
     pub async fn mend(&self, entries: Vec<LogEntry>) -> Result<(), JournalError> {
         let stats = &self.handle.shared.stats;
         let count = entries.len() as u64;
@@ -326,8 +326,8 @@ impl ShardLog {
         Ok(())
     }
 
-    /// A durable checkpoint covers everything up to here: what damage took at or below it is not
-    /// needed (S11 a). Says whether the log is fit to run, or to be mended, after that.
+    /// Records that a durable checkpoint makes lost entries up to `checkpoint` unnecessary (S11 a).
+    /// Returns whether the log can now run or be repaired.
     ///
     /// # Errors
     /// When the journal has failed.
@@ -347,7 +347,7 @@ impl ShardLog {
             if !fit {
                 return Ok(());
             }
-            let hole_covered = log.holes().first().is_some_and(|it| it.first <= checkpoint.index);
+            let hole_covered = log.holes().first().is_some_and(|gap| gap.first <= checkpoint.index);
             if let Some(doubt) = &mut log.doubt {
                 doubt.end = None;
             }
@@ -380,13 +380,11 @@ impl ShardLog {
         Ok(())
     }
 
-    /// Entries `from..to` as far as they exist, at least one (when there is one) and then at most
-    /// `max_bytes` of payload. From the tail cache, or from disk where the cache no longer holds
-    /// them.
+    /// Reads the existing entries in `from..to`: at most `max_bytes` of payload, but at least one
+    /// entry if there is any. Entries evicted from the tail cache are read from disk.
     ///
     /// # Errors
-    /// On an inner hole or a damaged entry; a range that was purged or not yet written is only
-    /// shorter.
+    /// On a hole or a damaged entry. Purged or unwritten indexes only shorten the result.
     pub async fn read(
         &self,
         from: u64,

@@ -1,6 +1,6 @@
-//! The journal in memory: where each replica's entries stand on disk, and the tail cache of
-//! payloads, bounded in bytes for the whole node. It never touches a file; what is on disk and what
-//! is here meet in `flusher` and `flush_replay`.
+//! The journal's in-memory state: the disk location of each replica's entries, and the tail cache
+//! of payloads, bounded in bytes for the whole node. Never touches a file; `flusher` and
+//! `flush_replay` keep this state consistent with the disk.
 
 mod cache;
 mod holes;
@@ -16,18 +16,18 @@ pub(super) use self::holes::NODE;
 use super::frame::{Doubt, HEAD};
 use crate::storage::raft_record::{EntryKind, LogEntry, LogId, Vote};
 
-/// The file number of what is not on disk yet; files count from 1.
+/// The file number that means "not on disk yet". Real files are numbered from 1.
 pub(super) const NOWHERE: u64 = 0;
 
-/// Where a frame starts.
+/// The start of a frame on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct FrameLocation {
     pub(super) file: u64,
     pub(super) at: u32,
 }
 
-/// One entry of a log. Invariant: it has a payload or a place, unless damage took it and it is
-/// missing (`is_missing`).
+/// One entry of a log. Invariant: it has a payload or a location, unless it was lost to damage
+/// (`is_missing`).
 #[derive(Debug)]
 pub(super) struct LogRow {
     pub(super) term: u64,
@@ -38,7 +38,7 @@ pub(super) struct LogRow {
     /// `None` until its flush is durable.
     pub(super) location: Option<FrameLocation>,
     pub(super) payload: Option<Bytes>,
-    /// Its ticket in the cache; 0 when it holds none.
+    /// The entry's cache ticket; 0 if it has none.
     ticket: u64,
 }
 
@@ -52,7 +52,7 @@ impl LogRow {
     }
 }
 
-/// What one replica keeps in one file.
+/// The live entries of one replica in one file.
 #[derive(Debug, Default, Clone, Copy)]
 struct FileUsage {
     entries: u64,
@@ -62,7 +62,7 @@ struct FileUsage {
 /// One replica's log.
 #[derive(Debug, Default)]
 pub(super) struct ReplicaLog {
-    /// The greatest vote handed over; durable once `vote_file` says where.
+    /// The greatest vote saved. It is durable once `vote_file` records its file.
     pub(super) vote: Option<Vote>,
     /// The greatest vote that is durable.
     pub(super) durable_vote: Option<Vote>,
@@ -72,15 +72,15 @@ pub(super) struct ReplicaLog {
     pub(super) purged: Option<LogId>,
     /// The newest file that holds a purge mark of this replica.
     pub(super) purged_file: u64,
-    /// What damage left in doubt, or that entries are missing; `None` for a sound log.
+    /// Set if damage left state in doubt or entries missing; `None` for an intact log.
     pub(super) doubt: Option<Doubt>,
     /// The newest file that holds this doubt.
     pub(super) doubt_file: u64,
     /// Index of the first row.
     first: u64,
     rows: VecDeque<LogRow>,
-    /// Durable rows by file: says what a file's recycling would have to carry, without looking at
-    /// every row.
+    /// Totals of durable rows by file. Gives the cost of recycling a file without a scan of all
+    /// rows.
     shares: BTreeMap<u64, FileUsage>,
     kept_bytes: u64,
 }
@@ -134,7 +134,7 @@ impl ReplicaLog {
         (row.id(id.index) == id).then_some(row)
     }
 
-    /// Whether anything that recovery would miss stands in this file alone.
+    /// Whether recovery needs this file for an entry or a mark of this replica.
     pub(super) fn holds(&self, file: u64) -> bool {
         let marks = [self.vote_file, self.purged_file, self.doubt_file];
         marks.contains(&file) || self.shares.contains_key(&file)
@@ -181,7 +181,7 @@ impl ReplicaLog {
         share.bytes += bytes;
     }
 
-    /// Entries that stand in a file, lowest index first, as many as fit the budget (at least one).
+    /// Returns a file's entries, lowest index first, as many as fit the budget (at least one).
     pub(super) fn entries_in(
         &self,
         file: u64,
@@ -203,13 +203,13 @@ impl ReplicaLog {
     }
 }
 
-/// All logs of the node. No default: a cache without a limit of its own would keep nothing.
+/// All logs of the node. Has no `Default`, because a cache with a limit of 0 would keep nothing.
 #[derive(Debug)]
 pub(super) struct ReplicaLogs {
-    /// Sorted, so that whatever is derived from a walk over it is the same in every run.
+    /// Sorted, so that iteration is deterministic.
     pub(super) replicas: BTreeMap<ReplicaKey, ReplicaLog>,
     cache: Cache,
-    /// Bytes of durable entries still wanted, by file.
+    /// Bytes of live, durable entries, by file.
     live: BTreeMap<u64, u64>,
 }
 
@@ -219,8 +219,8 @@ impl ReplicaLogs {
         Self { replicas: BTreeMap::new(), cache, live: BTreeMap::new() }
     }
 
-    /// Appends an entry that the caller has found to follow. It stays in memory until `settle` says
-    /// where it is on disk.
+    /// Appends an entry; the caller has checked that it is contiguous. The payload stays in memory
+    /// at least until `settle` records its location.
     pub(super) fn push(&mut self, key: ReplicaKey, entry: &LogEntry) {
         let LogId { term, leader, index } = entry.id;
         let len = u32::try_from(entry.payload.len()).expect("append refuses what exceeds a file");
@@ -252,8 +252,8 @@ impl ReplicaLogs {
         *self.live.entry(location.file).or_default() += bytes;
     }
 
-    /// The entry is durable at a place; a carried copy moves it there. Nothing happens when the
-    /// entry is gone meanwhile.
+    /// Records that an entry, or a carried copy of it, is durable at `location`. Does nothing if
+    /// the entry has been removed in the meantime.
     pub(super) fn settle(&mut self, key: ReplicaKey, id: LogId, location: FrameLocation) {
         let Some(log) = self.replicas.get_mut(&key) else { return };
         let Some(row) = log.row_mut(id) else { return };
@@ -266,18 +266,18 @@ impl ReplicaLogs {
         *self.live.entry(location.file).or_default() += bytes;
     }
 
-    /// Removes entries after an index (all when `None`); says whether there were any.
+    /// Removes entries after an index (all if `None`). Returns whether there were any.
     pub(super) fn truncate_after(&mut self, key: ReplicaKey, last: Option<u64>) -> bool {
         let keep = |log: &ReplicaLog| last.is_some_and(|last| log.end() <= last.saturating_add(1));
         self.drop_rows(key, false, keep)
     }
 
-    /// Removes entries up to an index; says whether there were any.
+    /// Removes entries up to an index. Returns whether there were any.
     pub(super) fn purge_to(&mut self, key: ReplicaKey, index: u64) -> bool {
         self.drop_rows(key, true, |log| log.first > index)
     }
 
-    /// Forgets a replica; says whether it was known.
+    /// Forgets a replica. Returns whether it was known.
     pub(super) fn forget(&mut self, key: ReplicaKey) -> bool {
         self.drop_rows(key, true, |_| false);
         self.replicas.remove(&key).is_some()
@@ -302,8 +302,8 @@ impl ReplicaLogs {
         any
     }
 
-    /// Evicts the oldest payloads until the cache fits its limit; stops at the first one that is
-    /// not on disk yet, behind which none is: tickets are drawn in the order of the queue.
+    /// Evicts the oldest payloads until the cache fits its limit. Stops at the first payload that
+    /// is not on disk yet: tickets are issued in queue order, so no later one is either.
     pub(super) fn evict(&mut self) {
         while self.cache.bytes > self.cache.limit {
             let Some(ticket) = self.cache.tickets.front() else { break };
@@ -324,28 +324,28 @@ impl ReplicaLogs {
         }
     }
 
-    /// Bytes still wanted in a file.
+    /// Returns the live bytes of a file.
     pub(super) fn live_in(&self, file: u64) -> u64 {
         self.live.get(&file).copied().unwrap_or(0)
     }
 
-    /// Bytes still wanted in all files.
+    /// Returns the live bytes of all files.
     pub(super) fn live_bytes(&self) -> u64 {
         self.live.values().sum()
     }
 
-    /// Replicas that keep something in a file.
+    /// Returns the replicas with live entries or marks in a file.
     pub(super) fn holders(&self, file: u64) -> impl Iterator<Item = (ReplicaKey, &ReplicaLog)> {
         self.replicas.iter().filter(move |(_, log)| log.holds(file)).map(|(key, log)| (*key, log))
     }
 
-    /// Replicas that keep entries in a file: those that a checkpoint would make let go of it.
+    /// Returns the replicas with live entries in a file, which a checkpoint would release.
     pub(super) fn entry_holders(&self, file: u64) -> Vec<ReplicaKey> {
         let holders = self.replicas.iter().filter(|(_, log)| log.shares.contains_key(&file));
         holders.map(|(key, _)| *key).collect()
     }
 
-    /// The oldest file that holds anything wanted.
+    /// Returns the oldest file with live data.
     pub(super) fn oldest_file(&self) -> Option<u64> {
         self.replicas.values().filter_map(ReplicaLog::oldest_file).min()
     }

@@ -1,18 +1,17 @@
-//! Counters of the journal. Owns their meaning; never decides by them.
+//! Counters of the journal. They are only reported and never affect its behaviour.
 
 use std::time::Duration;
 
 use crate::metrics::{Counter, Histogram};
 
-/// Counted since the journal was opened.
+/// Counters since the journal was opened.
 #[derive(Debug, Default)]
 pub struct JournalStats {
-    /// How long the write and the sync of each flush took together: they are one trip to the disk.
+    /// Duration of each flush: the write and the sync, which are a single disk operation.
     pub syncs: Histogram,
     /// Bytes of all flushes, with headers and padding.
     pub bytes: Counter,
-    /// Damaged parts found when the journal was opened: each is one flush or several that stood
-    /// side by side.
+    /// Damaged ranges found when the journal was opened. Each covers one or more adjacent flushes.
     pub damaged: Counter,
     /// Entries that were taken from peers, because they were missing or unreadable here.
     pub mended: Counter,

@@ -1,4 +1,5 @@
-//! The journal on the real disk: the way of a normal day. Crashes are tested on the simulated disk.
+//! Tests normal operation of the journal on the real disk. Crashes are tested on the simulated
+//! disk.
 
 use std::sync::Arc;
 

@@ -1,6 +1,5 @@
-//! Reading a journal file flush by flush: the next flush if it is whole and follows, and every
-//! header that stands anywhere behind a bad block. It never decides whether a bad block is torn or
-//! damaged (see `recovery`).
+//! Reads a journal file flush by flush, and scans for headers after a bad block. Never decides
+//! whether a bad block is torn or damaged (see `recovery`).
 
 use std::io;
 
@@ -13,11 +12,11 @@ use super::header::{FlushHeader, FlushLink, HEADER, RANGE, ShardRange, VERSION, 
 use crate::mutants;
 use crate::storage::disk::BLOCK;
 
-/// Read ahead by this much, so that a file of small flushes costs few trips to the disk.
+/// Read-ahead size, so that a file of small flushes needs few disk reads.
 const WINDOW: usize = 1 << 20;
 
-/// The highest numbers seen in any header of this journal, whole flush or not: what is written next
-/// must exceed them, so that the remains of a torn flush can never be taken for something newer.
+/// The highest numbers in any header of this journal, even of an incomplete flush. New flushes must
+/// exceed them, so that the remains of a torn flush are never mistaken for newer data.
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Highest {
     pub(super) epoch: u64,
@@ -33,21 +32,21 @@ impl Highest {
     }
 }
 
-/// A header met where no whole flush was asked for: the opening or the closing one of a flush.
+/// An opening or closing header found by a scan. Its flush may not be intact.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Sighting {
-    /// Where its flush starts.
+    /// Start offset of the flush.
     pub(super) start: u64,
     pub(super) header: FlushHeader,
-    /// Where its list of shards should stand.
+    /// Expected offset of the list of shards.
     ranges_at: u64,
 }
 
-/// A reader of one file with a window of bytes ahead.
+/// A reader of one file, with read-ahead.
 #[derive(Debug)]
 pub(super) struct FlushReader<'a> {
     pub(super) file: &'a JournalFile,
-    /// Where the next flush starts.
+    /// Start offset of the next flush.
     pub(super) at: u64,
     window: Bytes,
     window_at: u64,
@@ -63,8 +62,7 @@ impl<'a> FlushReader<'a> {
         Self { file, at, window: Bytes::new(), window_at: 0 }
     }
 
-    /// The flush at the current position, when it is whole and belongs to this file and journal.
-    /// Does not move.
+    /// Returns the flush at the current position if it is intact. Does not advance.
     pub(super) async fn whole_flush(&mut self) -> Result<Option<Flush>, JournalError> {
         let head = self.bytes(self.at, HEADER).await?;
         let Some(header) = FlushHeader::decode(&head) else { return Ok(None) };
@@ -76,8 +74,8 @@ impl<'a> FlushReader<'a> {
         Ok(Flush::decode(&bytes))
     }
 
-    /// Refuses a file that a newer version of the program began. Only its first bytes count:
-    /// anywhere else they may be a record of somebody who wants to be taken for one.
+    /// Refuses a file started by a newer version of the program. Checks only the start of the file:
+    /// anywhere else, the bytes could be a client's record that imitates a header.
     pub(super) async fn refuse_newer(&mut self) -> Result<(), JournalError> {
         let head = self.bytes(0, HEADER).await?;
         match FlushHeader::newer_version(&head) {
@@ -89,7 +87,7 @@ impl<'a> FlushReader<'a> {
         }
     }
 
-    /// The next flush, when it is whole and follows `last`; moves behind it.
+    /// Returns the next flush and advances past it, if it is intact and follows `last`.
     pub(super) async fn next(&mut self, last: &FlushHeader) -> Result<Option<Flush>, JournalError> {
         let Some(flush) = self.whole_flush().await? else { return Ok(None) };
         let follows = flush.header.journal == last.journal
@@ -102,9 +100,8 @@ impl<'a> FlushReader<'a> {
         Ok(Some(flush))
     }
 
-    /// The next whole flush anywhere behind the current position that was written after one which
-    /// `last` does not know: what stands between is damaged (S2). Moves behind it, and returns
-    /// where it starts.
+    /// Finds the next intact flush whose base is newer than `last`, which proves that the bytes in
+    /// between are damaged (S2). Advances past the flush and returns it with its start offset.
     pub(super) async fn beyond(
         &mut self,
         last: &FlushHeader,
@@ -132,7 +129,7 @@ impl<'a> FlushReader<'a> {
         Ok(None)
     }
 
-    /// The list of shards that stands beside a header, when it is whole.
+    /// Returns the list of shards next to a header, if it is intact.
     pub(super) async fn ranges(
         &mut self,
         seen: &Sighting,
@@ -163,7 +160,7 @@ impl<'a> FlushReader<'a> {
         Ok(found)
     }
 
-    /// Bytes of the file, fewer at its end.
+    /// Reads `len` bytes at `at`, or fewer at the end of the file.
     async fn bytes(&mut self, at: u64, len: usize) -> Result<Bytes, JournalError> {
         if let Some(bytes) = self.in_window(at, len) {
             return Ok(bytes);
@@ -182,12 +179,12 @@ impl<'a> FlushReader<'a> {
     }
 }
 
-/// Makes what a file shows durable, as far as the disk tells the truth.
+/// Makes the visible content of a file durable, provided that the disk honours syncs.
 pub(super) async fn sync(file: &JournalFile) -> Result<(), JournalError> {
     file.write.sync().await.map_err(|source: io::Error| file.failed(source))
 }
 
-/// Whether the first flush of a later file goes on from the last one accepted: it follows it, or it
+/// Whether the first flush of a later file continues the chain: it either follows `last` or
 /// contains it (S2).
 pub(super) fn continues(first: &FlushHeader, last: &FlushHeader) -> bool {
     let link: FlushLink = first.base;

@@ -1,7 +1,7 @@
-//! The one thread that writes and syncs journal flushes. Every acknowledgement waits for such a
-//! flush, and one takes less time than the handing over to a pool of threads, whose lock is shared
-//! with all other work. A flush is issued only after the one before it (S1), so one thread is
-//! enough. It never decides what is written where.
+//! The dedicated thread that writes and syncs journal flushes. Every acknowledgement waits for a
+//! flush, and a flush takes less time than the hand-off to a thread pool, whose lock is shared with
+//! all other work. Flushes are sequential (S1), so one thread is enough. Never decides the content
+//! or the position of a write.
 
 use std::io;
 use std::sync::mpsc;
@@ -16,8 +16,7 @@ type Job = Box<dyn FnOnce() + Send>;
 /// The thread's queue. The thread ends with the last clone.
 #[derive(Debug, Clone)]
 pub(super) struct FlushThread {
-    /// Bounded by its users, each of which waits for the outcome of its flush before the next: a
-    /// node's one journal.
+    /// Bounded in practice: the only user, the node's journal, has at most one flush in flight.
     jobs: mpsc::Sender<Job>,
 }
 
@@ -29,7 +28,7 @@ impl FlushThread {
         Ok(Self { jobs })
     }
 
-    /// Runs a call with a buffer, which comes back with the outcome.
+    /// Runs `call` on the thread and returns its result together with the buffer.
     pub(super) async fn run(
         &self,
         data: AlignedBuf,
@@ -38,11 +37,11 @@ impl FlushThread {
         let (tell, reported) = oneshot::channel();
         let job = move || {
             let result = call(data.as_slice());
-            // Nobody acknowledges what is told to nobody.
+            // If the caller is gone, nothing is acknowledged, so the result can be dropped.
             let _ = tell.send((result, data));
         };
-        // Refused by a thread that has ended, the job is dropped at once: kept, it would leave
-        // `reported` waiting for ever.
+        // If the thread has exited, the error holds the job. Drop it at once, or `reported` would
+        // wait forever.
         drop(self.jobs.send(Box::new(job)));
         match reported.await {
             Ok(outcome) => outcome,

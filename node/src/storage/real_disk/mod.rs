@@ -1,9 +1,8 @@
-//! The real disk: Linux files under one folder, locked so that two processes never share it. Owns
-//! how the Disk seam maps to system calls; it never knows what the files mean.
+//! The real disk: Linux files under one folder, locked so that two processes never share it. Maps
+//! the `Disk` trait to system calls; never interprets the files.
 //!
-//! Calls that may wait run on the runtime's blocking threads, one trip each; journal flushes on a
-//! thread of their own. Reads of what the page cache holds are answered on the spot, without a
-//! trip.
+//! Each call that may block is one task on the runtime's blocking pool; journal flushes have a
+//! dedicated thread. Reads that hit the page cache are served inline.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, IoSlice, IoSliceMut};
@@ -28,8 +27,7 @@ use flush_thread::FlushThread;
 
 /// Held while the process lives.
 const LOCK_FILE: &str = "LOCK";
-/// Longer reads are never tried on the spot: copying them would hold up the other tasks of the
-/// thread.
+/// Longer reads are never tried inline: the copy would delay the thread's other tasks.
 const SPOT_READ: usize = 256 * 1024;
 /// Buffers of one vectored write; the system's limit is 1024.
 const MOST_SLICES: usize = 512;
@@ -38,19 +36,19 @@ const MOST_SLICES: usize = 512;
 #[derive(Debug, Clone)]
 pub struct RealDisk {
     root: Arc<PathBuf>,
-    /// The lock goes with the last handle.
+    /// The lock is released when the last handle is dropped.
     lock: Arc<File>,
     flushes: FlushThread,
-    /// From which size on journal flushes go through the page cache.
+    /// Minimum size of a journal flush that uses the page cache.
     cached_flush: usize,
     tells_of_every_failure: bool,
 }
 
 impl RealDisk {
-    /// Takes possession of a data directory, creating it when missing.
+    /// Locks a data directory, creating it if it is missing.
     ///
     /// # Errors
-    /// When another process has it, or it cannot be created.
+    /// If another process holds the lock, or the directory cannot be created.
     pub fn open(root: impl Into<PathBuf>) -> io::Result<Self> {
         let root = root.into();
         std::fs::create_dir_all(&root)?;
@@ -88,7 +86,7 @@ impl RealDisk {
     }
 }
 
-/// Where blocking work leaves the runtime's threads; journal flushes have [`FlushThread`].
+/// Runs `call` on the blocking pool. Journal flushes use [`FlushThread`] instead.
 #[allow(clippy::disallowed_methods, reason = "the real disk is where blocking calls belong")]
 async fn blocking<T: Send + 'static>(
     call: impl FnOnce() -> io::Result<T> + Send + 'static,
@@ -113,7 +111,7 @@ fn open_file(
     if mode == OpenMode::Direct {
         options.custom_flags(OFlags::DIRECT.bits().cast_signed());
         match options.open(path) {
-            // The file system has no direct writes (tmpfs, for one): the page cache must do.
+            // The file system (tmpfs, for example) has no direct I/O: use the page cache.
             Err(error) if error.raw_os_error() == Some(Errno::INVAL.raw_os_error()) => {
                 options.custom_flags(0);
             }
@@ -193,7 +191,7 @@ impl Disk for RealDisk {
     async fn space(&self) -> io::Result<Space> {
         let root = Arc::clone(&self.root);
         blocking(move || {
-            // XFS and ext4 tell of a project's quota only to who asks for a folder.
+            // XFS and ext4 report a project quota only when queried for a folder.
             let stat = rustix::fs::statvfs(&*root)?;
             let (total, free) = (stat.f_blocks * stat.f_frsize, stat.f_bavail * stat.f_frsize);
             Ok(Space { total, free })
@@ -211,12 +209,12 @@ struct RealFile {
     cached_flush: usize,
 }
 
-/// What a direct file falls back to when its first write shows that direct writes do not work after
-/// all.
+/// The buffered fallback of a direct file, for when the first write shows that direct I/O does not
+/// work after all.
 #[derive(Debug)]
 struct DirectPath {
     path: PathBuf,
-    /// Opened at the first refusal, by whichever call meets it; never changed after that.
+    /// Opened by the first buffered write and never changed afterwards.
     buffered: OnceLock<File>,
     refused: AtomicBool,
 }
@@ -230,7 +228,7 @@ impl RealFile {
         Self { file: Arc::new(file), direct, flushes, cached_flush }
     }
 
-    /// Writes past the page cache, where that works and is wanted.
+    /// Writes with direct I/O if it is `wanted` and supported, otherwise through the page cache.
     fn write_aligned(&self, offset: u64, data: &[u8], wanted: bool) -> io::Result<()> {
         let Some(direct) = &self.direct else { return self.file.write_all_at(data, offset) };
         if wanted && !direct.refused.load(Ordering::Relaxed) {
@@ -251,7 +249,7 @@ impl RealFile {
         buffered.write_all_at(data, offset)
     }
 
-    /// A read that never waits: `None` when it would have to.
+    /// Reads without blocking. Returns `None` if the read would block.
     fn read_on_the_spot(&self, offset: u64, len: usize) -> Option<Bytes> {
         if len > SPOT_READ || self.direct.is_some() {
             return None;
@@ -259,8 +257,8 @@ impl RealFile {
         let mut buffer = vec![0; len];
         let slices = &mut [IoSliceMut::new(&mut buffer)];
         let read = rustix::io::preadv2(&*self.file, slices, offset, ReadWriteFlags::NOWAIT);
-        // A short read may be the end of the file or the end of what is cached: the slow way finds
-        // out.
+        // A short read may mean the end of the file or of the cached range; the blocking path
+        // handles both.
         (read == Ok(len)).then(|| buffer.into())
     }
 

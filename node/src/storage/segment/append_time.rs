@@ -1,6 +1,6 @@
-//! The look-up of a record's append time, which stands in its frame. Steps over frames by their
-//! heads alone, so that asking for one record of each of many partitions does not read their
-//! batches. Never gives a batch out.
+//! Looks up a record's append time, which is stored in its frame. Skips frames using only their
+//! heads, so that a lookup in each of many partitions does not read their batches. Never returns a
+//! batch.
 
 use std::sync::Arc;
 
@@ -13,18 +13,17 @@ use super::walk::{Flaw, astray};
 use crate::storage::disk::DiskFile;
 use crate::storage::shard_store::StoreError;
 
-/// Bytes of the first look into a file: a step of the offset index and the frame after it.
+/// Size of the first read: one interval of the offset index plus the following frame.
 const FIRST_LOOK: usize = 8 << 10;
-/// Each look is twice as long as the one before it, up to this: without an index the way may be
-/// long.
+/// Each read doubles in size up to this limit, because without an index the scan may be long.
 const LONGEST_LOOK: usize = 256 << 10;
 
 impl ReplicaStore {
-    /// When the record at an offset was appended, by the clock of the leader then. `None` at the
-    /// end of what is stored.
+    /// Returns the time at which the record at `offset` was appended, by its leader's clock.
+    /// Returns `None` at the end of the partition.
     ///
     /// # Errors
-    /// On damage, or an offset outside of what is stored.
+    /// On damage, or if the offset is outside the stored range.
     pub async fn append_time(
         &self,
         at: TopicPartition,
@@ -39,7 +38,7 @@ impl ReplicaStore {
         };
         let found = self.append_time_in_file(stretch, offset).await;
         if found.is_err() {
-            // The log start may have passed it meanwhile, and its file is gone.
+            // The log start may have passed the offset meanwhile, which removes the file.
             self.offset_spec(at, offset)?;
         }
         found.map_err(|error| match error {
@@ -84,12 +83,12 @@ struct LastRead {
     path: String,
     from: u64,
     bytes: bytes::Bytes,
-    /// Bytes asked for by the last look.
+    /// Size of the last read request.
     asked: usize,
 }
 
 impl LastRead {
-    /// The head of the frame at a position, read from the file if it is not at hand.
+    /// Returns the head of the frame at `position`, reading the file if it is not buffered.
     async fn head(&mut self, position: u64, to: u64) -> Result<Head, StoreError> {
         let at_hand = |window: &Self| {
             let skipped = usize::try_from(position.checked_sub(window.from)?).ok()?;

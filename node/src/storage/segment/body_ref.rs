@@ -1,5 +1,5 @@
-//! The bytes of references: rows that say where in a journal file the body of a frame stands. They
-//! lie in a file beside the segment, positions rising. Never reads a body.
+//! The on-disk format of references: rows that locate the body of a frame in a journal file. They
+//! are stored next to the segment, sorted by position. Never reads a body.
 //!
 //! ```text
 //! CRC32C of the rest 4 │ body in the journal file 4 │ position in the segment 8 │ journal file 8
@@ -18,22 +18,22 @@ use crate::storage::journal::PayloadLocation;
 
 /// Bytes of a row.
 pub(super) const ROW: usize = 88;
-/// Where the head of the frame stands in it.
+/// Offset of the frame's head in a row.
 const HEAD_AT: usize = 28;
-/// Rows of one read: a page of the file.
+/// Rows per read: one page of the file.
 const ROWS_AT_ONCE: u64 = 46;
 
 /// A frame whose body stays in a journal file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct BodyRef {
-    /// Where the frame begins in the segment.
+    /// Position of the frame in the segment.
     pub(super) position: u64,
-    /// The number of the journal file, and where the body begins in it.
+    /// The number of the journal file, and the offset of the body in it.
     pub(super) file: u64,
     pub(super) at: u32,
-    /// Where the body begins in the payload of its entry.
+    /// Offset of the body in the payload of its entry.
     pub(super) in_payload: u32,
-    /// What stands before the body in the frame.
+    /// The bytes of the frame that precede the body.
     pub(super) head: [u8; HEAD],
 }
 
@@ -46,8 +46,8 @@ fn long(bytes: &[u8]) -> u64 {
 }
 
 impl BodyRef {
-    /// Of a frame that stands at a position, its entry's payload being there. `None`: the journal
-    /// does not hold its body as it is.
+    /// Creates a reference for the frame at `position`, whose entry is stored at `payload`. Returns
+    /// `None` if the journal does not hold the body verbatim.
     pub(super) fn new(
         frame: &SegmentFrame,
         position: u64,
@@ -68,7 +68,7 @@ impl BodyRef {
         self.position.saturating_add(self.len())
     }
 
-    /// Index and term of the entry that brought it.
+    /// Returns the index and term of the entry that contains the body.
     pub(super) fn entry(&self) -> (u64, u64) {
         (long(&self.head[8..]), long(&self.head[16..]))
     }
@@ -86,7 +86,7 @@ impl BodyRef {
         out[from..from + 4].copy_from_slice(&sum.to_le_bytes());
     }
 
-    /// `None`: these are not the bytes that were written.
+    /// Decodes a row. Returns `None` if it is truncated or corrupt.
     pub(super) fn decode(row: &[u8]) -> Option<Self> {
         let row: &[u8; ROW] = row.get(..ROW)?.try_into().ok()?;
         if crc32c::crc32c(&row[4..]) != word(row) {
@@ -99,8 +99,8 @@ impl BodyRef {
     }
 }
 
-/// The rows of a segment as they stand in their file: searched there, since a large disk has more
-/// of them than memory should hold.
+/// A segment's reference rows. They are searched on disk, because a large disk has too many to keep
+/// in memory.
 #[derive(Debug)]
 pub(super) struct RefRows {
     pub(super) file: Arc<dyn DiskFile>,
@@ -108,18 +108,18 @@ pub(super) struct RefRows {
 }
 
 impl RefRows {
-    /// Rows from one on, as many as one read gives; those that are damaged are `None`.
+    /// Reads up to `most` rows starting at row `from`. Damaged rows are `None`.
     async fn read(&self, from: u64, most: u64) -> io::Result<Vec<Option<BodyRef>>> {
         let rows = most.min(self.count.saturating_sub(from));
         let len = usize::try_from(rows).unwrap_or(0) * ROW;
         let bytes = self.file.read_at(from * ROW as u64, len).await?;
         let mut found: Vec<_> = bytes.chunks(ROW).map(BodyRef::decode).collect();
-        // A file that ends early has lost them.
+        // Rows missing from a short file count as damaged.
         found.resize(len / ROW, None);
         Ok(found)
     }
 
-    /// The first row from there on that is not damaged.
+    /// Returns the first intact row in `from..to`, with its index.
     async fn next_sound(&self, from: u64, to: u64) -> io::Result<Option<(u64, BodyRef)>> {
         let (mut at, mut most) = (from, 1);
         while at < to {
@@ -133,22 +133,21 @@ impl RefRows {
         Ok(None)
     }
 
-    /// The first row whose frame ends behind a byte, or one shortly before it.
+    /// Returns the index of the first row whose frame ends after `byte`, or a slightly lower one.
     async fn first_behind(&self, byte: u64) -> io::Result<u64> {
         let (mut low, mut high) = (0, self.count);
         while low < high {
             let middle = low + (high - low) / 2;
             match self.next_sound(middle, high).await? {
                 Some((at, row)) if row.end() <= byte => low = at + 1,
-                // Damaged rows say nothing: the search goes on before them.
+                // Damaged rows cannot be compared, so the search continues below them.
                 _ => high = middle,
             }
         }
         Ok(low)
     }
 
-    /// The references whose frames reach into a range of the segment, in order. Damaged rows are
-    /// left out.
+    /// Returns the references whose frames overlap `from..to`, in order. Skips damaged rows.
     pub(super) async fn within(&self, from: u64, to: u64) -> io::Result<Vec<BodyRef>> {
         let mut found = Vec::new();
         let mut at = self.first_behind(from).await?;
@@ -167,8 +166,8 @@ impl RefRows {
         Ok(found)
     }
 
-    /// How many rows speak of frames that end at or before a byte: what stands behind them was
-    /// written after it, or was torn.
+    /// Returns the number of rows up to the last frame that ends at or before `byte`. Any further
+    /// rows were written later or are torn.
     pub(super) async fn up_to(&self, byte: u64) -> io::Result<u64> {
         let mut count = self.count;
         while count > 0 {

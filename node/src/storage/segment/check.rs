@@ -1,5 +1,5 @@
-//! Verifies a whole run of frames, without giving one out: at start (what a checkpoint names must
-//! be there), before a pulled segment is installed, and where a scrub passes. Never changes a file.
+//! Verifies a run of frames without returning them: at startup (the data that a checkpoint lists
+//! must exist), before a pulled segment is installed, and during a scrub. Never changes a file.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -13,11 +13,11 @@ use super::walk::{Flaw, FrameReader, FrameRun, FrameStep, astray};
 use crate::storage::disk::{DiskFile, OpenMode};
 use crate::storage::shard_store::StoreError;
 
-/// Bytes of one look.
+/// Bytes per read.
 const LOOK: usize = 1 << 20;
 
 impl FrameRun {
-    /// Reads all of it, up to an end where this offset follows. `Ok(Err(…))`: the first flaw.
+    /// Verifies the whole run, which must end at offset `next`. `Ok(Err(…))` is the first flaw.
     async fn check(
         self,
         file: &Arc<dyn DiskFile>,
@@ -33,7 +33,7 @@ impl FrameRun {
             }
         }
         let (position, expected) = walk.location();
-        match expected.filter(|it| *it != next) {
+        match expected.filter(|found| *found != next) {
             Some(found) => {
                 let what = astray(found, next);
                 Ok(Err(Flaw { position, end: None, offset: Some(next), what }))
@@ -44,7 +44,7 @@ impl FrameRun {
 }
 
 impl ReplicaStore {
-    /// Whether a run of a segment is what was written.
+    /// Verifies a run of a segment and returns its first flaw, if any.
     pub(super) async fn flaw_in(
         &self,
         key: SegmentKey,
@@ -59,13 +59,12 @@ impl ReplicaStore {
         Ok(outcome.err())
     }
 
-    /// Reads the newest segments before anything is believed of them, as far as the node's budget
-    /// goes: damage is known before a reader meets it. What lies beyond the budget is checked when
-    /// it is read.
+    /// Verifies the newest segments at startup, within the node's budget, so that damage is found
+    /// before a reader hits it. The remaining segments are verified when they are read.
     pub(super) async fn check_newest(&self, files: &Files) -> Result<(), StoreError> {
         let mut aged: Vec<(usize, TopicPartition, &FileExtent)> = Vec::new();
         for (at, extents) in files {
-            aged.extend(extents.iter().rev().enumerate().map(|(age, it)| (age, *at, it)));
+            aged.extend(extents.iter().rev().enumerate().map(|(age, file)| (age, *at, file)));
         }
         aged.sort_by_key(|(age, at, _)| (*age, *at));
         for (_, at, extent) in aged {

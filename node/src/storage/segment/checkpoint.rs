@@ -1,4 +1,4 @@
-//! Writes checkpoints in the order of S6, and loads one at a start (S5). Never decides when.
+//! Writes checkpoints in the order of S6, and loads one at startup (S5). The caller decides when.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -24,7 +24,7 @@ use crate::storage::disk::OpenMode;
 use crate::storage::shard_store::{Checkpoint, Cut, StoreError};
 
 impl ReplicaStore {
-    /// Loads the checkpoint and cuts everything back to it (S5).
+    /// Loads the checkpoint and truncates all files to it (S5).
     pub(in crate::storage) async fn open(
         context: Arc<StoreContext>,
         key: ReplicaKey,
@@ -33,12 +33,12 @@ impl ReplicaStore {
         let replica = Self::new(context, key);
         let loaded = replica.load().await?;
         if loaded.is_some() && !mutants::planted!("found-name-not-synced") {
-            // The life that renamed it may have ended before its name was durable. From here on the
-            // log is let go below it.
+            // The previous process may have died before the rename was durable, and from now on the
+            // log may be purged up to this checkpoint.
             replica.sync_folders().await.map_err(io_error(&replica.checkpoint_path()))?;
         }
         let (checkpoint, rows, files) = match loaded {
-            Some(it) => (Some(it.checkpoint), it.rows, it.files),
+            Some(loaded) => (Some(loaded.checkpoint), loaded.rows, loaded.files),
             None => (None, ManifestRows::new(), Files::new()),
         };
         let unfinished = replica.unfinished_pull(checkpoint.as_ref()).await?;
@@ -48,7 +48,7 @@ impl ReplicaStore {
             known.partitions = believed(&files);
             known.checkpoint = checkpoint;
         }
-        let pulled = unfinished.as_ref().map(|it| &it.files);
+        let pulled = unfinished.as_ref().map(|manifest| &manifest.files);
         replica.cut_back(&files, pulled.unwrap_or(&Files::new())).await?;
         if let Some(unfinished) = unfinished {
             replica.resume_pull(unfinished, &files).await?;
@@ -75,12 +75,12 @@ impl ReplicaStore {
         manifest::decode(encoded).map(Some).map_err(|error| damaged(error.to_string()))
     }
 
-    /// Files end where the checkpoint says, and what it does not name is gone; but for what was
-    /// pulled.
+    /// Truncates files to their lengths in the checkpoint and removes those it does not list.
+    /// Pulled data is kept.
     async fn cut_back(&self, files: &Files, pulled: &Files) -> Result<(), StoreError> {
         for (at, extents) in files {
             let pulled: BTreeSet<i64> =
-                pulled.get(at).into_iter().flatten().map(|it| it.base).collect();
+                pulled.get(at).into_iter().flatten().map(|extent| extent.base).collect();
             for extent in extents {
                 self.cut_file(*at, extent, pulled.contains(&extent.base)).await?;
             }
@@ -102,16 +102,16 @@ impl ReplicaStore {
                 }
                 continue;
             };
-            // Of what was only pulled, nothing is believed.
-            let pulled = pulled.get(at).into_iter().flatten().map(|it| (it.base, 0));
-            let named = files.get(at).into_iter().flatten().map(|it| (it.base, it.bytes));
+            // No byte of a segment that was only pulled is trusted.
+            let pulled = pulled.get(at).into_iter().flatten().map(|file| (file.base, 0));
+            let named = files.get(at).into_iter().flatten().map(|file| (file.base, file.bytes));
             self.clean_folder(*at, &pulled.chain(named).collect()).await?;
         }
         Ok(())
     }
 
-    /// Leaves in a partition's folder what belongs to these segments, which are believed up to so
-    /// many bytes.
+    /// Removes all files from a partition's folder that do not belong to `segments`, which maps
+    /// base offsets to trusted lengths.
     async fn clean_folder(
         &self,
         at: TopicPartition,
@@ -151,8 +151,7 @@ impl ReplicaStore {
             self.note_damage(key, Flaw { position, end: None, offset, what });
             Ok(())
         };
-        // To read: a file that is missing must not be there afterwards, or nobody can tell that it
-        // was.
+        // Open read-only: creating a missing file would hide that it was missing.
         let file = match disk.open(&path, OpenMode::Read).await {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 return damaged(0, "the file is missing");
@@ -171,23 +170,23 @@ impl ReplicaStore {
         Ok(())
     }
 
-    /// All rows of the checkpoint, sorted by key: what the state is rebuilt from.
+    /// Returns all rows of the checkpoint, sorted by key. The state is rebuilt from them.
     #[must_use]
     pub fn checkpoint_rows(&self) -> ManifestRows {
         let newest = self.checkpoint();
-        // What is kept was taken apart before, so it can be again.
+        // The checkpoint in memory has been decoded before, so decoding cannot fail.
         newest
-            .and_then(|it| manifest::decode(it.encoded).ok())
-            .map(|it| it.rows)
+            .and_then(|checkpoint| manifest::decode(checkpoint.encoded).ok())
+            .map(|manifest| manifest.rows)
             .unwrap_or_default()
     }
 
-    /// Makes a cut durable (S6): writes pending segments of this replica, syncs them, writes the
-    /// checkpoint file. Apply may go on meanwhile; the caller has already waited for the journal's
-    /// barrier. Afterwards unlinks what no checkpoint names and no pull holds (S7).
+    /// Makes a cut durable (S6): writes and syncs the replica's pending segment data, then writes
+    /// the checkpoint file. Apply may continue meanwhile; the caller has already waited for the
+    /// journal's barrier. Finally removes files that no checkpoint lists and no pull holds (S7).
     ///
     /// # Errors
-    /// When the disk refuses; the previous checkpoint stays in force.
+    /// On an I/O error. The previous checkpoint remains valid.
     pub async fn write_checkpoint(&self, cut: Cut) -> Result<Checkpoint, StoreError> {
         let began = Instant::now();
         let written = self.write_cut(cut).await;
@@ -219,19 +218,19 @@ impl ReplicaStore {
         Ok(checkpoint)
     }
 
-    /// The files that hold what the rows speak of: later appends may have reached them already.
+    /// Returns the file extents as of the cut. The files may already contain later appends.
     fn files_of(&self, extents: &Extents) -> Files {
         let known = self.known();
         let files = extents.iter().map(|(at, row)| {
             let partition = known.partitions.get(at);
-            let segments = partition.into_iter().flat_map(|it| it.segments.iter());
+            let segments = partition.into_iter().flat_map(|partition| partition.segments.iter());
             let extents = segments.filter_map(|segment| extent(segment, row));
             (*at, extents.collect())
         });
         files.collect()
     }
 
-    /// From here on a restart believes this checkpoint.
+    /// Durably replaces the checkpoint, so that a restart recovers from this one.
     pub(super) async fn publish(&self, encoded: Bytes) -> Result<Checkpoint, StoreError> {
         let _turn = self.publishing.lock().await;
         self.publish_in_turn(&encoded).await?;
@@ -246,7 +245,7 @@ impl ReplicaStore {
         Ok(checkpoint)
     }
 
-    /// As `publish`, for one who holds `publishing`.
+    /// Writes the checkpoint file. The caller must hold `publishing`.
     pub(super) async fn publish_in_turn(&self, encoded: &Bytes) -> Result<(), StoreError> {
         let (folder, path) = (self.folder(), self.checkpoint_path());
         let fresh = format!("{path}.new");
@@ -268,7 +267,7 @@ fn extent_of((key, value): &(Vec<u8>, Vec<u8>)) -> Option<(TopicPartition, Parti
     PartitionExtent::of(key, value).map(|row| (row.at, row))
 }
 
-/// A segment as far as a row speaks of it.
+/// Returns the part of a segment that the partition's row covers.
 fn extent(segment: &Segment, row: &PartitionExtent) -> Option<FileExtent> {
     if row.segment_bytes == 0 || segment.base > row.segment_base {
         return None;
@@ -281,7 +280,7 @@ fn extent(segment: &Segment, row: &PartitionExtent) -> Option<FileExtent> {
             max_timestamp: row.segment_max_timestamp,
         });
     }
-    // Wholly below the log start: nobody reads it any more.
+    // A segment entirely below the log start is never read again.
     let needed = segment.next > row.log_start;
     needed.then_some(FileExtent {
         base: segment.base,
@@ -291,7 +290,7 @@ fn extent(segment: &Segment, row: &PartitionExtent) -> Option<FileExtent> {
     })
 }
 
-/// Partitions as a checkpoint's files say.
+/// Builds the partitions' state from a checkpoint's file list.
 pub(super) fn believed(files: &Files) -> BTreeMap<TopicPartition, PartitionSegments> {
     let partition = |extents: &Vec<FileExtent>| {
         let mut partition = PartitionSegments::default();

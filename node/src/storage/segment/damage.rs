@@ -1,6 +1,5 @@
-//! Known damage to a replica's segments: which bytes, since when a repair is owed, and the bytes
-//! themselves, of which the newest few are kept aside for whoever looks into the disk. Never
-//! repairs, and never gives a byte out.
+//! Tracks the damaged ranges of a replica's segments that await repair, and keeps copies of the
+//! most recent ones for an operator to inspect. Never repairs or serves them.
 
 use waymark_proto::ids::TopicPartition;
 
@@ -12,18 +11,18 @@ use crate::mutants;
 use crate::storage::disk::OpenMode;
 use crate::storage::shard_store::{DamagedRange, StoreError};
 
-/// Folder of a replica with damaged bytes.
+/// The subfolder of a replica that holds copies of damaged bytes.
 pub(super) const ASIDE: &str = "damaged";
-/// Files in it; the oldest ones go.
+/// Maximum number of copies; the oldest are removed.
 const KEPT_ASIDE: usize = 8;
-/// Bytes of one of them.
+/// Maximum size of a copy.
 pub(super) const MOST_ASIDE: u64 = 1 << 20;
-/// Ranges of one segment that are told apart; its repair reads all of it anyway.
+/// Maximum number of ranges tracked per segment. A repair reads the whole segment anyway.
 const MOST_RANGES: usize = 64;
 
 impl Segment {
-    /// The bytes and offsets that a flaw may touch: up to where its frame ends if that can be told,
-    /// else to the next batch whose place is known.
+    /// Returns the end byte and the offsets that a flaw may affect: up to the end of its frame if
+    /// that is known, otherwise up to the next indexed batch.
     fn touched(&self, flaw: &Flaw) -> (u64, (i64, i64)) {
         let first = flaw.offset.unwrap_or(self.base);
         let least = flaw.position + HEAD as u64;
@@ -34,14 +33,17 @@ impl Segment {
 }
 
 impl ReplicaStore {
-    /// Remembers a flaw of a segment that is here, and that a repair is owed.
+    /// Records a flaw and requests a repair, if the segment still exists.
     pub(super) fn note_damage(&self, key: SegmentKey, flaw: Flaw) {
         let noted = {
             let mut known = self.known();
             let segment = known.segment(key);
-            let Some((to_byte, offsets)) = segment.map(|it| it.touched(&flaw)) else { return };
+            let Some((to_byte, offsets)) = segment.map(|found| found.touched(&flaw)) else {
+                return;
+            };
             let ranges = known.damaged.entry(key).or_default();
-            let within = |it: &DamagedRange| (it.from_byte..it.to_byte).contains(&flaw.position);
+            let within =
+                |range: &DamagedRange| (range.from_byte..range.to_byte).contains(&flaw.position);
             if ranges.len() >= MOST_RANGES || ranges.iter().any(within) {
                 return;
             }
@@ -63,15 +65,15 @@ impl ReplicaStore {
         self.context.damage.notify_one();
     }
 
-    /// As [`Self::note_damage`], for one who must say no because of it.
+    /// Like [`Self::note_damage`], and returns the error with which to fail the request.
     pub(super) fn met(&self, key: SegmentKey, flaw: Flaw) -> StoreError {
         let (path, offset, what) = (self.path(key), flaw.position, flaw.what.clone());
         self.note_damage(key, flaw);
         let known = self.known();
         let ranges = known.damaged.get(&key);
         let mut ranges = ranges.into_iter().flatten();
-        let found = ranges.find(|it| (it.from_byte..it.to_byte).contains(&offset));
-        let offsets = found.map(|it| it.offsets);
+        let found = ranges.find(|range| (range.from_byte..range.to_byte).contains(&offset));
+        let offsets = found.map(|range| range.offsets);
         let what = match offsets {
             Some((first, next)) => {
                 format!("{what}: offsets {first} to {next} of {} are under repair", key.at)
@@ -81,7 +83,7 @@ impl ReplicaStore {
         StoreError::Damaged { path, offset, what }
     }
 
-    /// A file that a segment must have and has not.
+    /// Records a segment's missing file as damage and returns the error.
     pub(super) fn missing_file(&self, key: SegmentKey) -> StoreError {
         let what = "the file is missing".to_owned();
         if mutants::planted!("missing-file-passed-over") {
@@ -90,9 +92,8 @@ impl ReplicaStore {
         self.met(key, Flaw { position: 0, end: None, offset: Some(key.base), what })
     }
 
-    /// A folder of this replica in which names were to be made durable, and which is not there.
-    /// What was removed here is not asked for: so what stood in it is damage, and what was pulled
-    /// into it is pulled again.
+    /// Handles a folder that was found missing during a sync. Deliberately removed folders are
+    /// never synced, so its segments count as damaged, and its pulled data is pulled again.
     pub(super) fn missing_folder(&self, folder: &str) {
         let all = folder == self.folder();
         let stood_there = |at: TopicPartition| all || folder == self.partition_folder(at);
@@ -101,13 +102,15 @@ impl ReplicaStore {
             known.pulled.retain(|key, _| !stood_there(key.at));
             known.references.retain(|key, _| !stood_there(key.at));
             let partitions = known.partitions.iter().filter(|(at, _)| stood_there(**at));
-            let segments =
-                partitions.flat_map(|(at, it)| it.segments.iter().map(move |it| (at, it)));
-            let key = |at: &TopicPartition, it: &Segment| SegmentKey { at: *at, base: it.base };
-            segments.map(|(at, it)| (key(at, it), it.written > 0)).collect()
+            let segments = partitions.flat_map(|(at, partition)| {
+                partition.segments.iter().map(move |segment| (at, segment))
+            });
+            let key =
+                |at: &TopicPartition, segment: &Segment| SegmentKey { at: *at, base: segment.base };
+            segments.map(|(at, segment)| (key(at, segment), segment.written > 0)).collect()
         };
         for (key, was_written) in segments {
-            // What is written from now on must not go into a file without a name.
+            // Later writes must not go to an unlinked file.
             self.let_go(key);
             if was_written {
                 drop(self.missing_file(key));
@@ -129,7 +132,7 @@ impl ReplicaStore {
         known.damaged.values().flatten().cloned().collect()
     }
 
-    /// Keeps damaged bytes for an operator; the oldest of those kept go.
+    /// Saves a copy of damaged bytes for an operator, and removes the oldest copies.
     pub(super) async fn keep_aside(
         &self,
         key: SegmentKey,
@@ -139,7 +142,8 @@ impl ReplicaStore {
         let (disk, folder) = (&self.context.disk, format!("{}/{ASIDE}", self.folder()));
         self.make_folder(&folder).await?;
         let names = disk.list(&folder).await.map_err(io_error(&folder))?;
-        let number = |name: &String| name.split('-').next().and_then(|it| it.parse::<u64>().ok());
+        let number =
+            |name: &String| name.split('-').next().and_then(|digits| digits.parse::<u64>().ok());
         let next = names.iter().filter_map(number).max().unwrap_or(0) + 1;
         for name in names.iter().take((names.len() + 1).saturating_sub(KEPT_ASIDE)) {
             let path = format!("{folder}/{name}");

@@ -1,6 +1,5 @@
-//! Folders of a replica: makes them, makes the names in them durable, and removes all of them once
-//! the replica never runs again. Whatever still runs of it then brings none of them back. Never
-//! decides which files count.
+//! Creates and syncs a replica's folders, and removes them when the replica is gone for good. Its
+//! remaining tasks cannot recreate them. Never decides which files are valid.
 
 use std::io::{self, ErrorKind};
 
@@ -32,8 +31,8 @@ impl StoreContext {
         self.sync_names_in(SHARDS).await.map(drop).map_err(io_error(SHARDS))
     }
 
-    /// Makes the names in a folder durable; `false`: there is no such folder. That is no sync that
-    /// failed (S4): nothing was to be written, and it says nothing of what other syncs cover.
+    /// Syncs a folder. Returns `false` if it does not exist. That is not a failed sync (S4): there
+    /// was nothing to write, and other syncs are unaffected.
     pub(super) async fn sync_names_in(&self, folder: &str) -> io::Result<bool> {
         match self.disk.sync_dir(folder).await {
             Err(error)
@@ -60,9 +59,9 @@ impl ReplicaStore {
         format!("{}/{:020}.log", self.partition_folder(key.at), key.base)
     }
 
-    /// Makes a folder, unless the replica stores nothing any more.
+    /// Creates a folder, unless the replica has ended.
     pub(super) async fn make_folder(&self, folder: &str) -> Result<(), StoreError> {
-        // Held meanwhile: a removal that passes between the two would leave the folder for ever.
+        // Hold the lock: a removal between the check and the creation would leak the folder.
         let ended = self.ended.lock().await;
         if *ended && !mutants::planted!("removed-replica-comes-back") {
             return Err(io_error(folder)(io::Error::other("this replica has ended")));
@@ -70,8 +69,8 @@ impl ReplicaStore {
         self.context.disk.create_dir(folder).await.map_err(io_error(folder))
     }
 
-    /// From here on it stores nothing, though pulls, readers and repairs may still hold it: its
-    /// files are another one's, or are to go.
+    /// Stops all further writes, although pulls, readers and repairs may still hold the store. Its
+    /// files now belong to a new instance or are about to be removed.
     pub(in crate::storage) async fn end(&self) {
         let _turn = self.io.lock().await;
         let _publishing = self.publishing.lock().await;
@@ -81,19 +80,19 @@ impl ReplicaStore {
         for references in references.values() {
             self.context.linked.close(&references.links());
         }
-        // Nor does a scrub miss it.
+        // Keeps a scrub from reporting the checkpoint file as missing.
         self.known().checkpoint = None;
     }
 
-    /// The names of a file that may be new. Noted after it was made: a checkpoint under way syncs
-    /// folders meanwhile, and one that was synced before must be synced again.
+    /// Marks a partition's folder and its parent as needing a sync. Call this after creating a
+    /// file: a concurrent checkpoint may have synced them just before the file existed.
     pub(super) fn owe_names(&self, at: TopicPartition) {
         let mut known = self.known();
         known.new_names.insert(self.partition_folder(at));
         known.new_names.insert(self.folder());
     }
 
-    /// Names in this replica's folder are durable afterwards, that of the folder included.
+    /// Syncs this replica's folder and its parents.
     pub(super) async fn sync_folders(&self) -> io::Result<()> {
         for folder in [self.folder().as_str(), SHARDS, ""] {
             if !self.context.sync_names_in(folder).await? {

@@ -7,9 +7,8 @@
 //! ```
 //!
 //! The frame's checksum covers the frame's own fields and the batch's first 21 bytes, its stamp.
-//! The stamp ends with the batch's own checksum, which the producer made over the body and the
-//! broker verified: that one guards the body, so that no byte is summed twice on its way to the
-//! disk. Together they cover every bit.
+//! The stamp ends with the batch's own checksum of the body, which the producer computed and the
+//! broker verified. Together they cover every bit, and the write path checksums no byte twice.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -31,14 +30,14 @@ impl SegmentFrame {
         (FRAME_OVERHEAD + self.0.batch_len()) as u64
     }
 
-    /// What stands before the body.
+    /// Returns the bytes that precede the body.
     pub(super) fn head(&self) -> [u8; HEAD] {
         let mut bytes = BytesMut::with_capacity(HEAD);
         self.put_head(&mut bytes);
         bytes.first_chunk().copied().unwrap_or([0; HEAD])
     }
 
-    /// Writes what stands before the body: the frame's own fields and the batch's stamp.
+    /// Encodes the head: the frame's own fields and the batch's stamp.
     fn put_head(&self, head: &mut BytesMut) {
         let batch = &self.0;
         head.put_u32_le(u32::try_from(batch.batch_len()).unwrap_or(u32::MAX));
@@ -52,13 +51,12 @@ impl SegmentFrame {
     }
 }
 
-/// The pieces that stand in the file one after the other. A write of many small batches has one
-/// allocation for all heads.
+/// Returns the buffers to write for these frames, in file order. All heads share one allocation.
 pub(super) fn pieces(frames: &[SegmentFrame]) -> Vec<Bytes> {
     let mut heads = BytesMut::with_capacity(frames.len() * (FRAME_OVERHEAD + STAMP_LEN));
     let mut pieces = Vec::with_capacity(2 * frames.len());
     for frame in frames {
-        // Empty each time: what was split off is no longer in it.
+        // `heads` is empty here, because the previous head was split off.
         frame.put_head(&mut heads);
         pieces.push(heads.split().freeze());
         pieces.push(frame.0.body.clone());
@@ -72,32 +70,32 @@ fn checksum(head: &[u8], stamp: &[u8]) -> u32 {
     crc32c::crc32c_append(crc, stamp)
 }
 
-/// Whether the body is what the batch's own checksum, the last four bytes of the stamp, says.
+/// Whether the body matches the batch's own checksum, the last four bytes of the stamp.
 fn is_whole(stamp: &[u8], body: &[u8]) -> bool {
     stamp.ends_with(&crc32c::crc32c(body).to_be_bytes())
 }
 
-/// What stands at a position of a segment.
+/// The result of decoding at a position of a segment.
 #[derive(Debug)]
 pub(super) enum Decoded {
-    /// A frame.
+    /// An intact frame.
     Whole(Stored),
-    /// A frame of so many bytes begins here; these are fewer.
+    /// The input is too short; this many bytes are needed.
     Short(usize),
-    /// Not what was written.
+    /// The frame is corrupt.
     Damaged(&'static str),
 }
 
-/// A frame read back, its checksum good.
+/// A decoded frame with valid checksums.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Stored {
     /// Bytes of the frame.
     pub(super) len: usize,
-    /// Where it stands.
+    /// The offsets of the frame's batch.
     pub(super) location: BatchSpan,
 }
 
-/// What a batch's header says of its records.
+/// The offset range and the largest timestamp of a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct BatchSpan {
     pub(super) base_offset: i64,
@@ -106,7 +104,7 @@ pub(super) struct BatchSpan {
 }
 
 impl BatchSpan {
-    /// From the header of a stored batch.
+    /// Parses the header of a stored batch.
     pub(super) fn of(batch: &[u8]) -> Option<Self> {
         let base_offset = i64::from_be_bytes(batch.get(..8)?.try_into().ok()?);
         let last = i32::from_be_bytes(batch.get(23..27)?.try_into().ok()?);
@@ -125,19 +123,19 @@ pub(super) fn batch_len(batches: &[u8]) -> Option<usize> {
 /// Bytes of a frame that its own checksum covers: its fields, and the batch's stamp.
 pub(super) const HEAD: usize = FRAME_OVERHEAD + STAMP_LEN;
 
-/// What the beginning of a frame says: enough to step over it.
+/// The decoded head of a frame, which is enough to skip the frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Head {
     /// Bytes of the whole frame.
     pub(super) len: u64,
     /// The first offset of its batch.
     pub(super) base_offset: i64,
-    /// When its entry was proposed.
+    /// The time at which its entry was proposed.
     pub(super) append_time_ms: i64,
 }
 
 impl Head {
-    /// Reads the first [`HEAD`] bytes of a frame. The body is neither needed nor looked at.
+    /// Decodes the first [`HEAD`] bytes of a frame. Does not need the body.
     pub(super) fn read(frame: &[u8]) -> Result<Self, &'static str> {
         let Some((head, rest)) = frame.split_at_checked(FRAME_OVERHEAD) else {
             return Err("it ends inside a frame");
@@ -168,7 +166,7 @@ pub(super) fn decode(bytes: &[u8]) -> Decoded {
     }
     let Some(stamp) = rest.get(..STAMP_LEN) else { return Decoded::Short(HEAD) };
     let unchecked = mutants::planted!("damage-is-served");
-    // Before the length is believed: it says how much is read next.
+    // Verify before trusting the length, which determines the size of the next read.
     if checksum(head, stamp) != word(CRC_AT) && !unchecked {
         return Decoded::Damaged("a checksum");
     }

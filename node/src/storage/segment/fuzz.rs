@@ -1,5 +1,5 @@
-//! Fuzz targets: whatever a disk or a peer gives, the decoders of segments and checkpoints refuse
-//! or read it, and never panic. What a checksum would stop is given a good one.
+//! Fuzz targets: the decoders of segments and checkpoints accept or reject any input from a disk or
+//! a peer, and never panic. Checkpoint inputs are also tried with a valid checksum.
 
 use bolero::check;
 use bytes::Bytes;

@@ -1,6 +1,6 @@
 //! Leaves the bodies of large batches in the journal files in which they were synced, and makes the
-//! segment refer to them (S8): so they are written to the disk once. What the journal cannot give
-//! is written to the segment like everything else.
+//! segment refer to them (S8), so that they are written to disk only once. Bodies that the journal
+//! cannot provide are written to the segment as usual.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -18,16 +18,16 @@ use crate::mutants;
 use crate::storage::journal::{PayloadLocation, PayloadOnDisk, ShardLog};
 use crate::storage::shard_store::StoreError;
 
-/// The first of the frames that wait, as many as come to the segment in the same way.
+/// A number of leading pending frames that are stored in the same way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PendingRun {
-    /// They came one after the other in one entry, and are long enough together.
+    /// Consecutive frames of one entry that together reach `refer_bytes`.
     Large(usize),
     Small(usize),
 }
 
 impl PendingRun {
-    /// The first run of these frames; 0 bytes: none is large.
+    /// Returns the first run of `frames`. If `refer_bytes` is 0, no run is large.
     pub(super) fn first(frames: &[SegmentFrame], refer_bytes: usize) -> Self {
         let mut small = 0;
         for run in frames.chunk_by(|one, next| one.0.index == next.0.index) {
@@ -48,19 +48,19 @@ impl PendingRun {
     }
 }
 
-/// A journal file that is kept for a few large batches holds the space of all others: they stay
-/// only while most of what comes is large.
+/// The share of large runs in recent writes. A few large batches would pin a whole journal file, so
+/// batches stay in the journal only while most of the written bytes are in large runs.
 #[derive(Debug, Default)]
 pub(super) struct WrittenLately {
     all: AtomicU64,
     large: AtomicU64,
 }
 
-/// Bytes after which what was written before counts half.
+/// Both counters are halved when the total reaches this many bytes.
 const LATELY: u64 = 64 << 20;
 
 impl WrittenLately {
-    /// A run came to its segment.
+    /// Counts a run that was added to its segment.
     pub(super) fn count(&self, run: PendingRun, bytes: u64) {
         let large = if matches!(run, PendingRun::Large(_)) { bytes } else { 0 };
         let all = self.all.fetch_add(bytes, Ordering::Relaxed) + bytes;
@@ -71,40 +71,40 @@ impl WrittenLately {
         }
     }
 
-    /// Three quarters of what came lately.
+    /// Whether large runs make up at least three quarters of the recent bytes.
     fn was_mostly_large(&self) -> bool {
         self.large.load(Ordering::Relaxed) * 4 >= self.all.load(Ordering::Relaxed) * 3
     }
 }
 
-/// Whether a run stays where it is.
+/// Whether a run stays in the journal.
 pub(super) enum Referred {
-    /// It does, and the segment's file says so.
+    /// The run stays, and this segment file refers to it.
     Through(Arc<SegmentFile>),
-    /// It will, once its flush is synced.
+    /// The run can stay once its flush is synced.
     NotYet,
     No,
 }
 
-/// Whether a segment holds a journal file by a name of its own.
+/// The result of hard-linking a journal file for a segment.
 enum Link {
-    /// From now on.
+    /// The link was created.
     Made,
-    /// It did before.
+    /// The link already existed.
     Known,
-    /// The disk gives none.
+    /// The link could not be created.
     Refused,
 }
 
 impl ReplicaStore {
-    /// Takes the log in which the entries of this replica stand.
+    /// Sets the log that holds this replica's entries.
     pub fn follow_log(&self, log: ShardLog) {
-        // The first one stays: a replica has one log.
+        // A replica has only one log, so later calls are ignored.
         let _ = self.entries.set(log);
     }
 
-    /// From here on segments may refer to journal files, or no longer: every node of the cluster
-    /// knows what that means, or not.
+    /// Allows or forbids new references to journal files, depending on whether every node of the
+    /// cluster supports them.
     pub fn allow_references(&self, allowed: bool) {
         let allowed = allowed || mutants::planted!("references-at-once");
         self.context.may_refer.store(allowed, Ordering::Relaxed);
@@ -117,8 +117,7 @@ impl ReplicaStore {
             && self.context.written_lately.was_mostly_large()
     }
 
-    /// Makes a segment refer to the bodies of frames that came in one entry. For one who holds
-    /// `io`.
+    /// Makes a segment refer to the bodies of frames from one entry. The caller must hold `io`.
     pub(super) async fn refer(
         &self,
         key: SegmentKey,
@@ -140,13 +139,12 @@ impl ReplicaStore {
             Link::Known => false,
             Link::Refused => return Ok(Referred::No),
         };
-        // Names of journal files are used again: this one may have got other content since it was
-        // looked up.
+        // Journal files are recycled, so this path may have new content since the lookup.
         let is_still_there =
             log.payload_on_disk(index, term) == PayloadOnDisk::Synced(payload.clone());
         if !is_still_there && !mutants::planted!("link-to-a-reused-file") {
             mark!("entry-moved-while-linked");
-            // An older name is needed by what was referred to before.
+            // Earlier references still need a link that already existed.
             if is_new || mutants::planted!("needed-name-removed") {
                 self.unlink(key, payload.file).await;
             }
@@ -161,7 +159,7 @@ impl ReplicaStore {
         }
         let path = self.path(key);
         file.grow_to(end).await.map_err(io_error(&path))?;
-        // Last: what fails before is written again, from the same position.
+        // Add the rows last: after an earlier failure, the write is retried at the same position.
         file.add_references(rows.freeze()).await.map_err(io_error(&path))?;
         // The file of references may be new too.
         if !mutants::planted!("second-name-not-synced") {
@@ -172,7 +170,7 @@ impl ReplicaStore {
         Ok(Referred::Through(file))
     }
 
-    /// Gives a journal file a second name for a segment.
+    /// Creates a segment's hard link to a journal file.
     async fn link(&self, key: SegmentKey, payload: &PayloadLocation) -> Link {
         let references = self.references(key);
         if references.is_linked(payload.file) {
@@ -181,7 +179,7 @@ impl ReplicaStore {
         let (disk, path) = (&self.context.disk, self.link_path(key, payload.file));
         match disk.link(&payload.path, &path).await {
             Ok(()) => {}
-            // Numbers of journal files are never used again, so this is it.
+            // Journal file numbers are never reused, so the existing link is the right one.
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {
                 references.linked(payload.file);
                 return Link::Known;

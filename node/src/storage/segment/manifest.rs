@@ -32,7 +32,7 @@ pub(super) type ManifestRows = Vec<(Vec<u8>, Vec<u8>)>;
 /// The files of each partition, oldest first.
 pub(super) type Files = BTreeMap<TopicPartition, Vec<FileExtent>>;
 
-/// A checkpoint, taken apart.
+/// A decoded checkpoint.
 #[derive(Debug)]
 pub(super) struct Manifest {
     pub(super) checkpoint: Checkpoint,
@@ -40,7 +40,7 @@ pub(super) struct Manifest {
     pub(super) files: Files,
 }
 
-/// Not a checkpoint that this version writes.
+/// The bytes are not a valid checkpoint of this format version.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(super) struct Unreadable(&'static str);
@@ -53,14 +53,14 @@ fn replica(stored: StoredReplica) -> ReplicaId {
     ReplicaId { node: NodeId(stored.node), incarnation: stored.incarnation }
 }
 
-/// Encodes a cut. The replica's node is not the store's to know; its incarnation is.
+/// Encodes a cut. The store knows the replica's incarnation but not its node, which is left 0.
 pub(super) fn encode(key: ReplicaKey, cut: &Cut, rows: &ManifestRows, files: &Files) -> Bytes {
-    let segment = |it: &FileExtent| StoredSegment {
-        base_offset: it.base,
-        bytes: i64::try_from(it.bytes).unwrap_or(i64::MAX),
+    let segment = |file: &FileExtent| StoredSegment {
+        base_offset: file.base,
+        bytes: i64::try_from(file.bytes).unwrap_or(i64::MAX),
         digest: None,
-        max_timestamp: it.max_timestamp,
-        next_offset: it.next,
+        max_timestamp: file.max_timestamp,
+        next_offset: file.next,
     };
     let row = |(key, value): &(Vec<u8>, Vec<u8>)| StoredRow {
         key: key.clone().into(),
@@ -89,7 +89,7 @@ pub(super) fn encode(key: ReplicaKey, cut: &Cut, rows: &ManifestRows, files: &Fi
     message.encode_to_vec().into()
 }
 
-/// Takes a checkpoint apart.
+/// Decodes a checkpoint.
 pub(super) fn decode(encoded: Bytes) -> Result<Manifest, Unreadable> {
     let message =
         StoredCheckpoint::decode(&encoded[..]).map_err(|_| Unreadable("not a checkpoint"))?;
@@ -128,7 +128,7 @@ fn extent(segment: &StoredSegment) -> Option<FileExtent> {
     (0 <= base && base <= next).then_some(FileExtent { base, next, bytes, max_timestamp })
 }
 
-/// The checkpoint that a manifest from elsewhere tells of.
+/// Decodes the checkpoint in a peer's manifest.
 pub(in crate::storage) fn read(encoded: Bytes) -> Result<Checkpoint, StoreError> {
     let decoded = decode(encoded).map_err(|error| StoreError::Damaged {
         path: "a peer's manifest".to_owned(),
@@ -146,7 +146,7 @@ pub(super) fn to_file(encoded: &Bytes) -> Bytes {
     file.freeze()
 }
 
-/// What `to_file` put into it.
+/// Verifies and strips the checksum that `to_file` added.
 pub(super) fn from_file(file: &Bytes) -> Result<Bytes, Unreadable> {
     let at = file.len().checked_sub(CRC).ok_or(Unreadable("shorter than its checksum"))?;
     let (encoded, crc) = (file.slice(..at), &file[at..]);

@@ -1,32 +1,32 @@
-//! Segments and checkpoints of one replica (S5–S9). Owns which bytes of which file count; a
-//! partition's offsets are decided by `state`, and nothing here interprets a record.
+//! Segments and checkpoints of one replica (S5–S9). Decides which bytes of which file are valid.
+//! `state` assigns a partition's offsets, and nothing here interprets a record.
 //!
 //! | file | owns |
 //! |---|---|
-//! | `frame` | bytes of a segment |
-//! | `partition` | what is known of a partition's files, without touching one |
-//! | `store_context` | what all replicas of a node share |
+//! | `frame` | the on-disk format of a segment |
+//! | `partition` | in-memory state of a partition's segments |
+//! | `store_context` | state shared by all replicas of a node |
 //! | `replica` | files of a replica: opening, appending |
-//! | `write` | what waits in memory, written to its segment |
+//! | `write` | writing pending frames to their segments |
 //! | `journal_bodies` | large batches that stay in the journal instead |
-//! | `body_ref`, `references` | bytes of a reference; names by which a segment holds journal files |
+//! | `body_ref`, `references` | the format of a reference; hard links to journal files |
 //! | `reclaim` | space of journal files that no segment needs |
-//! | `segment_file` | a segment as one run of bytes, whichever files they lie in |
-//! | `folders` | where they stand, and removing all of them |
+//! | `segment_file` | a segment as one contiguous file, wherever its bodies are stored |
+//! | `folders` | creating, syncing and removing a replica's folders |
 //! | `reader` | batches by offset, by time, as a digest |
-//! | `append_time` | when a record was appended |
-//! | `manifest` | bytes of a checkpoint |
-//! | `walk` | the way from frame to frame, each one verified |
-//! | `check` | a whole run of frames, at start and after a pull |
-//! | `damage` | what is damaged, and what of it is kept aside |
-//! | `repair` | a segment put together anew |
-//! | `scrub` | looking for damage that nobody has met |
+//! | `append_time` | lookup of a record's append time |
+//! | `manifest` | the on-disk format of a checkpoint |
+//! | `walk` | reading and verifying frame by frame |
+//! | `check` | verifying a run of frames, at startup and after a pull |
+//! | `damage` | damaged ranges, and saved copies of them |
+//! | `repair` | rebuilding a damaged segment |
+//! | `scrub` | background search for damage |
 //! | `checkpoint` | making a cut durable, recovery |
-//! | `removal` | removing files that nothing names |
-//! | `sync` | what is durable of them, ahead of the checkpoint and for it |
-//! | `pull` | what a follower lacks, and taking it over |
-//! | `staged` | what outlives an interrupted pull |
-//! | `pull_source` | what a follower is given |
+//! | `removal` | removing obsolete files |
+//! | `sync` | syncing files, ahead of the checkpoint and for it |
+//! | `pull` | a follower's missing ranges, and installing a manifest |
+//! | `staged` | resuming an interrupted pull |
+//! | `pull_source` | serving a follower's pull |
 
 mod append_time;
 mod body_ref;

@@ -1,5 +1,5 @@
-//! A partition's segments: their extent, what waits to be written, and where offsets stand. Never
-//! waits and never touches a file.
+//! In-memory state of a partition's segments: their extents, pending frames and offset indexes.
+//! Never waits and never touches a file.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
@@ -21,36 +21,36 @@ pub(super) struct SegmentKey {
 }
 
 impl SegmentKey {
-    /// All that a partition can have.
+    /// Returns the range of all possible keys of a partition.
     pub(super) fn all_of(at: TopicPartition) -> RangeInclusive<Self> {
         Self { at, base: i64::MIN }..=Self { at, base: i64::MAX }
     }
 }
 
-/// Where a batch begins.
+/// An entry of the offset index: the start of a batch.
 #[derive(Debug, Clone, Copy)]
 struct Mark {
     offset: i64,
     position: u64,
 }
 
-/// One file: `durable ≤ written ≤ bytes`; what lies between the last two is `pending`, in order.
+/// One segment. `durable ≤ written ≤ bytes`; `pending` holds the frames after `written`, in order.
 #[derive(Debug, Default)]
 pub(super) struct Segment {
     pub(super) base: i64,
     pub(super) next: i64,
-    /// Bytes with what is pending.
+    /// Total bytes, including pending frames.
     pub(super) bytes: u64,
     /// Bytes in the file.
     pub(super) written: u64,
-    /// Bytes that a sync covers. Rises only after a sync that began when they were written.
+    /// Synced bytes. A sync covers only the bytes written before it began.
     pub(super) durable: u64,
     pub(super) max_timestamp: i64,
     pub(super) sealed: bool,
     pub(super) pending: VecDeque<SegmentFrame>,
-    /// Open, if it is one of those that are kept open.
+    /// The cached file handle, if any.
     pub(super) file: Option<Arc<SegmentFile>>,
-    /// Sparse, rising; grows with what is written and with what is read.
+    /// The sparse offset index, in ascending order. Both writes and reads extend it.
     marks: Vec<Mark>,
 }
 
@@ -66,12 +66,12 @@ impl Segment {
         self.pending.push_back(frame);
     }
 
-    /// Bytes that wait.
+    /// Returns the number of pending bytes.
     pub(super) fn waiting(&self) -> u64 {
         self.bytes - self.written
     }
 
-    /// The first frames that wait, about `most` bytes of them.
+    /// Returns the first pending frames, about `most` bytes of them.
     pub(super) fn next_write(&self, most: u64) -> Vec<SegmentFrame> {
         let mut bytes = 0;
         let frames = self.pending.iter().take_while(|frame| {
@@ -82,7 +82,7 @@ impl Segment {
         frames.cloned().collect()
     }
 
-    /// So many of the first frames that waited are in the file now; returns their bytes.
+    /// Marks the first `frames` pending frames as written and returns their size.
     pub(super) fn wrote(&mut self, frames: usize, interval: usize) -> u64 {
         let before = self.written;
         for frame in self.pending.drain(..frames.min(self.pending.len())) {
@@ -93,7 +93,7 @@ impl Segment {
         self.written - before
     }
 
-    /// A batch was seen at a position.
+    /// Offers a batch's position to the offset index.
     pub(super) fn saw(&mut self, offset: i64, position: u64, interval: usize) {
         mark(&mut self.marks, offset, position, interval);
     }
@@ -103,22 +103,21 @@ impl Segment {
         self.pending.front().map_or(self.next, |frame| frame.0.base_offset)
     }
 
-    /// Where a batch is known to begin, at or before a byte: its position and its first offset.
+    /// Returns the position and base offset of the last indexed batch at or before `position`.
     pub(super) fn begin_at_or_before(&self, position: u64) -> (u64, i64) {
         let after = self.marks.partition_point(|mark| mark.position <= position);
         let mark = after.checked_sub(1).and_then(|at| self.marks.get(at));
         mark.map_or((0, self.base), |mark| (mark.position, mark.offset))
     }
 
-    /// Where the next batch is known to begin after a byte, or where the file ends.
+    /// Returns the position and offset of the next indexed batch, or of the end of the file.
     pub(super) fn begin_after(&self, position: u64) -> (u64, i64) {
         let after = self.marks.partition_point(|mark| mark.position <= position);
         let mark = self.marks.get(after);
         mark.map_or((self.written, self.written_next()), |mark| (mark.position, mark.offset))
     }
 
-    /// Where a batch begins, at or before the one that holds an offset: its first offset and its
-    /// position.
+    /// Returns the base offset and position of the last indexed batch at or before `offset`.
     pub(super) fn begin_before(&self, offset: i64) -> (i64, u64) {
         let after = self.marks.partition_point(|mark| mark.offset <= offset);
         let mark = after.checked_sub(1).and_then(|at| self.marks.get(at));
@@ -136,7 +135,7 @@ fn mark(marks: &mut Vec<Mark>, offset: i64, position: u64, interval: usize) {
 #[derive(Debug, Default)]
 pub(super) struct PartitionSegments {
     pub(super) segments: VecDeque<Segment>,
-    /// Its shard closed it: the files go after the next checkpoint.
+    /// The shard closed the partition. Its files are removed after the next checkpoint.
     pub(super) closed: bool,
 }
 

@@ -1,5 +1,5 @@
-//! Takes over a pulled manifest (S9): which bytes are lacking, where pulled ones go, and the
-//! switch. What was pulled counts for nothing until the manifest is installed. Never talks to
+//! Installs a peer's manifest (S9): finds the missing bytes, stores pulled bytes, and switches to
+//! the new checkpoint. Pulled data is not trusted until the manifest is installed. Never talks to
 //! another node.
 
 use std::collections::BTreeSet;
@@ -18,17 +18,17 @@ use crate::mutants;
 use crate::storage::disk::{DiskFile as _, OpenMode};
 use crate::storage::shard_store::{Checkpoint, MissingRange, StoreError};
 
-/// Bytes of one segment that a pull brought.
+/// The pulled byte range of one segment.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Pulled {
-    /// Where a frame begins.
+    /// Start of the range, at a frame boundary.
     pub(super) from: u64,
     pub(super) to: u64,
-    /// Up to here they were found right.
+    /// End of the verified bytes.
     pub(super) checked: u64,
-    /// The end of the file as far as pulls made it, what was thrown away since counted.
+    /// The highest position that pulls have written, including bytes discarded since.
     pub(super) reached: u64,
-    /// Up to here they are durable.
+    /// End of the durable bytes.
     pub(super) settled: u64,
 }
 
@@ -41,7 +41,7 @@ impl ReplicaStore {
         })
     }
 
-    /// What of a manifest's segments is not here yet (S9).
+    /// Returns the ranges of a manifest's segments that are missing locally (S9).
     ///
     /// # Errors
     /// When the manifest does not decode.
@@ -68,23 +68,24 @@ impl ReplicaStore {
         Ok(missing)
     }
 
-    /// Bytes of a segment that are here, believed or pulled.
+    /// Returns the local length of a segment, counting both trusted and pulled bytes.
     fn have(&self, key: SegmentKey) -> u64 {
         let known = self.known();
         let segment = known.segment(key);
-        let believed = segment.map_or(0, |it| it.bytes);
-        known.pulled.get(&key).map_or(believed, |it| it.to.max(believed))
+        let believed = segment.map_or(0, |segment| segment.bytes);
+        known.pulled.get(&key).map_or(believed, |pulled| pulled.to.max(believed))
     }
 
-    /// Bytes of a segment that the log brought and that stand in its file.
+    /// Returns the number of trusted bytes written to a segment's file, excluding a pull in
+    /// progress.
     pub(super) fn written(&self, key: SegmentKey) -> u64 {
         let known = self.known();
         let segment = known.segment(key);
-        segment.map_or(0, |it| it.written)
+        segment.map_or(0, |segment| segment.written)
     }
 
-    /// The file into which bytes were pulled is missing: they are pulled again. What the log had
-    /// brought before is damage.
+    /// Handles the loss of a file during a pull. The pulled bytes are pulled again; bytes applied
+    /// from the log before them count as damaged.
     pub(super) fn pull_again(&self, key: SegmentKey) {
         self.known().pulled.remove(&key);
         if self.written(key) > 0 {
@@ -92,10 +93,13 @@ impl ReplicaStore {
         }
     }
 
-    /// Whether the pulled bytes are whole frames; if not, they are forgotten and pulled again.
+    /// Returns whether the pulled bytes are intact frames. Bad bytes are discarded and pulled
+    /// again.
     async fn check_pulled(&self, key: SegmentKey, extent: &FileExtent) -> Result<bool, StoreError> {
         let pulled = self.known().pulled.get(&key).copied();
-        let Some(pulled) = pulled.filter(|it| it.checked < extent.bytes) else { return Ok(true) };
+        let Some(pulled) = pulled.filter(|pulled| pulled.checked < extent.bytes) else {
+            return Ok(true);
+        };
         let first = (pulled.from == 0).then_some(extent.base);
         let run = FrameRun { from: pulled.from, to: extent.bytes, first };
         let flaw = match self.flaw_in(key, run, extent.next).await {
@@ -110,8 +114,8 @@ impl ReplicaStore {
         if let Some(entry) = known.pulled.get_mut(&key) {
             entry.checked = match &flaw {
                 None => extent.bytes,
-                // What stands before it was found right; unless all was, and it does not end as it
-                // must.
+                // Keep the verified bytes before the flaw. If every frame is valid but the run ends
+                // at the wrong offset, discard the whole run.
                 Some(flaw) if flaw.position < extent.bytes => flaw.position,
                 Some(_) => entry.from,
             };
@@ -122,10 +126,11 @@ impl ReplicaStore {
         Ok(flaw.is_none())
     }
 
-    /// Writes pulled bytes into place beyond what is believed here; verifies the frames.
+    /// Writes pulled bytes after the trusted part of a segment. They are verified before the
+    /// install.
     ///
     /// # Errors
-    /// On damage or when the disk refuses.
+    /// On damage or an I/O error.
     pub async fn write_pulled(
         &self,
         range: &MissingRange,
@@ -134,12 +139,12 @@ impl ReplicaStore {
         let key = SegmentKey { at: range.at, base: range.base_offset };
         let (folder, path) = (self.partition_folder(key.at), self.path(key));
         let _turn = self.io.lock().await;
-        // A repair has taken away what came before it: all of that is pulled again.
+        // A repair discarded the preceding bytes, so the whole range is pulled again.
         if range.from_byte > self.have(key) {
             return Ok(());
         }
-        // The log may have brought some of it meanwhile: unverified bytes must not take the place
-        // of good ones.
+        // Apply may have written part of the range meanwhile. Unverified bytes must not overwrite
+        // valid ones.
         let from = range.from_byte.max(self.written(key));
         let known = usize::try_from(from - range.from_byte).unwrap_or(usize::MAX);
         if known >= data.len() {
@@ -147,7 +152,7 @@ impl ReplicaStore {
         }
         data.advance(known);
         let to = from + data.len() as u64;
-        // It goes into the segment's own file, and is to be read there.
+        // Pulled bytes go into the segment's own file, and no reference may shadow them.
         self.cut_references(key, from).await?;
         self.make_folder(&folder).await?;
         let file = self.context.disk.open(&path, OpenMode::Write).await.map_err(io_error(&path))?;
@@ -171,10 +176,10 @@ impl ReplicaStore {
     /// positions are the manifest's afterwards.
     ///
     /// # Errors
-    /// When something is missing or the disk refuses.
+    /// If data is still missing, or on an I/O error.
     pub async fn install(&self, encoded: Bytes) -> Result<Checkpoint, StoreError> {
         let manifest = self.open_manifest(&encoded)?;
-        // First the turn: a repair that ends takes what was pulled behind its segment away.
+        // Lock first: a repair that finishes discards the pulled bytes of its segment.
         let _turn = self.io.lock().await;
         if let Some(lacking) = self.missing(&encoded).await?.first() {
             return Err(StoreError::Damaged {
@@ -186,8 +191,8 @@ impl ReplicaStore {
         self.context.trusted()?;
         self.write_in_turn(WritePass::ALL).await?;
         {
-            // A sync ahead of this one that fails is told its failure alone: it has to be known
-            // before this one begins.
+            // The kernel reports a write-back error to only one sync, so the result of a sync in
+            // flight must be known before this one begins.
             let _alone = self.syncing.lock().await;
             self.context.trusted()?;
             self.sync_pulled(&manifest.files).await?;
@@ -205,8 +210,8 @@ impl ReplicaStore {
         Ok(checkpoint)
     }
 
-    /// From here on the manifest's files are what is known. What was here or was pulled for an
-    /// older manifest, and has no name in this one, goes.
+    /// Switches the in-memory state to the manifest's files. Local or previously pulled files that
+    /// it does not list are scheduled for removal.
     fn switch(&self, files: &Files) {
         let mut known = self.known();
         let before = std::mem::replace(&mut known.partitions, believed(files));
@@ -215,7 +220,7 @@ impl ReplicaStore {
             self.forget_handles(partition.segments.iter());
         }
         let held = before.iter().flat_map(|(at, partition)| {
-            partition.segments.iter().map(move |it| SegmentKey { at: *at, base: it.base })
+            partition.segments.iter().map(move |segment| SegmentKey { at: *at, base: segment.base })
         });
         let there: BTreeSet<SegmentKey> = held.chain(pulled.into_keys()).collect();
         let mut gone = BTreeSet::new();
@@ -231,8 +236,8 @@ impl ReplicaStore {
         known.doomed.extend(gone.into_iter().map(PendingRemoval::Partition));
     }
 
-    /// What was pulled is durable afterwards, and ends where the manifest says: more may have come
-    /// for a newer one.
+    /// Truncates the pulled files to the manifest's lengths and syncs them. A pull for a newer
+    /// manifest may have written more.
     async fn sync_pulled(&self, files: &Files) -> Result<(), StoreError> {
         for (at, extents) in files {
             for extent in extents {

@@ -1,5 +1,5 @@
-//! Gives bytes of a segment file to a follower that pulls, each frame verified first, so that
-//! damage here never becomes damage elsewhere (G6). Never decides who gets what.
+//! Serves segment bytes to a pulling follower. Verifies each frame first, so that local damage
+//! never spreads (G6). Never decides which follower gets which range.
 
 use bytes::{Bytes, BytesMut};
 use waymark_proto::ids::TopicPartition;
@@ -11,21 +11,21 @@ use crate::mutants;
 use crate::storage::disk::{DiskFile as _, OpenMode};
 use crate::storage::shard_store::StoreError;
 
-/// Bytes of one look: one message of a pull.
+/// Bytes per read: one message of a pull.
 const LOOK: usize = 256 << 10;
-/// Files of which it is remembered how far they were given; who goes on after that is led there
-/// from the beginning.
+/// Maximum number of files whose last served position is cached. After an eviction, the position is
+/// found by scanning again.
 const REMEMBERED: usize = 256;
 
-/// Where a frame begins, and its offset if that is known.
+/// The position of a frame, and its offset if known.
 pub(super) type Begin = (u64, Option<i64>);
 
 impl ReplicaStore {
-    /// Serves a follower's pull: bytes of a segment file, fewer at its end, whole frames not
-    /// needed. Verifies what it gives.
+    /// Serves a follower's pull: returns up to `most` verified bytes of a segment, starting at
+    /// `from`. The range need not align with frames.
     ///
     /// # Errors
-    /// When the segment is gone, or damaged there.
+    /// If the segment is gone or the range is damaged.
     pub async fn read_segment(
         &self,
         at: TopicPartition,
@@ -46,9 +46,8 @@ impl ReplicaStore {
             return file.read_at(from, most).await.map_err(io_error(&path));
         }
         let there = file.len().await.map_err(io_error(&path))?;
-        // What stands beyond what is written is not part of the segment: a pull under way, or a
-        // write.
-        let to = Some(self.written(key)).filter(|it| *it > 0).unwrap_or(there);
+        // Bytes beyond `written` belong to a pull or a write in progress, not to the segment.
+        let to = Some(self.written(key)).filter(|written| *written > 0).unwrap_or(there);
         let (begin, first) = self.given_before(key, from);
         let mut walk =
             FrameReader::new(file, FrameRun { from: begin, to, first }, LOOK.min(most.max(1)));
@@ -57,7 +56,8 @@ impl ReplicaStore {
             match walk.step().await.map_err(io_error(&path))? {
                 FrameStep::Frame(frame) => {
                     let skipped = usize::try_from(from.saturating_sub(frame.position));
-                    let part = skipped.ok().and_then(|it| frame.bytes.get(it..)).unwrap_or(&[]);
+                    let part =
+                        skipped.ok().and_then(|start| frame.bytes.get(start..)).unwrap_or(&[]);
                     if part.is_empty() {
                         continue;
                     }
@@ -70,8 +70,7 @@ impl ReplicaStore {
                     }
                     let position = frame.position + frame.bytes.len() as u64;
                     if from + given.len() as u64 != position {
-                        // Of a frame that is larger than a message, a part: the next one begins
-                        // inside.
+                        // The frame is larger than a message, so the next request starts inside it.
                         self.gave(key, (frame.position, Some(frame.location.base_offset)));
                         return Ok(given.freeze());
                     }
@@ -84,14 +83,14 @@ impl ReplicaStore {
         Ok(given.freeze())
     }
 
-    /// The nearest place at or before a byte where a frame is known to begin.
+    /// Returns the nearest known frame start at or before `position`.
     fn given_before(&self, key: SegmentKey, position: u64) -> Begin {
         let known = self.known();
-        let given = known.given.get(&key).copied().filter(|it| it.0 <= position);
+        let given = known.given.get(&key).copied().filter(|begin| begin.0 <= position);
         let segment = known.segment(key);
-        let marked = segment.map(|it| it.begin_at_or_before(position));
+        let marked = segment.map(|segment| segment.begin_at_or_before(position));
         let marked = marked.map_or((0, Some(key.base)), |(byte, offset)| (byte, Some(offset)));
-        given.filter(|it| it.0 > marked.0).unwrap_or(marked)
+        given.filter(|begin| begin.0 > marked.0).unwrap_or(marked)
     }
 
     fn gave(&self, key: SegmentKey, location: Begin) {

@@ -1,5 +1,5 @@
-//! Reads whole batches from an offset on, every frame's checksum checked before its batch is given
-//! out (G6). Never changes a file.
+//! Reads whole batches from an offset, verifying each frame's checksum before its batch is returned
+//! (G6). Never changes a file.
 
 use std::sync::Arc;
 
@@ -18,23 +18,23 @@ use crate::storage::digest::Digest;
 use crate::storage::disk::{DiskFile, OpenMode};
 use crate::storage::shard_store::{ReadBatches, SegmentInfo, StoreError};
 
-/// Least bytes of one look into a file.
+/// Minimum size of a file read.
 const LOOK: usize = 64 << 10;
 /// Bytes of one step through a range.
 const STEP: usize = 1 << 20;
-/// Bytes of a digest after which whoever else waits for this thread has a turn, heartbeats first of
-/// all: a tenth of a millisecond.
+/// A digest yields to other tasks, above all heartbeats, after this many bytes: about a tenth of a
+/// millisecond.
 const TURN: usize = 64 << 10;
 
-/// Where a read goes on.
+/// The source from which a read continues.
 pub(super) enum ReadPosition {
-    /// In memory: all that waits from the offset on.
+    /// In memory: all pending frames from the offset on.
     Waiting(Vec<SegmentFrame>),
     /// In a file.
     Written(Stretch),
 }
 
-/// Bytes of a segment between two positions; at the first one stands the batch with this offset.
+/// A byte range of a segment. The batch at `from` has the base offset `offset`.
 #[derive(Clone, Copy)]
 pub(super) struct Stretch {
     pub(super) key: SegmentKey,
@@ -54,7 +54,7 @@ struct Gathered {
 }
 
 impl Gathered {
-    /// Takes a batch if it belongs; `false`: the read is over.
+    /// Adds a batch if it is in range and fits. Returns `false` when the read is complete.
     fn take(&mut self, location: BatchSpan, pieces: &[Bytes]) -> bool {
         if location.next_offset <= self.next {
             return true;
@@ -74,8 +74,8 @@ impl Gathered {
         self.len == 0 || self.len + batch_len <= self.most
     }
 
-    /// Frame headers stand between stored batches, so several batches are copied together, once.
-    /// A single one is passed on as it is, unless it would keep a much larger buffer alive.
+    /// Frame headers separate stored batches, so several batches are joined with one copy. A single
+    /// batch is not copied, unless it would keep a much larger buffer alive.
     fn into_bytes(mut self) -> Bytes {
         match self.pieces.len() {
             1 if self.len >= STEP / 2 => self.pieces.swap_remove(0),
@@ -85,12 +85,12 @@ impl Gathered {
 }
 
 impl ReplicaStore {
-    /// Whole batches from `offset` (the first always whole, then while they fit in `max_bytes`),
-    /// below `limit_offset`. Verifies every frame it returns. Empty when `offset` is
-    /// `limit_offset`.
+    /// Reads whole batches from `offset` up to `limit`: always the first batch, then as many as fit
+    /// in `most` bytes. Verifies every frame it returns. The result is empty if `offset` equals
+    /// `limit`.
     ///
     /// # Errors
-    /// On damage, or an offset outside of what is stored.
+    /// On damage, or if the offset is outside the stored range.
     pub async fn read(
         &self,
         at: TopicPartition,
@@ -116,7 +116,7 @@ impl ReplicaStore {
                     let before = gathered.next;
                     let outcome = self.read_file(stretch, &mut gathered).await;
                     if outcome.is_err() {
-                        // The log start may have passed it meanwhile, and its file is gone.
+                        // The log start may have passed the offset meanwhile, removing the file.
                         self.offset_spec(at, before)?;
                     }
                     let goes_on = outcome?;
@@ -133,7 +133,7 @@ impl ReplicaStore {
         Ok(ReadBatches { next_offset: gathered.next, bytes: gathered.into_bytes() })
     }
 
-    /// Where an offset stands; `None` at the end.
+    /// Locates an offset. Returns `None` at the end of the partition.
     pub(super) fn offset_spec(
         &self,
         at: TopicPartition,
@@ -148,9 +148,9 @@ impl ReplicaStore {
             return Err(StoreError::OutOfRange { offset, start, end });
         }
         let Some(segment) = partition.holding(offset) else { return Ok(None) };
-        let waits = segment.pending.front().is_some_and(|it| it.0.base_offset <= offset);
+        let waits = segment.pending.front().is_some_and(|frame| frame.0.base_offset <= offset);
         if waits {
-            let from = segment.pending.partition_point(|it| it.0.next_offset <= offset);
+            let from = segment.pending.partition_point(|frame| frame.0.next_offset <= offset);
             return Ok(Some(ReadPosition::Waiting(
                 segment.pending.range(from..).cloned().collect(),
             )));
@@ -161,7 +161,7 @@ impl ReplicaStore {
         Ok(Some(ReadPosition::Written(stretch)))
     }
 
-    /// Reads on in a file; `false`: the read is over.
+    /// Continues a read in a file. Returns `false` when the read is complete.
     async fn read_file(
         &self,
         Stretch { key, offset, from, to }: Stretch,
@@ -188,7 +188,7 @@ impl ReplicaStore {
         }
     }
 
-    /// The file of a segment of which something was written: it must be there.
+    /// Opens a segment that has written bytes. A missing file is recorded as damage.
     pub(super) async fn file_of_written(
         &self,
         key: SegmentKey,
@@ -221,7 +221,8 @@ impl ReplicaStore {
         to: i64,
     ) -> Result<Option<Bytes>, StoreError> {
         let segments = self.segments(at);
-        let may_hold = |it: &&SegmentInfo| it.next_offset > from && it.max_timestamp >= time_ms;
+        let may_hold =
+            |info: &&SegmentInfo| info.next_offset > from && info.max_timestamp >= time_ms;
         for segment in segments.iter().filter(may_hold) {
             let mut offset = segment.base_offset.max(from);
             let end = segment.next_offset.min(to);
@@ -243,15 +244,14 @@ impl ReplicaStore {
     /// inside), as stored (S21).
     ///
     /// # Errors
-    /// On damage, or a range outside of what is stored.
+    /// On damage, or if the range is not fully stored.
     pub async fn digest(
         &self,
         at: TopicPartition,
         from: i64,
         to: i64,
     ) -> Result<[u8; 16], StoreError> {
-        // A digest of less than was asked for is none: it would tell of a difference where there is
-        // a delay.
+        // Never digest a partial range: a lagging replica would appear to have diverged.
         if from < to && !mutants::planted!("digest-of-less") {
             self.offset_spec(at, to)?;
         }
@@ -281,7 +281,7 @@ impl ReplicaStore {
     }
 }
 
-/// Bytes from a position on.
+/// Returns the number of bytes from `position` to `to`.
 pub(super) fn left(position: u64, to: u64) -> usize {
     usize::try_from(to.saturating_sub(position)).unwrap_or(usize::MAX)
 }
@@ -300,7 +300,7 @@ pub(super) async fn look(
     Ok(bytes)
 }
 
-/// Whole batches, one after the other.
+/// Splits a buffer into whole batches.
 fn batches(bytes: &Bytes) -> impl Iterator<Item = Bytes> + '_ {
     let mut from = 0;
     std::iter::from_fn(move || {

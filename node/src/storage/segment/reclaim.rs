@@ -1,6 +1,6 @@
-//! Gives back what no segment needs of the journal files that segments hold: batches that have
-//! left, and all that was never referred to. Works it out from the references that there are, never
-//! from what has gone, and copies nothing, so that it needs no room on a full disk.
+//! Frees the unneeded blocks of journal files that segments hold: removed batches, and data that
+//! was never referenced. Works from the live references, never from a list of removals, and copies
+//! nothing, so that it needs no space on a full disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -15,21 +15,21 @@ use crate::mutants;
 use crate::storage::disk::{BLOCK, Disk, OpenMode};
 use crate::storage::shard_store::StoreError;
 
-/// Files of one look: the references of all segments that hold one of them are read.
+/// Journal files per batch. The references of all segments that hold one of them are read together.
 const FILES_AT_ONCE: usize = 64;
 
 /// The segments that hold a journal file.
 type Holders = Vec<(Arc<ReplicaStore>, SegmentKey)>;
 
-/// What is known of journal files from one look to the next.
+/// State kept between reclaim passes.
 #[derive(Debug, Default)]
 pub(in crate::storage) struct Reclaimer {
-    /// By how many segments each file was held when its unneeded blocks were given back.
+    /// The number of segments that held each file when it was last punched.
     done: BTreeMap<u64, usize>,
 }
 
 impl Reclaimer {
-    /// Gives back what these replicas, all of the node, do not need.
+    /// Runs one reclaim pass. `replicas` must be all replicas of the node.
     pub(in crate::storage) async fn look(&mut self, replicas: &[Arc<ReplicaStore>]) {
         let mut held: BTreeMap<u64, Holders> = BTreeMap::new();
         for replica in replicas {
@@ -66,7 +66,7 @@ impl Reclaimer {
                     }
                 }
                 Err(error) => {
-                    // What it needs is not known, so its files stay as they are.
+                    // The segment's live ranges are unknown, so leave its files untouched.
                     tracing::debug!(%error, "cannot read which journal files a segment refers to");
                     unknown.extend(replica.references(key).links());
                 }
@@ -86,7 +86,7 @@ impl Reclaimer {
                     self.done.insert(file, holders.len());
                 }
                 Ok(None) => {}
-                // A segment has left meanwhile, or the file system cannot.
+                // A segment was removed meanwhile, or the file system cannot punch holes.
                 Err(error)
                     if matches!(
                         error.kind(),
@@ -105,8 +105,8 @@ fn has_left_the_journal(file: u64, holders: &Holders) -> bool {
     log.is_some_and(|log| !log.is_in_journal(file)) || mutants::planted!("punched-in-the-journal")
 }
 
-/// Gives back the whole blocks of a journal file that none of these bodies needs; how many bytes.
-/// `None`: somebody holds it who was not asked.
+/// Punches out the whole blocks of a journal file that none of `bodies` needs, and returns their
+/// size. Returns `None` if the file may have a link that is not among `holders`.
 async fn punch(
     disk: &dyn Disk,
     path: &str,
@@ -116,7 +116,8 @@ async fn punch(
 ) -> io::Result<Option<u64>> {
     let file = disk.open(path, OpenMode::Existing).await?;
     let names = file.names().await?;
-    // Holders only go. So if all are still there after the count, there is no other one.
+    // Holders are only ever removed. If all remain after the links were counted, an equal count
+    // proves that there is no other link.
     let are_all_there = holders.iter().all(|(replica, key)| replica.holds(*key, number));
     let are_all = are_all_there && names == holders.len() as u64;
     if !are_all && !mutants::planted!("punched-in-the-journal") {
@@ -156,18 +157,17 @@ impl ReplicaStore {
     fn links(&self) -> Vec<(SegmentKey, Vec<u64>)> {
         let known = self.known();
         let all = known.references.iter();
-        all.map(|(key, it)| (*key, it.links().into_iter().collect())).collect()
+        all.map(|(key, refs)| (*key, refs.links().into_iter().collect())).collect()
     }
 
     /// Whether a segment still holds a journal file.
     fn holds(&self, key: SegmentKey, file: u64) -> bool {
-        self.known().references.get(&key).is_some_and(|it| it.is_linked(file))
+        self.known().references.get(&key).is_some_and(|references| references.is_linked(file))
     }
 
-    /// The bodies to which a segment refers: the number of each one's journal file, and its bytes
-    /// there.
+    /// Returns the journal file number and byte range of each body to which a segment refers.
     async fn bodies(&self, key: SegmentKey) -> Result<Vec<(u64, Range<u64>)>, StoreError> {
-        // Whoever has given a file a second name writes the reference before its turn ends.
+        // A writer creates a link and writes its reference without releasing `io`.
         let _turn = self.io.lock().await;
         let rows = self.referred(key).await?;
         let body = |at: u32, len: u64| u64::from(at)..u64::from(at) + len - HEAD as u64;

@@ -1,6 +1,6 @@
-//! Keeps the references of segments to journal files, and the hard links in a partition's folder
-//! that hold these files, so that the file system does the counting. Never reads a body, and never
-//! decides what is referred to.
+//! Manages the references of segments to journal files, and the hard links in a partition's folder
+//! that keep those files alive, so that the file system does the reference counting. Never reads a
+//! body or decides which bodies are referenced.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -17,12 +17,12 @@ use crate::mutants;
 use crate::storage::disk::{Disk, DiskFile, OpenMode};
 use crate::storage::shard_store::StoreError;
 
-/// What is known of a segment's references; shared by all who have its file open.
+/// In-memory state of a segment's references, shared by all open handles of the segment.
 #[derive(Debug, Default)]
 pub(super) struct References {
-    /// Rows in their file.
+    /// Number of rows in the `.refs` file.
     rows: AtomicU64,
-    /// Numbers of the journal files that have a second name for this segment.
+    /// Numbers of the journal files that are hard-linked for this segment.
     links: Mutex<BTreeSet<u64>>,
 }
 
@@ -56,8 +56,7 @@ impl References {
     }
 }
 
-/// Journal files that are open to be read by a second name, by their numbers. The least recently
-/// used one is closed for the next.
+/// An LRU cache of read handles for hard-linked journal files, keyed by file number.
 #[derive(Debug)]
 pub(super) struct LinkedFiles {
     most: usize,
@@ -69,7 +68,7 @@ impl LinkedFiles {
         Self { most: most.max(1), open: Mutex::default() }
     }
 
-    /// A journal file by its number; the path is any of its names.
+    /// Returns a handle for a journal file. `path` may be any of its links.
     pub(super) async fn open(
         &self,
         disk: &dyn Disk,
@@ -78,7 +77,7 @@ impl LinkedFiles {
     ) -> io::Result<Arc<dyn DiskFile>> {
         let used = {
             let mut open = self.open.lock();
-            let at = open.iter().position(|(it, _)| *it == number);
+            let at = open.iter().position(|(cached, _)| *cached == number);
             let used = at.and_then(|at| open.remove(at));
             open.extend(used.clone());
             used
@@ -95,13 +94,13 @@ impl LinkedFiles {
         Ok(file)
     }
 
-    /// An open file keeps its space though its names are gone.
+    /// Closes these files, because an open file keeps its space even after it is unlinked.
     pub(super) fn close(&self, numbers: &BTreeSet<u64>) {
         self.open.lock().retain(|(number, _)| !numbers.contains(number));
     }
 }
 
-/// What belongs to a segment beside its own file, by the ending of its name.
+/// A file that accompanies a segment's own file, identified by its extension.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Companion {
     Rows,
@@ -109,7 +108,7 @@ pub(super) enum Companion {
 }
 
 impl Companion {
-    /// Where it stands, from the segment's path without an ending.
+    /// Returns the file's path, given the segment's path without an extension.
     pub(super) fn path(self, stem: &str) -> String {
         match self {
             Self::Rows => format!("{stem}.refs"),
@@ -118,7 +117,7 @@ impl Companion {
     }
 }
 
-/// The segment to which a name in a partition's folder belongs, and as what.
+/// Parses a file name into the base offset of its segment and the kind of companion.
 pub(super) fn companion(name: &str) -> Option<(i64, Companion)> {
     let (base, ending) = name.split_once('.')?;
     let kind = match ending.strip_prefix("body-") {
@@ -130,7 +129,7 @@ pub(super) fn companion(name: &str) -> Option<(i64, Companion)> {
 }
 
 impl ReplicaStore {
-    /// The segment's path without an ending.
+    /// Returns the segment's path without an extension.
     pub(super) fn stem(&self, key: SegmentKey) -> String {
         format!("{}/{:020}", self.partition_folder(key.at), key.base)
     }
@@ -143,13 +142,13 @@ impl ReplicaStore {
         Companion::Link(file).path(&self.stem(key))
     }
 
-    /// What is known of a segment's references.
+    /// Returns the in-memory state of a segment's references.
     pub(super) fn references(&self, key: SegmentKey) -> Arc<References> {
         Arc::clone(self.known().references.entry(key).or_default())
     }
 
-    /// After a start: believes the references to what the checkpoint names of a segment, and
-    /// removes the rest.
+    /// At startup, keeps the references within the segment's checkpointed length, and removes the
+    /// other rows and links.
     pub(super) async fn restore_references(
         &self,
         key: SegmentKey,
@@ -171,7 +170,7 @@ impl ReplicaStore {
         Ok(())
     }
 
-    /// Takes what stands beside a segment for its references. Changes nothing on the disk.
+    /// Loads the state of a segment's references from its companion files. Changes nothing on disk.
     pub(super) async fn find_references(
         &self,
         key: SegmentKey,
@@ -193,8 +192,8 @@ impl ReplicaStore {
         Ok(())
     }
 
-    /// Forgets references to what stands behind a byte of a segment: from there on it is written
-    /// anew.
+    /// Truncates the references to frames that end after `byte`, from where the segment will be
+    /// rewritten.
     pub(super) async fn cut_references(
         &self,
         key: SegmentKey,
@@ -208,14 +207,14 @@ impl ReplicaStore {
         let path = self.rows_path(key);
         let cut = async {
             let file = match self.context.disk.open(&path, OpenMode::Existing).await {
-                // They are lost, and hold nothing up.
+                // The rows are lost, so there is nothing to truncate.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
                 file => file?,
             };
             let left = RefRows { file: Arc::clone(&file), count }.up_to(byte).await?;
             if left < count {
                 file.set_len(left * ROW as u64).await?;
-                // Those that came back would be believed beside what is written in their place.
+                // Rows that reappeared after a crash would shadow the rewritten bytes.
                 self.context.synced(file.sync().await)?;
             }
             Ok(left)
@@ -238,14 +237,14 @@ impl ReplicaStore {
         rows.await.map_err(io_error(&path))
     }
 
-    /// From here on a segment refers to nothing. Who has its file open goes on as before.
+    /// Resets a segment to have no references. Open handles keep the old state.
     pub(super) fn renew_references(&self, key: SegmentKey, links: BTreeSet<u64>) {
         let fresh = References { links: Mutex::new(links), ..References::default() };
         self.known().references.insert(key, Arc::new(fresh));
     }
 
-    /// A segment's own file holds everything again: its references go, and the names by which it
-    /// holds journal files stay until it leaves. For one who holds `io`.
+    /// Removes a segment's references once its own file holds all data again. Its hard links stay
+    /// until the segment is removed. The caller must hold `io`.
     pub(super) async fn forget_references(&self, key: SegmentKey) -> Result<(), StoreError> {
         let references = self.references(key);
         if references.rows() > 0 {
@@ -253,7 +252,7 @@ impl ReplicaStore {
             let removed = async {
                 match self.context.disk.remove(&path).await {
                     Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-                    // A file that came back would be believed beside the whole one.
+                    // A `.refs` file that reappeared after a crash would shadow the repaired data.
                     _ => self.context.sync_names_in(&folder).await,
                 }
             };
@@ -263,7 +262,7 @@ impl ReplicaStore {
         Ok(())
     }
 
-    /// A partition leaves with all its files: the numbers of the journal files that it holds.
+    /// Drops the references of a removed partition and returns the numbers of its journal files.
     pub(super) fn forget_links(&self, at: TopicPartition) -> BTreeSet<u64> {
         let mut known = self.known();
         let all = SegmentKey::all_of(at);
@@ -273,7 +272,7 @@ impl ReplicaStore {
         left.values().flat_map(|references| references.links()).collect()
     }
 
-    /// Removes what belongs to a segment beside its own file, which has left.
+    /// Removes the companion files of a removed segment.
     pub(super) async fn remove_references(&self, key: SegmentKey) {
         let references = self.known().references.remove(&key);
         let Some(references) = references else { return };
@@ -284,11 +283,11 @@ impl ReplicaStore {
             if let Err(error) = self.context.disk.remove(&path).await
                 && error.kind() != io::ErrorKind::NotFound
             {
-                // A restart removes what no checkpoint names.
+                // A restart removes all files that the checkpoint does not list.
                 tracing::warn!(path, %error, "an obsolete file could not be removed");
             }
         }
-        // Last: a reader may have opened one of them meanwhile.
+        // Close last: a reader may have opened one of the files meanwhile.
         self.context.linked.close(&links);
     }
 }

@@ -1,6 +1,6 @@
-//! Removes files (S7), once the newest checkpoint does not name them and no pull holds them. A
-//! folder that was removed here needs no sync any more. Never removes what the log or a pull has
-//! brought back since.
+//! Removes files once the newest checkpoint does not list them and no pull holds them (S7). A
+//! removed folder no longer needs a sync. Never removes a file that apply or a pull has recreated
+//! since.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -13,10 +13,10 @@ use super::replica::{ReplicaFiles, ReplicaStore};
 use crate::mutants;
 use crate::state::rows::PartitionExtent;
 
-/// Where the log of each partition stood at a cut.
+/// The extent of each partition's log at a cut.
 pub(super) type Extents = BTreeMap<TopicPartition, PartitionExtent>;
 
-/// To be removed.
+/// A segment or partition that is scheduled for removal.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum PendingRemoval {
     Segment(SegmentKey),
@@ -24,9 +24,9 @@ pub(super) enum PendingRemoval {
 }
 
 impl ReplicaFiles {
-    /// Whether it is needed again: what a pull brought for one manifest goes with the next one that
-    /// does not name it, and the log or another pull may bring the same later, while somebody who
-    /// pulls from here still holds the file.
+    /// Whether `gone` is needed again. A pulled file is scheduled for removal when the next
+    /// manifest does not list it. While a peer's pull delays the removal, apply or another pull may
+    /// recreate the same file.
     fn has_back(&self, gone: PendingRemoval) -> bool {
         match gone {
             PendingRemoval::Segment(key) => {
@@ -41,8 +41,8 @@ impl ReplicaFiles {
 }
 
 impl ReplicaStore {
-    /// Takes what the newest checkpoint does not name out of sight, and removes it unless a pull
-    /// holds it (S7).
+    /// Drops the segments that the newest checkpoint does not list, and removes their files unless
+    /// a pull holds them (S7).
     pub(super) async fn retire(&self, extents: &Extents) {
         let _turn = self.io.lock().await;
         {
@@ -53,12 +53,12 @@ impl ReplicaStore {
         self.remove_doomed().await;
     }
 
-    /// Removes what nothing names any more, unless a pull holds it. For one who holds `io`.
+    /// Performs the scheduled removals, unless a pull holds the files. The caller must hold `io`.
     pub(super) async fn remove_doomed(&self) {
         if self.holds.load(Ordering::SeqCst) > 0 {
             return;
         }
-        // Nobody makes names durable meanwhile: there, a folder that is missing is damage.
+        // Exclude folder syncs, which would treat a missing folder as damage.
         let _naming = self.naming.lock().await;
         let disk = &self.context.disk;
         for gone in self.take_doomed() {
@@ -80,7 +80,7 @@ impl ReplicaStore {
             if let Err(error) = removed
                 && error.kind() != ErrorKind::NotFound
             {
-                // A restart removes what no checkpoint names.
+                // A restart removes all files that the checkpoint does not list.
                 tracing::warn!(path, %error, "an obsolete file could not be removed");
             }
         }
@@ -107,18 +107,18 @@ impl ReplicaStore {
             let Some(row) = extents.get(at) else {
                 if partition.closed {
                     self.forget_handles(partition.segments.iter());
-                    // A manifest that names it is older than what was applied here, and is of no
-                    // use any more.
+                    // A manifest that lists this partition is older than the applied state, and so
+                    // obsolete.
                     pulled.retain(|key, _| key.at != *at);
                     doomed.push(PendingRemoval::Partition(*at));
                 }
                 return !partition.closed;
             };
-            while partition.segments.front().is_some_and(|it| passed(it, row)) {
+            while partition.segments.front().is_some_and(|segment| passed(segment, row)) {
                 let gone = partition.segments.pop_front();
                 self.forget_handles(gone.iter());
-                let key = |it: Segment| SegmentKey { at: *at, base: it.base };
-                doomed.extend(gone.map(|it| PendingRemoval::Segment(key(it))));
+                let key = |segment: Segment| SegmentKey { at: *at, base: segment.base };
+                doomed.extend(gone.map(|segment| PendingRemoval::Segment(key(segment))));
             }
             true
         });
@@ -126,8 +126,8 @@ impl ReplicaStore {
     }
 }
 
-/// Nothing of it is left above the log start, and nothing will be added: a log without a byte
-/// begins anew, one with some still grows its last segment.
+/// Whether a segment is entirely below the log start and will not grow. An empty log starts a new
+/// segment, whereas a non-empty log still appends to its last one.
 fn passed(segment: &Segment, row: &PartitionExtent) -> bool {
     let grows = row.segment_bytes > 0 && segment.base >= row.segment_base;
     segment.next <= row.log_start && !grows

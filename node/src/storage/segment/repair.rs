@@ -1,7 +1,6 @@
-//! Puts a damaged segment together anew, beside the old file: what is sound here is copied, what is
-//! not is taken from peers, whose files are the same (S8), and every frame is verified before it
-//! counts. Only then the new file takes the old one's name. Never talks to a peer, and never
-//! guesses a byte.
+//! Rebuilds a damaged segment in a new file. Intact frames are copied locally, the rest comes from
+//! peers, whose segments are identical (S8). The new file replaces the old one only after every
+//! frame is verified. Never talks to a peer itself, and never guesses a byte.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -18,54 +17,54 @@ use crate::mutants;
 use crate::storage::disk::{DiskFile, OpenMode};
 use crate::storage::shard_store::{MissingRange, StoreError};
 
-/// Bytes that are copied with one write, and asked for at a time.
+/// Bytes per local write and per request to a peer.
 const LOOK: usize = 1 << 20;
-/// Name of the new file until it takes the old one's place. A restart removes it: no checkpoint
-/// names it.
+/// Extension of the new file until it replaces the old one. A restart removes the file, because no
+/// checkpoint lists it.
 const FRESH: &str = "repair";
 
-/// How a repair ended.
+/// The outcome of a repair.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rebuilt {
-    /// So many bytes came from peers; none when what was read as damaged reads well now.
+    /// Repaired with this many bytes from peers; 0 if the damaged range now reads correctly.
     Whole(u64),
-    /// The segment left meanwhile, and its damage with it.
+    /// The segment was removed during the repair.
     Gone,
 }
 
-/// A segment that is put together anew.
+/// A segment rebuild in progress.
 #[derive(Debug)]
 pub struct Rebuild {
     replica: Arc<ReplicaStore>,
     key: SegmentKey,
-    /// The old file; `None`: it is missing.
+    /// The old file, or `None` if it is missing.
     old: Option<Arc<dyn DiskFile>>,
     fresh: Arc<dyn DiskFile>,
-    /// Frames up to here stand in the new file.
+    /// Bytes written to the new file.
     done: u64,
-    /// The offset that must stand there.
+    /// The expected offset of the frame at `done`.
     expected: Option<i64>,
-    /// Up to where the segment was written when the repair began, and the offset after that.
+    /// The segment's written length and next offset when the repair began.
     end: (u64, i64),
-    /// What a peer gave from `done` on and is no whole frame yet.
+    /// Bytes from a peer, starting at `done`, that do not form a whole frame yet.
     given: BytesMut,
     /// Runs that came from peers.
     taken: Vec<(u64, u64)>,
 }
 
 impl ReplicaStore {
-    /// Begins to put a damaged segment together anew; one at a time. `None`: the segment is not
-    /// here any more.
+    /// Starts rebuilding a damaged segment. Only one rebuild may run at a time. Returns `None` if
+    /// the segment no longer exists.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// On an I/O error.
     pub async fn rebuild(
         self: &Arc<Self>,
         at: TopicPartition,
         base: i64,
     ) -> Result<Option<Rebuild>, StoreError> {
         let key = SegmentKey { at, base };
-        // Its folder does not go meanwhile, to be made again for nothing.
+        // Prevents the folder from being removed meanwhile and then recreated for nothing.
         let _turn = self.io.lock().await;
         let Some(end) = self.written_end(key) else { return Ok(None) };
         let path = self.path(key);
@@ -95,7 +94,7 @@ impl ReplicaStore {
         }))
     }
 
-    /// Up to where a segment is written, and the offset after that.
+    /// Returns a segment's written length and the next offset after it.
     fn written_end(&self, key: SegmentKey) -> Option<(u64, i64)> {
         let known = self.known();
         let segment = known.segment(key)?;
@@ -104,10 +103,10 @@ impl ReplicaStore {
 }
 
 impl Rebuild {
-    /// Copies what is sound here; the next bytes that a peer must give, or none when all are there.
+    /// Copies intact local frames, then returns the next range to fetch from a peer, if any.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// On an I/O error.
     pub async fn lacking(&mut self) -> Result<Option<MissingRange>, StoreError> {
         if self.given.is_empty() {
             self.copy_sound(self.end.0).await?;
@@ -121,7 +120,7 @@ impl Rebuild {
         Ok(Some(MissingRange { at, base_offset: base, from_byte, to_byte }))
     }
 
-    /// Copies frames up to a byte, or to the first flaw. A place that cannot be read is one.
+    /// Copies frames up to byte `to` or the first flaw. A read error counts as a flaw.
     async fn copy_sound(&mut self, to: u64) -> Result<(), StoreError> {
         let Some(old) = self.old.clone() else { return Ok(()) };
         let run = FrameRun { from: self.done, to, first: self.expected };
@@ -140,17 +139,17 @@ impl Rebuild {
     }
 
     async fn write(&mut self, pieces: Vec<Bytes>) -> Result<(), StoreError> {
-        let len: u64 = pieces.iter().map(|it| it.len() as u64).sum();
+        let len: u64 = pieces.iter().map(|piece| piece.len() as u64).sum();
         let written = self.fresh.write_at(self.done, pieces).await;
         written.map_err(io_error(&self.fresh_path()))?;
         self.done += len;
         Ok(())
     }
 
-    /// Takes what a peer gave of the range asked for, from its beginning on, as far as it is right.
+    /// Accepts a prefix of the requested range from a peer, up to the first invalid frame.
     ///
     /// # Errors
-    /// When it is not what was written, or the disk refuses. Another peer may give better.
+    /// If the data is corrupt, in which case another peer may help, or on an I/O error.
     pub async fn take(&mut self, data: Bytes) -> Result<(), StoreError> {
         self.given.extend_from_slice(&data);
         if mutants::planted!("repair-unverified") {
@@ -170,8 +169,7 @@ impl Rebuild {
         Ok(())
     }
 
-    /// The length of the frame at the beginning of what was given, if it is whole; what is wrong is
-    /// thrown away.
+    /// Returns the length of the first frame in `given` if it is complete. Discards invalid data.
     fn next_given(&mut self) -> Result<Option<usize>, StoreError> {
         let left = self.end.0 - self.done;
         let wrong = match decode(&self.given) {
@@ -180,7 +178,7 @@ impl Rebuild {
             }
             Decoded::Whole(stored) => {
                 let (found, next) = (stored.location.base_offset, stored.location.next_offset);
-                match self.expected.filter(|it| *it != found) {
+                match self.expected.filter(|expected| *expected != found) {
                     None => {
                         let len = stored.len;
                         self.expected = Some(next);
@@ -203,7 +201,7 @@ impl Rebuild {
         Err(StoreError::Damaged { path, offset: self.done, what: wrong })
     }
 
-    /// Whether the old file goes on here as it must.
+    /// Whether the old file has the expected, intact frame at `done`.
     async fn sound_again(&self) -> bool {
         let Some(old) = &self.old else { return false };
         let run = FrameRun { from: self.done, to: self.end.0, first: self.expected };
@@ -211,12 +209,12 @@ impl Rebuild {
         matches!(walk.step().await, Ok(FrameStep::Frame(_)))
     }
 
-    /// Gives the new file the old one's name, with what was written meanwhile. The old one's
-    /// damaged bytes are kept aside.
+    /// Copies frames written during the repair and replaces the old file with the new one. Keeps a
+    /// copy of the damaged bytes.
     ///
     /// # Errors
-    /// When the disk refuses, or the segment was cut meanwhile: the old file stays, and the repair
-    /// is owed again.
+    /// On an I/O error, or if the segment was truncated meanwhile. The old file then stays, and the
+    /// repair must be retried.
     pub async fn finish(mut self) -> Result<Rebuilt, StoreError> {
         let replica = Arc::clone(&self.replica);
         self.sync_fresh().await?;
@@ -233,14 +231,14 @@ impl Rebuild {
             self.copy_sound(written).await?;
             self.sync_fresh().await?;
         }
-        if self.done != written || self.expected.is_some_and(|it| it != next) {
+        if self.done != written || self.expected.is_some_and(|expected| expected != next) {
             return Err(self.busy("what was written meanwhile is damaged too"));
         }
         if mutants::planted!("references-removed-first") {
             replica.forget_references(self.key).await?;
         }
         self.take_the_name().await?;
-        // Whatever fails after it: nobody writes to the old file any more.
+        // Drop the handle now, so that the old file is never written even if a later step fails.
         replica.let_go(self.key);
         replica.forget_references(self.key).await?;
         let mut known = replica.known();
@@ -249,7 +247,7 @@ impl Rebuild {
         }
         known.damaged.remove(&self.key);
         known.given.remove(&self.key);
-        // What a pull had put behind it went with the old file.
+        // Pulled bytes after the segment's end were lost with the old file.
         known.pulled.remove(&self.key);
         drop(known);
         replica.context.stats.repaired_segments.one();
@@ -261,8 +259,8 @@ impl Rebuild {
         synced.map_err(io_error(&self.fresh_path()))
     }
 
-    /// The name is durable before anything is written through it: a name that a power cut takes
-    /// back would bring the old file back, without what was written since.
+    /// Renames the new file durably before any further write. Otherwise a power cut could bring
+    /// back the old file, without those writes.
     async fn take_the_name(&self) -> Result<(), StoreError> {
         let (path, folder) = (self.path(), self.replica.partition_folder(self.key.at));
         let context = &self.replica.context;
@@ -277,12 +275,12 @@ impl Rebuild {
     }
 
     async fn give_up(&self) -> Result<Rebuilt, StoreError> {
-        // With its folder it may be gone already.
+        // The file may already have been removed with its folder.
         let _ = self.replica.context.disk.remove(&self.fresh_path()).await;
         Ok(Rebuilt::Gone)
     }
 
-    /// Best effort: nothing depends on it.
+    /// Saves copies of the damaged ranges. Best effort: nothing depends on them.
     async fn keep_damaged(&self) {
         let Some(old) = &self.old else { return };
         let mut runs: Vec<(u64, u64)> = Vec::new();

@@ -1,5 +1,5 @@
-//! Files of one replica: which ones there are, and which are open. Appends wait in memory until
-//! [`write`](super::write) has its turn.
+//! Tracks the files of one replica and their open handles. Appends are buffered in memory until
+//! [`write`](super::write) writes them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -21,23 +21,23 @@ use crate::storage::disk::OpenMode;
 use crate::storage::journal::ShardLog;
 use crate::storage::shard_store::{Checkpoint, DamagedRange, SegmentInfo, StoreError};
 
-/// What is known of a replica; under one lock that nobody holds across a wait.
+/// In-memory state of a replica's files. Its lock is never held across an await.
 #[derive(Debug, Default)]
 pub(super) struct ReplicaFiles {
     pub(super) partitions: BTreeMap<TopicPartition, PartitionSegments>,
-    /// What a follower's pull has brought and no checkpoint names yet.
+    /// Pulled ranges that no checkpoint lists yet.
     pub(super) pulled: BTreeMap<SegmentKey, Pulled>,
-    /// What segments refer to, of those that were open.
+    /// The references of the segments that have been opened.
     pub(super) references: BTreeMap<SegmentKey, Arc<References>>,
-    /// Damage that was met and not repaired yet, by segment, as it was met.
+    /// Unrepaired damage by segment, in the order of discovery.
     pub(super) damaged: BTreeMap<SegmentKey, Vec<DamagedRange>>,
-    /// The manifest that a restart would find being pulled.
+    /// The manifest whose pull a restart would resume.
     pub(super) pulling: Option<bytes::Bytes>,
-    /// How far files were given to those who pull.
+    /// The position up to which each segment was served to pulling peers.
     pub(super) given: BTreeMap<SegmentKey, Begin>,
-    /// Folders in which a name is new since the last checkpoint.
+    /// Folders with new entries since the last checkpoint.
     pub(super) new_names: BTreeSet<String>,
-    /// Files that nothing names any more, kept while a pull holds them (S7).
+    /// Obsolete files, kept while a pull holds them (S7).
     pub(super) doomed: Vec<PendingRemoval>,
     pub(super) checkpoint: Option<Checkpoint>,
 }
@@ -58,31 +58,31 @@ pub struct ReplicaStore {
     pub(super) context: Arc<StoreContext>,
     pub(in crate::storage) key: ReplicaKey,
     pub(super) known: Mutex<ReplicaFiles>,
-    /// Its entries in the journal, once it is told of them.
+    /// The replica's log in the journal, set by `follow_log`.
     pub(super) entries: OnceLock<ShardLog>,
-    /// Held by whoever writes, cuts or removes files. Only an install holds it across a sync of
-    /// many bytes: apply has to wait for it anyway.
+    /// Held while writing, truncating or removing files. Only an install holds it across a large
+    /// sync, since apply has to wait for the install anyway.
     pub(super) io: tokio::sync::Mutex<()>,
-    /// Held by whoever writes the checkpoint's file until it is known.
+    /// Held from writing the checkpoint file until the in-memory checkpoint is updated.
     pub(super) publishing: tokio::sync::Mutex<()>,
-    /// Held by whoever makes names durable.
+    /// Held while syncing folders.
     pub(super) naming: tokio::sync::Mutex<()>,
-    /// Held by a sync of segments until its outcome is noted.
+    /// Held by a segment sync until its result is recorded.
     pub(super) syncing: Arc<tokio::sync::Mutex<()>>,
-    /// The last write of segments was refused, and that was said.
+    /// The last segment write failed, and the failure was logged.
     pub(in crate::storage) refused: AtomicBool,
     /// The generation of the tables that hold its rows.
     pub(super) filled: AtomicU64,
     /// Pulls that read the newest checkpoint's files.
     pub(in crate::storage) holds: AtomicUsize,
-    /// It stores nothing any more. Held by whoever makes a folder.
+    /// Whether the store has stopped writing. Held while creating a folder.
     pub(super) ended: tokio::sync::Mutex<bool>,
 }
 
 impl Drop for ReplicaStore {
     fn drop(&mut self) {
-        // What waits here waits no more: the next life applies it again, and other replicas need
-        // the room.
+        // Release the pending bytes: the replica applies them again when it restarts, and other
+        // replicas need the budget.
         self.forget_partitions();
     }
 }
@@ -92,7 +92,7 @@ pub(super) fn io_error(path: &str) -> impl Fn(io::Error) -> StoreError {
 }
 
 impl ReplicaStore {
-    /// Knows of nothing yet.
+    /// Creates a store with empty state.
     pub(super) fn new(context: Arc<StoreContext>, key: ReplicaKey) -> Self {
         Self {
             context,
@@ -121,7 +121,7 @@ impl ReplicaStore {
         self.context.sync_failed.cancelled().await;
     }
 
-    /// Holds the files that the newest checkpoint names while the guard lives (S7, S9).
+    /// Keeps the files of the newest checkpoint from being removed while the guard lives (S7, S9).
     #[must_use]
     pub fn hold(self: &Arc<Self>) -> PullHold {
         self.holds.fetch_add(1, Ordering::SeqCst);
@@ -171,7 +171,7 @@ impl ReplicaStore {
         }
     }
 
-    /// A partition left: its files may go after the next checkpoint.
+    /// Marks a partition as closed, so that its files are removed after the next checkpoint.
     pub fn close_partition(&self, at: TopicPartition) {
         if let Some(partition) = self.known().partitions.get_mut(&at) {
             partition.closed = true;
@@ -184,15 +184,15 @@ impl ReplicaStore {
         self.known().partitions.get(&at).map(PartitionSegments::infos).unwrap_or_default()
     }
 
-    /// Bytes of the partition's segments, with what waits to be written.
+    /// Returns the size of the partition's segments, including pending bytes.
     #[must_use]
     pub fn stored_bytes(&self, at: TopicPartition) -> u64 {
         let known = self.known();
-        let segments = known.partitions.get(&at).map(|it| it.segments.iter());
+        let segments = known.partitions.get(&at).map(|partition| partition.segments.iter());
         segments.into_iter().flatten().map(|segment| segment.bytes).sum()
     }
 
-    /// The open file of a segment; created in `Write` mode.
+    /// Returns a handle for a segment. `Write` mode creates a missing file.
     pub(super) async fn file(
         &self,
         key: SegmentKey,
@@ -201,7 +201,7 @@ impl ReplicaStore {
         {
             let known = self.known();
             let segment = known.segment(key);
-            if let Some(file) = segment.and_then(|it| it.file.clone()) {
+            if let Some(file) = segment.and_then(|segment| segment.file.clone()) {
                 return Ok(file);
             }
         }
@@ -210,7 +210,7 @@ impl ReplicaStore {
             self.make_folder(&self.partition_folder(key.at)).await?;
         }
         let file = self.open_segment(key, mode).await.map_err(io_error(&path))?;
-        // A handle that is kept serves writes too.
+        // Cache only writable handles, because writers use the cached handle too.
         if mode != OpenMode::Read {
             self.owe_names(key.at);
             self.keep_open(key, &file);
@@ -218,7 +218,7 @@ impl ReplicaStore {
         Ok(file)
     }
 
-    /// Opens a segment anew, whichever files it lies in.
+    /// Opens a new handle for a segment, including its references.
     pub(super) async fn open_segment(
         &self,
         key: SegmentKey,
@@ -230,8 +230,8 @@ impl ReplicaStore {
             let (context, entries) = (Arc::clone(&self.context), self.entries.get().cloned());
             match SegmentFile::new(log, stem, Arc::clone(&references), context, entries).await {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                    // A repair has just removed them; or they are lost, and what they stood for
-                    // fails its checksum.
+                    // Either a repair has just removed the rows, or they are lost and their frames
+                    // will fail verification.
                     if Arc::ptr_eq(&references, &self.references(key)) {
                         self.let_go(key);
                         self.renew_references(key, references.links());
@@ -242,16 +242,16 @@ impl ReplicaStore {
         }
     }
 
-    /// Whether handles should be given back where they are not needed for writing.
+    /// Whether handles that are not needed for writing should be closed.
     pub(super) fn handles_are_scarce(&self) -> bool {
         self.context.open.load(Ordering::Relaxed) > self.context.options.open_files / 2
     }
 
-    /// The next who needs the file opens it by its name.
+    /// Drops the cached handle, so that the next user reopens the file by path.
     pub(super) fn let_go(&self, key: SegmentKey) {
         let mut known = self.known();
         let segment = known.segment_mut(key);
-        if segment.is_some_and(|it| it.file.take().is_some()) {
+        if segment.is_some_and(|segment| segment.file.take().is_some()) {
             self.context.open.fetch_sub(1, Ordering::Relaxed);
         }
     }
@@ -271,13 +271,13 @@ impl ReplicaStore {
         }
     }
 
-    /// Nothing waits and nothing is open any more.
+    /// Drops all partitions with their pending frames and handles.
     pub(super) fn forget_partitions(&self) {
         let partitions = std::mem::take(&mut self.known().partitions);
-        self.forget_handles(partitions.values().flat_map(|it| it.segments.iter()));
+        self.forget_handles(partitions.values().flat_map(|partition| partition.segments.iter()));
     }
 
-    /// Lets go of the handles of segments that leave.
+    /// Releases the handle count and the pending bytes of segments that are being dropped.
     pub(super) fn forget_handles<'a>(&self, segments: impl Iterator<Item = &'a Segment>) {
         let mut waiting = 0;
         for segment in segments {

@@ -1,6 +1,6 @@
-//! A replica's rows in the tables: filled from its checkpoint, and filled again when the tables had
-//! to be made anew, because an engine that met a full disk may never work again. Never believes
-//! rows of tables that were made anew meanwhile.
+//! A replica's rows in the tables. They are loaded from its checkpoint, and reloaded when the
+//! tables are recreated, because an engine that hit a full disk may never work again. Never trusts
+//! rows that were read while the tables were being recreated.
 
 use std::sync::atomic::Ordering;
 
@@ -10,16 +10,16 @@ use crate::state::Row;
 use crate::storage::shard_store::StoreError;
 use crate::storage::tables::{Rows, TableError};
 
-/// The second one after the tables were made anew.
+/// The second attempt runs after the tables have been recreated.
 const ATTEMPTS: usize = 2;
 
 impl ReplicaStore {
-    /// These are all its rows now.
+    /// Replaces all rows of the replica.
     pub(super) fn refill(&self, rows: &Rows) -> Result<(), StoreError> {
         self.in_new_tables(|| self.fill(rows))
     }
 
-    /// What the checkpoint has, with these changes: all rows.
+    /// Applies `changes` on top of the checkpoint's rows and returns all rows.
     pub(super) fn changed_rows(&self, changes: &[Row]) -> Result<Rows, StoreError> {
         self.in_new_tables(|| {
             let tables = &self.context.tables;
@@ -30,7 +30,7 @@ impl ReplicaStore {
             }
             tables.write(self.key, changes)?;
             let rows = tables.scan(self.key, &[])?;
-            // Emptied meanwhile, for another replica: what was read may be a part.
+            // If another replica recreated the tables meanwhile, the scan may be incomplete.
             let same = tables.generation() == generation;
             if same { Ok(rows) } else { Err(TableError("they were made anew".to_owned())) }
         })

@@ -1,6 +1,5 @@
-//! Scrubs a replica: reads every segment from end to end, and its checkpoint, at a bounded pace.
-//! What it finds is damage like any other; a checkpoint that rotted is written again from memory.
-//! Never repairs a segment.
+//! Scrubs a replica: reads all segments and the checkpoint at a limited rate. Segment damage is
+//! recorded as usual; a corrupt checkpoint is rewritten from memory. Never repairs a segment.
 
 use std::io::ErrorKind;
 use std::sync::Weak;
@@ -15,13 +14,13 @@ use super::walk::{Flaw, FrameReader, FrameRun, FrameStep};
 use crate::storage::disk::{DiskFile as _, OpenMode};
 use crate::storage::shard_store::StoreError;
 
-/// Bytes of one look.
+/// Bytes per read.
 const LOOK: usize = 256 << 10;
-/// A place that cannot be read so often in a row, with this pause, is damaged.
+/// A range counts as damaged after this many consecutive read errors, `PAUSE` apart.
 const ATTEMPTS: u32 = 3;
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The pace of a scrub: nothing is read ahead of it.
+/// The rate limit of a scrub, in bytes per second.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::storage) struct ScrubPace(pub(in crate::storage) u64);
 
@@ -32,11 +31,10 @@ impl ScrubPace {
     }
 }
 
-/// Looks at all of a replica once, unless it ends before. Keeps neither it nor its disk alive
-/// meanwhile.
+/// Scrubs a replica once, stopping early if it is dropped. Keeps neither it nor its disk alive.
 pub(in crate::storage) async fn scrub(replica: Weak<ReplicaStore>, pace: ScrubPace) {
     let alive = || replica.upgrade();
-    let Some(segments) = alive().map(|it| it.durable_segments()) else { return };
+    let Some(segments) = alive().map(|replica| replica.durable_segments()) else { return };
     for key in segments {
         scrub_segment(&replica, key, pace).await;
     }
@@ -54,7 +52,7 @@ pub(in crate::storage) async fn scrub(replica: Weak<ReplicaStore>, pace: ScrubPa
 async fn scrub_segment(replica: &Weak<ReplicaStore>, key: SegmentKey, pace: ScrubPace) {
     let (mut from, mut first, mut failed) = (0, Some(key.base), 0);
     while let Some(alive) = replica.upgrade() {
-        // Anew for each stretch: it may have been repaired, cut or retired meanwhile.
+        // Check on every step: the segment may have been repaired, truncated or removed.
         let Some(to) = alive.durable_end(key).filter(|to| *to > from) else { return };
         let (outcome, location) = alive.scrub_stretch(key, FrameRun { from, to, first }).await;
         drop(alive);
@@ -85,8 +83,8 @@ impl ReplicaStore {
     fn durable_segments(&self) -> Vec<SegmentKey> {
         let known = self.known();
         let all = known.partitions.iter();
-        let each = all.flat_map(|(at, it)| {
-            it.segments.iter().map(move |it| SegmentKey { at: *at, base: it.base })
+        let each = all.flat_map(|(at, partition)| {
+            partition.segments.iter().map(move |segment| SegmentKey { at: *at, base: segment.base })
         });
         each.collect()
     }
@@ -96,7 +94,7 @@ impl ReplicaStore {
         Some(known.segment(key)?.durable)
     }
 
-    /// About one look; whether it went on, and to where.
+    /// Verifies about `LOOK` bytes. Returns whether to continue, and the position reached.
     async fn scrub_stretch(
         &self,
         key: SegmentKey,
@@ -106,7 +104,7 @@ impl ReplicaStore {
         let file = match self.open_segment(key, OpenMode::Read).await {
             Ok(file) => file,
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                // Noted only if the segment is still here.
+                // Recorded as damage only if the segment still exists.
                 drop(self.missing_file(key));
                 return (Ok(false), (run.from, run.first));
             }
@@ -114,7 +112,7 @@ impl ReplicaStore {
         };
         let there = file.len().await;
         if let Some(position) = there.ok().filter(|len| *len < run.to) {
-            // Behind its end there may be nothing that would be read here: bodies in journal files.
+            // Reads would miss this if the lost tail only covers bodies in journal files.
             let what = "it is shorter than what was written".to_owned();
             self.note_damage(key, Flaw { position, end: None, offset: None, what });
             return (Ok(false), (run.from, run.first));
@@ -141,12 +139,11 @@ impl ReplicaStore {
         }
     }
 
-    /// The checkpoint's file must hold what memory does; if not, it is written again. Returns the
-    /// bytes that were read.
+    /// Rewrites the checkpoint file if it differs from the copy in memory. Returns the bytes read.
     async fn scrub_checkpoint(&self) -> Result<u64, StoreError> {
         let Some(newest) = self.checkpoint() else { return Ok(0) };
         let _turn = self.publishing.lock().await;
-        if self.checkpoint().is_none_or(|it| it.applied != newest.applied) {
+        if self.checkpoint().is_none_or(|current| current.applied != newest.applied) {
             return Ok(0);
         }
         let path = self.checkpoint_path();

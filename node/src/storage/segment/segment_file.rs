@@ -1,6 +1,6 @@
-//! A segment as one run of bytes, whichever files they lie in: its own, and journal files that hold
-//! the bodies of large batches (S8). Stands behind the disk's seam, so that whoever reads, checks,
-//! repairs or gives a segment away has one file. Never decides what stays in a journal file.
+//! Presents a segment as one contiguous file, although the bodies of large batches are stored in
+//! journal files (S8). Implements `DiskFile`, so that reads, checks, repairs and pulls see a single
+//! file. Never decides which bodies stay in the journal.
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -18,19 +18,19 @@ use crate::mutants;
 use crate::storage::disk::{AlignedBuf, Allocation, DiskFile, OpenMode};
 use crate::storage::journal::ShardLog;
 
-/// See the module.
+/// A segment's own file combined with the bodies to which it refers.
 #[derive(Debug)]
 pub(super) struct SegmentFile {
-    /// The segment's own file, as long as the segment, with a hole for each body elsewhere.
+    /// The segment's own file. It has the full length, with a hole for each referenced frame.
     log: Arc<dyn DiskFile>,
-    /// The segment's path without an ending.
+    /// The segment's path without an extension.
     stem: String,
     references: Arc<References>,
-    /// The file of references, for who reads and for who adds to it.
+    /// The read handle and the write handle of the `.refs` file.
     rows: OnceCell<Arc<dyn DiskFile>>,
     written_rows: OnceCell<Arc<dyn DiskFile>>,
     context: Arc<StoreContext>,
-    /// Entries that are in memory need no look into a journal file.
+    /// The replica's log. Its tail cache saves reads of journal files.
     entries: Option<ShardLog>,
 }
 
@@ -41,7 +41,7 @@ enum Part<'a> {
 }
 
 impl SegmentFile {
-    /// A segment whose own file is open.
+    /// Wraps the open `.log` file of a segment.
     pub(super) async fn new(
         log: Arc<dyn DiskFile>,
         stem: String,
@@ -52,7 +52,7 @@ impl SegmentFile {
         let (rows, written_rows) = (OnceCell::new(), OnceCell::new());
         let file = Self { log, stem, references, rows, written_rows, context, entries };
         if file.references.rows() > 0 {
-            // A repair that ends takes the name away, and whoever reads goes on.
+            // Open the rows now, so that reads continue after a repair unlinks the file.
             file.rows().await?;
         }
         Ok(file)
@@ -68,7 +68,7 @@ impl SegmentFile {
         self.rows.get_or_try_init(open).await
     }
 
-    /// Adds rows behind those that are there. Whoever writes the segment's bytes calls it.
+    /// Appends reference rows. Only the segment's writer calls this.
     pub(super) async fn add_references(&self, rows: Bytes) -> io::Result<()> {
         let count = self.references.rows();
         let open = || async {
@@ -76,7 +76,7 @@ impl SegmentFile {
         };
         let file = self.written_rows.get_or_try_init(open).await?;
         if count == 0 {
-            // What an earlier file of this name had, before the segment was pulled or repaired.
+            // Discard stale rows from before the segment was pulled or repaired.
             file.set_len(0).await?;
         }
         let added = (rows.len() / ROW) as u64;
@@ -85,8 +85,8 @@ impl SegmentFile {
         Ok(())
     }
 
-    /// Makes the segment's own file at least so long. It may be longer: a pull writes behind what
-    /// the log has brought.
+    /// Extends the segment's own file to at least `len`. It may already be longer, because a pull
+    /// writes beyond the applied data.
     pub(super) async fn grow_to(&self, len: u64) -> io::Result<()> {
         if self.log.len().await? < len { self.log.set_len(len).await } else { Ok(()) }
     }
@@ -117,8 +117,8 @@ impl SegmentFile {
         Some(payload.slice(from..to))
     }
 
-    /// Bytes of a body. What is missing reads as zeros, which no checksum lets pass: damage to this
-    /// frame, and to no other.
+    /// Reads part of a body. Missing bytes read as zeros and fail the checksum, so that only this
+    /// frame counts as damaged.
     async fn body(&self, row: &BodyRef, from: u64, len: usize) -> io::Result<Bytes> {
         if let Some(body) = self.cached(row, from, len) {
             return Ok(body);
@@ -127,7 +127,7 @@ impl SegmentFile {
         let read = match self.context.linked.open(self.context.disk.as_ref(), row.file, &path).await
         {
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                // The next reference to this file needs a new name.
+                // The next reference to this file needs a new link.
                 self.references.unlinked(row.file);
                 Bytes::new()
             }
@@ -146,7 +146,7 @@ fn bytes_in(from: u64, to: u64) -> usize {
     usize::try_from(to.saturating_sub(from)).unwrap_or(usize::MAX)
 }
 
-/// A range of a segment, cut where one file ends and another one begins.
+/// Splits a range of a segment into parts that each lie in one file.
 fn parts(rows: &[BodyRef], from: u64, to: u64) -> Vec<Part<'_>> {
     let (mut parts, mut at) = (Vec::with_capacity(2 * rows.len() + 1), from);
     for row in rows {
@@ -176,7 +176,7 @@ impl DiskFile for SegmentFile {
         }
         let to = offset.saturating_add(len as u64);
         let file = match self.rows().await {
-            // They are lost: what they stood for fails its checksum.
+            // The rows are lost, so their frames will fail verification.
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 return self.log.read_at(offset, len).await;
             }
@@ -187,7 +187,7 @@ impl DiskFile for SegmentFile {
         if referred.is_empty() {
             return self.log.read_at(offset, len).await;
         }
-        // All at once: each body may cost a trip to the disk.
+        // Read the parts concurrently: each body may cost a disk access.
         let read = parts(&referred, offset, to).into_iter().map(|part| self.part(part));
         let mut whole = BytesMut::with_capacity(len);
         for piece in try_join_all(read).await?.into_iter().flatten() {

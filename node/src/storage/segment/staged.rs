@@ -1,6 +1,6 @@
-//! Keeps what an interrupted pull has brought (S9): a durable note of the manifest that is being
-//! pulled, and, after a restart, the bytes that are here already. They still count for nothing
-//! before they are verified and the manifest is installed.
+//! Resumes an interrupted pull (S9): durably records the manifest being pulled, and after a restart
+//! reuses the bytes already on disk. They are not trusted until they are verified and the manifest
+//! is installed.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::mutants;
 use crate::storage::disk::OpenMode;
 use crate::storage::shard_store::{Checkpoint, StoreError};
 
-/// The file that says which manifest is being pulled.
+/// The file that records the manifest being pulled.
 pub(super) const NOTE: &str = "pulling";
 
 impl ReplicaStore {
@@ -26,10 +26,10 @@ impl ReplicaStore {
         format!("{}/{NOTE}", self.folder())
     }
 
-    /// From here on a restart keeps what was pulled for this manifest (S9).
+    /// Records the manifest durably, so that a restart keeps the data pulled for it (S9).
     ///
     /// # Errors
-    /// When it is none, or the disk refuses.
+    /// If the manifest is invalid, or on an I/O error.
     pub async fn begin_pull(&self, encoded: &Bytes) -> Result<(), StoreError> {
         if self.known().pulling.as_ref() == Some(encoded) {
             return Ok(());
@@ -51,16 +51,16 @@ impl ReplicaStore {
         Ok(())
     }
 
-    /// What was pulled until now survives the machine.
+    /// Makes all data pulled so far durable.
     ///
     /// # Errors
-    /// When the disk refuses.
+    /// On an I/O error.
     pub async fn settle_pulled(&self) -> Result<(), StoreError> {
-        let unsettled = |it: &Pulled| it.settled < it.to;
+        let unsettled = |pulled: &Pulled| pulled.settled < pulled.to;
         let due: Vec<(SegmentKey, u64)> = {
             let known = self.known();
-            let due = known.pulled.iter().filter(|(_, it)| unsettled(it));
-            due.map(|(key, it)| (*key, it.to)).collect()
+            let due = known.pulled.iter().filter(|(_, pulled)| unsettled(pulled));
+            due.map(|(key, pulled)| (*key, pulled.to)).collect()
         };
         for (key, to) in due {
             let path = self.path(key);
@@ -79,8 +79,8 @@ impl ReplicaStore {
         self.sync_names().await
     }
 
-    /// A note of what was installed says nothing any more: a start that still finds it passes it
-    /// over.
+    /// Removes the note of an installed manifest. Best effort, because startup ignores a stale
+    /// note.
     pub(super) async fn forget_note(&self) {
         let path = self.note_path();
         if let Err(error) = self.context.disk.remove(&path).await {
@@ -88,8 +88,8 @@ impl ReplicaStore {
         }
     }
 
-    /// The manifest that was being pulled when this replica ended, unless its checkpoint has passed
-    /// it.
+    /// Returns the manifest that was being pulled when the replica stopped, unless the local
+    /// checkpoint is at least as new.
     pub(super) async fn unfinished_pull(
         &self,
         checkpoint: Option<&Checkpoint>,
@@ -102,14 +102,15 @@ impl ReplicaStore {
         };
         let len = usize::try_from(file.len().await.map_err(io_error(&path))?).unwrap_or(usize::MAX);
         let bytes = file.read_at(0, len).await.map_err(io_error(&path))?;
-        // One that cannot be read costs a pull from the beginning, and nothing else.
+        // An unreadable note only makes the pull start over.
         let noted = manifest::from_file(&bytes).and_then(manifest::decode).ok();
-        let passed =
-            |it: &Manifest| checkpoint.is_some_and(|own| own.applied >= it.checkpoint.applied);
-        Ok(noted.filter(|it| !passed(it)))
+        let passed = |noted: &Manifest| {
+            checkpoint.is_some_and(|own| own.applied >= noted.checkpoint.applied)
+        };
+        Ok(noted.filter(|manifest| !passed(manifest)))
     }
 
-    /// Takes what is here of an unfinished pull for pulled, beyond what is believed.
+    /// Registers the bytes of an unfinished pull, those beyond the trusted lengths, as pulled.
     pub(super) async fn resume_pull(
         &self,
         unfinished: Manifest,
@@ -117,8 +118,9 @@ impl ReplicaStore {
     ) -> Result<(), StoreError> {
         for (at, extents) in &unfinished.files {
             for FileExtent { base, bytes, .. } in extents {
-                let own = believed.get(at).and_then(|it| it.iter().find(|it| it.base == *base));
-                let from = own.map_or(0, |it| it.bytes);
+                let own =
+                    believed.get(at).and_then(|files| files.iter().find(|file| file.base == *base));
+                let from = own.map_or(0, |extent| extent.bytes);
                 let key = SegmentKey { at: *at, base: *base };
                 self.take_for_pulled(key, from, *bytes).await?;
             }
@@ -127,7 +129,7 @@ impl ReplicaStore {
         Ok(())
     }
 
-    /// What stands in a segment's file from a byte on counts as pulled, up to another one.
+    /// Registers the existing bytes of a segment's file in `from..most` as pulled.
     async fn take_for_pulled(
         &self,
         key: SegmentKey,
@@ -147,16 +149,16 @@ impl ReplicaStore {
             let pulled = Pulled { from, to, checked: from, reached, settled: from };
             self.known().pulled.insert(key, pulled);
             if !mutants::planted!("pulled-name-not-synced") {
-                // The life that pulled it may have ended before its name was durable.
+                // The previous process may have died before the directory entry was durable.
                 self.owe_names(key.at);
             }
         }
         Ok(())
     }
 
-    /// A replica without a checkpoint to believe: all its segments count as pulled, for whichever
-    /// manifest comes. Changes nothing on the disk: until a manifest is installed, the next start
-    /// finds what this one found.
+    /// Opens a replica without a trusted checkpoint. All its segments count as pulled for any
+    /// future manifest. Changes nothing on disk, so until a manifest is installed, the next start
+    /// finds the same state.
     pub(in crate::storage) async fn open_without_checkpoint(
         context: Arc<StoreContext>,
         key: ReplicaKey,
@@ -169,7 +171,7 @@ impl ReplicaStore {
             let Some(at) = partition_of(&name) else { continue };
             let inside = format!("{folder}/{name}");
             for file in disk.list(&inside).await.map_err(io_error(&inside))? {
-                let base = file.strip_suffix(".log").and_then(|it| it.parse::<i64>().ok());
+                let base = file.strip_suffix(".log").and_then(|stem| stem.parse::<i64>().ok());
                 if let Some(base) = base {
                     replica.take_for_pulled(SegmentKey { at, base }, 0, u64::MAX).await?;
                 } else if let Some((base, found)) = companion(&file) {

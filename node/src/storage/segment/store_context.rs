@@ -1,5 +1,5 @@
-//! State that the replicas of a node share: the disk, bytes that wait, files kept open, and whether
-//! a sync has failed.
+//! State that the replicas of a node share: the disk, pending bytes, open files, and whether a sync
+//! has failed.
 
 use std::io;
 use std::sync::Arc;
@@ -14,42 +14,41 @@ use crate::storage::disk::Disk;
 use crate::storage::shard_store::{StoreError, StoreOptions, StoreStats};
 use crate::storage::tables::TableEngine;
 
-/// Of the files that may be open, one in so many is a journal file to which segments refer.
+/// `open_files` divided by this is the limit of open journal files to which segments refer.
 const LINKED_PART: usize = 8;
-/// Bytes of segments that a node reads through at start, the newest first: a second or so.
+/// Bytes of segments that a node verifies at startup, newest first. Takes about a second.
 const CHECK_AT_START: u64 = 512 << 20;
 
-/// What all replicas of a node share.
+/// State shared by all replicas of a node.
 #[derive(Debug)]
 pub(in crate::storage) struct StoreContext {
     pub(in crate::storage) disk: Arc<dyn Disk>,
     pub(in crate::storage) tables: Arc<dyn TableEngine>,
     pub(in crate::storage) options: StoreOptions,
-    /// Bytes of all replicas that wait for their segments.
+    /// Bytes of all replicas that are not yet written to their segments.
     pub(in crate::storage) pending: AtomicUsize,
-    /// Told when `pending` fell.
+    /// Notified when `pending` decreases.
     pub(in crate::storage) room: Notify,
-    /// Told when a partition has enough for a write.
+    /// Notified when a partition has enough pending bytes for a write.
     pub(in crate::storage) enough: Arc<Notify>,
-    /// Told when a segment has a long run of unsynced bytes.
+    /// Notified when a segment has a long run of unsynced bytes.
     pub(in crate::storage) unsynced: Arc<Notify>,
-    /// Told when damage was found.
+    /// Notified when damage is found.
     pub(in crate::storage) damage: Arc<Notify>,
-    /// Files kept open.
+    /// Number of cached segment handles.
     pub(super) open: AtomicUsize,
-    /// Bytes of segments that may still be read through while replicas open.
+    /// Remaining budget, in bytes, for verifying segments while replicas open.
     pub(super) check_at_start: AtomicU64,
-    /// Cancelled by a sync that failed: what it covered may pass for clean and be lost, so that no
-    /// later sync proves anything, and no checkpoint is written before a restart has read the disk
-    /// again (S4).
+    /// Cancelled when a sync fails. The kernel may then mark unwritten pages as clean, so no later
+    /// sync proves anything, and no checkpoint is written until a restart has reread the disk (S4).
     pub(super) sync_failed: CancellationToken,
-    /// As `Replica::syncing`, for syncs of everything: they share a handle, whatever the replica.
+    /// Like `ReplicaStore::syncing`, for whole-disk syncs, for which all replicas share one handle.
     pub(super) syncing_all: tokio::sync::Mutex<()>,
     /// Journal files to which segments refer, opened to be read.
     pub(super) linked: LinkedFiles,
-    /// Every node of the cluster knows that segments may refer to journal files.
+    /// Whether every node of the cluster supports references to journal files.
     pub(super) may_refer: AtomicBool,
-    /// What was written lately, and what of it could stay in the journal.
+    /// The share of recent writes that was large enough to stay in the journal.
     pub(super) written_lately: WrittenLately,
     pub(in crate::storage) stats: StoreStats,
 }
@@ -89,7 +88,7 @@ impl StoreContext {
         outcome
     }
 
-    /// Refuses what would have to rely on a sync after one has failed.
+    /// Fails once any sync has failed. Guards operations that rely on syncs.
     pub(in crate::storage) fn trusted(&self) -> Result<(), StoreError> {
         if self.sync_failed.is_cancelled() {
             let source = io::Error::other("an earlier sync failed: the node has to be restarted");
@@ -98,7 +97,7 @@ impl StoreContext {
         Ok(())
     }
 
-    /// So many bytes wait that appliers stand still.
+    /// Whether the pending bytes have reached the limit at which apply blocks.
     pub(in crate::storage) fn is_full(&self) -> bool {
         self.pending.load(Ordering::Relaxed) >= self.options.pending_bytes
     }

@@ -1,8 +1,8 @@
-//! Syncs a replica's segments ahead of the checkpoint, run by run, so that the checkpoint finds
-//! little left to sync and the journal's own small syncs never queue behind hundreds of mebibytes;
-//! and for the checkpoint itself, names included. Never decides what a checkpoint names.
+//! Syncs a replica's segments. Syncs ahead of the checkpoint, run by run, so that little is left
+//! for the checkpoint and the journal's small syncs never queue behind hundreds of mebibytes. Also
+//! syncs files and folders for the checkpoint itself. Never decides a checkpoint's content.
 //!
-//! A sync covers what was written before it began. Writing goes on meanwhile.
+//! A sync covers only the bytes written before it began. Writes continue meanwhile.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -17,32 +17,35 @@ use crate::mutants;
 use crate::storage::disk::{DiskFile, OpenMode};
 use crate::storage::shard_store::StoreError;
 
-/// Above this many files one sync of everything is cheaper (S6), where it tells of failures.
+/// Above this many files, one whole-disk sync is cheaper (S6). It is used only if it reports
+/// errors.
 const SINGLE_SYNCS: usize = 64;
 
-/// A segment with bytes that no sync covers.
+/// A segment with unsynced bytes.
 #[derive(Debug, Clone, Copy)]
 struct Unsynced {
     key: SegmentKey,
-    /// How far it was written when this was noted.
+    /// The segment's written length before the sync.
     written: u64,
 }
 
 impl ReplicaStore {
-    /// Segments with at least `least` bytes that no sync covers.
+    /// Returns the segments with at least `least` unsynced bytes.
     fn unsynced(&self, least: u64) -> Vec<Unsynced> {
         let known = self.known();
         let all = known.partitions.iter();
-        let segments = all.flat_map(|(at, it)| it.segments.iter().map(move |it| (*at, it)));
-        let due = segments.filter(|(_, it)| it.unsynced() >= least.max(1));
-        let unsynced = |(at, it): (TopicPartition, &Segment)| Unsynced {
-            key: SegmentKey { at, base: it.base },
-            written: it.written,
+        let segments = all.flat_map(|(at, partition)| {
+            partition.segments.iter().map(move |segment| (*at, segment))
+        });
+        let due = segments.filter(|(_, segment)| segment.unsynced() >= least.max(1));
+        let unsynced = |(at, segment): (TopicPartition, &Segment)| Unsynced {
+            key: SegmentKey { at, base: segment.base },
+            written: segment.written,
         };
         due.map(unsynced).collect()
     }
 
-    /// So far these are durable.
+    /// Marks these segments as durable up to their recorded lengths.
     fn note(&self, due: &[Unsynced]) {
         let mut complete = Vec::new();
         let mut known = self.known();
@@ -55,15 +58,14 @@ impl ReplicaStore {
             }
         }
         drop(known);
-        // What is still written to needs the handles more.
+        // Free the handles for segments that are still being written.
         if self.handles_are_scarce() {
             complete.into_iter().for_each(|key| self.let_go(key));
         }
     }
 
-    /// The system tells that it could not write something back to who had the file open at that
-    /// time, and to nobody else for sure: what was written through a handle that is not kept is
-    /// synced through it.
+    /// Syncs a handle that is not cached before it is closed. The kernel reliably reports a
+    /// write-back error only to handles that were open when it occurred.
     pub(super) async fn sync_before_close(
         &self,
         key: SegmentKey,
@@ -75,9 +77,9 @@ impl ReplicaStore {
         Ok(())
     }
 
-    /// One sync at a time, and none after one that failed: the system tells a failure to one sync
-    /// of a file and lets the next one pass (S4). It runs to its end even if the caller goes away,
-    /// or nobody would note its failure.
+    /// Runs one sync at a time, and none after a failure: the kernel reports an error to one sync
+    /// of a file and lets the next succeed (S4). The sync completes even if the caller is
+    /// cancelled, so that a failure is always recorded.
     pub(super) async fn alone(
         &self,
         path: &str,
@@ -96,11 +98,11 @@ impl ReplicaStore {
 
     async fn sync_segment(&self, due: Unsynced) -> Result<(), StoreError> {
         let key = due.key;
-        // Read mode: a file that retention has removed meanwhile must not be made again.
+        // Read mode, so that a file that retention has just removed is not recreated.
         let file = match self.file(key, OpenMode::Read).await {
             Err(error) if error.is_missing_file() => {
-                // Removed here, it needs no sync. Otherwise it is damage from now on, for which
-                // nothing else waits.
+                // A deliberately removed file needs no sync. Any other is recorded as damage, which
+                // does not block the remaining work.
                 drop(self.missing_file(key));
                 return Ok(());
             }
@@ -114,8 +116,7 @@ impl ReplicaStore {
     async fn sync_everything(&self) -> Result<(), StoreError> {
         let context = Arc::clone(&self.context);
         let sync = async move {
-            // All replicas share the handle that this goes through, and one of them is told of a
-            // failure.
+            // All replicas share this handle, and only one of them would see an error.
             let _turn_of_all = context.syncing_all.lock().await;
             context.trusted().map_err(io::Error::other)?;
             context.disk.sync_all().await
@@ -131,7 +132,7 @@ impl ReplicaStore {
         Ok(())
     }
 
-    /// Everything written so far is durable afterwards, and every name.
+    /// Makes all written bytes and all new directory entries durable.
     pub(super) async fn sync(&self) -> Result<(), StoreError> {
         let due = self.unsynced(1);
         let is_trusted = self.context.disk.tells_of_every_failure()
@@ -145,13 +146,13 @@ impl ReplicaStore {
             }
         }
         self.sync_names().await?;
-        // One replica's failure is reported to it alone and says nothing good of the others' files.
+        // Only one replica sees a sync error, but the files of any replica may be affected.
         self.context.trusted()
     }
 
-    /// Every new name is durable afterwards.
+    /// Syncs all folders that have new entries.
     pub(super) async fn sync_names(&self) -> Result<(), StoreError> {
-        // Whoever finds nothing owed must know that it is durable, not that somebody is at it.
+        // The lock ensures that an empty set means "durable", not "another sync is in flight".
         let _turn = self.naming.lock().await;
         let mut owed = OwedNames::take(self);
         while let Some(folder) = owed.folders.first().cloned() {
@@ -166,15 +167,15 @@ impl ReplicaStore {
 }
 
 impl Segment {
-    /// Written bytes that no sync covers.
+    /// Returns the number of written but unsynced bytes.
     pub(super) fn unsynced(&self) -> u64 {
         self.written - self.durable
     }
 }
 
-/// Folders whose new names are being made durable. What was not synced, because a sync failed or
-/// the caller went away, is owed again: otherwise the next checkpoint would name files that a power
-/// cut takes.
+/// Folders that are being synced. If a sync fails or the caller is cancelled, dropping this guard
+/// requeues the remaining ones. Otherwise the next checkpoint could list files that do not survive
+/// a power cut.
 struct OwedNames<'a> {
     replica: &'a ReplicaStore,
     folders: BTreeSet<String>,

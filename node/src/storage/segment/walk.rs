@@ -1,5 +1,5 @@
-//! Reads a segment file frame by frame, each one verified before the next: for checks, for those
-//! who pull, and for repair. Never decides what a flaw means, and never changes a file.
+//! Reads a segment file frame by frame and verifies each one, for checks, pulls and repair. Never
+//! decides how a flaw is handled, and never changes a file.
 
 use std::sync::Arc;
 
@@ -10,13 +10,13 @@ use super::reader::left;
 use crate::state::FRAME_OVERHEAD;
 use crate::storage::disk::DiskFile;
 
-/// What is not as it was written.
+/// Corruption found in a segment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Flaw {
     pub(super) position: u64,
-    /// The byte after it, if what stands there still says where its frame ends.
+    /// The end of the damaged frame, if its head is intact.
     pub(super) end: Option<u64>,
-    /// The offset that must stand there, if it is known.
+    /// The offset expected at `position`, if known.
     pub(super) offset: Option<i64>,
     pub(super) what: String,
 }
@@ -24,15 +24,15 @@ pub(super) struct Flaw {
 /// A run of frames in a file.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct FrameRun {
-    /// Its first byte, where a frame begins.
+    /// Start of the run, at a frame boundary.
     pub(super) from: u64,
-    /// The byte after its last one, where a frame ends.
+    /// Exclusive end of the run, at a frame boundary.
     pub(super) to: u64,
     /// The offset at `from`, if it is known.
     pub(super) first: Option<i64>,
 }
 
-/// A frame as it stands in the file.
+/// A verified frame with its raw bytes.
 #[derive(Debug)]
 pub(super) struct Framed {
     pub(super) position: u64,
@@ -40,11 +40,11 @@ pub(super) struct Framed {
     pub(super) bytes: Bytes,
 }
 
-/// What the next step met.
+/// The result of one step of the reader.
 #[derive(Debug)]
 pub(super) enum FrameStep {
     Frame(Framed),
-    /// The walk goes no further: what follows has no known beginning.
+    /// Ends the walk, because the start of the next frame is unknown.
     Flaw(Flaw),
     End,
 }
@@ -53,18 +53,17 @@ pub(super) enum FrameStep {
 #[derive(Debug)]
 pub(super) struct FrameReader {
     file: Arc<dyn DiskFile>,
-    /// Where the next frame begins.
+    /// Position of the next frame.
     position: u64,
     to: u64,
     expected: Option<i64>,
-    /// Bytes of one look, unless a frame has more.
+    /// Bytes per read, unless a frame is larger.
     look: usize,
-    /// What was read from `position` on.
+    /// Buffered bytes, starting at `position`.
     window: Bytes,
 }
 
-/// A frame that stands where another offset belongs, though its checksum is right: a write that
-/// went astray.
+/// Describes a frame with a valid checksum but an unexpected offset: a misdirected write.
 pub(super) fn astray(found: i64, expected: i64) -> String {
     format!("offset {found} stands where {expected} must")
 }
@@ -75,12 +74,12 @@ impl FrameReader {
         Self { file, position: from, to, expected: first, look, window: Bytes::new() }
     }
 
-    /// Where it stands: the byte, and the offset if it is known.
+    /// Returns the current byte position, and the offset there if known.
     pub(super) fn location(&self) -> (u64, Option<i64>) {
         (self.position, self.expected)
     }
 
-    /// How much the next looks read, unless a frame has more.
+    /// Sets the size of later reads. A larger frame is still read whole.
     pub(super) fn look_for(&mut self, bytes: usize) {
         self.look = bytes;
     }
@@ -115,7 +114,7 @@ impl FrameReader {
     }
 
     fn pass(&mut self, len: usize, location: BatchSpan) -> FrameStep {
-        if let Some(expected) = self.expected.filter(|it| *it != location.base_offset) {
+        if let Some(expected) = self.expected.filter(|expected| *expected != location.base_offset) {
             return self.flaw(&astray(location.base_offset, expected));
         }
         let (position, bytes) = (self.position, self.window.split_to(len));

@@ -1,5 +1,5 @@
-//! Writes what waits in memory to its segment, in long runs, by one task at a time. What is written
-//! is not durable yet: that is [`sync`](super::sync).
+//! Writes pending frames to their segments, in long runs, one task at a time. [`sync`](super::sync)
+//! makes them durable.
 
 use std::sync::Arc;
 
@@ -11,35 +11,35 @@ use super::segment_file::SegmentFile;
 use crate::storage::disk::{DiskFile, OpenMode};
 use crate::storage::shard_store::StoreError;
 
-/// One write takes about this much of a segment that has more.
+/// Approximate maximum size of one write.
 const WRITE: u64 = 4 << 20;
 
-/// Which of the bytes that wait are written.
+/// Selects the pending bytes to write.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::storage) struct WritePass {
-    /// Of segments with at least so many.
+    /// Only segments with at least this many pending bytes are written.
     pub(in crate::storage) least: u64,
-    /// Also those that may stay in the journal once it has synced them.
+    /// Whether to also copy batches that could stay in the journal once it has synced them.
     pub(in crate::storage) unsynced_too: bool,
 }
 
 impl WritePass {
-    /// Everything.
+    /// Writes all pending bytes.
     pub(in crate::storage) const ALL: Self = Self { least: 1, unsynced_too: true };
 }
 
-/// What a write has left behind.
+/// The state of a segment after a write.
 struct Wrote {
-    /// How far the segment is written.
+    /// The segment's written length.
     to: u64,
-    /// More of it waits.
+    /// More frames are pending.
     more: bool,
-    /// The next write goes through the same handle.
+    /// The handle is cached, so the next write reuses it.
     keeps_file: bool,
 }
 
 impl ReplicaStore {
-    /// Writes what waits.
+    /// Writes the pending frames that `pass` selects.
     pub(in crate::storage) async fn write_waiting(
         &self,
         pass: WritePass,
@@ -48,15 +48,15 @@ impl ReplicaStore {
         self.write_in_turn(pass).await
     }
 
-    /// As `write_waiting`, for one who holds `io`.
+    /// Like `write_waiting`, but the caller must hold `io`.
     pub(super) async fn write_in_turn(&self, pass: WritePass) -> Result<(), StoreError> {
         let due: Vec<SegmentKey> = {
             let known = self.known();
             let all = known.partitions.iter();
             let waiting = all.flat_map(|(at, partition)| {
                 let segments = partition.segments.iter();
-                let waiting = segments.filter(|it| it.waiting() >= pass.least.max(1));
-                waiting.map(|it| SegmentKey { at: *at, base: it.base })
+                let waiting = segments.filter(|segment| segment.waiting() >= pass.least.max(1));
+                waiting.map(|segment| SegmentKey { at: *at, base: segment.base })
             });
             waiting.collect()
         };
@@ -66,7 +66,7 @@ impl ReplicaStore {
         Ok(())
     }
 
-    /// One write; whether more is to be written.
+    /// Performs one write. Returns whether another one should follow.
     async fn write_once(&self, key: SegmentKey, pass: WritePass) -> Result<bool, StoreError> {
         let (mut frames, position) = {
             let known = self.known();
@@ -122,8 +122,8 @@ impl ReplicaStore {
         })
     }
 
-    /// The file of a segment that is written on from a position. One that is missing though
-    /// something stood in it is damage: it begins anew, and what it held is owed a repair.
+    /// Opens a segment for writing at `position`. If the file is missing although it had data, it
+    /// is recreated, and the lost data is recorded as damage to repair.
     pub(super) async fn file_to_write(
         &self,
         key: SegmentKey,

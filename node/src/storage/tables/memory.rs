@@ -24,7 +24,7 @@ impl MemoryTables {
 }
 
 impl TableEngine for MemoryTables {
-    /// Memory never refuses.
+    /// Constant, because this engine never fails and is never recreated.
     fn generation(&self) -> u64 {
         0
     }
@@ -82,7 +82,7 @@ mod tests {
         Row { key: key.to_vec(), value: value.map(<[u8]>::to_vec) }
     }
 
-    /// What every engine must do.
+    /// Checks the contract that every engine must fulfil.
     fn keeps_the_contract(tables: &dyn TableEngine) {
         tables.write(key(1), &[row(b"ab", Some(b"1")), row(b"a", Some(b"2"))]).unwrap();
         tables.write(key(2), &[row(b"ab", Some(b"3"))]).unwrap();

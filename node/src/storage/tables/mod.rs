@@ -12,7 +12,7 @@ pub use self::memory::MemoryTables;
 pub use self::sled::SledTables;
 use crate::state::Row;
 
-/// A table engine refused.
+/// An error of a table engine.
 #[derive(Debug, thiserror::Error)]
 #[error("tables: {0}")]
 pub struct TableError(pub String);
@@ -20,41 +20,40 @@ pub struct TableError(pub String);
 /// All rows of one shard, sorted by key.
 pub type Rows = Vec<(Vec<u8>, Vec<u8>)>;
 
-/// Where rows live. Two engines keep this contract, held to one suite.
+/// Storage for rows. Two engines implement this trait and share one test suite.
 pub trait TableEngine: Send + Sync + Debug + 'static {
-    /// Which tables these are: others after `renew`, with nothing in them. Whether `clear` changes
-    /// it too is the engine's to decide: nobody has filled any yet.
+    /// Returns a number that changes when `renew` recreates the tables. The engine may also change
+    /// it in `clear`, which runs before any rows are loaded.
     fn generation(&self) -> u64;
-    /// Makes them anew, empty, after an engine has refused: it may not work again. Nothing happens
-    /// when that was done since this generation.
+    /// Recreates the tables, empty, after an error from which the engine may not recover. Does
+    /// nothing if they have already been recreated since `generation`.
     ///
     /// # Errors
-    /// When what is there cannot be removed.
+    /// If the old tables cannot be removed.
     fn renew(&self, generation: u64) -> Result<(), TableError>;
-    /// Forgets every row of every shard, before anybody uses them: what an earlier life of the node
-    /// left is not believed.
+    /// Removes all rows of all shards before first use: rows from before a restart are not trusted.
     ///
     /// # Errors
-    /// When the engine refuses.
+    /// If the engine fails.
     fn clear(&self) -> Result<(), TableError>;
-    /// Forgets a shard's rows.
+    /// Removes a shard's rows.
     ///
     /// # Errors
-    /// When the engine refuses.
+    /// If the engine fails.
     fn clear_shard(&self, key: ReplicaKey) -> Result<(), TableError>;
-    /// Applies changes to a shard's rows, all or none.
+    /// Applies changes to a shard's rows atomically.
     ///
     /// # Errors
-    /// When the engine refuses.
+    /// If the engine fails.
     fn write(&self, key: ReplicaKey, rows: &[Row]) -> Result<(), TableError>;
-    /// One row.
+    /// Returns the value of one row.
     ///
     /// # Errors
-    /// When the engine refuses.
+    /// If the engine fails.
     fn get(&self, key: ReplicaKey, row: &[u8]) -> Result<Option<Vec<u8>>, TableError>;
     /// A shard's rows whose key begins with `prefix`, sorted by key.
     ///
     /// # Errors
-    /// When the engine refuses.
+    /// If the engine fails.
     fn scan(&self, key: ReplicaKey, prefix: &[u8]) -> Result<Rows, TableError>;
 }

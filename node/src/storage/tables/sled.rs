@@ -1,5 +1,5 @@
-//! Tables in sled. Never flushed and never believed after a restart (S5), so none of its durability
-//! matters.
+//! Tables in sled. They are never flushed and never trusted after a restart (S5), so sled's
+//! durability does not matter.
 
 use std::ffi::OsStr;
 use std::io::{self, ErrorKind};
@@ -15,7 +15,7 @@ use crate::state::Row;
 /// Bytes of sled's own cache.
 const CACHE: u64 = 16 << 20;
 
-/// What sled keeps in its folder. Beside them it writes snapshots, whose names begin with
+/// The files that sled keeps in its folder, apart from snapshots, whose names begin with
 /// `SNAPSHOT`.
 const FILES: [&str; 3] = ["conf", "db", "blobs"];
 const SNAPSHOT: &[u8] = b"snap.";
@@ -24,8 +24,8 @@ const SNAPSHOT: &[u8] = b"snap.";
 #[derive(Debug)]
 pub struct SledTables {
     folder: PathBuf,
-    /// `None` until it is used. Whoever uses it holds the lock, so that who renews it is alone:
-    /// sled locks its files.
+    /// `None` until first use. Every user holds the lock, so that `renew` has exclusive access,
+    /// which it needs because sled locks its files.
     db: RwLock<Option<sled::Db>>,
     generation: AtomicU64,
 }
@@ -39,8 +39,8 @@ fn is_of_sled(name: &OsStr) -> bool {
     FILES.iter().any(|file| name == *file) || name.as_encoded_bytes().starts_with(SNAPSHOT)
 }
 
-/// Removes a database, unread. The folder stays, which may be a link or a file system of its own,
-/// and so does what somebody else put into it: a data directory may be mistyped.
+/// Removes a database without reading it. Keeps the folder, which may be a symlink or a mount
+/// point, and any foreign files, in case the data directory was mistyped.
 fn remove_database(folder: &Path) -> io::Result<()> {
     let entries = match std::fs::read_dir(folder) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
@@ -69,9 +69,9 @@ fn whole(key: ReplicaKey, row: &[u8]) -> Vec<u8> {
 }
 
 impl SledTables {
-    /// The database in a folder. The first use opens or creates it: opening writes, and a node that
-    /// may not have the data directory must leave it as it was. What sled had there before goes
-    /// with the first [`TableEngine::clear`].
+    /// Returns the tables in `folder`. The database is opened or created on first use: opening
+    /// writes, and a node that is refused the data directory must leave it unchanged. The first
+    /// [`TableEngine::clear`] removes any earlier database.
     #[must_use]
     pub fn in_folder(folder: PathBuf) -> Self {
         Self { folder, db: RwLock::default(), generation: AtomicU64::new(1) }
@@ -112,8 +112,8 @@ impl TableEngine for SledTables {
             .map_err(|error| TableError(format!("{}: {error}", self.folder.display())))
     }
 
-    /// Nothing in it is believed after a restart, so it is thrown away unread: sled panics at some
-    /// damage of its files, and clears a database by reading it.
+    /// Removes the files without reading them, since they are not trusted after a restart. sled's
+    /// own `clear` reads the database, and sled panics on some kinds of corruption.
     fn clear(&self) -> Result<(), TableError> {
         self.renew(self.generation())
     }
@@ -164,7 +164,7 @@ mod tests {
 
     const KEY: ReplicaKey = ReplicaKey { shard: ShardId(1), incarnation: 0 };
 
-    /// What a life of a node leaves behind, and a file that is not sled's.
+    /// Creates the files that an earlier run of a node leaves behind, and one foreign file.
     fn an_earlier_life(folder: &Path) {
         let rows: Vec<Row> = (0..4_000_u32)
             .map(|row| Row { key: row.to_be_bytes().to_vec(), value: Some(vec![7; 40]) })
@@ -182,7 +182,9 @@ mod tests {
 
     fn names(folder: &Path) -> Vec<String> {
         let entries = std::fs::read_dir(folder).expect("a folder");
-        entries.map(|it| it.expect("one").file_name().into_string().expect("a name")).collect()
+        entries
+            .map(|entry| entry.expect("one").file_name().into_string().expect("a name"))
+            .collect()
     }
 
     #[test]

@@ -6,11 +6,10 @@ use waymark_proto::ids::ReplicaKey;
 
 use super::LogRow;
 
-/// Charged to the cache for every payload beside its bytes: the allocation, the row and the ticket.
+/// Bytes charged per payload on top of its length, for the allocation, the row and the ticket.
 const CACHE_OVERHEAD: usize = 128;
 
-/// A row of the cache's queue: which entry to evict when its turn comes. Stale once the row's own
-/// ticket differs.
+/// An item in the eviction queue. It is stale once the entry's row has a different ticket.
 #[derive(Debug)]
 pub(super) struct CacheTicket {
     pub(super) number: u64,
@@ -23,7 +22,7 @@ pub(super) struct CacheTicket {
 pub(super) struct Cache {
     pub(super) limit: usize,
     pub(super) bytes: usize,
-    /// Tickets not stale.
+    /// Number of tickets that are not stale.
     pub(super) live: usize,
     pub(super) last_ticket: u64,
     pub(super) tickets: VecDeque<CacheTicket>,

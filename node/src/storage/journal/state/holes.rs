@@ -1,5 +1,5 @@
-//! Entries that damage took from the middle of a log, and their coming back. It never says what is
-//! lost; see `flush_replay`.
+//! Tracks and repairs holes: entries lost to damage in the middle of a log. `flush_replay` decides
+//! which entries are lost.
 
 use waymark_proto::ids::{ReplicaId, ReplicaKey, ShardId};
 
@@ -7,32 +7,32 @@ use super::{LogRow, NOWHERE, ReplicaLog, ReplicaLogs, unlive};
 use crate::storage::journal::log_replay::same_leader;
 use crate::storage::raft_record::{EntryKind, LogEntry, LogId};
 
-/// No replica: under this key stands what damage left in doubt of replicas that nothing else in the
-/// journal names. The end of its doubt is the highest incarnation that this concerns.
+/// A pseudo key that holds the doubt about replicas of which the journal has no other trace. The
+/// `end` of this doubt is the highest incarnation affected.
 pub(in crate::storage::journal) const NODE: ReplicaKey =
     ReplicaKey { shard: ShardId(u32::MAX), incarnation: u32::MAX };
 
-/// Entries that damage took from the middle of a log.
+/// A range of entries lost to damage in the middle of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Hole {
-    /// The first one.
+    /// The first missing index.
     pub first: u64,
-    /// The last one.
+    /// The last missing index.
     pub last: u64,
-    /// The entry behind the last one, or of a single entry itself: whoever has it has the same ones
-    /// before it.
+    /// The entry after the hole or, for a single unreadable entry, that entry itself. By log
+    /// matching, a peer that has it also has the same earlier entries.
     pub anchor: LogId,
 }
 
 impl LogRow {
-    /// Damage took it, and nothing has brought it back yet. Its id is not known either.
+    /// Whether the entry was lost to damage and is not repaired yet. Its id is then unknown too.
     pub(in crate::storage::journal) fn is_missing(&self) -> bool {
         self.payload.is_none() && self.location.is_none()
     }
 }
 
 impl ReplicaLog {
-    /// What is missing, lowest first.
+    /// Returns the holes, lowest first.
     pub(in crate::storage::journal) fn holes(&self) -> Vec<Hole> {
         let mut holes: Vec<Hole> = Vec::new();
         if self.doubt.is_none() {
@@ -52,8 +52,8 @@ impl ReplicaLog {
         holes
     }
 
-    /// What is behind an entry belongs there although the end of the log was in doubt up to it: see
-    /// `log_replay`.
+    /// Whether the entries after `certain` are a valid continuation of it, although the end of the
+    /// log was in doubt up to there: see `log_replay`.
     pub(in crate::storage::journal) fn goes_on_after(&self, certain: LogId) -> bool {
         let behind = certain.index.saturating_add(1);
         if self.rows.is_empty() || self.end() <= behind {
@@ -66,15 +66,15 @@ impl ReplicaLog {
 }
 
 impl ReplicaLogs {
-    /// Adds an entry that damage took, so that what comes behind it has its place.
+    /// Adds a placeholder for a lost entry, so that later rows keep their indexes.
     pub(in crate::storage::journal) fn restore_missing(&mut self, key: ReplicaKey, index: u64) {
         let (term, leader, kind) = (0, ReplicaId::default(), EntryKind::Blank);
         let row = LogRow { term, leader, kind, len: 0, location: None, payload: None, ticket: 0 };
         self.replicas.entry(key).or_default().push(index, row);
     }
 
-    /// Puts an entry where one is missing, or where this very one is unreadable: it is in memory
-    /// from now on, and on disk once its new frame is. Says whether there was room for it.
+    /// Restores a missing entry, or an unreadable entry with the same id, in memory. It is durable
+    /// once its new frame is flushed. Returns whether a row matched.
     pub(in crate::storage::journal) fn mend(&mut self, key: ReplicaKey, entry: &LogEntry) -> bool {
         let LogId { term, leader, index } = entry.id;
         let Some(log) = self.replicas.get_mut(&key) else { return false };
@@ -101,8 +101,7 @@ impl ReplicaLogs {
         true
     }
 
-    /// A log from which nothing is missing any more, and of which nothing is in doubt, is sound
-    /// again.
+    /// Clears the doubt of a log that has no holes left and whose vote and end are certain.
     pub(in crate::storage::journal) fn settle_doubt(&mut self, key: ReplicaKey) {
         let Some(log) = self.replicas.get_mut(&key) else { return };
         if log.doubt.is_some_and(|doubt| !doubt.is_grave()) && log.holes().is_empty() {
