@@ -1,6 +1,6 @@
-//! Damage at rest (S2, S11): whatever a journal says after it is true, what it lacks it names, and
-//! what it cannot know keeps the replica from running. A peer is played by the model, which knows
-//! what the journal held.
+//! Damage at rest (S2, S11): a damaged journal returns only correct data, reports the entries it
+//! lacks, and keeps a replica from running if its state is uncertain. The model, which knows the
+//! journal's original content, acts as the peer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,16 +19,16 @@ use waymark_tests::disk::{Crash, SimDisk};
 
 use super::{JournalRun, Model, ModelLog, SHARDS, at_rest, bytes_of, files_by_age, key, play};
 
-/// How a file is hurt.
+/// The kind of damage done to a file.
 #[derive(Debug, Clone, Copy)]
 enum Hurt {
     Bit,
-    /// So many blocks read as zeros.
+    /// This many blocks read as zeros.
     Blocks(u64),
     File,
 }
 
-/// What a journal said of the replicas after damage, in numbers.
+/// Counts of the outcomes that journals reported after damage.
 #[derive(Debug, Default, Clone, Copy)]
 struct DamageReport {
     damaged: usize,
@@ -37,7 +37,7 @@ struct DamageReport {
     refused: usize,
 }
 
-/// A journal after several lives of a node that never lost power, at rest.
+/// Builds a closed journal over several restarts, without a power cut.
 async fn after_lives(seed: u64) -> (SimDisk, JournalOptions, Model) {
     let mut story = JournalRun::new(seed, false);
     let lives = story.rng.random_range(1..4);
@@ -70,8 +70,7 @@ async fn work(story: &mut JournalRun, journal: &Journal) {
     }
 }
 
-/// The newest file, and where its last flush starts: nothing tells of what was there once it is
-/// gone (S2).
+/// Returns the newest file and the offset of its last flush, whose loss is undetectable (S2).
 async fn last_flush(disk: &SimDisk) -> (String, u64) {
     let newest = files_by_age(disk).await.pop().unwrap();
     let bytes = bytes_of(disk).await.remove(&newest).unwrap();
@@ -82,7 +81,8 @@ async fn last_flush(disk: &SimDisk) -> (String, u64) {
     (newest, last as u64)
 }
 
-/// Hurts something before the last flush; `None` when there is nothing.
+/// Damages a random file and describes the damage. Returns `None` instead of erasing the last
+/// flush.
 async fn hurt(disk: &SimDisk, hurt: Hurt, rng: &mut StdRng) -> Option<String> {
     let (newest, last) = last_flush(disk).await;
     let files = disk.files();
@@ -116,7 +116,7 @@ async fn hurt(disk: &SimDisk, hurt: Hurt, rng: &mut StdRng) -> Option<String> {
     }
 }
 
-/// Fills what a log lacks from what it held, as a peer would that has the entry which must follow.
+/// Fills a log's holes from the model, like a peer that has the anchor entry.
 async fn mend(log: &ShardLog, model: &ModelLog) -> Result<usize, String> {
     let mut mended = 0;
     for hole in log.holes() {
@@ -135,8 +135,8 @@ async fn mend(log: &ShardLog, model: &ModelLog) -> Result<usize, String> {
     Ok(mended)
 }
 
-/// Climbs the ladder for one replica: whether it may run, and how many entries it took from the
-/// model.
+/// Runs the repair steps for one replica. Returns the number of entries taken from the model, or
+/// `None` if the replica must not run.
 async fn climb(
     journal: &Journal,
     key: ReplicaKey,
@@ -181,18 +181,20 @@ async fn same(log: &ShardLog, model: &ModelLog) -> Result<(), String> {
             Err(error) => return Err(error.to_string()),
         }
     }
-    let read: BTreeMap<u64, LogEntry> = read.into_iter().map(|it| (it.id.index, it)).collect();
-    // Behind the end may stand what was cut off: a truncation that nothing followed may be lost.
+    let read: BTreeMap<u64, LogEntry> =
+        read.into_iter().map(|entry| (entry.id.index, entry)).collect();
+    // Truncated entries may reappear past the end: a truncation with no later entry may be lost.
     let end = model.last().map_or(0, |last| last.index + 1);
     if !read.range(..end).eq(model.entries.range(..)) {
-        let has = read.values().map(|it| (it.id.term, it.id.index)).collect::<Vec<_>>();
-        let had = model.entries.values().map(|it| (it.id.term, it.id.index)).collect::<Vec<_>>();
+        let has = read.values().map(|entry| (entry.id.term, entry.id.index)).collect::<Vec<_>>();
+        let had =
+            model.entries.values().map(|entry| (entry.id.term, entry.id.index)).collect::<Vec<_>>();
         return Err(format!("holds {has:?}, held {had:?}"));
     }
     Ok(())
 }
 
-/// All replicas against what they were. Returns who is doubtful.
+/// Compares all replicas with the model. Returns the shards that are in doubt.
 async fn judge(
     journal: &Journal,
     model: &Model,
@@ -213,7 +215,7 @@ async fn judge(
     Ok(doubtful)
 }
 
-/// One journal, hurt once, opened again and again while it goes on.
+/// Damages a journal once, then reopens and writes to it several times.
 async fn hurt_once(seed: u64, kind: Hurt) -> Result<DamageReport, String> {
     let (disk, options, model) = after_lives(seed).await;
     let mut rng = StdRng::seed_from_u64(seed);
@@ -249,7 +251,7 @@ async fn hurt_once(seed: u64, kind: Hurt) -> Result<DamageReport, String> {
         if before.get_or_insert_with(|| doubtful.clone()) != &doubtful {
             return Err(failed(format!("{before:?} doubtful first, then {doubtful:?}")));
         }
-        // What may run runs on, far enough that files are recycled; who is doubtful stands still.
+        // Write enough to recycle files, skipping the replicas that are in doubt.
         for _ in 0..100 {
             let op = story.next_op();
             let shard = match &op {
@@ -325,7 +327,7 @@ fn damage_that_is_not_climbed_is_found() {
     }
 }
 
-/// What a flipped bit leads to: damage named at or before it, or none.
+/// Flips a bit and returns whether damage was reported. A report must point at or before the bit.
 async fn named(seed: u64) -> Result<bool, String> {
     let (disk, options, _) = at_rest(seed).await;
     let mut rng = StdRng::seed_from_u64(seed);

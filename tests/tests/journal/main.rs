@@ -1,6 +1,6 @@
-//! Crashes of the journal on the simulated disk (S1–S4). Everything goes through one queue, so what
-//! a restart finds must be the state after some prefix of what was handed over, and that prefix
-//! must reach what was acknowledged.
+//! Crash tests of the journal on the simulated disk (S1–S4). All operations share one queue, so a
+//! restart must recover the state after some prefix of the submitted operations, and that prefix
+//! must include every acknowledged one.
 //!
 //! Each planted bug must be found by the same search that finds nothing without it.
 
@@ -44,7 +44,7 @@ enum Op {
     Purge(u32, LogId),
 }
 
-/// An append of several entries may be cut between any two of them.
+/// Splits an operation into atomic steps: a crash may interrupt an append between any two entries.
 fn steps(op: &Op) -> Vec<Op> {
     match op {
         Op::Append(shard, entries) => {
@@ -97,8 +97,8 @@ impl Model {
         }
     }
 
-    /// Whether a recovered state is this one. Votes and purge marks may run ahead: they are carried
-    /// as they are known.
+    /// Whether the recovered state matches this model. Votes and purge marks may be ahead, because
+    /// recycling carries their latest in-memory values.
     fn explains(&self, found: &Self) -> bool {
         (0..SHARDS).all(|shard| {
             let empty = ModelLog::default();
@@ -126,15 +126,15 @@ impl std::fmt::Display for Model {
     }
 }
 
-/// One journal through several lives.
+/// One journal across several restarts.
 struct JournalRun {
     rng: StdRng,
     disk: SimDisk,
     options: JournalOptions,
-    /// The state that is certain, then what was handed over since.
+    /// The state known to be durable. `pending` holds the operations submitted since.
     certain: Model,
     pending: Vec<Op>,
-    /// Of `pending`, how many are acknowledged.
+    /// Number of acknowledged operations in `pending`.
     acked: Arc<AtomicUsize>,
     term: u64,
     with_io_errors: bool,
@@ -193,7 +193,7 @@ impl JournalRun {
         Ok(())
     }
 
-    /// Ends a life: a power cut of some kind, or only the process.
+    /// Simulates a power cut of a random kind, or kills only the process.
     fn die(&mut self) {
         if self.rng.random_bool(0.2) {
             self.disk.power_off();
@@ -245,7 +245,7 @@ impl JournalRun {
             self.pending[..acked].iter().for_each(|op| acknowledged.apply(op));
             return Err(format!("found {found}\nacknowledged {acknowledged}\nhanded over {model}"));
         }
-        // What a restart has served must stay, acknowledged or not.
+        // Data served after a restart must persist, whether or not it was acknowledged.
         self.certain = found;
         self.pending.clear();
         self.acked = Arc::default();
@@ -281,7 +281,7 @@ impl JournalRun {
         if self.disk.is_off() { Ok(()) } else { self.check_reads(journal).await }
     }
 
-    /// What is readable while the journal runs is what was handed over, flushed or not.
+    /// Checks that a running journal returns all submitted entries, flushed or not.
     async fn check_reads(&mut self, journal: &Journal) -> Result<(), String> {
         for (shard, model) in &self.now().logs {
             let read = journal.shard(key(*shard)).read(0, u64::MAX, usize::MAX).await;
@@ -311,7 +311,7 @@ impl JournalRun {
                 let to = log.entries.values().take(keep).last().map(|entry| entry.id);
                 Op::Truncate(shard, to.or(log.purged))
             }
-            // The last shard is lazy, so that its entries have to be carried.
+            // The last shard rarely purges, so that its entries have to be carried.
             2..4 if kept > 0 && (shard + 1 < SHARDS || kept > 60) => {
                 let upto = self.rng.random_range(0..kept);
                 Op::Purge(shard, log.entries.values().nth(upto).unwrap().id)
@@ -353,7 +353,7 @@ impl JournalRun {
             Op::Vote(shard, vote) => {
                 let log = journal.shard(key(shard));
                 let mut saved = Box::pin(async move { log.save_vote(vote).await });
-                // The first poll puts it into the queue; its end is awaited elsewhere.
+                // The first poll queues the vote; a spawned task awaits its completion.
                 if let std::task::Poll::Ready(result) = futures::poll!(&mut saved) {
                     return result;
                 }
@@ -370,14 +370,14 @@ impl JournalRun {
     }
 }
 
-/// Plays a story in a runtime of its own, with simulated time.
+/// Runs a scenario in its own runtime, with simulated time.
 fn play<F: Future>(story: F) -> F::Output {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     runtime.unwrap().block_on(story)
 }
 
-/// The first seed whose story goes wrong.
+/// Returns the first failing seed and its error.
 fn search(seeds: std::ops::Range<u64>, with_io_errors: bool) -> Option<(u64, String)> {
     seeds.into_iter().find_map(|seed| {
         let result = play(JournalRun::new(seed, with_io_errors).run());
@@ -473,15 +473,14 @@ fn a_failed_flush_fails_everything_after_it() {
     });
 }
 
-/// Fills a disk under a journal. Whether the journal waits for room, and then goes on as if nothing
-/// had been. Where the file system copies on write, already the first flush into a prepared file
-/// finds none.
+/// Fills the disk and returns whether the journal waits for space and then resumes without loss. On
+/// a copy-on-write file system, even the first flush into a prepared file has to wait.
 async fn waits_for_room(copies_on_write: bool) -> bool {
     let disk = SimDisk::new(1);
     let options = JournalRun::new(1, false).options;
     let journal = Journal::open(Arc::new(disk.attach()), options.clone()).await.unwrap();
     let log = journal.shard(key(1));
-    // More than all files together that the journal has by now.
+    // More data than the journal's existing files can hold.
     let entries: Vec<LogEntry> = (1..=100).map(|index| entry_of(index, 4_000)).collect();
     let capacity = Some(disk.used());
     disk.set_faults(Faults { capacity, copies_on_write, ..Faults::default() });
@@ -504,21 +503,21 @@ fn entry_of(index: u64, len: usize) -> LogEntry {
     LogEntry { id, kind: EntryKind::Command, payload: Bytes::from(vec![7; len]) }
 }
 
-/// Whether a journal keeps what it acknowledged in a file whose name a kill had left unsynced.
+/// Whether acknowledged entries survive in a file whose directory entry a kill had left unsynced.
 async fn makes_names_durable() -> bool {
     let disk = SimDisk::new(1);
     let options = JournalRun::new(1, false).options;
     let first = Journal::open(Arc::new(disk.attach()), options.clone()).await.unwrap();
     let chain = first.durable_bytes();
     first.shutdown().await;
-    // No other file is free than those that follow.
+    // Make the files created below the only free ones.
     for (path, _) in disk.files().iter().filter(|(path, _)| path.ends_with(".wal")) {
-        if chain.iter().all(|(it, _)| it != path) {
+        if chain.iter().all(|(used, _)| used != path) {
             disk.remove(path).await.unwrap();
         }
     }
     disk.sync_dir("journal").await.unwrap();
-    // So many that the journal makes no other one, whose name it would make durable with these.
+    // Enough files that the journal creates none itself, which would sync the folder.
     for slot in 100..106 {
         let path = format!("journal/{slot:08}.wal");
         let file = disk.open(&path, OpenMode::Direct).await.unwrap();
@@ -546,8 +545,7 @@ fn a_journal_that_trusts_the_listing_is_caught() {
     assert!(!play(makes_names_durable()));
 }
 
-/// How many bytes the disk is given for a hundred of its entries, while a journal grows by ten
-/// files.
+/// Returns the bytes written to disk per 100 bytes of payload while a journal grows by ten files.
 async fn given_for_a_hundred(copies_on_write: bool) -> u64 {
     let disk = SimDisk::new(1);
     disk.set_faults(Faults { copies_on_write, ..Faults::default() });
@@ -577,8 +575,7 @@ fn a_journal_that_grows_with_zeros_or_on_a_length_alone_is_caught() {
     assert!(play(given_for_a_hundred(true)) < 180);
 }
 
-/// Whether a journal goes on for two files more than it has prepared, on a disk that has become
-/// full.
+/// Whether a journal on a full disk can still write two files' worth of entries.
 async fn goes_on_in_files_held_back() -> bool {
     let disk = SimDisk::new(1);
     let options = JournalRun::new(1, false).options;
@@ -594,7 +591,7 @@ async fn goes_on_in_files_held_back() -> bool {
     };
     let (last, _) = fill(6).await;
     log.purge(LogId { term: 1, leader: replica(1), index: last }).unwrap();
-    // What was purged is free now, and most of it is used again.
+    // The purged files are free now, and most of them get reused.
     for _ in 0..8 {
         fill(1).await;
     }
@@ -651,7 +648,7 @@ fn a_journal_on_a_full_disk_can_be_shut_down_and_opened_again_with_what_was_sync
     });
 }
 
-/// Every byte on a disk.
+/// Returns the content of every file on a disk.
 async fn bytes_of(disk: &SimDisk) -> BTreeMap<String, Bytes> {
     let mut all = BTreeMap::new();
     for (path, len) in disk.files() {
@@ -670,8 +667,8 @@ async fn files_by_age(disk: &SimDisk) -> Vec<String> {
     files.into_iter().map(|(_, path)| path).collect()
 }
 
-/// Makes a file one that the next version of the program wrote: the same layout under another
-/// number.
+/// Rewrites a file as if the next program version had written it: the same layout with a higher
+/// format version.
 async fn raise_version(disk: &SimDisk, path: &str) {
     let file = disk.attach().open(path, OpenMode::Write).await.unwrap();
     let len = file.len().await.unwrap();
@@ -690,8 +687,8 @@ async fn raise_version(disk: &SimDisk, path: &str) {
     file.sync().await.unwrap();
 }
 
-/// Opens a journal that must be refused, and tells why; `None` when it is opened and written to. A
-/// refusal must have left every byte as it was.
+/// Opens a journal and returns the error, or `None` if it opened and was written to. Asserts that a
+/// refusal leaves the disk unchanged.
 async fn refused(disk: &SimDisk, options: JournalOptions) -> Option<JournalError> {
     let before = bytes_of(disk).await;
     let opened = Journal::open(Arc::new(disk.attach()), options).await;
@@ -709,7 +706,7 @@ async fn refused(disk: &SimDisk, options: JournalOptions) -> Option<JournalError
     }
 }
 
-/// What an older program says of a journal of which a newer one wrote the newest file, or all.
+/// Returns the error for a journal whose newest file, or every file, has a newer format.
 fn newer(all: bool) -> Option<JournalError> {
     play(async {
         let (disk, options, _) = at_rest(1).await;
@@ -747,7 +744,7 @@ enum Loss {
     Zeroed,
 }
 
-/// What is said of a journal that was there and is gone.
+/// Returns the error for a journal whose files were removed or zeroed.
 fn lost(loss: Loss, expected: Expected) -> Option<JournalError> {
     play(async {
         let (disk, options, _) = at_rest(2).await;
