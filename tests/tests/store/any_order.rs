@@ -1,7 +1,7 @@
-//! One replica alone, in thousands of short runs: entries, topics that come and go, checkpoints
-//! that fail at any point, manifests of another replica, and restarts, in any order. After each
-//! restart, of the node or of the replica in it, rows and records are those of the entries up to
-//! its checkpoint, and nothing of any other age is among them.
+//! Thousands of short runs of a single replica that mix, in any order: entries, topic creation and
+//! deletion, checkpoints that fail at any point, installs of a peer's manifest, and restarts. After
+//! each restart of the node or the replica, rows and records must match exactly the entries up to
+//! the checkpoint, with nothing older or newer mixed in.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,14 +29,14 @@ use crate::truth::{LEADER, Truth};
 
 /// Restarts of a run.
 const LIVES: u32 = 4;
-/// What happens in a life at most.
+/// Maximum steps between two restarts.
 const MOST_STEPS: u32 = 8;
-/// Entries that are applied at a time at most.
+/// Maximum entries applied in one step.
 const MOST_ENTRIES: u64 = 6;
-/// How long a sync takes, so that something can happen meanwhile.
+/// Sync latency, long enough for other work to interleave.
 const SYNC: Duration = Duration::from_millis(4);
 
-/// Nobody watches.
+/// An observer that ignores all events.
 #[derive(Debug)]
 struct Nobody;
 
@@ -76,7 +76,7 @@ impl Replica {
     }
 
     async fn applied(&mut self) -> u64 {
-        self.machine.applied_state().await.unwrap().0.map_or(0, |it| it.index)
+        self.machine.applied_state().await.unwrap().0.map_or(0, |id| id.index)
     }
 
     /// Applies entries up to this one.
@@ -94,7 +94,7 @@ struct RandomRun {
     rng: StdRng,
     truth: Truth,
     disk: SimDisk,
-    /// The handle of this life.
+    /// The disk handle of the current process, used to detect a power cut.
     power: SimDisk,
     journal: Journal,
     source: Replica,
@@ -102,11 +102,11 @@ struct RandomRun {
     acknowledged: u64,
 }
 
-/// How a life goes on.
+/// The action to take after a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Next {
     GoesOn,
-    /// Consensus has the replica begin anew from its disk.
+    /// Consensus restarts the replica from disk.
     ReplicaEnds,
     NodeEnds,
 }
@@ -121,7 +121,7 @@ impl RandomRun {
         Self { rng, truth, disk, power, journal, source, acknowledged: 0 }
     }
 
-    /// What a disk does while something is written; the power may go, too.
+    /// Injects a random disk fault, or schedules a power cut.
     fn spoil(&mut self) {
         let sync_latency = SYNC..SYNC;
         let faults = Faults { sync_latency, ..Faults::default() };
@@ -137,10 +137,11 @@ impl RandomRun {
         });
     }
 
-    /// What follows from a failure.
+    /// Clears the faults. Returns `NodeEnds` after a power cut or a failed sync, otherwise
+    /// `failed`.
     fn after(&mut self, replica: &Replica, failed: Next) -> Next {
         self.disk.set_faults(Faults::default());
-        // What was to take the power away and has not, does not.
+        // Cancel a scheduled power cut that has not happened.
         self.disk.power_off_after(u64::MAX);
         let ends = self.power.is_off() || replica.shard.sync_failed();
         if ends { Next::NodeEnds } else { failed }
@@ -163,7 +164,7 @@ impl RandomRun {
                 let (built, ()) = tokio::join!(builder.build_snapshot(), meanwhile);
                 match built {
                     Ok(snapshot) => {
-                        self.acknowledged = snapshot.meta.last_log_id.map_or(0, |it| it.index);
+                        self.acknowledged = snapshot.meta.last_log_id.map_or(0, |id| id.index);
                     }
                     Err(_) => return self.after(replica, Next::GoesOn),
                 }
@@ -174,12 +175,12 @@ impl RandomRun {
         self.after(replica, Next::GoesOn)
     }
 
-    /// Takes the manifest of another replica that is ahead.
+    /// Installs the manifest of another replica that is ahead.
     async fn install(&mut self, replica: &mut Replica, upto: u64) -> Next {
         self.source.apply(&self.truth, upto).await;
         let mut builder = self.source.machine.try_create_snapshot_builder(true).await.unwrap();
         let taken = builder.build_snapshot().await.unwrap();
-        let index = taken.meta.last_log_id.map_or(0, |it| it.index);
+        let index = taken.meta.last_log_id.map_or(0, |id| id.index);
         if index <= replica.applied().await {
             return Next::GoesOn;
         }
@@ -197,9 +198,9 @@ impl RandomRun {
         }
     }
 
-    /// What a start finds.
+    /// Checks the recovered state.
     async fn check(&mut self, replica: &mut Replica) -> Result<(), String> {
-        let found = replica.shard.checkpoint().map_or(0, |it| it.applied.index);
+        let found = replica.shard.checkpoint().map_or(0, |checkpoint| checkpoint.applied.index);
         if found < self.acknowledged {
             return Err(format!("found {found}, acknowledged {}", self.acknowledged));
         }

@@ -1,5 +1,5 @@
-//! Tables whose engine refuses everything from some moment on, as one does that met a full disk:
-//! they are made anew, and no checkpoint of any replica lacks a row.
+//! A table engine that starts failing every call, as after a full disk: the tables are recreated,
+//! and no checkpoint of any replica loses a row.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,7 +13,7 @@ use waymark_tests::disk::SimDisk;
 
 use crate::model::{KEY, Logs, open, options, simulated};
 
-/// Works until it is broken, and again after it was made anew.
+/// An engine that fails from the moment `is_broken` is set until it is recreated.
 #[derive(Debug, Default)]
 struct Brittle {
     rows: MemoryTables,
@@ -65,8 +65,8 @@ impl TableEngine for Brittle {
     }
 }
 
-/// Whether everything is there after a checkpoint with broken tables, and one of another replica
-/// whose rows went with them.
+/// Whether a replica's checkpoint is complete after another replica's checkpoint has recreated the
+/// broken tables.
 fn keeps_all_rows() -> bool {
     simulated(async {
         let (disk, tables) = (SimDisk::new(1), Arc::new(Brittle::default()));

@@ -1,6 +1,5 @@
-//! Whatever the power cut leaves, a restart finds exactly one of the checkpoints that were asked
-//! for, not older than the last one acknowledged, and every byte that it names; the journal's
-//! replay on top of it gives the rest back.
+//! After any power cut, a restart finds exactly one of the requested checkpoints, no older than the
+//! last acknowledged one, and every byte that it lists. Replaying the journal restores the rest.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +15,7 @@ use waymark_tests::disk::{Faults, SimDisk};
 
 use crate::model::{KEY, Logs, Op, die, open, open_with, options, simulated};
 
-/// A cut that was asked for, and what was applied between it and the next.
+/// A requested checkpoint, and the operations applied between it and the next.
 struct Asked {
     logs: Logs,
     then: Vec<Op>,
@@ -25,7 +24,7 @@ struct Asked {
 struct Run {
     disk: SimDisk,
     rng: StdRng,
-    /// Since the last restart; the first one is what was found then.
+    /// Checkpoints since the last restart, starting with the recovered one.
     asked: Vec<Asked>,
     first_index: u64,
     acknowledged: u64,
@@ -44,7 +43,7 @@ impl Run {
         }
     }
 
-    /// Applies and checkpoints until the power goes.
+    /// Applies entries and writes checkpoints until the power is cut.
     async fn live(&mut self, shard: &ShardStore, mut now: Logs) -> Result<(), String> {
         let power = self.disk.attach();
         self.disk.power_off_after(self.rng.random_range(5..160));
@@ -78,9 +77,10 @@ impl Run {
         if power.is_off() { Ok(()) } else { read }
     }
 
-    /// What a restart finds, and, when the journal kept it, what was applied after it.
+    /// Checks the recovered state, then replays later operations if the simulated journal kept
+    /// them.
     async fn restart(&mut self, shard: &ShardStore) -> Result<Logs, String> {
-        let found = shard.checkpoint().map_or(0, |it| it.applied.index);
+        let found = shard.checkpoint().map_or(0, |checkpoint| checkpoint.applied.index);
         if found < self.acknowledged {
             return Err(format!("found {found}, acknowledged {}", self.acknowledged));
         }
@@ -93,7 +93,7 @@ impl Run {
         logs.check(shard).await?;
         logs.check_space(shard, &self.disk)?;
         let kept = self.rng.random_bool(0.5);
-        let then: Vec<Op> = later.drain(..).flat_map(|it| it.then).filter(|_| kept).collect();
+        let then: Vec<Op> = later.drain(..).flat_map(|cut| cut.then).filter(|_| kept).collect();
         let mut now = logs.clone();
         for op in &then {
             shard.make_room().await;
@@ -114,7 +114,7 @@ fn search(seeds: u64, sync_errors: f64) -> Result<(), String> {
                 let reported = |error: String| format!("seed {seed}, life {life}: {error}");
                 run.disk.set_faults(Faults::default());
                 let (store, shard) =
-                    open(&run.disk).await.map_err(|it| reported(it.to_string()))?;
+                    open(&run.disk).await.map_err(|error| reported(error.to_string()))?;
                 let now = run.restart(&shard).await.map_err(reported)?;
                 run.live(&shard, now).await.map_err(reported)?;
                 die(&run.disk, &mut run.rng);
@@ -127,8 +127,8 @@ fn search(seeds: u64, sync_errors: f64) -> Result<(), String> {
     Ok(())
 }
 
-/// One of some hundred seeds kills a process between a rename and its sync, and cuts the power once
-/// the next one has believed it.
+/// Seeds to search. Only one in several hundred kills a process between a rename and its sync, and
+/// cuts the power after the next process has trusted the renamed file.
 const WHERE_A_NAME_IS_LOST: u64 = 3_000;
 
 #[test]
@@ -192,7 +192,7 @@ fn the_disk_is_let_go_with_the_last_handle_of_the_store() {
     });
 }
 
-/// The system tells a failure to one sync of a file, and the next sync of it passes.
+/// The kernel reports an error to only one sync of a file; the next sync succeeds.
 #[test]
 fn a_sync_that_failed_ahead_of_a_checkpoint_forbids_it() {
     let _secluded = mutants::disabled();

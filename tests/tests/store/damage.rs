@@ -1,6 +1,5 @@
-//! Bytes that are not what was written are never given out, to a reader or to another replica: they
-//! are known by file and place, and put together anew from a replica that has them, whatever
-//! happens meanwhile.
+//! Corrupt bytes are never served to a reader or to another replica. They are reported by file and
+//! position, and rebuilt from an intact replica, despite concurrent writes and crashes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,13 +26,13 @@ async fn stored(disk: &SimDisk) -> (Store, ShardStore, Logs) {
     (store, shard, logs)
 }
 
-/// Its segments, oldest first.
+/// Returns the paths of the segments on a disk, oldest first.
 fn segments(disk: &SimDisk) -> Vec<String> {
-    let files = disk.files().into_iter().map(|it| it.0);
+    let files = disk.files().into_iter().map(|file| file.0);
     files.filter(|path| path.ends_with(".log")).collect()
 }
 
-/// Whether a read gives out bytes that rotted on disk.
+/// Whether a read returns bytes that were corrupted on disk.
 fn serves_rot() -> bool {
     simulated(async {
         let disk = SimDisk::new(1);
@@ -60,7 +59,7 @@ fn a_read_that_skips_the_checksum_is_caught() {
     assert!(serves_rot());
 }
 
-/// Puts every damaged segment together from a sound replica. Returns the bytes that it gave.
+/// Rebuilds every damaged segment from an intact replica. Returns the number of bytes fetched.
 pub(crate) async fn repair(shard: &ShardStore, source: &ShardStore) -> Result<u64, StoreError> {
     let mut given = 0;
     while let Some(range) = shard.damaged().first().cloned() {
@@ -84,7 +83,7 @@ async fn bytes_of(disk: &SimDisk, path: &str) -> Bytes {
     file.read_at(0, 1 << 20).await.unwrap()
 }
 
-/// What happens to a file at rest.
+/// A function that damages a file at rest.
 type FileDamage = fn(&SimDisk, &str);
 
 const HARMS: [(&str, FileDamage); 4] = [
@@ -114,7 +113,7 @@ fn a_damaged_segment_is_known_at_start_refused_and_repaired_from_a_sound_replica
                 assert!(given >= FRAME, "{name} took {given} bytes");
                 logs.check(&shard).await.unwrap();
                 assert_eq!(bytes_of(&disk, &path).await, bytes_of(&other, &path).await, "{name}");
-                let aside = disk.files().into_iter().filter(|it| it.0.ends_with(".damaged"));
+                let aside = disk.files().into_iter().filter(|file| file.0.ends_with(".damaged"));
                 assert!(aside.count() <= 1, "{name}");
                 disk.crash(Crash::LoseAll);
                 let (_store, shard) = open(&disk).await.unwrap();
@@ -203,12 +202,12 @@ fn the_power_may_go_at_any_moment_of_a_repair() {
                 let named = shard.write_checkpoint(logs.cut(2)).await;
                 disk.crash(mode);
                 let (_store, again) = open(&disk).await.unwrap();
-                let found = again.checkpoint().map(|it| it.applied.index);
+                let found = again.checkpoint().map(|checkpoint| checkpoint.applied.index);
                 assert!(named.is_err() || found == Some(2));
                 let whole = again.damaged().is_empty();
                 assert!(whole || repaired.is_err() || named.is_err());
                 let logs = if found == Some(2) { &logs } else { &at_checkpoint };
-                // The source knows nothing of what came last; a repair from it must not need that.
+                // The source lacks the last append, and the repair must not need it.
                 repair(&again, &source).await.unwrap();
                 logs.check(&again).await.unwrap();
             });
@@ -216,7 +215,7 @@ fn the_power_may_go_at_any_moment_of_a_repair() {
     }
 }
 
-/// Whether a replica gives damage to another one.
+/// Whether a replica serves damaged bytes to a peer.
 fn spreads() -> bool {
     simulated(async {
         let disk = SimDisk::new(1);
@@ -246,7 +245,7 @@ fn a_source_that_does_not_verify_is_caught() {
     assert!(spreads());
 }
 
-/// Whether a repair takes what is not right.
+/// Whether a repair accepts corrupt data.
 fn takes_anything() -> bool {
     simulated(async {
         let (disk, other) = (SimDisk::new(1), SimDisk::new(2));
@@ -290,7 +289,7 @@ fn a_scrub_finds_what_nobody_reads_and_mends_the_checkpoint_by_itself() {
         }
         shard.write_checkpoint(logs.cut(1)).await.unwrap();
         let files = disk.files();
-        let (checkpoint, len) = files.iter().find(|it| it.0.ends_with("checkpoint")).unwrap();
+        let (checkpoint, len) = files.iter().find(|file| file.0.ends_with("checkpoint")).unwrap();
         let written = bytes_of(&disk, checkpoint).await;
         disk.rot(checkpoint, 0..*len, 1);
         disk.rot(&segments(&disk)[0], FRAME + 100..2 * FRAME, 1);
@@ -308,7 +307,7 @@ fn a_damaged_checkpoint_is_not_believed() {
         let disk = SimDisk::new(1);
         drop(stored(&disk).await);
         let files = disk.files();
-        let (checkpoint, len) = files.iter().find(|it| it.0.ends_with("checkpoint")).unwrap();
+        let (checkpoint, len) = files.iter().find(|file| file.0.ends_with("checkpoint")).unwrap();
         disk.rot(checkpoint, 0..*len, 1);
         let Err(StoreError::Damaged { path, .. }) = open(&disk).await else {
             panic!("a damaged checkpoint was believed")
@@ -326,14 +325,14 @@ fn a_replica_without_a_checkpoint_takes_a_peers_and_keeps_what_it_has() {
         let (_sound, source, logs) = stored(&other).await;
         disk.rot(&segments(&disk)[0].clone(), 3 * FRAME..4 * FRAME, 2);
         let files = disk.files();
-        let (checkpoint, len) = files.iter().find(|it| it.0.ends_with("checkpoint")).unwrap();
+        let (checkpoint, len) = files.iter().find(|file| file.0.ends_with("checkpoint")).unwrap();
         disk.rot(checkpoint, 0..*len, 1);
         let tables = Arc::new(MemoryTables::default());
         let store = Store::open(Arc::new(disk.attach()), tables, options()).await.unwrap();
         let shard = store.open_without_checkpoint(KEY).await.unwrap();
         let manifest = source.checkpoint().unwrap().encoded;
         let missing = shard.missing(&manifest).await.unwrap();
-        let bytes: u64 = missing.iter().map(|it| it.to_byte - it.from_byte).sum();
+        let bytes: u64 = missing.iter().map(|range| range.to_byte - range.from_byte).sum();
         assert_eq!((missing.len(), bytes), (1, 2 * FRAME), "the rest is here and right");
         assert!(shard.install(manifest.clone()).await.is_err());
         for range in missing {

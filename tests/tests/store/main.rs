@@ -1,9 +1,8 @@
-//! The store of segments, tables and checkpoints on the simulated disk (S5–S9): `crash` for what a
-//! power cut leaves, `pull` for a laggard that takes a manifest over, `damage` for bytes that are
-//! not what was written, `brittle_tables` for an engine that refuses, `removal` for what a node
-//! removes while something is under way with it, `any_order` for failures, manifests and restarts
-//! in any order, `refusals` for whole disks that a node must not take, `model` and `truth` for what
-//! must be there. `references` has a journal beside the store, in which large batches stay.
+//! Tests of segments, tables and checkpoints on the simulated disk (S5–S9): `crash` covers power
+//! cuts, `pull` a lagging follower that installs a manifest, `damage` corruption, `brittle_tables`
+//! a failing table engine, `removal` files removed while in use, `any_order` random mixes of
+//! failures, manifests and restarts, `refusals` disks that a node must reject, and `references`
+//! large batches that stay in the journal. `model` and `truth` compute the expected content.
 //!
 //! Each planted bug must be found by the same search that finds nothing without it.
 

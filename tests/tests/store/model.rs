@@ -21,11 +21,11 @@ use waymark_tests::disk::{Crash, SimDisk};
 pub(crate) const PARTITIONS: usize = 3;
 pub(crate) const KEY: ReplicaKey = ReplicaKey { shard: ShardId(1), incarnation: 2 };
 
-/// A partition as it must be at some point.
+/// The expected state of a partition.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Log {
     number: u8,
-    /// Earlier topics of this place, deleted since.
+    /// Number of deleted topics that used this slot before.
     lives: u8,
     pub(crate) start: i64,
     pub(crate) next: i64,
@@ -45,7 +45,7 @@ impl Log {
         TopicPartition { topic: TopicId([life; 16]), partition }
     }
 
-    /// Those that were deleted.
+    /// Returns the deleted partitions of this slot.
     pub(crate) fn dead(&self) -> impl Iterator<Item = TopicPartition> {
         (0..self.lives).map(|life| self.at_life(life))
     }
@@ -70,7 +70,7 @@ impl Log {
         gone.chain(std::iter::once(here))
     }
 
-    /// A batch of two records at the end.
+    /// Appends a batch of two records.
     pub(crate) fn append(&mut self, fill: u8, body: usize) -> StampedBatch {
         let mut whole = vec![fill; 61 + body];
         let length = i32::try_from(whole.len() - 12).unwrap();
@@ -105,7 +105,7 @@ impl Log {
         batch
     }
 
-    /// As `state` does it: a log without a record begins a segment next.
+    /// Advances the log start. As in `state`, an empty log starts a new segment at its next append.
     fn trim(&mut self, to: i64) {
         self.start = to;
         if to == self.next {
@@ -138,7 +138,7 @@ impl Default for Logs {
 }
 
 impl Logs {
-    /// An entry that may come next.
+    /// Returns a random valid next entry.
     pub(crate) fn any_op(&self, rng: &mut StdRng) -> Op {
         let number = rng.random_range(0..PARTITIONS);
         let log = &self.0[number];
@@ -155,12 +155,12 @@ impl Logs {
         }
     }
 
-    /// What apply does with an entry.
+    /// Applies an entry to the model and to the store.
     pub(crate) fn apply(&mut self, shard: &ShardStore, op: Op) {
         self.apply_logged(shard, op, |batch| batch);
     }
 
-    /// As `apply`, for batches that come out of a log.
+    /// Like `apply`, but passes each batch through `logged`, which can place it in a Raft log.
     pub(crate) fn apply_logged(
         &mut self,
         shard: &ShardStore,
@@ -187,7 +187,7 @@ impl Logs {
         Cut { applied, membership: Bytes::from_static(b"members"), rows }
     }
 
-    /// Everything reads back as it was written.
+    /// Checks that every batch reads back as it was written.
     pub(crate) async fn check(&self, shard: &ShardStore) -> Result<(), String> {
         for log in self.0.iter().filter(|log| log.next > log.start) {
             match read_all(shard, log).await {
@@ -199,8 +199,8 @@ impl Logs {
         Ok(())
     }
 
-    /// Right after a checkpoint: no byte on disk is one that it does not name, and it names no
-    /// segment that is over.
+    /// Checks, right after a checkpoint, that it accounts for all segment bytes on disk and lists
+    /// no obsolete segment.
     pub(crate) fn check_space(&self, shard: &ShardStore, disk: &SimDisk) -> Result<(), String> {
         let mut named = 0;
         for log in &self.0 {
@@ -215,7 +215,8 @@ impl Logs {
             }
         }
         let files = disk.files();
-        let there: u64 = files.iter().filter(|it| it.0.ends_with(".log")).map(|it| it.1).sum();
+        let there: u64 =
+            files.iter().filter(|file| file.0.ends_with(".log")).map(|file| file.1).sum();
         if named == there {
             return Ok(());
         }
@@ -265,7 +266,7 @@ pub(crate) async fn open_with(
     Ok((store, shard))
 }
 
-/// Everything that is lacking of a manifest comes from another replica.
+/// Pulls all missing ranges of a manifest from `source`.
 pub(crate) async fn pull_all(
     shard: &ShardStore,
     source: &ShardStore,
@@ -286,7 +287,7 @@ pub(crate) async fn pull_all(
     }
 }
 
-/// The machine loses its power, or the process alone dies: what is not synced is still there then.
+/// Simulates a power cut, or kills only the process, which preserves unsynced data.
 pub(crate) fn die(disk: &SimDisk, rng: &mut StdRng) {
     if rng.random_bool(0.7) {
         disk.crash(Crash::ALL[rng.random_range(0..Crash::ALL.len())]);

@@ -1,6 +1,6 @@
-//! A laggard takes manifests over, piece by piece, while source and laggard apply, pieces arrive
-//! damaged and the power goes, or the process dies, at any call: it always finds the manifest that
-//! it installed last, or a newer one whose installation was under way, whole.
+//! A lagging follower pulls and installs manifests while both sides apply entries, pieces arrive
+//! corrupted, and the power or the process fails at any call. A restart always finds, complete,
+//! either the last installed manifest or a newer one whose install was in progress.
 
 use std::time::Duration;
 
@@ -31,10 +31,10 @@ struct Run {
     now: Logs,
     /// All entries ever.
     entries: Vec<Op>,
-    /// By index; the first one is of an empty replica.
+    /// The source's checkpoints by index. The first one represents an empty replica.
     taken: Vec<SourceCheckpoint>,
     installed: usize,
-    /// The follower, and the entries that it has still to apply: its journal had them.
+    /// The follower's model. `to_apply` holds the entries in its journal that are not applied yet.
     local: Logs,
     to_apply: Vec<Op>,
 }
@@ -57,9 +57,9 @@ impl Run {
         self.taken.last().unwrap().clone()
     }
 
-    /// What a restart finds, and some of the entries that its journal had after it.
+    /// Checks the recovered state, then applies some of the entries that follow it.
     async fn restart(&mut self, follower: &ShardStore) -> Result<(), String> {
-        let found = follower.checkpoint().map_or(0, |it| it.applied.index);
+        let found = follower.checkpoint().map_or(0, |checkpoint| checkpoint.applied.index);
         let found = usize::try_from(found).unwrap();
         if found < self.installed {
             return Err(format!("found {found}, installed {}", self.installed));
@@ -85,7 +85,7 @@ impl Run {
         }
     }
 
-    /// Pulls up to `most` pieces; `true`: nothing is missing.
+    /// Pulls up to `most` pieces. Returns `true` if nothing is missing afterwards.
     async fn pull(
         &mut self,
         follower: &ShardStore,
@@ -142,7 +142,7 @@ impl Run {
         let index = self.taken.len() - 1;
         let outcome = async {
             let (first, upto) = match self.rng.random_range(0..3) {
-                // An older manifest is left half-way for a newer one.
+                // Abandon an older manifest halfway for a newer one.
                 0 => (Some((older, self.rng.random_range(0..20))), (newer, index)),
                 1 => (Some((newer, self.rng.random_range(0..20))), (older, index - 1)),
                 _ => (None, (newer, index)),
@@ -160,7 +160,7 @@ impl Run {
         };
         match outcome.await {
             Ok(taken) if !power.is_off() => {
-                let found = follower.checkpoint().map(|it| it.encoded);
+                let found = follower.checkpoint().map(|checkpoint| checkpoint.encoded);
                 if found != Some(taken.manifest) {
                     return Err("another manifest is in force".to_owned());
                 }
@@ -202,12 +202,12 @@ fn search(seeds: u64) -> Result<(), String> {
                 let reported = |error: String| format!("seed {seed}, life {life}: {error}");
                 run.disk.set_faults(Faults::default());
                 let (store, follower) =
-                    open(&run.disk).await.map_err(|it| reported(it.to_string()))?;
+                    open(&run.disk).await.map_err(|error| reported(error.to_string()))?;
                 run.live(&follower, life == 4).await.map_err(reported)?;
                 die(&run.disk, &mut run.rng);
                 store.shutdown().await;
             }
-            // Nobody pulls any more: what was kept for it goes.
+            // All pulls have ended, so the files held for them must be removed.
             run.checkpoint().await;
             run.now.check_space(&run.source, &run.source_disk)
         });
@@ -264,7 +264,7 @@ fn left_of_an_interrupted_pull() -> (u64, u64, u64) {
         let (_store, follower) = open(&disk).await.unwrap();
         let lacking = async |shard: &ShardStore| {
             let missing = shard.missing(&manifest).await.unwrap();
-            let bytes = missing.iter().map(|it| it.to_byte - it.from_byte).sum::<u64>();
+            let bytes = missing.iter().map(|range| range.to_byte - range.from_byte).sum::<u64>();
             (missing, bytes)
         };
         let (missing, all) = lacking(&follower).await;
@@ -359,7 +359,7 @@ fn a_digest_of_much_leaves_others_their_turns() {
     });
 }
 
-/// Whether a replica gives a digest of more than it has.
+/// Whether a replica returns a digest for a range that it has only in part.
 fn gives_a_digest_of_less() -> bool {
     simulated(async {
         let (_store, shard) = open(&SimDisk::new(1)).await.unwrap();

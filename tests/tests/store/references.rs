@@ -1,5 +1,5 @@
-//! Segments that refer to journal files (S8): whatever the power cut leaves, a restart finds every
-//! byte that a checkpoint names, though the journal has left the file in which it stands.
+//! Segments that refer to journal files (S8): after any power cut, a restart finds every byte that
+//! a checkpoint lists, even in files that the journal has released.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -52,12 +52,12 @@ impl Life {
         let log = journal.shard(KEY);
         shard.follow_log(log.clone());
         shard.allow_references(true);
-        let applied = shard.checkpoint().map_or(0, |it| it.applied.index);
+        let applied = shard.checkpoint().map_or(0, |checkpoint| checkpoint.applied.index);
         log.truncate_after(Some(id(applied))).map_err(|error| error.to_string())?;
         Ok(Self { journal, log, store, shard, last: AtomicU64::new(applied) })
     }
 
-    /// Applies an entry that the log holds from now on.
+    /// Appends an entry to the log and applies it.
     fn apply(&self, logs: &mut Logs, op: Op) {
         if !matches!(op, Op::Append { .. }) {
             self.append(Bytes::from_static(b"no batch"));
@@ -82,7 +82,7 @@ impl Life {
         index
     }
 
-    /// In the order in which a node does it.
+    /// Runs the barrier, the checkpoint and the purge, in the same order as a node.
     async fn checkpoint(&self, logs: &Logs) -> Result<u64, String> {
         let index = self.last.load(Ordering::Relaxed);
         self.journal.barrier().await.map_err(|error| error.to_string())?;
@@ -93,7 +93,7 @@ impl Life {
     }
 }
 
-/// A cut that was asked for, and what was applied between it and the next.
+/// A requested checkpoint, and the operations applied between it and the next.
 struct AskedCut {
     index: u64,
     logs: Logs,
@@ -105,7 +105,7 @@ struct LoggedRun {
     rng: StdRng,
     asked: Vec<AskedCut>,
     acknowledged: u64,
-    /// Bytes that stayed in the journal, and bytes of its files that were given back.
+    /// Bytes that stayed in the journal, and bytes reclaimed from its files.
     referred: u64,
     reclaimed: u64,
 }
@@ -152,18 +152,18 @@ impl LoggedRun {
         Ok(())
     }
 
-    /// What a restart finds, and the rest as the log gives it again.
+    /// Checks the recovered state, then replays later operations if the log kept them.
     async fn restart(&mut self, life: &Life) -> Result<Logs, String> {
         let found = life.last.load(Ordering::Relaxed);
         if found < self.acknowledged {
             return Err(format!("found {found}, acknowledged {}", self.acknowledged));
         }
-        let at = self.asked.iter().rposition(|it| it.index == found);
+        let at = self.asked.iter().rposition(|cut| cut.index == found);
         let mut later = self.asked.split_off(at.ok_or("a checkpoint that was never asked for")?);
         let mut now = later[0].logs.clone();
         now.check(&life.shard).await?;
         let kept = self.rng.random_bool(0.5);
-        let then: Vec<Op> = later.drain(..).flat_map(|it| it.then).filter(|_| kept).collect();
+        let then: Vec<Op> = later.drain(..).flat_map(|cut| cut.then).filter(|_| kept).collect();
         self.asked = vec![AskedCut { index: found, logs: now.clone(), then: then.clone() }];
         self.acknowledged = found;
         for op in then {
@@ -343,7 +343,7 @@ fn a_body_that_rots_is_damage_to_its_batch_and_is_repaired_from_a_peer() {
             rebuild.take(given).await.unwrap();
         }
         rebuild.finish().await.unwrap();
-        let segment = life.shard.segments(at).into_iter().find(|it| it.base_offset == base);
+        let segment = life.shard.segments(at).into_iter().find(|info| info.base_offset == base);
         let segment = segment.unwrap();
         life.shard.digest(at, base, segment.next_offset).await.unwrap();
     });
@@ -361,7 +361,7 @@ fn a_crash_while_a_repair_ends_leaves_all_batches_readable() {
                 let mut rebuild = life.shard.rebuild(logs.0[0].at(), 0).await.unwrap().unwrap();
                 assert_eq!(rebuild.lacking().await.unwrap(), None, "all of it is here");
                 disk.power_off_after(calls);
-                // The power goes somewhere on the way, or after it.
+                // The power fails during `finish`, or after it.
                 let _ = rebuild.finish().await;
                 disk.crash(mode);
                 let next = Life::start(&disk, referring()).await.unwrap();
@@ -380,7 +380,7 @@ fn a_crash_while_a_repair_ends_leaves_all_batches_readable() {
     survives().unwrap_err();
 }
 
-/// Goes on with the journal, as other replicas do, until every file that it had is written again.
+/// Writes to the journal as another replica until all of its files have been recycled.
 async fn turn_over(journal: &Journal) {
     let log = journal.shard(ReplicaKey { incarnation: 9, ..KEY });
     let from = log.last().map_or(1, |last| last.index + 1);
@@ -393,8 +393,8 @@ async fn turn_over(journal: &Journal) {
     }
 }
 
-/// While a segment is to refer to a journal file, the journal carries the batch to another file and
-/// writes other entries to this one.
+/// While a segment is creating a reference, the journal carries the batch to another file and
+/// reuses the original file.
 async fn referred_while_the_journal_goes_on(batches_before: u8) -> Result<(), String> {
     let disk = SimDisk::new(1);
     let on_request = StoreOptions {
@@ -422,7 +422,7 @@ async fn referred_while_the_journal_goes_on(batches_before: u8) -> Result<(), St
     let (written, ()) = tokio::join!(life.shard.write_checkpoint(logs.cut(index)), others);
     written.unwrap();
     disk.set_faults(Faults::default());
-    // What the segment does not hold by a name of its own is written again now.
+    // Overwrite every journal file that the segment has not hard-linked.
     turn_over(&life.journal).await;
     logs.check(&life.shard).await
 }
@@ -447,7 +447,7 @@ fn a_name_that_earlier_batches_need_outlives_a_later_one_that_has_moved() {
     simulated(referred_while_the_journal_goes_on(2)).unwrap_err();
 }
 
-/// Files of a partition that are lost while the node runs.
+/// Removes the matching files while the node runs, and checks that the store keeps working.
 fn goes_on_without(lost: impl Fn(&str) -> bool) {
     let _sound = mutants::disabled();
     simulated(async {

@@ -1,6 +1,6 @@
-//! Disks that a node must not take: another node's, a newer version's, one that lost its journal or
-//! its identity, one that cannot be written. Whole nodes on the simulated disk; each refusal says
-//! what to do and leaves every byte as it was.
+//! Disks that a node must refuse: another node's, a newer version's, one without its journal or
+//! identity, and a read-only one. Runs whole nodes on the simulated disk. Each refusal must name a
+//! remedy and leave the disk unchanged.
 
 use std::collections::BTreeMap;
 use std::future::ready;
@@ -27,7 +27,7 @@ use crate::model::simulated;
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Nobody is there.
+/// A dialer that fails every connection.
 #[derive(Debug)]
 struct Nobody;
 
@@ -37,7 +37,7 @@ impl Dial for Nobody {
     }
 }
 
-/// A node that is a cluster of its own.
+/// Returns the configuration of a single-node cluster.
 fn settings(node: u32) -> Config {
     let text = format!(
         "[node]\nid = {node}\n[journal]\nfile_bytes = \"1 MiB\"\nflush_bytes = \"64 KiB\"\n[broker]\nentry_bytes = \"16 KiB\"\n\
@@ -64,7 +64,7 @@ async fn start(disk: &SimDisk, node: u32) -> Result<RunningNode, NodeError> {
 async fn live(disk: &SimDisk, node: u32) {
     let running = start(disk, node).await.unwrap();
     let serving = async {
-        while !running.consensus().shard(ShardId(1)).is_some_and(|it| it.leadership().ready) {
+        while !running.consensus().shard(ShardId(1)).is_some_and(|shard| shard.leadership().ready) {
             sleep(Duration::from_millis(10)).await;
         }
     };
@@ -100,7 +100,7 @@ async fn all_bytes(disk: &SimDisk) -> BTreeMap<String, Bytes> {
     all
 }
 
-/// Why a node does not start; it must have left the disk as it was.
+/// Returns the node's startup error, and asserts that the disk is unchanged.
 async fn refusal(disk: &SimDisk, node: u32) -> String {
     let before = all_bytes(disk).await;
     let Err(error) = start(disk, node).await else { panic!("the disk was taken") };
@@ -116,7 +116,7 @@ fn names(text: &str, words: &[&str]) {
 
 /// The journal's files.
 fn journal(disk: &SimDisk) -> Vec<String> {
-    let files = disk.files().into_iter().map(|it| it.0);
+    let files = disk.files().into_iter().map(|file| file.0);
     files.filter(|path| path.starts_with("journal/")).collect()
 }
 
@@ -174,8 +174,8 @@ fn an_identity_of_format_one_is_named_its_journal_by_the_next_start() {
     });
 }
 
-/// Empties a node's journal and starts the node. What does it say, and did it leave everything else
-/// as it was?
+/// Empties a node's journal and starts the node. Returns the error text and whether the disk is
+/// unchanged.
 fn without_journal() -> (String, bool) {
     simulated(async {
         let disk = used_disk(1).await;
@@ -229,8 +229,8 @@ fn a_disk_that_lost_its_identity_is_not_taken_for_an_empty_one() {
             attached.remove(&path).await.unwrap();
         }
         names(&refusal(&disk, 1).await, &["no identity", "\"journal\"", "replaced"]);
-        // Nothing is left to refuse: as one of several nodes it would hear from its peers what it
-        // lost.
+        // An empty disk is accepted. In a larger cluster, the node would learn of its loss from its
+        // peers.
         attached.remove_dir("shards").await.unwrap();
         live(&disk, 1).await;
     });

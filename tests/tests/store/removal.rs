@@ -1,6 +1,5 @@
-//! A file that a node removed needs no sync and no repair, whatever is under way with it just then,
-//! and it does not come back. A file that is missing while its topic exists is damage, for which
-//! nothing else waits.
+//! A file that a node removed needs no sync or repair and never reappears, whichever operation was
+//! using it. A file that is missing while its topic exists is damage, and blocks no other work.
 
 use std::time::Duration;
 
@@ -14,9 +13,9 @@ use waymark_tests::disk::{Crash, Faults, SimDisk};
 use crate::damage::repair;
 use crate::model::{KEY, Logs, Op, open, open_with, options, pull_all, simulated};
 
-/// How long a sync takes where something happens meanwhile.
+/// Sync latency for tests that act during a sync.
 const SYNC: Duration = Duration::from_millis(100);
-/// What waits is written within this.
+/// Pending frames are written within this time.
 const WRITTEN: Duration = Duration::from_millis(20);
 const FOLDER: &str = "shards/1-2";
 
@@ -36,11 +35,11 @@ async fn pull(shard: &ShardStore, source: &ShardStore, manifest: &Bytes) {
 
 /// The segments on a disk.
 fn segments(disk: &SimDisk) -> Vec<String> {
-    let files = disk.files().into_iter().map(|it| it.0);
+    let files = disk.files().into_iter().map(|file| file.0);
     files.filter(|path| path.ends_with(".log")).collect()
 }
 
-/// Whether a checkpoint can be written after one during which a topic came and went.
+/// Whether the next checkpoint succeeds after a topic was created and deleted during a checkpoint.
 fn goes_on_after_a_short_topic() -> bool {
     simulated(async {
         let disk = SimDisk::new(1);
@@ -50,9 +49,9 @@ fn goes_on_after_a_short_topic() -> bool {
         disk.set_faults(Faults { sync_latency: SYNC..SYNC, ..Faults::default() });
         let cut = logs.cut(1);
         let meanwhile = async {
-            // Segments and names are synced, and the checkpoint's own file is not.
+            // Wait until segments and folders are synced, but not the checkpoint file.
             sleep(SYNC + SYNC / 2).await;
-            // The next topic of this place: the cut knows nothing of it.
+            // Start a new topic in this slot, which the cut does not include.
             logs.apply(&shard, Op::Delete { number: 1 });
             fill(&shard, &mut logs, 1, 0..1);
             sleep(WRITTEN).await;
@@ -92,7 +91,7 @@ fn a_topic_may_go_while_a_lost_disk_is_filled_again() {
         let older = source.write_checkpoint(logs.cut(1)).await.unwrap().encoded;
         let _held = source.hold();
         pull(&shard, &source, &older).await;
-        // The log brings here what the pull does, and then the end of a topic.
+        // Apply the same data that was pulled, then delete a topic.
         let mut here = Logs::default();
         (0..3).for_each(|number| fill(&shard, &mut here, number, 0..8));
         here.apply(&shard, Op::Delete { number: 1 });
@@ -110,8 +109,8 @@ fn a_topic_may_go_while_a_lost_disk_is_filled_again() {
     });
 }
 
-/// Files of a topic that exists go from under a replica; a checkpoint is written, all is read, and
-/// then another replica gives what it has. How much was known to be damaged in between?
+/// Removes files of a live topic, writes a checkpoint, reads everything, and repairs from a peer.
+/// Returns the number of damaged ranges known before the repair.
 fn known_after_a_loss(lose: &impl AsyncFn(&SimDisk, Vec<String>)) -> usize {
     simulated(async {
         let (_source_store, source) = open(&SimDisk::new(1)).await.unwrap();
@@ -124,7 +123,7 @@ fn known_after_a_loss(lose: &impl AsyncFn(&SimDisk, Vec<String>)) -> usize {
         lose(&disk, segments(&disk)).await;
         fill(&shard, &mut logs, 0, 8..9);
         shard.write_checkpoint(logs.cut(1)).await.unwrap();
-        // A reader meets what is not written any more.
+        // Only a read detects the loss of a segment that is no longer written.
         let _refused = logs.check(&shard).await;
         let known = shard.damaged().len();
         repair(&shard, &source).await.unwrap();
@@ -193,8 +192,7 @@ fn a_file_that_goes_after_it_was_pulled_is_pulled_again() {
     });
 }
 
-/// Whether something of a replica is on the disk after it was removed, while somebody still pulls
-/// for it.
+/// Whether a pull that is still running recreates files of a removed replica.
 fn comes_back() -> bool {
     simulated(async {
         let (_source_store, source) = open(&SimDisk::new(1)).await.unwrap();
@@ -232,8 +230,8 @@ fn a_replica_that_is_stored_again_after_its_removal_is_caught() {
     assert!(comes_back());
 }
 
-/// A manifest is left for an older one while somebody holds the files here, and the log brings the
-/// rest. Is all of it there?
+/// Abandons a manifest for an older one while the local files are held, then applies the rest from
+/// the log. Returns whether all data survives.
 fn keeps_what_the_log_brings_again() -> bool {
     simulated(async {
         let (_source_store, source) = open(&SimDisk::new(1)).await.unwrap();

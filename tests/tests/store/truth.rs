@@ -1,5 +1,5 @@
-//! The expected content of a shard's replicas after each entry: the rows of a state that
-//! applied them in one go, and the records. Makes the entries up as they are needed.
+//! The expected content of a shard's replicas after each entry: the records, and the rows of a
+//! state machine that never restarted. Generates entries on demand.
 
 use std::collections::BTreeMap;
 
@@ -18,14 +18,14 @@ use waymark_proto::ids::{NodeId, ReplicaId, TopicId, TopicPartition};
 
 use crate::model::KEY;
 
-/// Who wrote all entries.
+/// The leader that wrote all entries.
 pub(crate) const LEADER: ReplicaId = ReplicaId { node: NodeId(1), incarnation: 2 };
-/// Topics at the same time, about.
+/// Approximate number of topics that exist at a time.
 const TOPICS: usize = 3;
 
 type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// After one entry.
+/// The expected state after one entry.
 #[derive(Debug, Clone, Default)]
 struct After {
     rows: Rows,
@@ -92,7 +92,7 @@ fn commit(at: TopicPartition, offset: i64) -> Command {
 }
 
 impl Truth {
-    /// There are entries up to this index at least.
+    /// Generates entries until the log reaches index `upto`.
     pub(crate) fn grow(&mut self, upto: u64, rng: &mut StdRng) {
         while (self.commands.len() as u64) < upto {
             let command = self.any_command(rng).encode(Features::NONE).unwrap();
@@ -104,7 +104,7 @@ impl Truth {
                     self.batches.entry(batch.at).or_default().push(batch);
                 }
             }
-            let mut rows = self.after.last().map(|it| it.rows.clone()).unwrap_or_default();
+            let mut rows = self.after.last().map(|after| after.rows.clone()).unwrap_or_default();
             for row in self.state.drain_rows() {
                 match row.value {
                     Some(value) => rows.insert(row.key, value),
@@ -118,7 +118,7 @@ impl Truth {
         }
     }
 
-    /// An entry that may come next.
+    /// Returns a random valid next command.
     fn any_command(&mut self, rng: &mut StdRng) -> Command {
         let logs = &self.after.last().expect("the state before the first entry").logs;
         let few = logs.len() < TOPICS && rng.random_bool(0.4);
@@ -144,7 +144,7 @@ impl Truth {
         }
     }
 
-    /// Entries behind one index, up to another.
+    /// Returns the entries after index `behind`, up to and including `upto`.
     pub(crate) fn entries(
         &self,
         behind: u64,
@@ -152,11 +152,11 @@ impl Truth {
     ) -> impl Iterator<Item = (LogId, Bytes)> + use<> {
         let numbered =
             (1..).zip(&self.commands).filter(|(index, _)| (behind + 1..=upto).contains(index));
-        let entries: Vec<_> = numbered.map(|(index, it)| (log_id(index), it.clone())).collect();
+        let entries: Vec<_> = numbered.map(|(index, data)| (log_id(index), data.clone())).collect();
         entries.into_iter()
     }
 
-    /// Whether a replica whose checkpoint ends with this entry holds what it must.
+    /// Checks the content of a replica whose checkpoint ends at `index`.
     pub(crate) async fn check(&self, shard: &ShardStore, index: u64) -> Result<(), String> {
         let location = usize::try_from(index).expect("a short log");
         let after = self.after.get(location).ok_or("a checkpoint of what never was")?;
@@ -166,16 +166,16 @@ impl Truth {
         if extra.is_some() || lacks.is_some() {
             return Err(format!("at {index}, a row of another age {extra:?}, or none {lacks:?}"));
         }
-        // Not row by row: a group's row may be older than its history, which says the rest.
+        // Compare states, not rows: a group's row may lag behind its history, which completes it.
         if state_of(rows)? != state_of(after.rows.clone())? {
             return Err(format!("at {index}, a row of another age"));
         }
         for (at, start, next) in after.logs.iter().copied().filter(|(_, start, next)| start < next)
         {
             let all = self.batches.get(&at).into_iter().flatten();
-            let within = all.filter(|it| it.next_offset > start && it.base_offset < next);
+            let within = all.filter(|batch| batch.next_offset > start && batch.base_offset < next);
             let must: Vec<u8> =
-                within.flat_map(|it| [&it.stamp[..], &it.body[..]].concat()).collect();
+                within.flat_map(|batch| [&batch.stamp[..], &batch.body[..]].concat()).collect();
             let read = shard.read(at, start, next, usize::MAX).await;
             match read {
                 Ok(read) if read.bytes == must => {}
@@ -192,7 +192,7 @@ fn state_of(rows: Rows) -> Result<ShardState, String> {
     ShardState::from_rows(KEY.shard, &rows).map_err(|error| error.to_string())
 }
 
-/// Some records, of a producer that may have sent them before.
+/// Returns a random batch, which may repeat a producer's earlier sequence number.
 fn any_batch(rng: &mut StdRng) -> Bytes {
     let record = PlainRecord {
         key: None,
