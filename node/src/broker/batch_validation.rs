@@ -101,13 +101,8 @@ mod tests {
     use super::*;
 
     fn batch() -> Bytes {
-        let record = PlainRecord {
-            key: None,
-            value: Some(Bytes::from_static(b"v")),
-            headers: Vec::new(),
-            timestamp_ms: 5,
-            offset: 0,
-        };
+        let value = Some(Bytes::from_static(b"v"));
+        let record = PlainRecord { value, timestamp_ms: 5, ..PlainRecord::default() };
         encode(&[record], Compression::None, None).unwrap()
     }
 

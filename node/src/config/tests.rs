@@ -32,16 +32,9 @@ fn the_shipped_file_shows_every_setting() {
     let file: toml::Table = SHIPPED.parse().unwrap();
     for (section, _, settings) in Config::chapters() {
         for setting in settings {
-            assert!(
-                file[section].get(setting.key).is_some(),
-                "{section}.{} is missing",
-                setting.key
-            );
-            assert!(
-                !setting.about.concat().trim().is_empty(),
-                "{section}.{} says nothing",
-                setting.key
-            );
+            let key = setting.key;
+            assert!(file[section].get(key).is_some(), "{section}.{key} is missing");
+            assert!(!setting.about.concat().trim().is_empty(), "{section}.{key} says nothing");
         }
     }
 }

@@ -204,6 +204,19 @@ mod tests {
         TopicConfig { segment_bytes: 1_000, ..retention }.settings(1)
     }
 
+    fn status_at(offset: i64, outlook: Option<RemovalForecast>) -> OffsetStatus {
+        OffsetStatus {
+            at: AT,
+            offset,
+            leader_epoch: 0,
+            log_start: 5,
+            high_watermark: 9,
+            append_time_ms: None,
+            outlook,
+            held: false,
+        }
+    }
+
     /// A full segment, followed by one more segment.
     fn sealed(newest_ms: i64, growth: Option<u64>) -> RemovalForecast {
         let (segment_bytes, bytes_from) = (1_000, 1_500);
@@ -257,35 +270,20 @@ mod tests {
 
     #[test]
     fn what_is_gone_is_lost_already_and_what_is_not_there_cannot_be() {
-        let status = |offset, outlook| OffsetStatus {
-            at: AT,
-            offset,
-            leader_epoch: 0,
-            log_start: 5,
-            high_watermark: 9,
-            append_time_ms: None,
-            outlook,
-            held: false,
-        };
         let settings = settings(None, Some(500));
         let loss = |status| position(&status, Some(&settings), Some(1_200)).loss_in_ms;
-        assert_eq!(loss(status(4, Some(sealed(1_000, None)))), Some(0));
-        assert_eq!(loss(status(4, None)), Some(0), "all was removed");
-        assert_eq!(loss(status(5, Some(sealed(1_000, None)))), Some(301));
-        assert_eq!(loss(status(9, None)), None);
+        assert_eq!(loss(status_at(4, Some(sealed(1_000, None)))), Some(0));
+        assert_eq!(loss(status_at(4, None)), Some(0), "all was removed");
+        assert_eq!(loss(status_at(5, Some(sealed(1_000, None)))), Some(301));
+        assert_eq!(loss(status_at(9, None)), None);
     }
 
     #[test]
     fn a_record_that_is_held_stays_until_too_much_is() {
         let status = |growth| OffsetStatus {
-            at: AT,
-            offset: 5,
-            leader_epoch: 0,
-            log_start: 5,
-            high_watermark: 9,
             append_time_ms: Some(1),
-            outlook: Some(sealed(1_000, growth)),
             held: true,
+            ..status_at(5, Some(sealed(1_000, growth)))
         };
         let loss = |growth, hold_max_bytes, keep| {
             let settings = PartitionSettings { hold_max_bytes, ..settings(keep, Some(500)) };

@@ -108,13 +108,8 @@ pub(in crate::broker) fn timed(
     timestamp_ms: i64,
     producer: Option<ProducerStamp>,
 ) -> Bytes {
-    let record = PlainRecord {
-        key: None,
-        value: Some(Bytes::from(vec![b'v'; bytes])),
-        headers: Vec::new(),
-        timestamp_ms,
-        offset: 0,
-    };
+    let value = Some(Bytes::from(vec![b'v'; bytes]));
+    let record = PlainRecord { value, timestamp_ms, ..PlainRecord::default() };
     encode(&vec![record; records], Compression::None, producer).expect("a good batch")
 }
 
@@ -149,14 +144,7 @@ pub(in crate::broker) fn change() -> ConfigOperation {
 
 /// An unconditional commit of `offset`.
 pub(in crate::broker) fn position(at: TopicPartition, offset: i64) -> OffsetCommit {
-    OffsetCommit {
-        at,
-        offset,
-        leader_epoch: None,
-        metadata: None,
-        expected_offset: None,
-        fencing_epoch: None,
-    }
+    OffsetCommit { at, offset, ..OffsetCommit::default() }
 }
 
 /// A committer that is not a group member.

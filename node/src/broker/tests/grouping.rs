@@ -30,15 +30,16 @@ fn deadline() -> Instant {
     Instant::now() + PATIENCE
 }
 
+fn subscription_to(topic: &str) -> Subscription {
+    Subscription { names: [topic.to_owned()].into(), pattern: String::new() }
+}
+
 fn says(member: &str, epoch: Option<i32>) -> MemberUpdate {
     MemberUpdate {
         group: GROUP.to_owned(),
         member: member.to_owned(),
         member_epoch: epoch,
-        subscription: Some(Subscription {
-            names: ["orders".to_owned()].into(),
-            pattern: String::new(),
-        }),
+        subscription: Some(subscription_to("orders")),
         limits: Some(Limits { session_ms: 6_000, processing_ms: 20_000, drain_ms: 3_000 }),
         actor: Actor { member: member.to_owned(), ..Actor::default() },
         ..MemberUpdate::default()
@@ -57,9 +58,17 @@ async fn join(fixture: &BrokerFixture, member: &str) -> MemberAssignment {
     send(fixture, says(member, None)).await.expect("joined")
 }
 
+async fn leave(fixture: &BrokerFixture, update: MemberUpdate, to_return: bool) {
+    send(fixture, MemberUpdate { leave: Some(to_return), ..update }).await.expect("left");
+}
+
+async fn assignment(fixture: &BrokerFixture, member: &str) -> MemberAssignment {
+    fixture.broker.assignment(GROUP, member).await.expect("a member")
+}
+
 /// Builds the request of a member that releases all revoked partitions at `offset`.
 async fn gives_up(fixture: &BrokerFixture, member: &str, offset: i64) -> MemberUpdate {
-    let now = fixture.broker.assignment(GROUP, member).await.expect("a member");
+    let now = assignment(fixture, member).await;
     let (kept, gone): (Vec<_>, Vec<_>) =
         now.assigned.iter().partition(|held| held.revoked.is_none());
     MemberUpdate {
@@ -78,9 +87,21 @@ async fn commit(
     committer: Committer,
     items: Vec<OffsetCommit>,
 ) -> Result<Vec<Option<FailureCode>>, FailureCode> {
-    let verdicts = fixture.commit(GROUP, committer, items).await;
-    let code = |verdict: Result<(), Failure>| verdict.err().map(|failure| failure.code);
-    verdicts.map(|all| all.into_iter().map(code).collect()).map_err(|failure| failure.code)
+    fixture.commit(GROUP, committer, items).await.map(codes).map_err(|failure| failure.code)
+}
+
+async fn commit_as(fixture: &BrokerFixture, id: &str, epoch: i32, items: Vec<OffsetCommit>) {
+    commit(fixture, member(id, epoch), items).await.expect("an owner commits");
+}
+
+fn codes(verdicts: Vec<Result<(), Failure>>) -> Vec<Option<FailureCode>> {
+    verdicts.into_iter().map(|verdict| verdict.err().map(|failure| failure.code)).collect()
+}
+
+/// Sets the clock and waits for the next expiry checks.
+async fn run_expiry_at(fixture: &BrokerFixture, now_ms: i64) {
+    fixture.clock.set(now_ms);
+    sleep(Duration::from_secs(30)).await;
 }
 
 fn member(id: &str, epoch: i32) -> Committer {
@@ -117,12 +138,12 @@ async fn a_partition_moves_with_the_offset_at_which_its_owner_stopped() {
     assert_eq!(first.assigned.len(), 4);
     let second = join(&fixture, "b").await;
     assert!(second.assigned.is_empty(), "nothing is free");
-    let asked = fixture.broker.assignment(GROUP, "a").await.expect("a member");
+    let asked = assignment(&fixture, "a").await;
     assert_eq!(asked.assigned.iter().filter(|held| held.revoked.is_some()).count(), 2);
     let kept = drain(&fixture, "a", 17).await;
     assert_eq!(kept.assigned.len(), 2);
     assert!(kept.final_offsets.iter().all(Result::is_ok));
-    let got = fixture.broker.assignment(GROUP, "b").await.expect("a member");
+    let got = assignment(&fixture, "b").await;
     assert!(got.assigned.iter().all(|held| held.committed == Some((17, None))));
     let before = held(&first);
     assert!(got.assigned.iter().all(|held| held.fencing_epoch > before[&held.at]));
@@ -137,19 +158,16 @@ async fn answers_to_repeats() -> Vec<Result<Vec<Option<FailureCode>>, FailureCod
     join(&fixture, "a").await;
     join(&fixture, "b").await;
     let outcomes = |reported: Result<MemberAssignment, Failure>| {
-        let code = |verdict: Result<(), Failure>| verdict.err().map(|failure| failure.code);
-        reported
-            .map(|response| response.final_offsets.into_iter().map(code).collect())
-            .map_err(|failure| failure.code)
+        reported.map(|response| codes(response.final_offsets)).map_err(|failure| failure.code)
     };
     let release = gives_up(&fixture, "a", 17).await;
     let mut reported = Vec::new();
     for _ in 0..2 {
         reported.push(outcomes(send(&fixture, release.clone()).await));
     }
-    let next = fixture.broker.assignment(GROUP, "b").await.expect("a member");
+    let next = assignment(&fixture, "b").await;
     let later = next.assigned.iter().map(|held| position(held.at, 20)).collect();
-    commit(&fixture, member("b", next.generation), later).await.expect("an owner commits");
+    commit_as(&fixture, "b", next.generation, later).await;
     reported.push(outcomes(send(&fixture, release.clone()).await));
     fixture = fixture.restart().await;
     reported.push(outcomes(send(&fixture, release).await));
@@ -195,10 +213,10 @@ async fn an_owner_that_is_late_is_fenced_and_the_next_one_begins_at_the_last_com
     let fixture = BrokerFixture::start().await;
     let reported = join(&fixture, "a").await;
     let all = (0..4).map(|number| position(at(number), 5)).collect();
-    commit(&fixture, member("a", reported.generation), all).await.expect("an owner commits");
+    commit_as(&fixture, "a", reported.generation, all).await;
     join(&fixture, "b").await;
     live(&fixture, &["a", "b"], Duration::from_secs(5)).await;
-    let got = fixture.broker.assignment(GROUP, "b").await.expect("a member");
+    let got = assignment(&fixture, "b").await;
     assert_eq!(got.assigned.len(), 2);
     let lost = got.assigned[0].at;
     assert_eq!(got.assigned[0].committed, Some((5, None)));
@@ -232,15 +250,12 @@ async fn a_new_coordinator_loses_no_member_and_starts_no_rebalance() {
     sleep(SESSION - SOON).await;
     let heard = send(&fixture, says("a", Some(reported.generation))).await.expect("still a member");
     assert_eq!(held(&heard), held(&reported));
-    commit(&fixture, member("a", reported.generation), vec![position(at(0), 3)])
-        .await
-        .expect("its own");
+    commit_as(&fixture, "a", reported.generation, vec![position(at(0), 3)]).await;
     assert!(kinds(&fixture).await.contains(&EventKind::CoordinatorChanged));
 }
 
 fn says_it_reads(name: &str, epoch: i32) -> MemberUpdate {
-    let subscription =
-        Some(Subscription { names: [name.to_owned()].into(), pattern: String::new() });
+    let subscription = Some(subscription_to(name));
     let limits = Some(Limits { session_ms: 60_000, processing_ms: 60_000, drain_ms: 60_000 });
     MemberUpdate { subscription, limits, ..says("a", Some(epoch)) }
 }
@@ -257,7 +272,7 @@ async fn a_topic_that_is_unsubscribed_is_finished_by_its_last_reader() {
     // Topic checks in the meantime must not change the assignment.
     fixture.broker.add_partitions(&orders(), 6, change()).await.expect("grown");
     sleep(BEAT * 6).await;
-    let reported = fixture.broker.assignment(GROUP, "a").await.expect("a member");
+    let reported = assignment(&fixture, "a").await;
     assert_eq!(held(&reported), held(&joined));
     assert!(reported.assigned.iter().all(|held| held.topic == "orders"), "{reported:?}");
     let stopped = (0..4).map(|number| position(at(number), 7)).collect();
@@ -285,7 +300,7 @@ async fn a_topic_that_is_deleted_leaves_nothing_to_finish() {
     send(&fixture, says_it_reads("returns", joined.generation)).await.expect("heard");
     fixture.broker.delete_topic(&orders(), change()).await.expect("deleted");
     sleep(SOON).await;
-    assert!(fixture.broker.assignment(GROUP, "a").await.expect("a member").assigned.is_empty());
+    assert!(assignment(&fixture, "a").await.assigned.is_empty());
 }
 
 #[tokio::test(start_paused = true)]
@@ -306,7 +321,7 @@ async fn new_partitions_and_topics_that_match_are_picked_up() {
     assert_eq!(send(&fixture, update.clone()).await.expect("joined").assigned.len(), 4);
     fixture.broker.add_partitions(&orders(), 6, change()).await.expect("grown");
     sleep(SOON).await;
-    assert_eq!(fixture.broker.assignment(GROUP, "a").await.expect("a member").assigned.len(), 6);
+    assert_eq!(assignment(&fixture, "a").await.assigned.len(), 6);
     assert!(kinds(&fixture).await.contains(&EventKind::Topics));
 }
 
@@ -320,14 +335,14 @@ async fn generations_of_members_that_differ() -> i32 {
         send(&fixture, wants(id, None, assignor)).await.expect("joined");
     }
     live(&fixture, &["a", "b"], SOON).await;
-    let before = fixture.broker.assignment(GROUP, "a").await.expect("a member").generation;
+    let before = assignment(&fixture, "a").await.generation;
     for _ in 0..10 {
         for (id, assignor) in all {
-            let epoch = fixture.broker.assignment(GROUP, id).await.expect("a member").generation;
+            let epoch = assignment(&fixture, id).await.generation;
             send(&fixture, wants(id, Some(epoch), assignor)).await.expect("heard");
         }
     }
-    fixture.broker.assignment(GROUP, "a").await.expect("a member").generation - before
+    assignment(&fixture, "a").await.generation - before
 }
 
 #[tokio::test(start_paused = true)]
@@ -380,7 +395,7 @@ async fn each_of_twelve_causes_is_told_by_its_own_name() {
     let mut reported = join(&fixture, "a").await;
     // 1, 2: a member joins, and leaves.
     join(&fixture, "b").await;
-    send(&fixture, MemberUpdate { leave: Some(false), ..says("b", Some(0)) }).await.expect("left");
+    leave(&fixture, says("b", Some(0)), false).await;
     // 3: a member changes its subscription, 4: and requests another assignor.
     let both = ["orders".to_owned(), "returns".to_owned()].into();
     let other = Subscription { names: both, pattern: String::new() };
@@ -414,13 +429,9 @@ async fn each_of_twelve_causes_is_told_by_its_own_name() {
     let seated =
         |id: &str, epoch| MemberUpdate { instance: Some("s".to_owned()), ..says(id, epoch) };
     send(&fixture, seated("g1", None)).await.expect("joined");
-    send(&fixture, MemberUpdate { leave: Some(true), ..seated("g1", Some(0)) })
-        .await
-        .expect("away");
+    leave(&fixture, seated("g1", Some(0)), true).await;
     send(&fixture, seated("g2", None)).await.expect("returned");
-    send(&fixture, MemberUpdate { leave: Some(true), ..seated("g2", Some(0)) })
-        .await
-        .expect("away");
+    leave(&fixture, seated("g2", Some(0)), true).await;
     live(&fixture, &["a"], SESSION + SOON).await;
     // 11: offsets are reset.
     let moves = vec![PartitionReset { at: at(0), to: Some(0) }];
@@ -429,9 +440,7 @@ async fn each_of_twelve_causes_is_told_by_its_own_name() {
     fixture = fixture.restart().await;
     reported = fixture.broker.assignment(GROUP, "a").await.expect("it never went away");
     send(&fixture, MemberUpdate { subscription: None, ..again }).await.expect("heard");
-    commit(&fixture, member("a", reported.generation), vec![position(at(0), 1)])
-        .await
-        .expect("its own");
+    commit_as(&fixture, "a", reported.generation, vec![position(at(0), 1)]).await;
 
     let seen = kinds(&fixture).await;
     for cause in CAUSES {
@@ -448,9 +457,7 @@ async fn a_live_reset_restarts_all_members_and_fences_what_they_had_in_hand() {
     let fixture = BrokerFixture::start().await;
     let reported = join(&fixture, "a").await;
     let all: Vec<OffsetCommit> = (0..4).map(|number| position(at(number), 40)).collect();
-    commit(&fixture, member("a", reported.generation), all.clone())
-        .await
-        .expect("an owner commits");
+    commit_as(&fixture, "a", reported.generation, all.clone()).await;
     let moves = (0..4).map(|number| PartitionReset { at: at(number), to: Some(3) }).collect();
     fixture.clock.set(NOON + 1_000);
     let moved = fixture.broker.reset(GROUP, moves, order(""), deadline()).await;
@@ -458,7 +465,7 @@ async fn a_live_reset_restarts_all_members_and_fences_what_they_had_in_hand() {
     let late =
         commit(&fixture, member("a", reported.generation), all).await.expect("a verdict each");
     assert_eq!(late, vec![Some(FailureCode::NotOwner); 4]);
-    let now = fixture.broker.assignment(GROUP, "a").await.expect("a member");
+    let now = assignment(&fixture, "a").await;
     assert!(now.assigned.iter().all(|held| held.committed == Some((3, None))));
     let past = fixture.broker.past(GROUP, NOON + 500, deadline()).await.expect("a ledger");
     assert!(past.iter().all(|(_, stood)| *stood == PastOffset::Exact(Some(40))), "{past:?}");
@@ -470,11 +477,10 @@ async fn a_reset_gives_no_partition_away_before_its_owner_has_given_it_up() {
     let fixture = BrokerFixture::start().await;
     join(&fixture, "a").await;
     join(&fixture, "b").await;
-    let before = fixture.broker.assignment(GROUP, "a").await.expect("a member").assigned;
+    let before = assignment(&fixture, "a").await.assigned;
     let moves = (0..4).map(|number| PartitionReset { at: at(number), to: Some(3) }).collect();
     fixture.broker.reset(GROUP, moves, order(""), deadline()).await.expect("moved");
-    let held_by_b =
-        async || fixture.broker.assignment(GROUP, "b").await.expect("a member").assigned;
+    let held_by_b = async || assignment(&fixture, "b").await.assigned;
     assert_eq!(held_by_b().await, [], "a is at work on them");
     let mut release = gives_up(&fixture, "a", 17).await;
     for item in &mut release.final_offsets {
@@ -491,14 +497,9 @@ async fn a_group_that_was_idle_for_thirty_days_resumes_where_it_was() {
     let _clean = clean();
     let fixture = BrokerFixture::start().await;
     let reported = join(&fixture, "a").await;
-    commit(&fixture, member("a", reported.generation), vec![position(at(0), 7)])
-        .await
-        .expect("its own");
-    send(&fixture, MemberUpdate { leave: Some(false), ..says("a", Some(reported.generation)) })
-        .await
-        .expect("left");
-    fixture.clock.set(NOON + 30 * 24 * 3_600_000);
-    sleep(Duration::from_secs(30)).await;
+    commit_as(&fixture, "a", reported.generation, vec![position(at(0), 7)]).await;
+    leave(&fixture, says("a", Some(reported.generation)), false).await;
+    run_expiry_at(&fixture, NOON + 30 * 24 * 3_600_000).await;
     let back = join(&fixture, "a2").await;
     assert_eq!(back.assigned[0].committed, Some((7, None)));
 }
@@ -511,23 +512,19 @@ async fn where_a_retention_is_set_an_expiry_is_announced_before_it_comes() {
     let fixture = BrokerFixture::with(limits, &[]).await;
     commit(&fixture, outside(), vec![position(at(0), 7)]).await.expect("stored");
     let day_ms = 24 * 3_600_000;
-    fixture.clock.set(NOON + 6 * day_ms);
-    sleep(Duration::from_secs(30)).await;
+    run_expiry_at(&fixture, NOON + 6 * day_ms).await;
     assert!(!kinds(&fixture).await.contains(&EventKind::ExpiryAnnounced));
-    fixture.clock.set(NOON + 7 * day_ms + 1);
-    sleep(Duration::from_secs(30)).await;
+    run_expiry_at(&fixture, NOON + 7 * day_ms + 1).await;
     let described = fixture.broker.describe(GROUP, deadline()).await.expect("a group");
     assert!(described.expires_ms.is_some_and(|at_ms| at_ms >= NOON + 8 * day_ms));
     assert!(!kinds(&fixture).await.contains(&EventKind::Expired));
-    fixture.clock.set(NOON + 8 * day_ms + 2);
-    sleep(Duration::from_secs(30)).await;
+    run_expiry_at(&fixture, NOON + 8 * day_ms + 2).await;
     assert!(kinds(&fixture).await.contains(&EventKind::Expired));
     let stored =
         fixture.broker.fetch_offsets(GROUP, None, deadline()).await.expect("a coordinator");
     assert!(stored.is_empty());
     // The group's events stay readable for another retention period; then it is deleted.
-    fixture.clock.set(NOON + 17 * day_ms);
-    sleep(Duration::from_secs(30)).await;
+    run_expiry_at(&fixture, NOON + 17 * day_ms).await;
     let gone = fixture.broker.describe(GROUP, deadline()).await.expect_err("deleted");
     assert_eq!(gone.code, FailureCode::GroupNotFound);
 }

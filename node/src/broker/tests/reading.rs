@@ -98,11 +98,9 @@ async fn found_after_a_deletion(minutes: &[i64]) -> Vec<Option<i64>> {
     let fixture = BrokerFixture::start().await;
     for batch in [[0, 1], [7, 2], [4, 6]] {
         let records = batch.map(|minute| PlainRecord {
-            key: None,
             value: Some(Bytes::from_static(b"v")),
-            headers: Vec::new(),
             timestamp_ms: NOON + minute * MINUTE,
-            offset: 0,
+            ..PlainRecord::default()
         });
         let batch = encode(&records, Compression::None, None).expect("a good batch");
         fixture.append(to(0, batch)).await.expect("appended");
