@@ -244,8 +244,8 @@ fn report_transfer(
 ) -> Result<(), Failure> {
     let reported = TransferOutput { topic: at.topic.to_string(), partition: at.partition, to };
     context.out.either(&reported, |reported| match reported.to {
-        Some(node) => format!("{}/{} moves to node {node}", reported.topic, reported.partition),
-        None => format!("{}/{} moves", reported.topic, reported.partition),
+        Some(node) => format!("{at} moves to node {node}"),
+        None => format!("{at} moves"),
     })
 }
 
@@ -261,8 +261,7 @@ async fn transfer_from(
     if done.left.is_empty() {
         return Ok(Exit::Done);
     }
-    let left: Vec<String> =
-        done.left.iter().map(|at| format!("{}/{}", at.topic, at.partition)).collect();
+    let left: Vec<String> = done.left.iter().map(ToString::to_string).collect();
     Err(Failure::new(
         Exit::Refused,
         format!(

@@ -15,12 +15,14 @@ const LONGEST_MICROS: u64 = 120_000_000;
 #[derive(Debug)]
 pub(super) struct Latencies(Option<Histogram<u64>>);
 
-impl Latencies {
-    pub(super) fn new() -> Self {
+impl Default for Latencies {
+    fn default() -> Self {
         // The bounds are constants that the histogram accepts, as a test checks.
         Self(Histogram::new_with_bounds(1, LONGEST_MICROS, 3).ok())
     }
+}
 
+impl Latencies {
     pub(super) fn add(&mut self, latency: Duration) {
         let micros = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
         if let Some(histogram) = &mut self.0 {
@@ -61,10 +63,10 @@ pub(super) fn whole(rate: f64) -> u64 {
 
 /// The outcomes of the records of one `produce`. Updated in the producer's task, read by the
 /// command.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct ProduceTally(Mutex<ProduceCounts>);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct ProduceCounts {
     records: u64,
     bytes: u64,
@@ -100,17 +102,6 @@ pub(super) struct Quantiles {
 }
 
 impl ProduceTally {
-    pub(super) fn new() -> Self {
-        let latencies = Latencies::new();
-        Self(Mutex::new(ProduceCounts {
-            records: 0,
-            bytes: 0,
-            failed: 0,
-            first_failure: None,
-            latencies,
-        }))
-    }
-
     pub(super) fn acknowledged(&self, bytes: u64, latency: Duration) {
         let mut counts = self.0.lock();
         counts.records += 1;
@@ -181,7 +172,7 @@ mod tests {
 
     #[test]
     fn latencies_are_kept_and_extremes_are_bounded() {
-        let mut latencies = Latencies::new();
+        let mut latencies = Latencies::default();
         assert!(latencies.0.is_some(), "the constant bounds are legal");
         for ms in 1..=100 {
             latencies.add(Duration::from_millis(ms));
@@ -194,7 +185,7 @@ mod tests {
 
     #[test]
     fn the_earliest_line_that_failed_is_the_one_to_tell() {
-        let tally = ProduceTally::new();
+        let tally = ProduceTally::default();
         tally.failed(7, crate::Error::BufferFull);
         tally.failed(3, crate::Error::NoGroup);
         tally.failed(9, crate::Error::BufferFull);
@@ -204,7 +195,7 @@ mod tests {
 
     #[test]
     fn a_summary_says_what_was_not_acknowledged() {
-        let tally = ProduceTally::new();
+        let tally = ProduceTally::default();
         tally.acknowledged(1_000_000, Duration::from_millis(2));
         tally.failed(2, crate::Error::BufferFull);
         let text = tally.summary(Duration::from_secs(2), false).text();

@@ -72,7 +72,7 @@ pub(super) async fn run(
         end: warm + seconds(arguments.secs),
         counted: AtomicU64::new(0),
         failed: AtomicU64::new(0),
-        latencies: Mutex::new(Latencies::new()),
+        latencies: Mutex::new(Latencies::default()),
     });
     let mut groups = JoinSet::new();
     for group in 0..arguments.groups {

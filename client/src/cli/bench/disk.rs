@@ -79,7 +79,7 @@ fn write_for(folder: &Path, size: usize, time: Duration) -> io::Result<DiskWrite
     let buffer: Vec<u8> = words.collect();
     let start = buffer.as_ptr().align_offset(ALIGNMENT);
     let (data, step) = (&buffer[start..start + size], size as u64);
-    let mut written = DiskWriter { bytes: 0, latencies: Latencies::new() };
+    let mut written = DiskWriter { bytes: 0, latencies: Latencies::default() };
     let (mut file, mut at) = (new_file(folder, &random)?, 0);
     let end = Instant::now() + time;
     while Instant::now() < end {

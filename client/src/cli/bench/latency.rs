@@ -28,7 +28,7 @@ pub(super) async fn run(
     context: &Context<'_>,
 ) -> Result<Measured, Failure> {
     let (load, producer) = Load::with_producer(&arguments.load, Duration::ZERO, context).await?;
-    let mut latencies = Latencies::new();
+    let mut latencies = Latencies::default();
     let mut count = 0_u64;
     let warm = Instant::now() + WARM_UP;
     let end = warm + seconds(arguments.secs);

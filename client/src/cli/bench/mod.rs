@@ -253,7 +253,7 @@ mod tests {
 
     #[test]
     fn the_line_has_the_peers_words_in_the_peers_order() {
-        let mut latencies = Latencies::new();
+        let mut latencies = Latencies::default();
         latencies.add(Duration::from_millis(2));
         let mut line = measured([
             ("records_s", json!(5)),

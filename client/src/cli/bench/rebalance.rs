@@ -269,7 +269,7 @@ fn result(
     let calm = book.gaps(|gap| gap.ended < began && !gap.moved);
     let stayed = book.gaps(|gap| gap.ended >= began && !gap.moved);
     let moved = book.gaps(|gap| gap.ended >= began && gap.moved);
-    let mut reset_took = Latencies::new();
+    let mut reset_took = Latencies::default();
     book.reset_took.iter().for_each(|took| reset_took.add(*took));
     let mut line = measured([
         ("changes", json!(arguments.changes)),

@@ -54,7 +54,7 @@ impl Account {
             acked: AtomicU64::new(0),
             failed: AtomicU64::new(0),
             counted: AtomicU64::new(0),
-            latencies: Mutex::new(Latencies::new()),
+            latencies: Mutex::new(Latencies::default()),
         })
     }
 

@@ -84,13 +84,9 @@ pub(super) async fn run(
             }
         }
     }
-    if context.out.is_json() {
+    if context.out.is_json() || named || arguments.partitions {
         for lag in &all {
-            context.out.json(lag)?;
-        }
-    } else if named || arguments.partitions {
-        for lag in &all {
-            context.out.line(lag.text())?;
+            context.out.either(lag, LagOutput::text)?;
         }
     } else {
         context.out.line(summary(&all))?;

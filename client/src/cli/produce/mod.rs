@@ -165,7 +165,7 @@ pub(super) async fn run(
         parting,
         partition: arguments.partition,
         headers: arguments.header.into_iter().map(|(k, v)| Header::new(k, v)).collect(),
-        tally: Arc::new(ProduceTally::new()),
+        tally: Arc::new(ProduceTally::default()),
     };
     send_and_report(&sender, &mut input, context).await
 }

@@ -118,7 +118,7 @@ impl DeliveryChecker {
     }
 
     pub(super) fn gaps(&self, wanted: impl Fn(&Gap) -> bool) -> Latencies {
-        let mut all = Latencies::new();
+        let mut all = Latencies::default();
         let gaps = self.partitions.values().flat_map(|page| &page.gaps);
         gaps.filter(|gap| wanted(gap)).for_each(|gap| all.add(gap.lasted));
         all
