@@ -51,19 +51,11 @@ mod tests {
     fn what_was_done_and_is_denied_is_found() {
         let gives_up = || RepeatableRequest::GiveUp("m".to_owned());
         assert_eq!(reported(gives_up(), None, None), 0);
-        assert_eq!(reported(gives_up(), None, Some(FailureCode::NotOwner)), 1);
-        assert_eq!(
-            reported(gives_up(), Some(FailureCode::NotOwner), Some(FailureCode::NotOwner)),
-            0
-        );
-        assert_eq!(
-            reported(
-                RepeatableRequest::Leave("m".to_owned()),
-                None,
-                Some(FailureCode::UnknownMember)
-            ),
-            1
-        );
+        let not_owner = Some(FailureCode::NotOwner);
+        assert_eq!(reported(gives_up(), None, not_owner), 1);
+        assert_eq!(reported(gives_up(), not_owner, not_owner), 0);
+        let leaves = RepeatableRequest::Leave("m".to_owned());
+        assert_eq!(reported(leaves, None, Some(FailureCode::UnknownMember)), 1);
     }
 
     #[test]

@@ -8,17 +8,17 @@ use futures::{FutureExt as _, StreamExt as _};
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
-use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{
-    ApiVersionsRequest, BrokerId, CreateAclsRequest, CreatePartitionsRequest, CreateTopicsRequest,
-    DeleteAclsRequest, DescribeClusterRequest, DescribeGroupsRequest, DescribeLogDirsRequest,
-    FindCoordinatorRequest, GroupId, SaslHandshakeRequest,
+    ApiVersionsRequest, BrokerId, CreateAclsRequest, CreatePartitionsRequest, DeleteAclsRequest,
+    DescribeClusterRequest, DescribeGroupsRequest, DescribeLogDirsRequest, FindCoordinatorRequest,
+    GroupId, SaslHandshakeRequest,
 };
 use tokio::time::timeout;
 
 use crate::requester::{
-    Requester, WITHOUT_SEQUENCE, batch, fetch, from_offset, produce, text, topic_name,
+    Requester, WITHOUT_SEQUENCE, batch, create, fetch, from_offset, new_topic, produce, text,
+    topic_name,
 };
 use crate::shared_cluster::on_one_node_and_on_three;
 
@@ -86,17 +86,10 @@ fn a_topic_grows_and_places_its_replicas_itself() {
         assert_eq!(client.ask(1, grow(2), 3).await.results[0].error_code, 37);
         assert_eq!(client.described("grows").await.partitions.len(), 3);
         let placed = CreatableReplicaAssignment::default().with_broker_ids(vec![BrokerId(1)]);
-        let topic = CreatableTopic::default()
-            .with_name(topic_name("placed"))
-            .with_num_partitions(-1)
-            .with_replication_factor(-1);
-        let create = |topic, validate_only| {
-            let request = CreateTopicsRequest::default().with_timeout_ms(5_000);
-            request.with_topics(vec![topic]).with_validate_only(validate_only)
-        };
-        let by_hand = create(topic.clone().with_assignments(vec![placed]), false);
+        let by_hand = create(new_topic("placed").with_assignments(vec![placed]));
         assert_eq!(client.ask(1, by_hand, 7).await.topics[0].error_code, 39);
-        assert_eq!(client.ask(1, create(topic, true), 7).await.topics[0].error_code, 0);
+        let dry_run = create(new_topic("placed")).with_validate_only(true);
+        assert_eq!(client.ask(1, dry_run, 7).await.topics[0].error_code, 0);
         assert_eq!(client.described("placed").await.error_code, 3, "it was only tried");
     });
 }

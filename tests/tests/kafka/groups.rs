@@ -33,9 +33,10 @@ struct ClassicMember {
 }
 
 impl ClassicMember {
-    fn new(group: &'static str, topic: &'static str) -> Self {
+    /// Creates a member whose group and topic are both called `name`.
+    fn new(name: &'static str) -> Self {
         let assignor = "cooperative-sticky";
-        Self { group, topic, assignor, generation: -1, ..Self::default() }
+        Self { group: name, topic: name, assignor, generation: -1, ..Self::default() }
     }
 
     fn group_id(&self) -> GroupId {
@@ -117,7 +118,7 @@ impl ClassicMember {
 fn a_newer_client_is_given_its_id_first_and_an_older_one_joins_at_once() {
     on_one_node_and_on_three(async |mut client| {
         client.create_topic("ids", 1, &[]).await;
-        let member = ClassicMember::new("ids", "ids");
+        let member = ClassicMember::new("ids");
         let told = client.ask_coordinator("ids", member.join_request(), 4).await;
         assert!(told.error_code == 79 && !told.member_id.is_empty(), "{told:?}");
         let told = client.ask_coordinator("ids", member.join_request(), 3).await;
@@ -133,7 +134,7 @@ fn a_newer_client_is_given_its_id_first_and_an_older_one_joins_at_once() {
 fn no_member_leads_a_group_and_each_is_told_its_own_assignor() {
     on_one_node_and_on_three(async |mut client| {
         client.create_topic("led", 1, &[]).await;
-        let mut member = ClassicMember { assignor: "range", ..ClassicMember::new("led", "led") };
+        let mut member = ClassicMember { assignor: "range", ..ClassicMember::new("led") };
         let told = member.join(&mut client).await;
         assert_eq!((&*told.leader, told.members.len()), ("", 0));
         assert_eq!(told.protocol_name.as_deref(), Some("range"));
@@ -145,8 +146,7 @@ fn no_member_leads_a_group_and_each_is_told_its_own_assignor() {
 fn a_partition_moves_once_its_owner_has_given_it_up_and_goes_on_at_its_last_commit() {
     on_one_node_and_on_three(async |mut client| {
         client.create_topic("moves", 2, &[]).await;
-        let (mut first, mut second) =
-            (ClassicMember::new("moves", "moves"), ClassicMember::new("moves", "moves"));
+        let (mut first, mut second) = (ClassicMember::new("moves"), ClassicMember::new("moves"));
         first.join(&mut client).await;
         first.owned.sort_unstable();
         assert_eq!(first.owned, [0, 1]);
@@ -174,7 +174,7 @@ fn a_partition_moves_once_its_owner_has_given_it_up_and_goes_on_at_its_last_comm
 #[test]
 fn sessions_have_a_shortest_and_a_longest_timeout() {
     on_one_node_and_on_three(async |mut client| {
-        let request = ClassicMember::new("sessions", "sessions").join_request();
+        let request = ClassicMember::new("sessions").join_request();
         for session_ms in [5_000, 31 * 60_000] {
             let request = request.clone().with_session_timeout_ms(session_ms);
             assert_eq!(client.ask_coordinator("sessions", request, 7).await.error_code, 26);
@@ -186,17 +186,12 @@ fn sessions_have_a_shortest_and_a_longest_timeout() {
 fn a_member_that_the_group_does_not_know_is_told_and_so_is_one_that_was_replaced() {
     on_one_node_and_on_three(async |mut client| {
         client.create_topic("seats", 1, &[]).await;
-        let seated = || ClassicMember {
-            instance: Some(text("seat")),
-            ..ClassicMember::new("seats", "seats")
-        };
+        let seated =
+            || ClassicMember { instance: Some(text("seat")), ..ClassicMember::new("seats") };
         let (mut old, mut new) = (seated(), seated());
         old.join(&mut client).await;
-        let unknown = ClassicMember {
-            id: text("nobody"),
-            generation: 1,
-            ..ClassicMember::new("seats", "seats")
-        };
+        let unknown =
+            ClassicMember { id: text("nobody"), generation: 1, ..ClassicMember::new("seats") };
         assert_eq!(unknown.heartbeat(&mut client).await, 25);
         new.join(&mut client).await;
         assert_eq!((new.owned.as_slice(), new.heartbeat(&mut client).await), (&[0][..], 0));
@@ -212,7 +207,7 @@ fn offsets_are_committed_from_outside_only_while_nobody_is_in_the_group() {
         let from_outside = || commit(&text(""), -1, 0, 3);
         assert_eq!(client.commit_offset("outside", "outside", from_outside()).await, 0);
         assert_eq!(committed(&mut client, "outside", "outside", 0).await, 3);
-        let mut member = ClassicMember::new("outside", "outside");
+        let mut member = ClassicMember::new("outside");
         member.join(&mut client).await;
         assert_eq!(client.commit_offset("outside", "outside", from_outside()).await, 25);
         assert_eq!(member.leave(&mut client).await, 0);
@@ -241,7 +236,7 @@ fn words_that_are_too_long_refuse_their_partition_alone() {
 fn a_group_with_members_is_not_deleted_and_keeps_the_offsets_of_what_it_reads() {
     on_one_node_and_on_three(async |mut client| {
         client.create_topic("kept", 1, &[]).await;
-        let mut member = ClassicMember::new("kept", "kept");
+        let mut member = ClassicMember::new("kept");
         member.join(&mut client).await;
         let read = commit(&member.id, member.generation, 0, 1);
         assert_eq!(client.commit_offset("kept", "kept", read).await, 0);
@@ -269,7 +264,7 @@ fn later_members_of_either_protocol_leave_the_assignor_of_the_first() {
         let name = "first-assignor";
         client.create_topic(name, 1, &[]).await;
         for assignor in ["range", "cooperative-sticky"] {
-            ClassicMember { assignor, ..ClassicMember::new(name, name) }.join(&mut client).await;
+            ClassicMember { assignor, ..ClassicMember::new(name) }.join(&mut client).await;
         }
         let newer = ConsumerGroupHeartbeatRequest::default()
             .with_group_id(GroupId(text(name)))

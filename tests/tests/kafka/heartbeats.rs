@@ -31,8 +31,17 @@ struct HeartbeatingMember {
 }
 
 impl HeartbeatingMember {
-    fn new(group: &'static str, id: &'static str, topic: &'static str) -> Self {
-        Self { group, id, topic, ..Self::default() }
+    /// Creates a member whose group and topic are both called `name`.
+    fn new(name: &'static str, id: &'static str) -> Self {
+        Self { group: name, id, topic: name, ..Self::default() }
+    }
+
+    fn with_instance(self) -> Self {
+        Self { instance: Some("seat"), ..self }
+    }
+
+    fn with_pattern(self, pattern: &'static str) -> Self {
+        Self { topic: pattern, is_pattern: true, ..self }
     }
 
     /// Sends the full state, applies the response, and returns its error code.
@@ -86,11 +95,8 @@ impl HeartbeatingMember {
 fn partitions_of_a_member_that_leaves_move_at_once_and_those_of_a_seat_wait_for_it() {
     on_one_node_and_on_three(async |mut client| {
         client.create_topic("seat-848", 2, &[]).await;
-        let mut stays = HeartbeatingMember::new("seat-848", "stays", "seat-848");
-        let mut seated = HeartbeatingMember {
-            instance: Some("seat"),
-            ..HeartbeatingMember::new("seat-848", "seated", "seat-848")
-        };
+        let mut stays = HeartbeatingMember::new("seat-848", "stays");
+        let mut seated = HeartbeatingMember::new("seat-848", "seated").with_instance();
         stays.owns(&mut client, 2).await;
         seated.heartbeat(&mut client).await;
         stays.owns(&mut client, 1).await;
@@ -111,10 +117,7 @@ fn partitions_of_a_member_that_leaves_move_at_once_and_those_of_a_seat_wait_for_
 fn a_seat_is_taken_by_one_member_at_a_time() {
     on_one_node_and_on_three(async |mut client| {
         client.create_topic("taken-848", 1, &[]).await;
-        let seated = |id| HeartbeatingMember {
-            instance: Some("seat"),
-            ..HeartbeatingMember::new("taken-848", id, "taken-848")
-        };
+        let seated = |id| HeartbeatingMember::new("taken-848", id).with_instance();
         seated("first").owns(&mut client, 1).await;
         assert_eq!(seated("second").heartbeat(&mut client).await, 111);
     });
@@ -124,18 +127,12 @@ fn a_seat_is_taken_by_one_member_at_a_time() {
 fn a_topic_that_matches_later_is_read_without_a_restart() {
     on_one_node_and_on_three(async |mut client| {
         client.create_topic("xpattern-1", 1, &[]).await;
-        let mut member = HeartbeatingMember::new("pattern", "m", "pattern-.*");
-        member.is_pattern = true;
+        let mut member = HeartbeatingMember::new("pattern", "m").with_pattern("pattern-.*");
         assert_eq!(member.heartbeat(&mut client).await, 0);
         assert_eq!(member.owned, [0; 0], "a pattern matches whole names");
         client.create_topic("pattern-1", 2, &[]).await;
         member.owns(&mut client, 2).await;
-        let mut wrong = HeartbeatingMember {
-            topic: "(",
-            epoch: 0,
-            ..HeartbeatingMember::new("pattern", "w", "")
-        };
-        wrong.is_pattern = true;
+        let mut wrong = HeartbeatingMember::new("pattern", "w").with_pattern("(");
         assert_eq!(wrong.heartbeat(&mut client).await, 128);
     });
 }
@@ -144,8 +141,8 @@ fn a_topic_that_matches_later_is_read_without_a_restart() {
 fn a_commit_of_a_partition_that_has_moved_is_refused() {
     on_one_node_and_on_three(async |mut client| {
         client.create_topic("moved-848", 2, &[]).await;
-        let mut first = HeartbeatingMember::new("moved-848", "first", "moved-848");
-        let mut second = HeartbeatingMember::new("moved-848", "second", "moved-848");
+        let mut first = HeartbeatingMember::new("moved-848", "first");
+        let mut second = HeartbeatingMember::new("moved-848", "second");
         first.owns(&mut client, 2).await;
         let send = async |client: &mut Requester, by: &HeartbeatingMember, partition, offset| {
             let commit = commit(&text(by.id), by.epoch, partition, offset);

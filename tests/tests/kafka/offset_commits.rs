@@ -85,10 +85,7 @@ fn every_node_reads_the_offsets_of_every_group() {
 fn a_member_of_a_group_that_is_gone_joins_again() {
     on_one_node_and_on_three(async |mut client| {
         client.create_topic("of-nobody", 1, &[]).await;
-        let mut request = commit(&text("m"), 3, 0, 7);
-        request.group_id = GroupId(text("gone"));
-        request.topics[0].name = topic_name("of-nobody");
-        let told = client.ask_coordinator("gone", request, 9).await;
-        assert_eq!(told.topics[0].partitions[0].error_code, 22, "its generation is over");
+        let code = client.commit_offset("gone", "of-nobody", commit(&text("m"), 3, 0, 7)).await;
+        assert_eq!(code, 22, "its generation is over");
     });
 }

@@ -78,6 +78,16 @@ pub(crate) fn batch(by: Sequenced, values: &[&str]) -> Bytes {
     bytes.freeze()
 }
 
+/// Describes a topic with the cluster's defaults.
+pub(crate) fn new_topic(name: &str) -> CreatableTopic {
+    let topic = CreatableTopic::default().with_name(topic_name(name));
+    topic.with_num_partitions(-1).with_replication_factor(-1)
+}
+
+pub(crate) fn create(topic: CreatableTopic) -> CreateTopicsRequest {
+    CreateTopicsRequest::default().with_timeout_ms(5_000).with_topics(vec![topic])
+}
+
 pub(crate) fn produce(topic: &str, partition: i32, records: Bytes) -> ProduceRequest {
     let data = PartitionProduceData::default().with_index(partition).with_records(Some(records));
     let data =
@@ -184,13 +194,8 @@ impl Requester {
         let configs = configs.iter().map(|(key, value)| {
             CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value)))
         });
-        let topic = CreatableTopic::default()
-            .with_name(topic_name(name))
-            .with_num_partitions(partitions)
-            .with_replication_factor(-1)
-            .with_configs(configs.collect());
-        let request =
-            CreateTopicsRequest::default().with_timeout_ms(5_000).with_topics(vec![topic]);
+        let topic = new_topic(name).with_num_partitions(partitions).with_configs(configs.collect());
+        let request = create(topic);
         loop {
             let answer = self.ask(self.entry_node, request.clone(), 7).await;
             match answer.topics[0].error_code {
