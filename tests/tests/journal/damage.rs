@@ -2,14 +2,10 @@
 //! lacks, and keeps a replica from running if its state is uncertain. The model, which knows the
 //! journal's original content, acts as the peer.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
 use bytes::Bytes;
-use rand::Rng;
-use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
+use rand::{Rng, SeedableRng};
 use waymark_node::mutants;
 use waymark_node::storage::disk::{Disk, OpenMode};
 use waymark_node::storage::journal::{Journal, JournalError, JournalOptions, ShardLog};
@@ -17,7 +13,10 @@ use waymark_node::storage::raft_record::LogEntry;
 use waymark_proto::ids::ReplicaKey;
 use waymark_tests::disk::{Crash, SimDisk};
 
-use super::{JournalRun, Model, ModelLog, SHARDS, at_rest, bytes_of, files_by_age, key, play};
+use super::{
+    JournalRun, Model, ModelLog, SHARDS, at_rest, bytes_of, files_by_age, key, open, play,
+    read_from,
+};
 
 /// The kind of damage done to a file.
 #[derive(Debug, Clone, Copy)]
@@ -43,8 +42,7 @@ async fn after_lives(seed: u64) -> (SimDisk, JournalOptions, Model) {
     let lives = story.rng.random_range(1..4);
     for life in 1..=lives {
         story.disk = story.disk.attach();
-        let disk: Arc<dyn Disk> = Arc::new(story.disk.clone());
-        let journal = Journal::open(disk, story.options.clone()).await.unwrap();
+        let journal = open(&story.disk, &story.options).await.unwrap();
         work(&mut story, &journal).await;
         if life == lives || story.rng.random_bool(0.5) {
             journal.shutdown().await;
@@ -171,18 +169,8 @@ async fn same(log: &ShardLog, model: &ModelLog) -> Result<(), String> {
     if purged.map(|id| id.index) > model.purged.map(|id| id.index) {
         return Err(format!("purged {purged:?}, was {:?}", model.purged));
     }
-    let mut read: Vec<LogEntry> = Vec::new();
     let first = model.entries.keys().next().copied().unwrap_or(0);
-    loop {
-        let from = read.last().map_or(first, |last| last.id.index + 1);
-        match log.read(from, u64::MAX, 5000).await {
-            Ok(more) if more.is_empty() => break,
-            Ok(more) => read.extend(more),
-            Err(error) => return Err(error.to_string()),
-        }
-    }
-    let read: BTreeMap<u64, LogEntry> =
-        read.into_iter().map(|entry| (entry.id.index, entry)).collect();
+    let read = read_from(log, first).await.map_err(|error| error.to_string())?;
     // Truncated entries may reappear past the end: a truncation with no later entry may be lost.
     let end = model.last().map_or(0, |last| last.index + 1);
     if !read.range(..end).eq(model.entries.range(..)) {
@@ -229,7 +217,7 @@ async fn hurt_once(seed: u64, kind: Hurt) -> Result<DamageReport, String> {
     story.term = 1 << 20;
     for life in 0..3 {
         story.disk = disk.attach();
-        let opened = Journal::open(Arc::new(story.disk.clone()), options.clone()).await;
+        let opened = open(&story.disk, &options).await;
         let journal = match opened {
             Ok(journal) => journal,
             Err(JournalError::Damaged { .. }) if life == 0 => {
@@ -335,8 +323,7 @@ async fn named(seed: u64) -> Result<bool, String> {
     let (path, len) = files.choose(&mut rng).unwrap();
     let at = rng.random_range(0..*len);
     disk.rot(path, at..at + 1, 1);
-    let journal =
-        Journal::open(Arc::new(disk), options).await.map_err(|error| error.to_string())?;
+    let journal = open(&disk, &options).await.map_err(|error| error.to_string())?;
     match journal.damage() {
         [] => Ok(false),
         [damage] if damage.path == *path && damage.offset <= at => Ok(true),
@@ -361,7 +348,7 @@ fn an_unreadable_entry_is_written_anew_and_read_again() {
     play(async {
         let disk = SimDisk::new(1);
         let options = JournalOptions { cache_bytes: 0, ..JournalRun::new(1, false).options };
-        let journal = Journal::open(Arc::new(disk.clone()), options.clone()).await.unwrap();
+        let journal = open(&disk, &options).await.unwrap();
         let log = journal.shard(key(1));
         let entry = JournalRun::new(1, false).entry(0);
         let entry = LogEntry { payload: Bytes::from(vec![1; 3000]), ..entry };
@@ -380,7 +367,7 @@ fn an_unreadable_entry_is_written_anew_and_read_again() {
         assert_eq!(journal.stats().mended.get(), 1);
         journal.shutdown().await;
         drop((log, journal));
-        let journal = Journal::open(Arc::new(disk), options).await.unwrap();
+        let journal = open(&disk, &options).await.unwrap();
         assert_eq!(journal.shard(key(1)).read(0, 1, 1).await.unwrap(), [entry]);
     });
 }

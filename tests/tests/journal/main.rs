@@ -20,7 +20,7 @@ use rand::{Rng, SeedableRng};
 use tokio::time::timeout;
 use waymark_node::mutants;
 use waymark_node::storage::disk::{Disk, OpenMode};
-use waymark_node::storage::journal::{Expected, Journal, JournalError, JournalOptions};
+use waymark_node::storage::journal::{Expected, Journal, JournalError, JournalOptions, ShardLog};
 use waymark_node::storage::raft_record::{EntryKind, LogEntry, LogId, Vote};
 use waymark_proto::ids::{NodeId, ReplicaId, ReplicaKey, ShardId};
 use waymark_tests::disk::{Crash, Faults, SimDisk};
@@ -34,6 +34,21 @@ fn key(shard: u32) -> ReplicaKey {
 
 fn replica(node: u32) -> ReplicaId {
     ReplicaId { node: NodeId(node), incarnation: 1 }
+}
+
+async fn open(disk: &SimDisk, options: &JournalOptions) -> Result<Journal, JournalError> {
+    Journal::open(Arc::new(disk.attach()), options.clone()).await
+}
+
+/// Reads a log from index `from` to its end, a few entries at a time.
+async fn read_from(log: &ShardLog, mut from: u64) -> Result<BTreeMap<u64, LogEntry>, JournalError> {
+    let mut entries = BTreeMap::new();
+    loop {
+        let more = log.read(from, u64::MAX, 5000).await?;
+        let Some(last) = more.last() else { return Ok(entries) };
+        from = last.id.index + 1;
+        entries.extend(more.into_iter().map(|entry| (entry.id.index, entry)));
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -179,8 +194,7 @@ impl JournalRun {
             if self.rng.random_bool(0.3) {
                 self.disk.power_off_after(self.rng.random_range(0..60));
             }
-            let disk: Arc<dyn Disk> = Arc::new(self.disk.clone());
-            match Journal::open(disk, self.options.clone()).await {
+            match open(&self.disk, &self.options).await {
                 Ok(journal) => {
                     self.check(&journal).await.map_err(|what| format!("life {life}: {what}"))?;
                     self.live(&journal).await?;
@@ -211,20 +225,15 @@ impl JournalRun {
         let mut found = Model::default();
         for key in journal.keys() {
             let log = journal.shard(key);
-            let mut entries = Vec::new();
-            loop {
-                let from = entries.last().map_or(0, |last: &LogEntry| last.id.index + 1);
-                match log.read(from, u64::MAX, 5000).await {
-                    Ok(more) if more.is_empty() => break,
-                    Ok(more) => entries.extend(more),
-                    Err(_) if self.disk.is_off() => return Ok(()),
-                    Err(error) => return Err(error.to_string()),
-                }
-            }
+            let entries = match read_from(&log, 0).await {
+                Ok(entries) => entries,
+                Err(_) if self.disk.is_off() => return Ok(()),
+                Err(error) => return Err(error.to_string()),
+            };
             let model = found.logs.entry(key.shard.0).or_default();
             model.vote = log.vote();
             model.purged = log.last_purged();
-            model.entries = entries.into_iter().map(|entry| (entry.id.index, entry)).collect();
+            model.entries = entries;
             if model.last() != log.last() {
                 return Err(format!("shard {} ends at {:?}", key.shard, log.last()));
             }
@@ -418,8 +427,7 @@ fn every_planted_bug_is_found() {
 /// A journal of several files at rest, and its state.
 async fn at_rest(seed: u64) -> (SimDisk, JournalOptions, Model) {
     let mut story = JournalRun::new(seed, false);
-    let disk: Arc<dyn Disk> = Arc::new(story.disk.clone());
-    let journal = Journal::open(disk, story.options.clone()).await.unwrap();
+    let journal = open(&story.disk, &story.options).await.unwrap();
     for _ in 0..150 {
         let op = story.next_op();
         story.pending.extend(steps(&op));
@@ -439,11 +447,9 @@ fn a_rotten_entry_is_reported_to_its_reader() {
     play(async {
         let disk = SimDisk::new(1);
         let options = JournalOptions { cache_bytes: 0, ..JournalRun::new(1, false).options };
-        let journal = Journal::open(Arc::new(disk.clone()), options).await.unwrap();
+        let journal = open(&disk, &options).await.unwrap();
         let log = journal.shard(key(1));
-        let id = LogId { term: 1, leader: replica(1), index: 0 };
-        let payload = Bytes::from(vec![1; 3000]);
-        let entry = LogEntry { id, kind: EntryKind::Command, payload };
+        let entry = entry_of(0, 3000);
         log.append(vec![entry.clone()], Box::new(|_| {})).unwrap();
         journal.barrier().await.unwrap();
         assert_eq!(log.read(0, 1, 1).await.unwrap(), [entry]);
@@ -461,7 +467,7 @@ fn a_failed_flush_fails_everything_after_it() {
     play(async {
         let disk = SimDisk::new(1);
         let options = JournalRun::new(1, false).options;
-        let journal = Journal::open(Arc::new(disk.clone()), options).await.unwrap();
+        let journal = open(&disk, &options).await.unwrap();
         disk.set_faults(Faults { sync_errors: 1.0, ..Faults::default() });
         let log = journal.shard(key(1));
         let vote = Vote { term: 1, voted_for: replica(1), committed: false };
@@ -478,7 +484,7 @@ fn a_failed_flush_fails_everything_after_it() {
 async fn waits_for_room(copies_on_write: bool) -> bool {
     let disk = SimDisk::new(1);
     let options = JournalRun::new(1, false).options;
-    let journal = Journal::open(Arc::new(disk.attach()), options.clone()).await.unwrap();
+    let journal = open(&disk, &options).await.unwrap();
     let log = journal.shard(key(1));
     // More data than the journal's existing files can hold.
     let entries: Vec<LogEntry> = (1..=100).map(|index| entry_of(index, 4_000)).collect();
@@ -494,7 +500,7 @@ async fn waits_for_room(copies_on_write: bool) -> bool {
     timeout(Duration::from_secs(5), journal.barrier()).await.expect("room again").unwrap();
     assert!(files < 10, "a minute on a full disk has left {files} files");
     journal.shutdown().await;
-    let journal = Journal::open(Arc::new(disk.attach()), options).await.unwrap();
+    let journal = open(&disk, &options).await.unwrap();
     journal.shard(key(1)).read(1, 101, usize::MAX).await.unwrap() == entries
 }
 
@@ -507,7 +513,7 @@ fn entry_of(index: u64, len: usize) -> LogEntry {
 async fn makes_names_durable() -> bool {
     let disk = SimDisk::new(1);
     let options = JournalRun::new(1, false).options;
-    let first = Journal::open(Arc::new(disk.attach()), options.clone()).await.unwrap();
+    let first = open(&disk, &options).await.unwrap();
     let chain = first.durable_bytes();
     first.shutdown().await;
     // Make the files created below the only free ones.
@@ -524,12 +530,12 @@ async fn makes_names_durable() -> bool {
         file.allocate(options.file_bytes).await.unwrap();
         file.sync().await.unwrap();
     }
-    let journal = Journal::open(Arc::new(disk.attach()), options.clone()).await.unwrap();
+    let journal = open(&disk, &options).await.unwrap();
     let entries: Vec<LogEntry> = (1..=3).map(|index| entry_of(index, 100)).collect();
     journal.shard(key(1)).append(entries.clone(), Box::new(|_| {})).unwrap();
     journal.barrier().await.unwrap();
     disk.crash(Crash::LoseAll);
-    let Ok(journal) = Journal::open(Arc::new(disk.attach()), options).await else { return false };
+    let Ok(journal) = open(&disk, &options).await else { return false };
     journal.shard(key(1)).read(1, 4, usize::MAX).await.unwrap() == entries
 }
 
@@ -551,7 +557,7 @@ async fn given_for_a_hundred(copies_on_write: bool) -> u64 {
     disk.set_faults(Faults { copies_on_write, ..Faults::default() });
     let options =
         JournalOptions { file_bytes: 1 << 20, flush_bytes: 256 << 10, ..JournalOptions::default() };
-    let journal = Journal::open(Arc::new(disk.attach()), options).await.unwrap();
+    let journal = open(&disk, &options).await.unwrap();
     let before = disk.given();
     let entries = (1..=320).map(|index| entry_of(index, 32_000)).collect();
     journal.shard(key(1)).append(entries, Box::new(|_| {})).unwrap();
@@ -579,7 +585,7 @@ fn a_journal_that_grows_with_zeros_or_on_a_length_alone_is_caught() {
 async fn goes_on_in_files_held_back() -> bool {
     let disk = SimDisk::new(1);
     let options = JournalRun::new(1, false).options;
-    let journal = Journal::open(Arc::new(disk.attach()), options.clone()).await.unwrap();
+    let journal = open(&disk, &options).await.unwrap();
     let log = journal.shard(key(1));
     let per_file = options.file_bytes / 4_096;
     let mut next = 1;
@@ -630,7 +636,7 @@ fn a_journal_on_a_full_disk_can_be_shut_down_and_opened_again_with_what_was_sync
     let _secluded = mutants::disabled();
     play(async {
         let (disk, options, model) = at_rest(3).await;
-        let journal = Journal::open(Arc::new(disk.attach()), options.clone()).await.unwrap();
+        let journal = open(&disk, &options).await.unwrap();
         disk.set_faults(Faults { capacity: Some(disk.used()), ..Faults::default() });
         let log = journal.shard(key(SHARDS + 1));
         log.append((1..=100).map(|index| entry_of(index, 4_000)).collect(), Box::new(|_| {}))
@@ -640,7 +646,7 @@ fn a_journal_on_a_full_disk_can_be_shut_down_and_opened_again_with_what_was_sync
             .await
             .expect("nobody waits for room at the end");
         disk.set_faults(Faults::default());
-        let journal = Journal::open(Arc::new(disk.attach()), options).await.unwrap();
+        let journal = open(&disk, &options).await.unwrap();
         for (shard, log) in &model.logs {
             let read = journal.shard(key(*shard)).read(0, u64::MAX, usize::MAX).await.unwrap();
             assert!(read.iter().eq(log.entries.values()), "shard {shard} reads {read:?}");
@@ -691,7 +697,7 @@ async fn raise_version(disk: &SimDisk, path: &str) {
 /// refusal leaves the disk unchanged.
 async fn refused(disk: &SimDisk, options: JournalOptions) -> Option<JournalError> {
     let before = bytes_of(disk).await;
-    let opened = Journal::open(Arc::new(disk.attach()), options).await;
+    let opened = open(disk, &options).await;
     let unchanged = bytes_of(disk).await == before;
     match opened {
         Ok(journal) => {
@@ -807,7 +813,7 @@ fn a_journal_on_a_read_only_file_system_is_refused_and_one_that_turns_so_has_fai
         let error = refused(&disk, options.clone()).await.unwrap();
         assert!(error.to_string().contains("Read-only file system"), "{error}");
         disk.set_faults(Faults::default());
-        let journal = Journal::open(Arc::new(disk.attach()), options).await.unwrap();
+        let journal = open(&disk, &options).await.unwrap();
         disk.set_faults(Faults { read_only: true, ..Faults::default() });
         let vote = Vote { term: 1 << 40, voted_for: replica(1), committed: false };
         let saved = journal.shard(key(1)).save_vote(vote).await;

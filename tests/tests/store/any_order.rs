@@ -20,11 +20,10 @@ use waymark_node::mutants;
 use waymark_node::state::Effect;
 use waymark_node::storage::journal::{Journal, JournalOptions};
 use waymark_node::storage::shard_store::{ShardStore, Store, StoreOptions};
-use waymark_node::storage::tables::MemoryTables;
 use waymark_proto::ids::ShardId;
 use waymark_tests::disk::{Faults, SimDisk};
 
-use crate::model::{KEY, die, options, pull_all, simulated};
+use crate::model::{KEY, die, open_store, options, pull_all, simulated};
 use crate::truth::{LEADER, Truth};
 
 /// Restarts of a run.
@@ -54,9 +53,8 @@ struct Replica {
 
 impl Replica {
     async fn start(disk: &SimDisk, journal: &Journal) -> Result<Self, String> {
-        let tables = Arc::new(MemoryTables::default());
         let options = StoreOptions { pending_bytes: 1 << 20, ..options() };
-        let store = Store::open(Arc::new(disk.attach()), tables, options).await.unwrap();
+        let store = open_store(disk, options).await.unwrap();
         Self::begin(store, journal).await
     }
 

@@ -1,23 +1,28 @@
 //! Corrupt bytes are never served to a reader or to another replica. They are reported by file and
 //! position, and rebuilt from an intact replica, despite concurrent writes and crashes.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use waymark_node::mutants;
 use waymark_node::storage::disk::{Disk, OpenMode};
 use waymark_node::storage::shard_store::{Rebuilt, ShardStore, Store, StoreError, StoreOptions};
-use waymark_node::storage::tables::MemoryTables;
 use waymark_tests::disk::{Crash, SimDisk};
 
-use crate::model::{KEY, Logs, open, options, read_all, simulated};
+use crate::model::{
+    KEY, Logs, open, open_store, open_with, options, read_all, read_file, segments, simulated,
+};
 
 const FRAME: u64 = 32 + 61 + 300;
+const CHECKPOINT: &str = "shards/1-2/checkpoint";
 
 /// Two segments of one partition below a checkpoint: five frames of 393 bytes, then three.
 async fn stored(disk: &SimDisk) -> (Store, ShardStore, Logs) {
-    let (store, shard) = open(disk).await.unwrap();
+    stored_with(disk, options()).await
+}
+
+async fn stored_with(disk: &SimDisk, options: StoreOptions) -> (Store, ShardStore, Logs) {
+    let (store, shard) = open_with(disk, options).await.unwrap();
     let mut logs = Logs::default();
     for fill in 0..8 {
         shard.append(logs.0[0].append(fill, 300));
@@ -26,10 +31,10 @@ async fn stored(disk: &SimDisk) -> (Store, ShardStore, Logs) {
     (store, shard, logs)
 }
 
-/// Returns the paths of the segments on a disk, oldest first.
-fn segments(disk: &SimDisk) -> Vec<String> {
-    let files = disk.files().into_iter().map(|file| file.0);
-    files.filter(|path| path.ends_with(".log")).collect()
+/// Flips one bit of the checkpoint file.
+async fn rot_checkpoint(disk: &SimDisk) {
+    let len = read_file(disk, CHECKPOINT).await.len() as u64;
+    disk.rot(CHECKPOINT, 0..len, 1);
 }
 
 /// Whether a read returns bytes that were corrupted on disk.
@@ -78,11 +83,6 @@ pub(crate) async fn repair(shard: &ShardStore, source: &ShardStore) -> Result<u6
     Ok(given)
 }
 
-async fn bytes_of(disk: &SimDisk, path: &str) -> Bytes {
-    let file = disk.attach().open(path, OpenMode::Read).await.unwrap();
-    file.read_at(0, 1 << 20).await.unwrap()
-}
-
 /// A function that damages a file at rest.
 type FileDamage = fn(&SimDisk, &str);
 
@@ -112,7 +112,7 @@ fn a_damaged_segment_is_known_at_start_refused_and_repaired_from_a_sound_replica
                 let given = repair(&shard, &source).await.unwrap();
                 assert!(given >= FRAME, "{name} took {given} bytes");
                 logs.check(&shard).await.unwrap();
-                assert_eq!(bytes_of(&disk, &path).await, bytes_of(&other, &path).await, "{name}");
+                assert_eq!(read_file(&disk, &path).await, read_file(&other, &path).await, "{name}");
                 let aside = disk.files().into_iter().filter(|file| file.0.ends_with(".damaged"));
                 assert!(aside.count() <= 1, "{name}");
                 disk.crash(Crash::LoseAll);
@@ -221,7 +221,7 @@ fn spreads() -> bool {
         let disk = SimDisk::new(1);
         let (_store, shard, logs) = stored(&disk).await;
         let rotten = segments(&disk)[0].clone();
-        let sound = bytes_of(&disk, &rotten).await;
+        let sound = read_file(&disk, &rotten).await;
         disk.rot(&rotten, FRAME + 100..2 * FRAME, 1);
         let (at, end) = (logs.0[0].at(), 5 * FRAME);
         let first = shard.read_segment(at, 0, 0, 4000).await.unwrap();
@@ -252,7 +252,7 @@ fn takes_anything() -> bool {
         let (_store, shard, logs) = stored(&disk).await;
         drop(stored(&other).await);
         let path = segments(&disk)[0].clone();
-        let mut wrong = bytes_of(&other, &path).await.to_vec();
+        let mut wrong = read_file(&other, &path).await.to_vec();
         wrong[150] ^= 4;
         disk.truncate(&path, 0);
         read_all(&shard, &logs.0[0]).await.unwrap_err();
@@ -279,22 +279,13 @@ fn a_scrub_finds_what_nobody_reads_and_mends_the_checkpoint_by_itself() {
     let _sound = mutants::disabled();
     simulated(async {
         let disk = SimDisk::new(1);
-        let tables = Arc::new(MemoryTables::default());
         let scrubbing = StoreOptions { scrub_bytes_per_second: 1 << 20, ..options() };
-        let store = Store::open(Arc::new(disk.attach()), tables, scrubbing).await.unwrap();
-        let shard = store.open_shard(KEY).await.unwrap();
-        let mut logs = Logs::default();
-        for fill in 0..8 {
-            shard.append(logs.0[0].append(fill, 300));
-        }
-        shard.write_checkpoint(logs.cut(1)).await.unwrap();
-        let files = disk.files();
-        let (checkpoint, len) = files.iter().find(|file| file.0.ends_with("checkpoint")).unwrap();
-        let written = bytes_of(&disk, checkpoint).await;
-        disk.rot(checkpoint, 0..*len, 1);
+        let (_store, shard, _) = stored_with(&disk, scrubbing).await;
+        let written = read_file(&disk, CHECKPOINT).await;
+        rot_checkpoint(&disk).await;
         disk.rot(&segments(&disk)[0], FRAME + 100..2 * FRAME, 1);
         tokio::time::sleep(Duration::from_secs(3)).await;
-        assert_eq!(bytes_of(&disk, checkpoint).await, written);
+        assert_eq!(read_file(&disk, CHECKPOINT).await, written);
         let known = shard.damaged();
         assert_eq!((known.len(), known[0].from_byte, known[0].to_byte), (1, FRAME, 2 * FRAME));
     });
@@ -306,13 +297,11 @@ fn a_damaged_checkpoint_is_not_believed() {
     simulated(async {
         let disk = SimDisk::new(1);
         drop(stored(&disk).await);
-        let files = disk.files();
-        let (checkpoint, len) = files.iter().find(|file| file.0.ends_with("checkpoint")).unwrap();
-        disk.rot(checkpoint, 0..*len, 1);
+        rot_checkpoint(&disk).await;
         let Err(StoreError::Damaged { path, .. }) = open(&disk).await else {
             panic!("a damaged checkpoint was believed")
         };
-        assert_eq!(path, *checkpoint);
+        assert_eq!(path, CHECKPOINT);
     });
 }
 
@@ -324,11 +313,8 @@ fn a_replica_without_a_checkpoint_takes_a_peers_and_keeps_what_it_has() {
         drop(stored(&disk).await);
         let (_sound, source, logs) = stored(&other).await;
         disk.rot(&segments(&disk)[0].clone(), 3 * FRAME..4 * FRAME, 2);
-        let files = disk.files();
-        let (checkpoint, len) = files.iter().find(|file| file.0.ends_with("checkpoint")).unwrap();
-        disk.rot(checkpoint, 0..*len, 1);
-        let tables = Arc::new(MemoryTables::default());
-        let store = Store::open(Arc::new(disk.attach()), tables, options()).await.unwrap();
+        rot_checkpoint(&disk).await;
+        let store = open_store(&disk, options()).await.unwrap();
         let shard = store.open_without_checkpoint(KEY).await.unwrap();
         let manifest = source.checkpoint().unwrap().encoded;
         let missing = shard.missing(&manifest).await.unwrap();

@@ -9,6 +9,7 @@ use prost::Message;
 use rand::Rng;
 use rand::rngs::StdRng;
 use waymark_node::state::{FRAME_OVERHEAD, Row, StampedBatch};
+use waymark_node::storage::disk::{Disk, OpenMode};
 use waymark_node::storage::raft_record::LogId;
 use waymark_node::storage::shard_store::{Cut, ShardStore, Store, StoreError, StoreOptions};
 use waymark_node::storage::tables::MemoryTables;
@@ -260,10 +261,25 @@ pub(crate) async fn open_with(
     disk: &SimDisk,
     options: StoreOptions,
 ) -> Result<(Store, ShardStore), StoreError> {
-    let tables = Arc::new(MemoryTables::default());
-    let store = Store::open(Arc::new(disk.attach()), tables, options).await?;
+    let store = open_store(disk, options).await?;
     let shard = store.open_shard(KEY).await?;
     Ok((store, shard))
+}
+
+pub(crate) async fn open_store(disk: &SimDisk, options: StoreOptions) -> Result<Store, StoreError> {
+    Store::open(Arc::new(disk.attach()), Arc::new(MemoryTables::default()), options).await
+}
+
+/// Returns the paths of the segments on a disk, oldest first.
+pub(crate) fn segments(disk: &SimDisk) -> Vec<String> {
+    let files = disk.files().into_iter().map(|file| file.0);
+    files.filter(|path| path.ends_with(".log")).collect()
+}
+
+pub(crate) async fn read_file(disk: &SimDisk, path: &str) -> Bytes {
+    let file = disk.attach().open(path, OpenMode::Read).await.unwrap();
+    let len = usize::try_from(file.len().await.unwrap()).unwrap();
+    file.read_at(0, len).await.unwrap()
 }
 
 /// Pulls all missing ranges of a manifest from `source`.

@@ -242,6 +242,15 @@ fn blocks_that_are_given_back_though_a_body_begins_in_them_are_caught() {
     search(200).unwrap_err();
 }
 
+/// Asserts that a scenario passes, and that it fails once `bug` is planted.
+fn fails_only_with(bug: &'static str, scenario: impl Fn() -> Result<(), String>) {
+    let sound = mutants::disabled();
+    scenario().unwrap();
+    drop(sound);
+    let _planted = mutants::plant(bug);
+    scenario().unwrap_err();
+}
+
 /// Batches of one partition, each in an entry of its own, written and checkpointed.
 async fn with_batches(disk: &SimDisk, options: StoreOptions, count: u8) -> (Life, Logs) {
     let refers = options.refer_bytes > 0;
@@ -372,12 +381,7 @@ fn a_crash_while_a_repair_ends_leaves_all_batches_readable() {
             Ok(())
         })
     };
-    {
-        let _sound = mutants::disabled();
-        survives().unwrap();
-    }
-    let _planted = mutants::plant("references-removed-first");
-    survives().unwrap_err();
+    fails_only_with("references-removed-first", survives);
 }
 
 /// Writes to the journal as another replica until all of its files have been recycled.
@@ -429,22 +433,12 @@ async fn referred_while_the_journal_goes_on(batches_before: u8) -> Result<(), St
 
 #[test]
 fn a_reference_to_a_journal_file_that_got_other_content_meanwhile_is_caught() {
-    {
-        let _sound = mutants::disabled();
-        simulated(referred_while_the_journal_goes_on(0)).unwrap();
-    }
-    let _planted = mutants::plant("link-to-a-reused-file");
-    simulated(referred_while_the_journal_goes_on(0)).unwrap_err();
+    fails_only_with("link-to-a-reused-file", || simulated(referred_while_the_journal_goes_on(0)));
 }
 
 #[test]
 fn a_name_that_earlier_batches_need_outlives_a_later_one_that_has_moved() {
-    {
-        let _sound = mutants::disabled();
-        simulated(referred_while_the_journal_goes_on(2)).unwrap();
-    }
-    let _planted = mutants::plant("needed-name-removed");
-    simulated(referred_while_the_journal_goes_on(2)).unwrap_err();
+    fails_only_with("needed-name-removed", || simulated(referred_while_the_journal_goes_on(2)));
 }
 
 /// Removes the matching files while the node runs, and checks that the store keeps working.

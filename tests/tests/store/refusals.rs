@@ -23,7 +23,7 @@ use waymark_proto::stored::StoredIdentity;
 use waymark_proto::transport::{Connecting, Dial};
 use waymark_tests::disk::{Faults, SimDisk};
 
-use crate::model::simulated;
+use crate::model::{read_file, simulated};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -79,12 +79,6 @@ async fn used_disk(node: u32) -> SimDisk {
     disk
 }
 
-async fn read(disk: &SimDisk, path: &str) -> Bytes {
-    let file = disk.attach().open(path, OpenMode::Read).await.unwrap();
-    let len = usize::try_from(file.len().await.unwrap()).unwrap();
-    file.read_at(0, len).await.unwrap()
-}
-
 async fn write(disk: &SimDisk, path: &str, bytes: Bytes) {
     let file = disk.attach().open(path, OpenMode::Write).await.unwrap();
     file.set_len(0).await.unwrap();
@@ -94,7 +88,7 @@ async fn write(disk: &SimDisk, path: &str, bytes: Bytes) {
 async fn all_bytes(disk: &SimDisk) -> BTreeMap<String, Bytes> {
     let mut all = BTreeMap::new();
     for (path, _) in disk.files() {
-        let bytes = read(disk, &path).await;
+        let bytes = read_file(disk, &path).await;
         all.insert(path, bytes);
     }
     all
@@ -120,8 +114,14 @@ fn journal(disk: &SimDisk) -> Vec<String> {
     files.filter(|path| path.starts_with("journal/")).collect()
 }
 
+async fn remove_journal(disk: &SimDisk) {
+    for path in journal(disk) {
+        disk.attach().remove(&path).await.unwrap();
+    }
+}
+
 async fn identity(disk: &SimDisk) -> StoredIdentity {
-    StoredIdentity::decode(&read(disk, "identity").await[4..]).unwrap()
+    StoredIdentity::decode(&read_file(disk, "identity").await[4..]).unwrap()
 }
 
 async fn set_identity(disk: &SimDisk, identity: &StoredIdentity) {
@@ -167,9 +167,7 @@ fn an_identity_of_format_one_is_named_its_journal_by_the_next_start() {
         live(&disk, 1).await;
         assert_eq!(identity(&disk).await, ours);
         set_identity(&disk, &old).await;
-        for path in journal(&disk) {
-            disk.attach().remove(&path).await.unwrap();
-        }
+        remove_journal(&disk).await;
         names(&refusal(&disk, 1).await, &["journal of this node is lost"]);
     });
 }
@@ -179,9 +177,7 @@ fn an_identity_of_format_one_is_named_its_journal_by_the_next_start() {
 fn without_journal() -> (String, bool) {
     simulated(async {
         let disk = used_disk(1).await;
-        for path in journal(&disk) {
-            disk.attach().remove(&path).await.unwrap();
-        }
+        remove_journal(&disk).await;
         let before = all_bytes(&disk).await;
         let said = start(&disk, 1).await.map_or_else(|error| error.to_string(), |_| String::new());
         (said, all_bytes(&disk).await == before)
@@ -207,11 +203,9 @@ fn the_journal_of_another_node_in_its_place_is_refused() {
     let _sound = mutants::disabled();
     simulated(async {
         let (disk, other) = (used_disk(1).await, used_disk(2).await);
-        for path in journal(&disk) {
-            disk.attach().remove(&path).await.unwrap();
-        }
+        remove_journal(&disk).await;
         for path in journal(&other) {
-            write(&disk, &path, read(&other, &path).await).await;
+            write(&disk, &path, read_file(&other, &path).await).await;
         }
         names(&refusal(&disk, 1).await, &["another node", "put this node's own folder back"]);
     });
@@ -225,9 +219,7 @@ fn a_disk_that_lost_its_identity_is_not_taken_for_an_empty_one() {
         let attached = disk.attach();
         attached.remove("identity").await.unwrap();
         names(&refusal(&disk, 1).await, &["no identity", "\"identity\"", "replaced"]);
-        for path in journal(&disk) {
-            attached.remove(&path).await.unwrap();
-        }
+        remove_journal(&disk).await;
         names(&refusal(&disk, 1).await, &["no identity", "\"journal\"", "replaced"]);
         // An empty disk is accepted. In a larger cluster, the node would learn of its loss from its
         // peers.

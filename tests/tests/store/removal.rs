@@ -11,7 +11,7 @@ use waymark_node::storage::shard_store::{Rebuilt, ShardStore, StoreOptions};
 use waymark_tests::disk::{Crash, Faults, SimDisk};
 
 use crate::damage::repair;
-use crate::model::{KEY, Logs, Op, open, open_with, options, pull_all, simulated};
+use crate::model::{KEY, Logs, Op, open, open_with, options, pull_all, segments, simulated};
 
 /// Sync latency for tests that act during a sync.
 const SYNC: Duration = Duration::from_millis(100);
@@ -31,12 +31,6 @@ fn forgetful() -> StoreOptions {
 
 async fn pull(shard: &ShardStore, source: &ShardStore, manifest: &Bytes) {
     pull_all(shard, source, manifest).await.unwrap();
-}
-
-/// The segments on a disk.
-fn segments(disk: &SimDisk) -> Vec<String> {
-    let files = disk.files().into_iter().map(|file| file.0);
-    files.filter(|path| path.ends_with(".log")).collect()
 }
 
 /// Whether the next checkpoint succeeds after a topic was created and deleted during a checkpoint.
