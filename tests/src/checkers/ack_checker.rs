@@ -1,6 +1,6 @@
-//! Checks that an ack says no more than is true: the rule R9. Owns what leaders have just said of
-//! entries that they called done, and the comparison with what each journal holds for durable,
-//! which R6 compares with the disks. Never touches a node.
+//! Checks that an ack does not overstate durability (R9). Collects the leaders' claims about
+//! acknowledged entries and compares them with the entries that each journal considers durable; R6
+//! compares those with the disks. Never modifies a node.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -14,26 +14,26 @@ use waymark_proto::ids::{NodeId, ReplicaId, ShardId};
 
 use crate::replica_snapshot::ReplicaSnapshot;
 
-/// What a leader said of an entry.
+/// A leader's durability claim for an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ack {
-    /// Of which shard.
+    /// The entry's shard.
     pub shard: ShardId,
     /// The entry.
     pub at: LogId,
-    /// So many replicas have it on disk.
+    /// Number of replicas claimed to have the entry on disk.
     pub replicas: u32,
 }
 
-/// What leaders have said since somebody last took it. Clones are the same.
+/// The claims reported since the last `take`. Clones share the list.
 #[derive(Debug, Clone, Default)]
 pub struct DurabilityClaims(Arc<Mutex<Vec<Ack>>>);
 
 impl DurabilityClaims {
-    /// Notes an event of the node that tells of one.
+    /// Records the claim in a node's ack trace event.
     ///
     /// # Panics
-    /// When it is told in other words than the node's.
+    /// If a field of the event is missing or out of range.
     pub fn note(&self, event: &Event<'_>) {
         let mut read = Fields::default();
         event.record(&mut read);
@@ -41,7 +41,7 @@ impl DurabilityClaims {
         self.0.lock().push(ack);
     }
 
-    /// Takes them.
+    /// Removes and returns all recorded claims.
     #[must_use]
     pub fn take(&self) -> Vec<Ack> {
         std::mem::take(&mut *self.0.lock())
@@ -69,18 +69,18 @@ impl Visit for Fields {
     fn record_debug(&mut self, _: &Field, _: &dyn Debug) {}
 }
 
-/// Compares what is said with what is, step by step.
+/// Compares the claims with the replicas in every step.
 #[derive(Debug, Default)]
 pub(crate) struct AckedDisks {
-    /// The last entry of each shard that any replica was seen to have so far.
+    /// The highest log index seen on any replica, by shard.
     ends: BTreeMap<ShardId, u64>,
-    /// Where replicas were seen so far, by node; of those that do not run, the last entry that they
-    /// may have.
+    /// Every replica seen so far, by shard and node. For a stopped replica, the value is the last
+    /// index that it may have.
     homes: BTreeMap<(ShardId, u32), Option<u64>>,
 }
 
 impl AckedDisks {
-    /// Evidence of an ack that counts replicas which do not have its entry.
+    /// Returns evidence of an ack that counts replicas which lack its entry.
     pub(crate) fn check(&mut self, acks: &[Ack], snapshots: &[ReplicaSnapshot]) -> Option<String> {
         self.note_who_runs(snapshots);
         acks.iter().find_map(|ack| {
@@ -93,7 +93,7 @@ impl AckedDisks {
         })
     }
 
-    /// Who has just died may have what its leader had by then, and nothing that came later.
+    /// Tracks stopped replicas: each may have its leader's log as of the stop, but nothing later.
     fn note_who_runs(&mut self, snapshots: &[ReplicaSnapshot]) {
         for snapshot in snapshots {
             let last = snapshot.raft_status.last.map_or(0, |last| last.index);
@@ -106,11 +106,11 @@ impl AckedDisks {
         self.homes.extend(snapshots.iter().map(|snapshot| ((snapshot.shard, snapshot.node), None)));
     }
 
-    /// Replicas that have its entry on disk, or are not there to be asked and may have said so
-    /// before they died.
+    /// Counts the replicas that have the entry on disk, or are down and may have acknowledged it
+    /// before they stopped.
     fn may_have(&self, ack: &Ack, snapshots: &[ReplicaSnapshot]) -> usize {
         let of_shard = || snapshots.iter().filter(|snapshot| snapshot.shard == ack.shard);
-        // Who holds what its own disk has lied about is not to blame for it.
+        // A replica is not at fault if its disk lied about a sync.
         let has = |snapshot: &&ReplicaSnapshot| !snapshot.honest_disk || (snapshot.on_disk)(ack.at);
         let homes = self.homes.range((ack.shard, 0)..=(ack.shard, u32::MAX));
         let away = homes.filter(|(_, may_have)| may_have.is_some_and(|last| last >= ack.at.index));
@@ -146,11 +146,11 @@ mod tests {
         let check = |replicas, snapshots: &[ReplicaSnapshot]| {
             AckedDisks::default().check(&[ack(replicas)], snapshots)
         };
-        assert_eq!(check(3, &all(|it| it)), None);
+        assert_eq!(check(3, &all(|snapshot| snapshot)), None);
         assert_eq!(check(2, &all(without)), None);
         assert!(check(3, &all(without)).unwrap().contains("on 3 disks, and is on 2 at most"));
         assert_eq!(
-            check(3, &all(|it| ReplicaSnapshot { honest_disk: false, ..without(it) })),
+            check(3, &all(|snapshot| ReplicaSnapshot { honest_disk: false, ..without(snapshot) })),
             None
         );
     }

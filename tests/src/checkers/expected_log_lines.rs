@@ -1,14 +1,14 @@
-//! Errors and warnings that may be logged in a run, each with what may cause it and why. A line
-//! that stands for a mistake of the product never comes here.
+//! The errors and warnings that a run may log, each with its possible causes and a reason. Never
+//! list a line that indicates a product bug.
 
 use crate::fault_kinds::FaultKind;
 
-/// A line that may appear: the beginning of its target, a part of its message, what may cause it,
-/// and why.
+/// An allowed log line: a prefix of its target, a substring of its message, its possible causes,
+/// and the reason.
 pub(super) struct Expected {
     pub(super) target: &'static str,
     pub(super) says: &'static str,
-    /// One of them must be able to happen in the run; none: the line may appear in any.
+    /// The run must allow at least one of these faults. If empty, the line is allowed in any run.
     pub(super) causes: &'static [FaultKind],
     pub(super) why: &'static str,
 }
@@ -22,12 +22,12 @@ const fn expected(
     Expected { target, says, causes, why }
 }
 
-/// Whatever happens, or nothing.
+/// Allowed with or without faults.
 const ALWAYS: &[FaultKind] = &[];
 /// A disk fails, or is taken away from a node that dies.
 const DISK: &[FaultKind] =
     &[FaultKind::Down, FaultKind::DiskFails, FaultKind::ReadsFail, FaultKind::DiskFull];
-/// … or a replica ends because it is to be replaced.
+/// The causes in `DISK`, plus those that stop a replica for replacement.
 const ENDS: &[FaultKind] = &[
     FaultKind::Down,
     FaultKind::DiskFails,
@@ -40,18 +40,18 @@ const ENDS: &[FaultKind] = &[
 ];
 const READS: &[FaultKind] = &[FaultKind::Down, FaultKind::ReadsFail];
 const FULL: &[FaultKind] = &[FaultKind::DiskFull];
-/// A journal has lost what it held for durable.
+/// A journal has lost data that it considered durable.
 const JOURNAL: &[FaultKind] = &[FaultKind::JournalRots, FaultKind::DiskLies];
-/// A replica has lost what it voted or acknowledged.
+/// A replica has lost its vote or acknowledged entries.
 const LOST: &[FaultKind] = &[FaultKind::JournalRots, FaultKind::DiskLies, FaultKind::DiskLost];
 const CHECKPOINT: &[FaultKind] = &[FaultKind::CheckpointRots, FaultKind::DiskLies];
-/// Records cannot be read, for good or for now. Segments may refer to journal files.
+/// Records are unreadable, permanently or temporarily. Segments may refer to journal files.
 const RECORDS: &[FaultKind] =
     &[FaultKind::RecordsRot, FaultKind::JournalRots, FaultKind::DiskLies, FaultKind::ReadsFail];
 const SHORT: &[FaultKind] = &[FaultKind::Retention];
 const SLOW: &[FaultKind] = &[FaultKind::DiskSlow, FaultKind::DiskFull, FaultKind::Cut];
 
-/// All of them. A line that stands for a mistake of the product never comes here.
+/// All allowed lines. Never list a line that indicates a product bug.
 pub(super) const EXPECTED: &[Expected] = &[
     expected(
         "waymark_node::api::kafka",

@@ -1,6 +1,5 @@
-//! Reads everything after all faults: what every partition holds, where its log begins, and whether
-//! its replicas hold the same. Owns what is asked then and how long; what may be found is the
-//! oracle's business.
+//! Reads the final state after all faults: each partition's records, log start and replica digests.
+//! Owns the requests and their timeouts; the oracle checks the results.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -12,7 +11,7 @@ use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::workload::{LastError, SETTLE, until_ok};
 
-/// Reads every partition back and compares its replicas, as long as it takes, up to [`SETTLE`].
+/// Reads every partition back and compares its replicas, retrying for up to [`SETTLE`].
 pub(crate) fn read_everything(sim: &mut SimRun) -> Result<(), Broken> {
     let client = sim.new_client();
     let (partitions, copies) = (sim.cluster.partitions(), sim.cluster.replicas());
@@ -29,8 +28,8 @@ pub(crate) fn read_everything(sim: &mut SimRun) -> Result<(), Broken> {
     }
 }
 
-/// Reads every partition back and compares its replicas, so many of each; `done` are so many, and
-/// that is in the way of the next.
+/// Reads every partition back and compares its `copies` replicas. `done` counts the finished
+/// partitions, and `trouble` holds the latest error.
 pub(crate) async fn read_back(
     mut client: Box<dyn LogClient>,
     partitions: u32,
@@ -62,8 +61,7 @@ pub(crate) async fn read_back(
     }
 }
 
-/// Asks where a partition's log begins, and writes it down with how much of these records is left;
-/// returns the offset.
+/// Returns a partition's log start offset, and records it with the size of the retained `records`.
 async fn note_log_start(
     client: &mut Box<dyn LogClient>,
     partition: u32,
@@ -79,7 +77,7 @@ async fn note_log_start(
     offset
 }
 
-/// Writes down where the logs begin by now: retention goes on after everything was read back.
+/// Records the current log starts, because retention continues after the final read.
 pub(crate) fn note_log_starts(sim: &mut SimRun) -> Result<(), Broken> {
     let (mut client, seen) = (sim.new_client(), sim.history.clone());
     let (trouble, done) = (LastError::default(), Arc::new(AtomicBool::new(false)));

@@ -1,7 +1,6 @@
-//! Judges how late a reader is while faults last: what a partition takes is given to whoever
-//! follows it within seconds, unless nobody else is served either. The time that the reader spent
-//! on calls of its own does not count. Needs simulated time; real processes are never judged by the
-//! clock.
+//! Checks reader delay during faults: a tailing reader must receive acknowledged records within
+//! seconds, unless the partition serves no other client either. Time that the reader spends in its
+//! own calls does not count. Needs simulated time; never applied to real processes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -13,22 +12,22 @@ use crate::plan::Plan;
 use crate::readers::FOLLOWER;
 use crate::scenarios::profile::Profile;
 
-/// Id and sentence.
+/// The promise's id and description.
 pub const PROMISE: (&str, &str) = (
     "G1c",
     "who follows a partition that takes records is given them within seconds, whatever happens to nodes",
 );
 
-/// The latest that a reader may be given what was acknowledged, after one fault …
+/// Maximum delay from acknowledgement to delivery after a single fault.
 const AFTER_ONE: Duration = Duration::from_secs(8);
-/// … and where the next one may meet it on its way to another node.
+/// Maximum delay if another fault may hit the reader while it fails over.
 const AFTER_SEVERAL: Duration = Duration::from_secs(20);
-/// A partition that acknowledges nothing for longer is not served, and readers have all their time
-/// again afterwards.
+/// A partition that acknowledges nothing for longer than this counts as unavailable, which restarts
+/// the reader's deadlines.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// How late a reader may be in a run of this plan. `None`: records rot, and a damaged one is
-/// refused until it is repaired.
+/// Returns the maximum reader delay for this plan, or `None` if records may be corrupted: a damaged
+/// record is not served until it is repaired.
 pub(crate) fn latest(plan: &Plan) -> Option<Duration> {
     let fault_kinds = fault_kinds::of(plan);
     if fault_kinds.contains(&FaultKind::RecordsRot) || fault_kinds.contains(&FaultKind::DiskLies) {
@@ -37,17 +36,17 @@ pub(crate) fn latest(plan: &Plan) -> Option<Duration> {
     Some(if plan.profile == Profile::LeaderReplaced { AFTER_ONE } else { AFTER_SEVERAL })
 }
 
-/// What a partition has acknowledged and the reader has not been given.
+/// A partition's acknowledged records that the reader has not received.
 #[derive(Debug, Default)]
 struct UndeliveredRecords {
-    /// Offsets, with when each was due to be on its way, by the reader's own clock.
+    /// Offsets, each with the start of its wait on the reader's clock.
     records: VecDeque<(u64, Duration)>,
     acknowledged_at: Duration,
-    /// Told once for each time that the reader is late.
+    /// Whether the current delay was already reported.
     is_told: bool,
 }
 
-/// A clock that stands still while the reader is busy with a call.
+/// A clock that pauses while the reader is busy with a call.
 #[derive(Debug, Default)]
 struct FreeTime {
     calls: BTreeMap<u64, Duration>,
@@ -74,7 +73,7 @@ impl FreeTime {
     }
 }
 
-/// Evidence that the follower was given something later than `latest`.
+/// Returns a violation for each time the tailing reader waited longer than `latest`.
 #[must_use]
 pub(crate) fn judge(events: &[(Duration, Event)], latest: Duration) -> Vec<Violation> {
     let (mut free, mut owed) = (FreeTime::default(), BTreeMap::<u32, UndeliveredRecords>::new());
@@ -110,8 +109,8 @@ pub(crate) fn judge(events: &[(Duration, Event)], latest: Duration) -> Vec<Viola
 }
 
 impl UndeliveredRecords {
-    /// One more, with the time and the reader's own; returns the one that the reader waits for if
-    /// that is too long.
+    /// Adds a record acknowledged at `now` (`free` on the reader's clock). Returns the oldest
+    /// undelivered offset and its delay when that first exceeds `latest`.
     fn push(
         &mut self,
         offset: u64,
@@ -140,8 +139,8 @@ mod tests {
         (Duration::from_millis(ms), event)
     }
 
-    /// A record is acknowledged every so many milliseconds; the reader is given those before
-    /// `given`.
+    /// Builds a history with one ack per `every` milliseconds. The reader receives the offsets
+    /// below `given`.
     fn history(every: u64, given: u64) -> Vec<(Duration, Event)> {
         let mut events = vec![at(0, Event::Sought { reader: FOLLOWER, partition: 0, offset: 0 })];
         for offset in 0..40 {

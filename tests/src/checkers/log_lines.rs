@@ -1,7 +1,7 @@
-//! Checks the log lines of a run: an error, and a warning of our own crates, is either expected,
-//! with a reason, or breaks the run. What may cause a line must be able to happen in the run's
-//! plan: where nothing rots, a verdict of damage is a bug. So is a line that shows an operator how
-//! the program is built. Never looks at anything below a notice.
+//! Checks the log lines of a run. Any error, and any warning from our own crates, fails the run
+//! unless it is listed with a reason and the run's plan allows one of its causes: reporting damage
+//! in a run without corruption is a bug. So is a line that exposes Rust internals to an operator.
+//! Ignores levels below info.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,17 +14,17 @@ use crate::fault_kinds::{self, FaultKind};
 use crate::plain_words::inside_of;
 use crate::plan::Plan;
 
-/// Every line that may appear: its target, what it says, and why.
+/// Returns the target, message and reason of every allowed line.
 pub fn reasons() -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
-    EXPECTED.iter().map(|it| (it.target, it.says, it.why))
+    EXPECTED.iter().map(|line| (line.target, line.says, line.why))
 }
 
-/// Errors of every crate, warnings of these.
+/// Crates whose warnings are checked. Errors are checked for every crate.
 const OWN: [&str; 3] = ["waymark_node", "waymark_client", "waymark_proto"];
-/// More lines say no more.
+/// Maximum number of lines to keep; more would add no information.
 const MOST: usize = 20;
 
-/// The lines of a run that nobody expected. Clones are the same list.
+/// The unexpected log lines of a run. Clones share the list.
 #[derive(Debug, Clone, Default)]
 pub struct Unexpected {
     fault_kinds: BTreeSet<FaultKind>,
@@ -32,13 +32,13 @@ pub struct Unexpected {
 }
 
 impl Unexpected {
-    /// Of a run of this plan.
+    /// Creates an empty list for a run of this plan.
     #[must_use]
     pub fn of(plan: &Plan) -> Self {
         Self { fault_kinds: fault_kinds::of(plan), lines: Arc::default() }
     }
 
-    /// Looks at a line; `text` is everything that it says.
+    /// Checks one line. `text` is the whole formatted line.
     pub(crate) fn judge(&self, metadata: &Metadata<'_>, text: &str) {
         // The library with planted bugs has a name of its own.
         let target = metadata.target().replacen("waymark_node_mutated", "waymark_node", 1);
@@ -58,7 +58,7 @@ impl Unexpected {
         }
     }
 
-    /// All so far.
+    /// Returns the unexpected lines so far.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         self.lines.lock().clone()
@@ -78,10 +78,10 @@ fn is_own(target: &str) -> bool {
 }
 
 fn is_expected(target: &str, text: &str, fault_kinds: &BTreeSet<FaultKind>) -> bool {
-    EXPECTED.iter().any(|it| {
+    EXPECTED.iter().any(|line| {
         let can_be =
-            it.causes.is_empty() || it.causes.iter().any(|cause| fault_kinds.contains(cause));
-        can_be && target.starts_with(it.target) && text.contains(it.says)
+            line.causes.is_empty() || line.causes.iter().any(|cause| fault_kinds.contains(cause));
+        can_be && target.starts_with(line.target) && text.contains(line.says)
     })
 }
 
@@ -100,7 +100,7 @@ mod tests {
         assert!(is_expected(target, "a journal flush has failed error=EIO", &fails));
         assert!(!is_expected(target, "a flush was forgotten", &fails));
         assert!(!is_expected("waymark_client::producer", "a journal flush has failed", &fails));
-        assert!(EXPECTED.iter().all(|it| !it.why.is_empty()));
+        assert!(EXPECTED.iter().all(|line| !line.why.is_empty()));
     }
 
     #[test]

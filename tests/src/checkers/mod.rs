@@ -1,4 +1,4 @@
-//! Checks of a run while it lasts and at its end. What clients were told is judged by `invariants`.
+//! Checks made during a run and at its end. `invariants` checks the client history.
 
 pub mod ack_checker;
 mod expected_log_lines;

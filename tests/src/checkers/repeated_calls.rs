@@ -1,28 +1,28 @@
-//! Records the answers to a call that a client made twice. Owns what counts as the same call; what
-//! the answers should be is a judge's business.
+//! Records the responses to a request that a client sent twice. Defines when two requests are the
+//! same; the responses are checked elsewhere.
 
 use waymark_proto::failure::FailureCode;
 
-/// What was asked for, in words that no other request has.
+/// A request, identified by a unique description.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RepeatableRequest {
-    /// A member gives a partition up, and says where it stopped.
+    /// A member releases a partition and reports its final offset.
     GiveUp(String),
     /// A member leaves its group.
     Leave(String),
-    /// Somebody commits an offset, with a sequence.
+    /// A client commits an offset with a sequence number.
     Commit(String),
-    /// A topic is made, or grows to so many partitions.
+    /// A client creates or grows a topic.
     Change(String),
 }
 
-/// Both answers; `None`: it was done.
+/// Two responses to the same request. `None` means success.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RepeatedAnswer {
-    /// What was asked for.
+    /// The request.
     pub ask: RepeatableRequest,
-    /// The first answer that decided it.
+    /// The first definitive response.
     pub first: Option<FailureCode>,
-    /// A later one.
+    /// A later response.
     pub again: Option<FailureCode>,
 }

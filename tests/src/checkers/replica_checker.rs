@@ -1,10 +1,9 @@
-//! The view from above: looks at every replica of every node in each step of a run and judges what
-//! no client can see. Owns the rules R1 to R9, under G1, G2, G7 and G8; each look costs what has
-//! changed since the last one. Never touches a node.
+//! The global view: inspects every replica in each step and checks properties that clients cannot
+//! observe. Owns the rules R1 to R9, under G1, G2, G7 and G8. A check's cost is proportional to the
+//! changes since the last one. Never modifies a node.
 //!
-//! What a node believes to be durable is compared twice: with what its journal says, and the
-//! journal's words with the simulated disk, at once. And after each start: nothing is gone that
-//! anybody had been told.
+//! State that a node considers durable is compared with its journal, and the journal with the
+//! simulated disk, in the same step. After each restart, all acknowledged state must still exist.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +16,7 @@ use crate::checkers::state_checker::States;
 use crate::oracle::Violation;
 use crate::replica_snapshot::ReplicaSnapshot;
 
-/// A rule and its sentence.
+/// Each rule's id and description.
 pub const RULES: [(&str, &str); 9] = [
     ("R1", "who leads in a term leads it in one life: no log id is given twice"),
     ("R2", "what is applied at an index is the same entry on every replica, for ever"),
@@ -32,62 +31,61 @@ pub const RULES: [(&str, &str); 9] = [
     ("R8", "replicas that have applied the same entries have the same state"),
     ("R9", "an ack counts no replica that does not have its entry on disk"),
 ];
-/// Of a log that is seen for the first time, or jumps, only the newest entries are compared.
+/// If a log is new or jumps ahead, only this many of its newest entries are compared.
 const MOST_AT_ONCE: u64 = 256;
 
 /// A leadership, ordered as votes are.
 type Leading = (u64, ReplicaId);
 
-/// What was seen of a replica so far.
+/// The observations of one replica so far.
 #[derive(Debug, Default)]
 struct ReplicaRecord {
     life: u32,
     applied: Option<u64>,
     last: Option<LogId>,
-    /// The greatest vote that it believed to have on disk.
+    /// The greatest vote that the replica considered durable.
     vote: Option<Vote>,
-    /// The greatest entry that somebody believed it to have on disk, and under which leadership.
+    /// The greatest entry that a leader considered durable on this replica, and that leadership.
     held: Option<(LogId, Leading)>,
-    /// What was last compared with the beliefs of then: as long as both are the same, so is the
-    /// verdict.
+    /// The inputs of the last check, which is skipped while they stay the same.
     compared: Option<Compared>,
 }
 
-/// All that a comparison of a replica with what was believed of it depends on.
+/// All inputs of one replica's check.
 #[derive(Debug, PartialEq)]
 struct Compared {
     raft_status: RaftStatus,
     vote: Option<Vote>,
     held: Option<(LogId, Leading)>,
-    /// What any replica has applied where it is to hold something: also a cut may turn out to be a
-    /// loss.
+    /// The entry that any replica applied at the index of `held`. A truncation may later turn out
+    /// to have lost a committed entry.
     committed: Option<LogId>,
 }
 
-/// What was committed at an index.
+/// The entry committed at an index.
 #[derive(Debug, Clone, Copy)]
 struct AppliedEntry {
     id: LogId,
-    /// The leadership that the first replica to apply it followed: it was committed under that one
-    /// or before.
+    /// The leadership known to the first replica that applied the entry. The entry was committed
+    /// under that leadership or an earlier one.
     under: Leading,
 }
 
-/// What is wrong with some node as a whole.
+/// Node-level violations.
 #[derive(Debug, Default)]
 pub struct Wrongs {
-    /// It holds for durable what is not on its disk.
+    /// A node considers data durable that is not on its disk.
     pub durable: Option<String>,
-    /// Something has outgrown its bound.
+    /// A resource exceeds its bound.
     pub bound: Option<String>,
 }
 
-/// All that was seen.
+/// All observations of a run.
 #[derive(Debug, Default)]
 pub struct View {
     replicas: BTreeMap<(ShardId, ReplicaId), ReplicaRecord>,
     applied: BTreeMap<ShardId, BTreeMap<u64, AppliedEntry>>,
-    /// What stands before an entry, by shard.
+    /// Each entry's predecessor, by shard.
     before: BTreeMap<(ShardId, LogId), LogId>,
     /// The life in which a replica led a term.
     leaders: BTreeMap<(ShardId, Leading), u32>,
@@ -98,34 +96,33 @@ pub struct View {
 }
 
 impl View {
-    /// Looks once: at every replica that runs, at what leaders have just called done, and at what
-    /// else is wrong with a node.
+    /// Checks one step: all running replicas, the latest acks, and node-level violations.
     pub fn check(&mut self, snapshots: &[ReplicaSnapshot], acks: &[Ack], wrong: Wrongs) {
         for snapshot in snapshots {
             self.observe(snapshot);
         }
-        // Once every replica was looked at: whom a leader believes in may have started just now.
+        // Only after observing all replicas: a leader's follower may have just started.
         for snapshot in snapshots {
             self.note_beliefs(snapshot);
         }
-        // The first says enough: a state that differs once differs for long.
+        // The first divergence is enough: diverged states stay different for a long time.
         if self.diverged.is_empty() {
             let found = self.states.compare(snapshots).into_iter();
             self.diverged.extend(found.map(|evidence| Violation { id: "R8", evidence }));
         }
         let overstated = self.acked.check(acks, snapshots);
         let found = [("R6", wrong.durable), ("R7", wrong.bound), ("R9", overstated)].into_iter();
-        found.for_each(|(id, evidence)| evidence.into_iter().for_each(|it| self.find(id, it)));
+        found.for_each(|(id, evidence)| evidence.into_iter().for_each(|text| self.find(id, text)));
     }
 
-    /// What is wrong; empty while nothing is.
+    /// Returns the violations found so far.
     #[must_use]
     pub fn found(&self) -> &[Violation] {
         &self.found
     }
 
-    /// States that differ, R8. That alone ends no run: what clients are told of it is the better
-    /// story.
+    /// Returns the state divergences (R8). These do not abort a run, because their effect on
+    /// clients makes a better report.
     #[must_use]
     pub fn diverged(&self) -> &[Violation] {
         &self.diverged
@@ -143,15 +140,15 @@ impl View {
                 (snapshot.life, None, None, None);
         }
         if !snapshot.honest_disk {
-            // Whatever anybody believes of it, its disk has promised more than it holds.
+            // Drop all expectations: this replica's disk reported syncs that it did not perform.
             (known.vote, known.held, known.compared) = (None, None, None);
         }
         let applied = self.applied.get(&snapshot.shard);
         let there = known.held.and_then(|(held, _)| applied?.get(&held.index));
         let committed = there.map(|applied| applied.id);
-        let same = |it: &Compared| {
-            it.raft_status == snapshot.raft_status
-                && (it.vote, it.held, it.committed) == (known.vote, known.held, committed)
+        let same = |last: &Compared| {
+            last.raft_status == snapshot.raft_status
+                && (last.vote, last.held, last.committed) == (known.vote, known.held, committed)
         };
         if !known.compared.as_ref().is_some_and(same) {
             if snapshot.honest_disk {
@@ -166,7 +163,7 @@ impl View {
         self.replicas.insert((snapshot.shard, snapshot.replica), known);
     }
 
-    /// R5, and the half of R6 that is within the node.
+    /// Checks R5, and the node-internal half of R6.
     fn check_beliefs(&mut self, snapshot: &ReplicaSnapshot, known: &ReplicaRecord) {
         let raft_status = &snapshot.raft_status;
         let (shard, replica) = (snapshot.shard, snapshot.replica);
@@ -180,15 +177,15 @@ impl View {
         }
         if let Some((held, by)) = known.held {
             let follows = raft_status.vote.map(|vote| (vote.term, vote.voted_for));
-            // A later leader may have cut off what was not committed.
+            // A later leader may have truncated uncommitted entries.
             let may_be_cut = follows > Some(by);
             let committed = self.applied.get(&shard).and_then(|all| all.get(&held.index));
             let is_committed = committed.is_some_and(|committed| committed.id == held);
             let has = raft_status.purged.is_some_and(|purged| purged.index >= held.index)
                 || (snapshot.entry)(held.index) == Some(held);
-            // Before a checkpoint is installed, openraft cuts off what the log has beyond its own
-            // commit mark. The checkpoint ends with an entry that others committed without this
-            // replica, and those have everything before it.
+            // Before installing a checkpoint, openraft truncates the log beyond its own commit
+            // index. The checkpoint ends with an entry that other replicas committed without this
+            // one, and they have all earlier entries.
             let overtaken = may_be_cut && self.is_overtaken(shard, held, by);
             if (raft_status.last < Some(held) && !may_be_cut)
                 || (is_committed && !has && !overtaken)
@@ -217,21 +214,21 @@ impl View {
         }
     }
 
-    /// Whether something behind an entry was committed under a later leadership than that under
-    /// which it was held.
+    /// Returns whether an entry after `held` was committed under a later leadership than `by`.
     fn is_overtaken(&self, shard: ShardId, held: LogId, by: Leading) -> bool {
         let newest = self.applied.get(&shard).and_then(|all| all.last_key_value());
         newest.is_some_and(|(index, applied)| *index > held.index && applied.under > by)
     }
 
-    /// What a replica, and a leader of its followers, believes from now on.
+    /// Records the vote that a replica considers durable and, for a leader, each replica's
+    /// progress.
     fn note_beliefs(&mut self, snapshot: &ReplicaSnapshot) {
         let raft_status = &snapshot.raft_status;
         if let Some(known) = self.replicas.get_mut(&(snapshot.shard, snapshot.replica))
             && snapshot.honest_disk
         {
             let believed = Some(raft_status.believed_vote).filter(|vote| vote.term > 0);
-            if believed.map(|it| it.rank()) > known.vote.map(|it| it.rank()) {
+            if believed.map(|vote| vote.rank()) > known.vote.map(|vote| vote.rank()) {
                 known.vote = believed;
             }
         }
@@ -244,7 +241,7 @@ impl View {
         }
     }
 
-    /// R3.
+    /// Checks R3.
     fn check_entries(&mut self, snapshot: &ReplicaSnapshot, known: &mut ReplicaRecord) {
         let Some(last) = snapshot.raft_status.last.filter(|last| known.last != Some(*last)) else {
             return;
@@ -270,7 +267,7 @@ impl View {
         known.last = Some(last);
     }
 
-    /// R2.
+    /// Checks R2.
     fn check_applied(&mut self, snapshot: &ReplicaSnapshot, known: &mut ReplicaRecord) {
         let Some(applied) = snapshot.raft_status.applied else { return };
         if known.applied == Some(applied.index) {
@@ -281,7 +278,7 @@ impl View {
         let first = goes_on.map_or(applied.index, |seen| seen + 1);
         let first = first.max((applied.index + 1).saturating_sub(MOST_AT_ONCE));
         let vote = snapshot.raft_status.vote;
-        let under = vote.map_or((applied.term, applied.leader), |it| (it.term, it.voted_for));
+        let under = vote.map_or((applied.term, applied.leader), |vote| (vote.term, vote.voted_for));
         for index in first..=applied.index {
             let entry =
                 if index == applied.index { Some(applied) } else { (snapshot.entry)(index) };
@@ -299,10 +296,10 @@ impl View {
         known.applied = Some(applied.index);
     }
 
-    /// R1 and R4.
+    /// Checks R1 and R4.
     fn check_leader(&mut self, snapshot: &ReplicaSnapshot) {
-        // Who has forgotten its vote may be elected by it again, with all that it had: a lost lie,
-        // not a broken rule.
+        // A replica whose lying disk lost its vote may be elected again with the same vote. That is
+        // the disk's fault, not a violation.
         let Some(leading) = leading(snapshot).filter(|_| snapshot.honest_disk) else { return };
         let before = self.leaders.insert((snapshot.shard, leading), snapshot.life);
         if let Some(life) = before {
@@ -316,9 +313,9 @@ impl View {
             return;
         }
         let all = self.applied.get(&snapshot.shard);
-        // Logs that share an entry share all before it: the last one that it must have says enough.
-        let must = all.and_then(|all| all.iter().rev().find(|(_, it)| it.under < leading));
-        let Some((index, must)) = must.map(|(index, it)| (*index, it.id)) else { return };
+        // Logs that share an entry share all earlier ones, so check only the last required entry.
+        let must = all.and_then(|all| all.iter().rev().find(|(_, entry)| entry.under < leading));
+        let Some((index, must)) = must.map(|(index, entry)| (*index, entry.id)) else { return };
         let purged = snapshot.raft_status.purged.is_some_and(|purged| purged.index >= index);
         if !purged && (snapshot.entry)(index) != Some(must) {
             let evidence = format!(
@@ -330,7 +327,7 @@ impl View {
     }
 }
 
-/// The leadership that a replica holds.
+/// Returns the replica's leadership, if it is a leader.
 fn leading(snapshot: &ReplicaSnapshot) -> Option<Leading> {
     let vote = snapshot
         .raft_status
@@ -354,7 +351,7 @@ mod tests {
     fn found(looks: &[Vec<ReplicaSnapshot>]) -> Vec<&'static str> {
         let mut view = View::default();
         looks.iter().for_each(|snapshots| view.check(snapshots, &[], Wrongs::default()));
-        view.found().iter().map(|it| it.id).collect()
+        view.found().iter().map(|violation| violation.id).collect()
     }
 
     #[test]
@@ -409,7 +406,7 @@ mod tests {
             leader.raft_status.believed = vec![(replica(2), entry(1, 1, 2))];
             vec![leader, snapshot(2, &log(&[1, 1, 1]), 1)]
         };
-        let again = |it: ReplicaSnapshot| vec![ReplicaSnapshot { life: 2, ..it }];
+        let again = |before: ReplicaSnapshot| vec![ReplicaSnapshot { life: 2, ..before }];
         assert_eq!(found(&[reported(), again(snapshot(2, &log(&[1, 1, 1]), 1))]), [""; 0]);
         assert_eq!(found(&[reported(), again(snapshot(2, &log(&[1, 1]), 1))]), ["R5"]);
         let cut = follows(snapshot(2, &log(&[1, 1]), 1), vote(2, 3));
@@ -442,7 +439,7 @@ mod tests {
         let mut view = View::default();
         let bound = Some("node 1: too much".to_owned());
         view.check(&[], &[], Wrongs { bound, ..Wrongs::default() });
-        assert_eq!(view.found().iter().map(|it| it.id).collect::<Vec<_>>(), ["R7"]);
+        assert_eq!(view.found().iter().map(|violation| violation.id).collect::<Vec<_>>(), ["R7"]);
     }
 
     #[test]
@@ -450,6 +447,6 @@ mod tests {
         let mut view = View::default();
         let ack = Ack { shard: SHARD, at: entry(1, 1, 0), replicas: 2 };
         view.check(&[snapshot(1, &log(&[1]), 1)], &[ack], Wrongs::default());
-        assert_eq!(view.found().iter().map(|it| it.id).collect::<Vec<_>>(), ["R9"]);
+        assert_eq!(view.found().iter().map(|violation| violation.id).collect::<Vec<_>>(), ["R9"]);
     }
 }

@@ -1,9 +1,7 @@
-//! Checks that replicas of a shard that have applied the same entries have come to the same state:
-//! the rule R8. Owns the comparison and when it is made: now and then while a run goes on, and of
-//! every replica at its end. Never touches a node.
+//! Checks that replicas of a shard that applied the same entries have the same state (R8). Compares
+//! periodically during a run, and all replicas at its end. Never modifies a node.
 //!
-//! What a state has yet to write to its tables differs from replica to replica, and is no part of
-//! what is compared.
+//! Pending table writes differ between replicas and are excluded from the comparison.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,24 +15,24 @@ use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::workload::SETTLE;
 
-/// Of a shard that moves, states are compared once in so many looks: to copy one costs more than
-/// all other judges of a step.
+/// Steps between two comparisons of an active shard. Copying a state costs more than all other
+/// checks of a step.
 const LOOKS_BETWEEN: u64 = 1_000;
-/// Characters of two states that are shown where they differ.
+/// Length of the excerpt shown where two states differ, in characters.
 const SHOWN: usize = 160;
-/// … and before that.
+/// Characters of the excerpt that precede the first difference.
 const SHOWN_BEFORE: usize = 60;
 
-/// What was compared so far.
+/// The progress of the periodic comparison.
 #[derive(Debug, Default)]
 pub(crate) struct States {
     looks: u64,
-    /// When, in looks, and at which entry.
+    /// The step and entry of each shard's last comparison.
     last: BTreeMap<ShardId, (u64, LogId)>,
 }
 
 impl States {
-    /// Compares those that stand at the same entry, of shards whose turn it is.
+    /// For each shard that is due, compares the replicas that have the same last applied entry.
     pub(crate) fn compare(&mut self, snapshots: &[ReplicaSnapshot]) -> Vec<String> {
         self.looks += 1;
         let mut evidence = Vec::new();
@@ -44,8 +42,8 @@ impl States {
             if known.is_some_and(|(when, seen)| self.looks < when + LOOKS_BETWEEN || *seen == at) {
                 continue;
             }
-            let same = |it: &&ReplicaSnapshot| {
-                it.shard == snapshot.shard && it.raft_status.applied == Some(at)
+            let same = |other: &&ReplicaSnapshot| {
+                other.shard == snapshot.shard && other.raft_status.applied == Some(at)
             };
             let level: Vec<&ReplicaSnapshot> = snapshots.iter().filter(same).collect();
             if level.len() > 1 {
@@ -76,7 +74,7 @@ struct Last {
 }
 
 impl Last {
-    /// Whether every shard was compared.
+    /// Compares the shards whose replicas are level. Returns whether all shards are done.
     fn compare(
         &mut self,
         snapshots: &[ReplicaSnapshot],
@@ -88,7 +86,8 @@ impl Last {
         }
         for (shard, replicas) in &shards {
             let at = replicas[0].raft_status.applied;
-            let is_level = at.is_some() && replicas.iter().all(|it| it.raft_status.applied == at);
+            let is_level =
+                at.is_some() && replicas.iter().all(|replica| replica.raft_status.applied == at);
             if is_level && replicas.len() == copies(*shard) && self.compared.insert(*shard) {
                 self.evidence.extend(difference(replicas));
             }
@@ -97,7 +96,7 @@ impl Last {
     }
 }
 
-/// What tells the first of these replicas from another, if their states differ.
+/// Describes how the first replica's state differs from another's, if it does.
 fn difference(level: &[&ReplicaSnapshot]) -> Option<String> {
     let (first, others) = level.split_first()?;
     let state = (first.state)();
@@ -113,7 +112,7 @@ fn difference(level: &[&ReplicaSnapshot]) -> Option<String> {
     })
 }
 
-/// Some of both, from shortly before the first character that differs.
+/// Returns an excerpt of each text, starting shortly before the first difference.
 fn where_they_differ(one: &str, other: &str) -> (String, String) {
     let same = one.chars().zip(other.chars()).take_while(|(one, other)| one == other).count();
     let part = |text: &str| {
@@ -129,8 +128,7 @@ mod tests {
     use super::*;
     use crate::replica_fixtures::{self, SHARD, entry, replica};
 
-    /// A replica that has seen so many leaders and says that it has applied everything up to an
-    /// index.
+    /// Builds a replica that has seen `leaders` leaders and reports `index` as applied.
     fn snapshot(node: u32, leaders: u64, index: u64) -> ReplicaSnapshot {
         let mut state = ShardState::new(SHARD);
         for term in 0..leaders {
