@@ -1,5 +1,5 @@
-//! The content of one simulated file: bytes in view, bytes that are durable, and the changes
-//! between the two. Owns what a crash leaves of unsynced changes; it never knows a name.
+//! The content of one simulated file: visible bytes, durable bytes, and the unsynced changes
+//! between them. Decides which of those changes survive a crash. Knows no file names.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -12,11 +12,11 @@ use rand::rngs::StdRng;
 use super::missing::Missing;
 use super::ranges::Ranges;
 
-/// A power cut tears writes at this grain.
+/// A power cut tears writes at this granularity.
 pub(super) const SECTOR: usize = 512;
 const PAGE: usize = 4096;
 
-/// How long a file is, and which bytes of it take no space.
+/// A file's length and holes.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Shape {
     len: u64,
@@ -52,7 +52,7 @@ impl Shape {
         }
     }
 
-    /// Bytes that it takes of the disk.
+    /// Returns the disk space that the file occupies, in bytes.
     pub(super) fn space(&self) -> u64 {
         self.len - self.holes.bytes()
     }
@@ -74,7 +74,7 @@ impl FileContent {
         self.shape.holes.contains(byte)
     }
 
-    /// Bytes get another content; whether they take space is not touched.
+    /// Overwrites bytes without changing their allocation.
     pub(super) fn put(&mut self, offset: u64, data: &[u8]) {
         let mut at = 0;
         while at < data.len() {
@@ -108,7 +108,7 @@ impl FileContent {
         let (page, from) = locate(len);
         if len < self.len() {
             self.pages.split_off(&(page + 1));
-            // What a shorter file cut off must not come back when it grows.
+            // Truncated bytes must not reappear when the file grows.
             if let Some(page) = self.pages.get_mut(&page) {
                 Arc::make_mut(page)[from..].fill(0);
             }
@@ -138,9 +138,9 @@ fn locate(offset: u64) -> (u64, usize) {
 pub(super) enum ContentChange {
     Write(u64, Bytes),
     SetLen(u64),
-    /// The file is at least so long, and these bytes have their space.
+    /// Extends the file to at least this length and allocates space up to it.
     Reserve(u64),
-    /// These bytes are zeros, and take no space.
+    /// Zeroes and deallocates this range.
     Punch(Range<u64>),
 }
 
@@ -150,16 +150,16 @@ pub(super) struct Inode {
     pub(super) durable: FileContent,
     /// Changes not synced yet, oldest first.
     pub(super) dirty: Vec<ContentChange>,
-    /// Changes that left `dirty` through syncs: with it each change has a number.
+    /// Number of changes that syncs removed from `dirty`. Gives each change a stable number.
     pub(super) drained: usize,
-    /// What was written and never came to the disk.
+    /// Ranges that were written but never reached the disk.
     pub(super) missing: Missing,
-    /// It has rotted.
+    /// Whether the file was corrupted.
     pub(super) rotten: bool,
 }
 
 impl Inode {
-    /// A change comes to the disk.
+    /// Makes a change durable.
     pub(super) fn settle(&mut self, change: &ContentChange) {
         match change {
             ContentChange::Write(offset, data) => {
@@ -174,7 +174,7 @@ impl Inode {
         self.durable.apply(change);
     }
 
-    /// A change will never come to the disk.
+    /// Records that a change will never become durable.
     pub(super) fn miss(&mut self, change: &ContentChange, generation: u64) {
         let range = match change {
             ContentChange::Write(offset, data) => *offset..offset + data.len() as u64,
@@ -187,8 +187,8 @@ impl Inode {
         self.missing.note(range, generation);
     }
 
-    /// Whether its first bytes, so many, are on the disk as they were written. What an earlier life
-    /// failed to bring there is in view all the same, and a file may be shorter on the disk for it.
+    /// Returns whether the first `bytes` bytes are durable as written. Data that an earlier
+    /// generation failed to persist stays visible, so the file may be shorter on disk.
     pub(super) fn has_durable(&self, bytes: u64, generation: u64) -> bool {
         let is_behind = |change: &ContentChange| match change {
             ContentChange::Write(offset, _) => *offset >= bytes,

@@ -1,6 +1,6 @@
-//! The points at which a machine can be made to die: between two steps of the journal, of a segment
-//! or of a checkpoint. Each is recognised by a call to the disk and by its path, so that the
-//! product needs to know nothing of it. Never decides who dies, or when.
+//! Points at which a machine can be crashed: between two steps of writing the journal, a segment or
+//! a checkpoint. Each is recognised by a disk call and its path, so the product needs no hooks.
+//! Never decides which node crashes, or when.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -8,80 +8,80 @@ use std::io;
 
 use super::os_error;
 
-/// Bytes of a journal frame without a payload, as a vote is; its checksum stands in front.
+/// Size of a journal frame without payload, such as a vote. The frame starts with its checksum.
 const FRAME: usize = 44;
-/// Where a frame says what it is, and that it is a vote.
+/// Offset of a frame's type byte, and its value for a vote.
 const FACT_AT: usize = 8;
 const FACT_VOTE: u8 = 2;
-/// … and that it was written before (S3).
+/// Offset of a frame's flags, and the flag of a frame that was written before (S3).
 const FLAGS_AT: usize = 10;
 const CARRIED: u8 = 1;
 
-/// What a disk is asked to do.
+/// A disk operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum DiskCall<'a> {
-    /// A file that was not there is made.
+    /// A new file is created.
     Create,
     /// Bytes are written.
     Write(&'a [u8]),
     /// A file is synced.
     Sync,
-    /// A file gets another name; the path is the one it had.
+    /// A file is renamed; the path is its old name.
     Rename,
-    /// A file goes.
+    /// A file is removed.
     Remove,
     /// The names in a folder are synced.
     SyncNames,
 }
 
-/// How far the call has come.
+/// The progress of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// Nothing of it is done.
+    /// The call has had no effect yet.
     Before,
-    /// It is done, and whoever asked has not been told.
+    /// The call has taken effect but has not returned.
     After,
 }
 
-/// A moment in the life of a disk.
+/// One stage of one disk call.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Moment<'a> {
     pub(super) call: DiskCall<'a>,
     pub(super) path: &'a str,
     pub(super) stage: Stage,
-    /// A manifest is being pulled for the replica whose file this is.
+    /// Whether the replica that owns this file is pulling a manifest.
     pub(super) pulling: bool,
 }
 
-/// Where a machine dies.
+/// A crash point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Point {
     /// A flush of the journal is written and not synced.
     JournalWritten,
-    /// It is synced, and nobody knows yet.
+    /// A journal flush is synced, but the sync has not returned.
     JournalSynced,
     /// A new vote is synced and not sent.
     VoteSaved,
     /// A new journal file is full of zeros, and its name is not durable.
     JournalFileMade,
-    /// A segment has a file, and nothing in it.
+    /// A segment file is created and still empty.
     SegmentMade,
-    /// A segment was to be synced.
+    /// A segment is about to be synced.
     SegmentUnsynced,
     /// A segment is synced, and the checkpoint that waits for it is not written.
     SegmentSynced,
     /// A checkpoint is written and synced, and still has its temporary name.
     CheckpointWritten,
-    /// It has its name, and the folder is not synced.
+    /// A checkpoint is renamed, but its folder is not synced.
     CheckpointRenamed,
-    /// The first of the files that no checkpoint names is gone.
+    /// The first of the files that no checkpoint references is removed.
     SegmentRemoved,
-    /// A piece of a manifest is pulled, not synced, and others are not here yet.
+    /// One chunk of a pull is written but not synced, and others are still missing.
     PulledInPart,
 }
 
 impl Point {
-    /// Every one.
+    /// All crash points.
     pub const ALL: [Self; 11] = [
         Self::JournalWritten,
         Self::JournalSynced,
@@ -96,7 +96,7 @@ impl Point {
         Self::PulledInPart,
     ];
 
-    /// The names of all, as in a batch's table.
+    /// Counter names of all points, for the coverage table.
     pub const NAMES: [&str; 11] = [
         "point-journal-written",
         "point-journal-synced",
@@ -111,10 +111,10 @@ impl Point {
         "point-pulled-in-part",
     ];
 
-    /// As in a batch's table.
+    /// Returns the point's counter name.
     #[must_use]
     pub fn name(self) -> &'static str {
-        // The order is that of the variants; a test says so.
+        // The names are in variant order; a test checks this.
         Self::NAMES[self as usize]
     }
 
@@ -153,7 +153,7 @@ fn is_flush(bytes: &[u8]) -> bool {
     bytes.first().is_some_and(|byte| *byte != 0)
 }
 
-/// A vote for the first time is somewhere in these bytes.
+/// Returns whether these bytes contain a new vote, as opposed to a carried one.
 fn holds_vote(bytes: &[u8]) -> bool {
     bytes.windows(FRAME).any(|frame| {
         frame[FACT_AT] == FACT_VOTE
@@ -163,13 +163,13 @@ fn holds_vote(bytes: &[u8]) -> bool {
     })
 }
 
-/// A point that waits for its moment, and the one that was met.
+/// The armed crash point, and the one that triggered.
 #[derive(Debug, Default)]
 pub(super) struct Trap {
-    /// Which, and how many times more its moment passes by.
+    /// The armed point, and the number of hits still to skip.
     set: Option<(Point, u32)>,
     sprung: Option<Point>,
-    /// Journal files with a vote that no sync covers; kept only while somebody waits for one.
+    /// Journal files with an unsynced vote. Tracked only while `VoteSaved` is armed.
     votes: BTreeSet<String>,
 }
 
@@ -178,7 +178,7 @@ impl Trap {
         *self = Self { set: at, ..Self::default() };
     }
 
-    /// Whether it asks who pulls.
+    /// Returns whether the armed point depends on `Moment::pulling`.
     pub(super) fn is_about_pulls(&self) -> bool {
         self.set.is_some_and(|(point, _)| point == Point::PulledInPart)
     }
@@ -187,7 +187,7 @@ impl Trap {
         self.sprung
     }
 
-    /// An error when this is the moment; the power is to go.
+    /// Returns an error if the trap triggers. The caller must then cut the power.
     pub(super) fn pass(&mut self, moment: Moment<'_>) -> io::Result<()> {
         let Some((point, passes)) = &mut self.set else { return Ok(()) };
         if *point == Point::VoteSaved
@@ -208,7 +208,7 @@ impl Trap {
         let point = *point;
         self.set = None;
         self.sprung = Some(point);
-        // Counted as what nodes reach is.
+        // Counted in the same way as node states.
         tracing::trace!(target: "reached", state = point.name());
         Err(os_error(libc::EIO))
     }

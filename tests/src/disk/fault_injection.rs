@@ -1,5 +1,5 @@
-//! Decides whether a call to the disk meets with one of its faults. Owns the draws and what a sync
-//! waits; what a fault leaves behind is the state's business.
+//! Decides whether a disk call hits a fault. Owns the random draws and the sync delays; the disk
+//! state applies a fault's effects.
 
 use std::io;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use super::{DiskState, SimDisk, os_error};
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct DiskDelay {
     pub(super) usual: Duration,
-    /// On top of it, because the disk stalls.
+    /// Additional delay from a disk stall.
     pub(super) stall: Duration,
 }
 
@@ -22,7 +22,7 @@ impl DiskState {
         chance > 0.0 && path.starts_with(&self.faults.path_prefix) && self.rng.random_bool(chance)
     }
 
-    /// As `strikes`, for what ends in an error.
+    /// Like `strikes`, for faults that make the call fail.
     pub(super) fn refuses(&mut self, chance: f64, path: &str) -> bool {
         let refuses = self.strikes(chance, path);
         if refuses {
@@ -36,7 +36,7 @@ impl DiskState {
         if self.refuses(chance, path) { Err(os_error(libc::EIO)) } else { Ok(()) }
     }
 
-    /// Ends in an error, with the power gone, where a trap was set.
+    /// Cuts the power and returns an error if this call triggers the trap.
     pub(super) fn pass(&mut self, call: DiskCall<'_>, path: &str, stage: Stage) -> io::Result<()> {
         let pulling = self.trap.is_about_pulls() && self.is_pulling(path);
         let outcome = self.trap.pass(Moment { call, path, stage, pulling });
@@ -46,14 +46,14 @@ impl DiskState {
         outcome
     }
 
-    /// Whether the replica whose file this is has a note of a manifest that it pulls.
+    /// Returns whether the replica that owns this file has the marker of a pull in progress.
     fn is_pulling(&self, path: &str) -> bool {
         let mut parts = path.splitn(3, '/');
         let (Some(shards), Some(replica)) = (parts.next(), parts.next()) else { return false };
         self.names.contains_key(&format!("{shards}/{replica}/pulling"))
     }
 
-    /// How long a sync takes.
+    /// Draws the duration of a sync.
     pub(super) fn sync_delay(&mut self, path: &str) -> DiskDelay {
         let range = self.faults.sync_latency.clone();
         let usual = if range.is_empty() { range.start } else { self.rng.random_range(range) };
@@ -67,18 +67,18 @@ impl DiskState {
 }
 
 impl SimDisk {
-    /// The power goes by itself after so many more calls.
+    /// Cuts the power after `calls` more calls.
     pub fn power_off_after(&self, calls: u64) {
         self.lock().calls_left = Some(calls);
     }
 
-    /// Whether a call of this handle's life met with a fault that made it fail.
+    /// Returns whether an injected fault failed a call in this handle's generation.
     #[must_use]
     pub fn has_refused(&self) -> bool {
         self.lock().refused_in == Some(self.generation)
     }
 
-    /// Whether a sync hangs that met with a disk that stalled.
+    /// Returns whether a stalled sync is still pending.
     #[must_use]
     pub fn hangs(&self) -> bool {
         self.lock().hanging > 0
@@ -93,7 +93,7 @@ impl SimDisk {
     }
 }
 
-/// A sync that hangs, for as long as it lives: it outlasts the fault that it met with.
+/// Counts a sync as stalled until dropped. The sync outlasts the fault that stalled it.
 struct Hanging(SimDisk);
 
 impl Hanging {

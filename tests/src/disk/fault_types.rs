@@ -1,19 +1,19 @@
-//! The words for what goes wrong with a disk: what a crash leaves, and what fails while the power
-//! is on. Never does it.
+//! Types that describe disk faults: crash modes, and failures while the power is on. Injects
+//! nothing itself.
 
 use std::ops::Range;
 use std::time::Duration;
 
-/// What a crash leaves of the writes that were not synced.
+/// Selects the unsynced writes that survive a crash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Crash {
-    /// Nothing.
+    /// No write survives.
     LoseAll,
-    /// Everything: the process died, the machine did not.
+    /// All writes survive: the process died, the machine did not.
     KeepAll,
-    /// Of each file's writes a prefix, the next one torn at a sector.
+    /// A prefix of each file's writes survives, and the next write is torn at a sector boundary.
     TornPrefix,
-    /// Each sector of each write on its own.
+    /// Each sector of each write survives or is lost independently.
     Shuffle,
 }
 
@@ -22,34 +22,34 @@ impl Crash {
     pub const ALL: [Self; 4] = [Self::LoseAll, Self::KeepAll, Self::TornPrefix, Self::Shuffle];
 }
 
-/// What goes wrong while the power is on.
+/// Faults injected while the power is on.
 #[derive(Debug, Clone, Default)]
 pub struct Faults {
-    /// How often a write fails, 0 to 1.
+    /// Probability that a write fails.
     pub write_errors: f64,
-    /// How often a write leaves only its first bytes and then fails, 0 to 1.
+    /// Probability that a write stores only a prefix and then fails.
     pub short_writes: f64,
-    /// How often a read fails, 0 to 1.
+    /// Probability that a read fails.
     pub read_errors: f64,
-    /// How often a sync fails, 0 to 1. What it covered is then clean in memory and not on disk, as
-    /// on Linux.
+    /// Probability that a sync fails. As on Linux, its data is then clean in memory but not on
+    /// disk.
     pub sync_errors: f64,
-    /// How often a sync says yes and does nothing, 0 to 1.
+    /// Probability that a sync reports success and does nothing.
     pub sync_lies: f64,
     /// A sync of all files hides its failures, as `syncfs` does on overlayfs.
     pub silent_sync_all: bool,
-    /// Nothing may be changed, and nothing opened to change it.
+    /// Rejects all changes, and opening files for writing.
     pub read_only: bool,
-    /// Bytes that all files may have together.
+    /// Maximum total size of all files, in bytes.
     pub capacity: Option<u64>,
-    /// Writing over what is there needs as much space as it writes, as on btrfs and ZFS.
+    /// Overwrites need as much free space as they write, as on btrfs and ZFS.
     pub copies_on_write: bool,
     /// How long a sync takes, in simulated time.
     pub sync_latency: Range<Duration>,
-    /// How long it takes to open a file, and to give it a second name.
+    /// Latency of opening or hard-linking a file.
     pub name_latency: Duration,
-    /// How long the next sync of the journal takes beyond that.
+    /// Additional delay of the next journal sync.
     pub journal_stall: Duration,
-    /// Faults hit only files whose path starts so; all when empty. The capacity holds for all.
+    /// Restricts faults to paths with this prefix. The capacity always applies to all files.
     pub path_prefix: String,
 }

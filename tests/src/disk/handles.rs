@@ -1,5 +1,5 @@
-//! The Disk seam on the simulated disk: what each call changes in view. It never decides what
-//! survives a crash.
+//! Implements `Disk` for the simulated disk: each call's effect on the visible state. Never decides
+//! what survives a crash.
 
 use std::io;
 use std::sync::Arc;
@@ -172,7 +172,7 @@ impl Disk for SimDisk {
 }
 
 impl SimDisk {
-    /// Whoever needs a name waits for it.
+    /// Waits for the latency of a name lookup.
     async fn find_name(&self, path: &str) {
         let usual = {
             let state = self.lock();
@@ -183,7 +183,7 @@ impl SimDisk {
     }
 }
 
-/// One open file of one life.
+/// An open file, valid for one generation of the disk.
 #[derive(Debug)]
 struct SimFile {
     disk: SimDisk,
@@ -242,7 +242,7 @@ impl DiskFile for SimFile {
         self.change(ContentChange::SetLen(len))
     }
 
-    /// File systems that copy on write cannot reserve: what is written goes elsewhere.
+    /// Copy-on-write file systems cannot reserve space, because writes go to new blocks.
     async fn allocate(&self, len: u64) -> io::Result<Allocation> {
         if self.len().await? < len {
             self.change(ContentChange::Reserve(len))?;

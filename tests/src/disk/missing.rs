@@ -1,6 +1,6 @@
-//! Ranges of a file that were written and are not on the disk, though no unsynced change says so:
-//! the write failed, or the sync that covered it did. Owns the ranges, for as long as a node lives:
-//! the next life has only what it finds, and writes again what it doubts (S2). Never the bytes.
+//! File ranges that were written but are neither durable nor dirty, because the write or its sync
+//! failed. Tracked until the node restarts: the next process has only the data that it finds, and
+//! rewrites any that is in doubt (S2). Never stores the bytes.
 
 use std::ops::Range;
 
@@ -12,12 +12,12 @@ use super::{DiskState, NameTarget, SimDisk};
 #[derive(Debug, Clone, Default)]
 pub(super) struct Missing {
     ranges: Ranges,
-    /// The generation of the disk in which they came to be missing.
+    /// The disk generation in which the ranges went missing.
     generation: u64,
 }
 
 impl Missing {
-    /// These bytes are missing from now on.
+    /// Marks a range as missing.
     pub(super) fn note(&mut self, range: Range<u64>, generation: u64) {
         if self.generation != generation {
             (self.ranges, self.generation) = (Ranges::default(), generation);
@@ -25,21 +25,20 @@ impl Missing {
         self.ranges.insert(range);
     }
 
-    /// These bytes came to the disk after all, or others in their place.
+    /// Clears a range after its bytes, or newer ones, became durable.
     pub(super) fn arrived(&mut self, range: &Range<u64>) {
         self.ranges.remove(range);
     }
 
-    /// Whether one of the first bytes, so many, is missing.
+    /// Returns whether any of the first `bytes` bytes is missing.
     pub(super) fn is_below(&self, bytes: u64, generation: u64) -> bool {
         self.generation == generation && self.ranges.has_below(bytes)
     }
 }
 
 impl SimDisk {
-    /// Whether the first bytes of a file, so many, would survive a power cut at this moment as they
-    /// were written in this life, and its name with them. Neither a write nor a sync that failed
-    /// has made anything durable.
+    /// Returns whether a file's name and its first `bytes` bytes, as written in this generation,
+    /// would survive a power cut now. A failed write or sync makes nothing durable.
     #[must_use]
     pub fn has_durable(&self, path: &str, bytes: u64) -> bool {
         let state = self.lock();
@@ -50,7 +49,7 @@ impl SimDisk {
 }
 
 impl DiskState {
-    /// Whoever wrote it is told that it failed, and may not hear.
+    /// Records a failed write. The writer gets an error, but may ignore it.
     pub(super) fn miss(&mut self, number: u64, change: &ContentChange) {
         if let Some(inode) = self.inodes.get_mut(&number) {
             inode.miss(change, self.generation);

@@ -1,12 +1,11 @@
-//! A disk in memory that loses what was not synced. Owns what a power cut, a failing sync, a full
-//! disk and rot do to files; it never touches a real file, and everything it does follows from its
-//! seed.
+//! An in-memory disk that loses unsynced data. Simulates power cuts, failed syncs, a full disk and
+//! bit rot. Never touches a real file, and is deterministic for a given seed.
 //!
-//! Each file has a view (what reads see) and a durable content; a sync brings the writes issued
-//! before it over. Names live in folders likewise: a created, renamed or removed name is durable
-//! once its folder is synced. [`SimDisk::power_off`] makes every handle fail at once, so that dying
-//! tasks cannot write; [`SimDisk::crash`] then decides what survives; [`SimDisk::attach`] gives the
-//! handle of the next life.
+//! Each file has a view (what reads see) and a durable content; a sync makes the writes issued
+//! before it durable. Likewise, a created, renamed or removed name is durable once its folder is
+//! synced. [`SimDisk::power_off`] makes every handle fail at once, so that dying tasks cannot
+//! write; [`SimDisk::crash`] then decides what survives; [`SimDisk::attach`] returns the handle for
+//! the restarted node.
 
 mod content;
 mod crash_points;
@@ -38,31 +37,31 @@ use self::names::{NameChange, NameTarget, parent, set_names};
 struct DiskState {
     names: BTreeMap<String, NameTarget>,
     durable_names: BTreeMap<String, NameTarget>,
-    /// Steps not synced yet, oldest first.
+    /// Unsynced name changes, oldest first.
     name_changes: Vec<NameChange>,
     inodes: BTreeMap<u64, Inode>,
     next_inode: u64,
-    /// Bytes of all files in view.
+    /// Space used by all visible files, in bytes.
     used: u64,
-    /// Bytes that it was given to write, since it is there.
+    /// Total bytes written since the disk was created.
     given: u64,
-    /// Files that somebody holds open, of all lives.
+    /// Number of open files, across all generations.
     open: usize,
-    /// Raised by a power cut; handles of earlier lives fail.
+    /// Incremented by a power cut; handles of earlier generations fail.
     generation: u64,
-    /// Calls until the power goes by itself.
+    /// Calls left until an automatic power cut.
     calls_left: Option<u64>,
-    /// Where the power goes by itself.
+    /// The crash point that cuts the power.
     trap: Trap,
     faults: Faults,
-    /// The generation in which a call failed because of a fault, the latest.
+    /// The latest generation in which an injected fault failed a call.
     refused_in: Option<u64>,
-    /// Syncs that hang, of all lives.
+    /// Number of stalled syncs, across all generations.
     hanging: usize,
     rng: StdRng,
 }
 
-/// A disk, or one life's handle of it. A clone is the same handle.
+/// A handle to a simulated disk, valid for one generation. Clones are equivalent.
 #[derive(Debug, Clone)]
 pub struct SimDisk {
     state: Arc<Mutex<DiskState>>,
@@ -74,7 +73,7 @@ fn os_error(code: i32) -> io::Error {
 }
 
 impl SimDisk {
-    /// An empty disk; all that chance decides follows from the seed.
+    /// Creates an empty disk. The seed determines all random choices.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         let state = DiskState {
@@ -101,23 +100,22 @@ impl SimDisk {
         self.state.lock()
     }
 
-    /// Another handle, which works as long as the power stays on.
+    /// Returns a new handle, valid until the next power cut.
     #[must_use]
     pub fn attach(&self) -> Self {
         let generation = self.lock().generation;
         Self { state: Arc::clone(&self.state), generation }
     }
 
-    /// The handle of the next life: what the one before held open does not work any more, also
-    /// where it ended by itself.
+    /// Returns a handle of a new generation. Invalidates all earlier handles and open files, even
+    /// if the node stopped without a power cut.
     #[must_use]
     pub fn attach_anew(&self) -> Self {
         self.lock().generation += 1;
         self.attach()
     }
 
-    /// A disk of its own with the same content, to try something on: healthy, and as quick as it
-    /// can be.
+    /// Returns an independent copy for experiments, without faults or latency.
     #[must_use]
     pub fn fork(&self) -> Self {
         let state = self.lock();
@@ -141,37 +139,37 @@ impl SimDisk {
         Self { state: Arc::new(Mutex::new(copy)), generation: self.generation }
     }
 
-    /// From now on every call of every handle fails.
+    /// Cuts the power: all calls on existing handles fail from now on.
     pub fn power_off(&self) {
         let mut state = self.lock();
         state.generation += 1;
         state.calls_left = None;
     }
 
-    /// The power goes by itself at a point, after it was passed so many times; `None`: not any
-    /// more.
+    /// Arms a power cut at a crash point, after skipping the given number of hits. `None` disarms
+    /// it.
     pub fn set_trap(&self, at: Option<(Point, u32)>) {
         self.lock().trap.set(at);
     }
 
-    /// Where the power went by itself, until a trap is set anew.
+    /// Returns the crash point that has triggered since the last `set_trap`, if any.
     #[must_use]
     pub fn sprung(&self) -> Option<Point> {
         self.lock().trap.sprung()
     }
 
-    /// Whether the power went since this handle was attached.
+    /// Returns whether the power was cut since this handle was attached.
     #[must_use]
     pub fn is_off(&self) -> bool {
         self.lock().generation != self.generation
     }
 
-    /// What goes wrong from now on.
+    /// Sets the faults to inject from now on.
     pub fn set_faults(&self, faults: Faults) {
         self.lock().faults = faults;
     }
 
-    /// Power off, and decides what survives.
+    /// Cuts the power and decides which unsynced changes survive.
     pub fn crash(&self, mode: Crash) {
         self.power_off();
         let mut state = self.lock();
@@ -199,7 +197,7 @@ impl SimDisk {
         state.drop_lost_names();
     }
 
-    /// All that is in view is durable from now on, whatever the syncs were worth.
+    /// Makes all pending changes durable, including those that lying syncs skipped.
     pub fn write_back(&self) {
         let mut state = self.lock();
         for inode in state.inodes.values_mut() {
@@ -213,25 +211,25 @@ impl SimDisk {
         }
     }
 
-    /// Bytes that it was given to write so far.
+    /// Returns the total bytes written so far.
     #[must_use]
     pub fn given(&self) -> u64 {
         self.lock().given
     }
 
-    /// Bytes of all files together.
+    /// Returns the space used by all files, in bytes.
     #[must_use]
     pub fn used(&self) -> u64 {
         self.lock().used
     }
 
-    /// Files that are open now.
+    /// Returns the number of open files.
     #[must_use]
     pub fn open_files(&self) -> usize {
         self.lock().open
     }
 
-    /// Another disk in its place, empty, with the same faults. The handles of this life fail.
+    /// Replaces the disk with an empty one that has the same faults. Existing handles fail.
     pub fn replace(&self) {
         self.power_off();
         let mut state = self.lock();
@@ -242,7 +240,7 @@ impl SimDisk {
         state.used = 0;
     }
 
-    /// All files with their length in view, sorted.
+    /// Returns all files with their visible length, sorted.
     #[must_use]
     pub fn files(&self) -> Vec<(String, u64)> {
         let state = self.lock();
@@ -254,13 +252,13 @@ impl SimDisk {
         files.collect()
     }
 
-    /// As `call`, for what changes names.
+    /// Like `call`, for operations that change names.
     fn call_to_change(&self) -> io::Result<MutexGuard<'_, DiskState>> {
         let state = self.call()?;
         if state.faults.read_only { Err(os_error(libc::EROFS)) } else { Ok(state) }
     }
 
-    /// The state, if this handle's power is still on. Every call comes through here once.
+    /// Locks the state if this handle still has power. Every disk call goes through here.
     fn call(&self) -> io::Result<MutexGuard<'_, DiskState>> {
         let mut state = self.lock();
         match &mut state.calls_left {
@@ -275,8 +273,7 @@ impl SimDisk {
     }
 
     async fn sync_where(&self, chosen: impl Fn(u64) -> bool, path: &str) -> io::Result<()> {
-        // A sync covers what was written before it was issued; a crash may land in the time that it
-        // takes.
+        // A sync covers only the writes issued before it. A crash may happen while it runs.
         let (covered, delay, fails, lies) = {
             let mut state = self.call()?;
             state.pass(DiskCall::Sync, path, Stage::Before)?;
@@ -297,8 +294,7 @@ impl SimDisk {
             if lies {
                 continue;
             }
-            // Another sync may have covered some of it meanwhile; what came after this one began
-            // stays.
+            // A concurrent sync may have covered some of these changes. Later changes stay dirty.
             let count = upto.saturating_sub(inode.drained);
             inode.drained += count;
             let changes: Vec<ContentChange> = inode.dirty.drain(..count).collect();
@@ -344,7 +340,7 @@ impl DiskState {
         written.map_or(Ok(()), |data| self.pass(DiskCall::Write(&data), path, Stage::After))
     }
 
-    /// From here on reads see it.
+    /// Makes a change visible to reads.
     fn take_in(&mut self, number: u64, change: ContentChange) -> io::Result<()> {
         let Some(inode) = self.inodes.get_mut(&number) else { return Ok(()) };
         let old = inode.view.shape.space();
@@ -444,7 +440,7 @@ mod tests {
         assert_eq!(disk.files(), [("f".to_owned(), 0)]);
     }
 
-    /// A file with some durable bytes, to which then something goes wrong.
+    /// Creates a file with some durable bytes, then enables `faults`.
     async fn prepared(faults: Faults) -> (SimDisk, Arc<dyn DiskFile>) {
         let disk = SimDisk::new(1);
         let file = disk.open("f", OpenMode::Write).await.unwrap();
@@ -491,7 +487,7 @@ mod tests {
             Faults { short_writes: 1.0, ..Faults::default() },
         ] {
             let (disk, file) = prepared(faults).await;
-            // No whole sectors: the end of it is never there.
+            // The length is not a multiple of the sector size, so the tail is always lost.
             file.write_at(512, vec![Bytes::from(vec![7; 1100])]).await.unwrap_err();
             disk.set_faults(Faults::default());
             file.sync().await.unwrap();
@@ -513,7 +509,7 @@ mod tests {
             file.write_at(0, vec![data.clone()]).await.unwrap_err();
             lengths.insert(file.len().await.unwrap());
         }
-        assert!(lengths.iter().all(|it| it.is_multiple_of(SECTOR as u64)), "{lengths:?}");
+        assert!(lengths.iter().all(|len| len.is_multiple_of(SECTOR as u64)), "{lengths:?}");
         assert!(lengths.len() > 2, "{lengths:?}");
     }
 

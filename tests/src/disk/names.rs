@@ -1,17 +1,17 @@
-//! The names of a simulated disk: folders and files, and which names a crash takes.
+//! The namespace of a simulated disk: folders, files, and the names lost in a crash.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::DiskState;
 
-/// What a name stands for.
+/// The target of a name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum NameTarget {
     Folder,
     File(u64),
 }
 
-/// One step in a folder: names set or removed together.
+/// An atomic namespace change: names set or removed together.
 pub(super) type NameChange = Vec<(String, Option<NameTarget>)>;
 
 pub(super) fn parent(path: &str) -> &str {
@@ -42,19 +42,18 @@ impl DiskState {
         self.name_changes.push(step);
     }
 
-    /// How many names a file has.
+    /// Returns a file's link count.
     pub(super) fn names_of(&self, number: u64) -> u64 {
-        self.names.values().filter(|it| **it == NameTarget::File(number)).count() as u64
+        self.names.values().filter(|target| **target == NameTarget::File(number)).count() as u64
     }
 
-    /// The space that comes back when one of its names goes.
+    /// Returns the space freed by removing one of the file's names.
     pub(super) fn space_of_last_name(&self, number: u64) -> u64 {
         let inode = self.inodes.get(&number).filter(|_| self.names_of(number) == 1);
         inode.map_or(0, |inode| inode.view.shape.space())
     }
 
-    /// After a crash: what is durable is all there is, and a name in a folder that was lost is lost
-    /// too.
+    /// After a crash, keeps only the durable names whose parent folder also survived.
     pub(super) fn drop_lost_names(&mut self) {
         let names = std::mem::take(&mut self.durable_names);
         for (path, node) in names {

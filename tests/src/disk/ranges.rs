@@ -1,8 +1,8 @@
-//! A set of bytes of a file, as ranges. Never the bytes themselves.
+//! A set of byte ranges of a file. Never stores the bytes.
 
 use std::ops::Range;
 
-/// In no order; none of them overlap.
+/// Disjoint ranges in no particular order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Ranges(Vec<Range<u64>>);
 
@@ -15,15 +15,15 @@ impl Ranges {
     }
 
     pub(super) fn remove(&mut self, range: &Range<u64>) {
-        let pieces = self.0.drain(..).flat_map(|it| {
-            let before = it.start..it.end.min(range.start);
-            let behind = it.start.max(range.end)..it.end;
+        let pieces = self.0.drain(..).flat_map(|existing| {
+            let before = existing.start..existing.end.min(range.start);
+            let behind = existing.start.max(range.end)..existing.end;
             [before, behind]
         });
         self.0 = pieces.filter(|piece| !piece.is_empty()).collect();
     }
 
-    /// How many bytes are in it.
+    /// Returns the total length of the ranges.
     pub(super) fn bytes(&self) -> u64 {
         self.0.iter().map(|range| range.end - range.start).sum()
     }
@@ -32,7 +32,7 @@ impl Ranges {
         self.0.iter().any(|range| range.contains(&byte))
     }
 
-    /// Whether one of the first bytes, so many, is in it.
+    /// Returns whether the set contains an offset below `bytes`.
     pub(super) fn has_below(&self, bytes: u64) -> bool {
         self.0.iter().any(|range| range.start < bytes)
     }

@@ -1,5 +1,5 @@
-//! Damages bytes at rest: bits flip, and files lose their ends. Strikes what is durable, unseen by
-//! everyone until it is read. It never touches a name.
+//! Corrupts durable data by flipping bits and truncating files. The damage goes unnoticed until the
+//! data is read. Never changes a name.
 
 use std::ops::Range;
 
@@ -9,7 +9,7 @@ use super::content::ContentChange;
 use super::{NameTarget, SimDisk};
 
 impl SimDisk {
-    /// Flips bits of durable bytes, as rot does: nobody is told. A hole has none.
+    /// Silently flips bits of durable bytes. Skips holes.
     ///
     /// # Panics
     /// When there is no such file, or the range is empty.
@@ -30,7 +30,7 @@ impl SimDisk {
         }
     }
 
-    /// A file loses its end, and nobody is told.
+    /// Silently truncates a file.
     ///
     /// # Panics
     /// When there is no such file.
@@ -47,7 +47,7 @@ impl SimDisk {
         state.used = state.used.saturating_sub(lost);
     }
 
-    /// Files that have rotted, and in whose place there is no other one.
+    /// Returns the corrupted files that have not been replaced.
     #[must_use]
     pub fn rotten(&self) -> Vec<String> {
         let state = self.lock();
@@ -59,7 +59,7 @@ impl SimDisk {
         rotten.map(|(path, _)| path.clone()).collect()
     }
 
-    /// Files whose name is durable, with how much of each is, sorted.
+    /// Returns the files that have a durable name, with their durable length, sorted.
     #[must_use]
     pub fn at_rest(&self) -> Vec<(String, u64)> {
         let state = self.lock();
