@@ -1,5 +1,5 @@
-//! Asks for the state of the group as an operator does: every question is asked until it is
-//! answered, and the answer is written down. Never moves anything, and never decides when.
+//! Queries the group's state as an operator would: retries each request until it succeeds, and
+//! records the response. Never moves offsets, and never decides when to query.
 
 use std::io;
 use std::sync::Arc;
@@ -18,12 +18,12 @@ use crate::sim_run::SimRun;
 use crate::workload::SETTLE;
 
 const ASK_AGAIN: Duration = Duration::from_millis(100);
-/// Facts of a partition that a ledger keeps, folded or not, before it drops the oldest.
+/// Number of facts, folded or not, that a ledger keeps per partition before dropping the oldest.
 pub(super) const LEDGER: usize = 64;
-/// Sessions of members that are gone, and hand-offs, are over by then.
+/// Enough time for dead members' sessions to expire and for hand-offs to finish.
 const UNTIL_STABLE: Duration = Duration::from_secs(20);
 
-/// Asks until there is an answer.
+/// Retries a request until it succeeds.
 pub(super) fn ask<T: 'static>(
     sim: &mut SimRun,
     question: impl AsyncFn(&mut Operator) -> io::Result<T> + 'static,
@@ -56,7 +56,7 @@ pub(super) async fn until_ok<T>(
     }
 }
 
-/// Waits until so many members share everything out, and writes the group down.
+/// Waits until the group is stable with `members` members, and records its description.
 pub(super) fn wait_until_stable(sim: &mut SimRun, members: usize) -> Result<(), Broken> {
     let end = sim.hosts.elapsed() + UNTIL_STABLE;
     while sim.hosts.elapsed() < end {
@@ -72,7 +72,7 @@ pub(super) fn wait_until_stable(sim: &mut SimRun, members: usize) -> Result<(), 
     Ok(())
 }
 
-/// Writes the ledger down: now, because its older facts are folded in time.
+/// Records the ledger now, before its older facts are folded.
 pub(super) fn note_ledger(sim: &mut SimRun) -> Result<(), Broken> {
     for (partition, facts) in ask(sim, async |operator| operator.ledger().await)? {
         let whole = facts.len() < LEDGER;
@@ -81,7 +81,7 @@ pub(super) fn note_ledger(sim: &mut SimRun) -> Result<(), Broken> {
     Ok(())
 }
 
-/// Writes down what is committed.
+/// Records the committed offsets.
 pub(super) fn note_committed(sim: &mut SimRun) -> Result<(), Broken> {
     for (partition, offset) in ask(sim, async |operator| operator.committed().await)? {
         sim.history.note(Event::CommittedSeen { group: GROUP, partition, offset });
@@ -89,7 +89,7 @@ pub(super) fn note_committed(sim: &mut SimRun) -> Result<(), Broken> {
     Ok(())
 }
 
-/// Writes down who was expelled, and why.
+/// Records the expelled members and the causes.
 pub(super) fn note_expelled(sim: &mut SimRun) -> Result<(), Broken> {
     for (id, cause) in ask(sim, async |operator| operator.expelled().await)? {
         sim.history.note(GroupEvent::Expelled { id, cause });

@@ -1,6 +1,5 @@
-//! Interfaces that scenarios of groups need of the cluster under test: members, and an operator.
-//! The seam between the harness and the product's client; it knows nothing of faults, and judges
-//! nothing.
+//! The member and operator interfaces that group scenarios need. Separates the harness from the
+//! product's client; knows nothing about faults and checks nothing.
 
 use std::fmt::Debug;
 use std::future::Future;
@@ -13,74 +12,74 @@ use async_trait::async_trait;
 /// When a member commits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Manner {
-    /// By itself, from time to time.
+    /// Automatically, at an interval.
     ByTime,
-    /// By itself, whenever it comes for more.
+    /// Automatically, on every poll.
     AfterEach,
-    /// The application does, and waits for it.
+    /// Manually, waiting for the result.
     Waiting,
-    /// The application does, and goes on.
+    /// Manually, without waiting for the result.
     WithoutWaiting,
 }
 
 impl Manner {
-    /// All of them.
+    /// All commit modes.
     pub const ALL: [Self; 4] = [Self::ByTime, Self::AfterEach, Self::Waiting, Self::WithoutWaiting];
 }
 
-/// A partition comes or goes.
+/// A change in a member's ownership of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AssignmentChange {
-    /// It is the member's own.
+    /// The partition was assigned to the member.
     Owned,
-    /// It was handed over.
+    /// The member handed the partition over.
     GivenUp,
-    /// It is another's already.
+    /// The partition already belongs to another member.
     Lost,
 }
 
-/// Told of each partition, with the fencing epoch of the ownership.
+/// Callback for each ownership change, with the partition and its fencing epoch.
 pub type OwnershipEvent = Arc<dyn Fn(AssignmentChange, u32, u64) + Send + Sync>;
 
-/// A record that a member was given.
+/// A record delivered to a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Delivery {
-    /// Of which partition.
+    /// The record's partition.
     pub partition: u32,
-    /// At which offset.
+    /// The record's offset.
     pub offset: u64,
-    /// What it holds.
+    /// The record's value.
     pub value: u64,
-    /// Under which ownership.
+    /// The fencing epoch of the ownership.
     pub fence: u64,
 }
 
 /// The next offset of a partition, and the ownership under which it was reached.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OwnedOffset {
-    /// Of which partition.
+    /// The partition.
     pub partition: u32,
-    /// The next to read.
+    /// The next offset to read.
     pub offset: u64,
-    /// Under which ownership.
+    /// The fencing epoch of the ownership.
     pub fence: u64,
 }
 
-/// Whether a commit was acknowledged.
+/// A commit in flight. Resolves to whether it was acknowledged.
 pub type Committing = Pin<Box<dyn Future<Output = bool> + Send>>;
 
-/// A member of the run's group. It joins when it is first asked for records.
+/// A member of the run's group. Joins on its first poll.
 #[async_trait]
 pub trait GroupMember: Send + Debug {
-    /// The next records, or none after a while without any. To ask again says that those before are
-    /// finished.
+    /// Returns the next records, or none after a timeout. Polling again marks the previous records
+    /// as processed.
     ///
     /// # Errors
-    /// When there are none to be had now; the caller tries again.
+    /// If records cannot be fetched now; the caller retries.
     async fn poll(&mut self) -> io::Result<Vec<Delivery>>;
-    /// Under which id the group knows it, once it is a member.
+    /// Returns the member id, once the member has joined.
     fn id(&self) -> Option<String>;
-    /// Commits; on its way once it was polled.
+    /// Commits offsets. The request is sent when the future is first polled.
     fn commit(&mut self, locations: Vec<OwnedOffset>) -> Committing;
     /// Leaves the group in an orderly way.
     async fn leave(&mut self);
@@ -89,28 +88,28 @@ pub trait GroupMember: Send + Debug {
 /// The group as its coordinator sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Description {
-    /// How often it has changed.
+    /// The group's generation.
     pub generation: u32,
     /// The ids of its members, sorted.
     pub members: Vec<String>,
-    /// Every partition is with the member that should have it.
+    /// Whether every partition is owned by its target member.
     pub stable: bool,
 }
 
-/// Offsets that were moved.
+/// The result of an offset reset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResetResult {
-    /// In which generation.
+    /// The generation in which the reset took effect.
     pub generation: u32,
-    /// Where each partition went, in order; to 0 where nothing is committed any more.
+    /// Each partition's new offset, in order; 0 if it no longer has a committed offset.
     pub offsets: Vec<(u32, u64)>,
 }
 
-/// Where a partition stood exactly at a time.
+/// A partition's exact committed offset at a past time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Past {
-    /// Which.
+    /// The partition.
     pub partition: u32,
-    /// `None`: nothing was committed.
+    /// The offset, or `None` if none was committed.
     pub offset: Option<u64>,
 }

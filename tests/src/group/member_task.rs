@@ -1,6 +1,5 @@
-//! The life of one member's process: it asks for records, works on them, commits in its manner, and
-//! leaves when it is told to. It writes down what it was given and what it was told; nothing is
-//! judged here.
+//! One member's process: polls, processes records, commits in its commit mode, and leaves on
+//! request. Records deliveries and responses in the history; checks nothing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,22 +20,22 @@ use crate::group_history::GroupEvent;
 use crate::history::{Event, History};
 use crate::sim_cluster::SimCluster;
 
-/// The longest work of a member that does not hang on the records of one call.
+/// Maximum time to process one poll's records, unless the member hangs.
 const WORK_MS: u64 = 25;
-/// After an error.
+/// Retry delay after an error.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
-/// Whether it still hangs is looked at so often.
+/// Interval at which a hanging member checks whether to resume.
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
-/// A coordinator's timers may jump by so much unnoticed: it counts more time than has passed.
+/// A coordinator's timers may jump this far undetected, so that it overestimates elapsed time.
 const UNNOTICED: Duration = Duration::from_secs(2);
-/// A process that has left ends this much later: its connections are closed by then.
+/// Delay between leaving and exiting, which lets the connections close.
 const FAREWELL: Duration = Duration::from_millis(100);
 
 /// One start of one member.
 pub(super) struct MemberTask {
     number: u32,
     manner: Manner,
-    /// The group goes on without whoever is at work for longer.
+    /// The group continues without a member that processes records for longer than this.
     longest_work: Duration,
     member: Box<dyn GroupMember>,
     member_host: Arc<MemberHost>,
@@ -66,7 +65,7 @@ impl MemberTask {
         Self { number, manner, longest_work, member, member_host, history, random, name: None }
     }
 
-    /// Until it is told to leave, and has left.
+    /// Runs until asked to leave, then leaves the group.
     pub(super) async fn run(mut self) {
         while !self.member_host.leave.load(Ordering::SeqCst) {
             let polled = self.history.note_damage(self.member.poll().await);

@@ -1,5 +1,5 @@
-//! The members of a run, each on a host of its own: they come, go, hang, die and are cut off as a
-//! story says. Owns who is there; never what they do.
+//! The group members of a run, each on its own host. A scenario makes them join, leave, hang, crash
+//! or lose connectivity. Tracks which members exist, not what they do.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,35 +15,35 @@ use crate::group_history::GroupEvent;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 
-/// An orderly leave, with its last commits, takes no longer, whatever happens to nodes.
+/// Upper bound for a graceful leave with its final commits, under any node faults.
 const LEAVE: Duration = Duration::from_secs(30);
 
-/// How far the latest ownership of each partition has come: its fencing epoch, and the offset after
-/// the last record.
+/// The progress of each partition's latest owner: its fencing epoch, and the offset after the last
+/// processed record.
 type Ends = Arc<Mutex<BTreeMap<u32, (u64, u64)>>>;
 
-/// One host, on which members live one after the other.
+/// A host that runs one member at a time.
 #[derive(Debug, Default)]
 pub(super) struct MemberHost {
-    /// The number of the member that lives; 0: none.
+    /// The running member's number, or 0 if there is none.
     pub(super) number: AtomicU32,
     pub(super) leave: AtomicBool,
-    /// Whoever sits there does not come to the end of what it was given.
+    /// Makes the member hang while processing records.
     pub(super) stuck: AtomicBool,
-    /// It has been given something since, and hangs at it.
+    /// Whether the member has received records and now hangs on them.
     pub(super) hangs: AtomicBool,
     pub(super) seeds: AtomicU64,
-    /// Its host, and what members on it have for themselves.
+    /// The host name, and the settings that its members randomize.
     pub(super) location: String,
     pub(super) differ: Mutex<Differing>,
-    /// Members, and commits, of the whole run so far.
+    /// Run-wide counters of members and commits.
     pub(super) members: Arc<AtomicU32>,
     pub(super) commits: Arc<AtomicU64>,
     ends: Ends,
 }
 
 impl MemberHost {
-    /// These were finished. What an earlier owner finishes late is not how far the group has come.
+    /// Records processed offsets. Late work by a previous owner does not count as progress.
     pub(super) fn left_at<'a>(&self, locations: impl Iterator<Item = &'a OwnedOffset>) {
         let mut ends = self.ends.lock();
         for location in locations {
@@ -53,7 +53,7 @@ impl MemberHost {
         }
     }
 
-    /// Nobody sits there, and nothing is asked of whoever comes next.
+    /// Marks the host as free and resets the flags for the next member.
     fn clear(&self) {
         self.number.store(0, Ordering::SeqCst);
         for flag in [&self.leave, &self.stuck, &self.hangs] {
@@ -66,7 +66,7 @@ impl MemberHost {
     }
 }
 
-/// See the module.
+/// All member hosts of a run.
 #[derive(Debug, Default)]
 pub(super) struct Members {
     hosts: Vec<Arc<MemberHost>>,
@@ -77,13 +77,13 @@ pub(super) struct Members {
 }
 
 impl Members {
-    /// Members that begin from now on have terms of their own.
+    /// Selects the settings that members randomize when they start from now on.
     pub(super) fn differ(&mut self, differ: Differing) {
         self.differ = differ;
         self.hosts.iter().for_each(|member_host| *member_host.differ.lock() = differ);
     }
 
-    /// A member begins, on a host where none lives; returns which.
+    /// Starts a member on a free host and returns the host's index.
     pub(super) fn join(&mut self, sim: &mut SimRun) -> usize {
         let free = self.hosts.iter().position(|member_host| member_host.member().is_none());
         if let Some(location) = free {
@@ -109,7 +109,7 @@ impl Members {
         location
     }
 
-    /// Where members live now.
+    /// Returns the hosts whose member is running and not leaving.
     pub(super) fn present(&self) -> Vec<usize> {
         let there = |location: &usize| {
             let member_host = &self.hosts[*location];
@@ -118,7 +118,7 @@ impl Members {
         (0..self.hosts.len()).filter(there).collect()
     }
 
-    /// One of those who are there.
+    /// Picks a random present member.
     pub(super) fn any(&self, sim: &mut SimRun) -> Option<usize> {
         let present = self.present();
         let drawn = sim.hosts.draw(0, present.len().max(1) as u64);
@@ -129,12 +129,12 @@ impl Members {
         self.hosts[location].leave.store(true, Ordering::SeqCst);
     }
 
-    /// Everyone leaves, one after the other, and nobody is left.
+    /// Asks all members to leave and waits until they have.
     pub(super) fn leave_all(&self, sim: &mut SimRun) -> Result<(), Broken> {
         for location in self.present() {
             self.leave(location);
         }
-        let are_gone = || self.hosts.iter().all(|it| it.member().is_none());
+        let are_gone = || self.hosts.iter().all(|host| host.member().is_none());
         sim.hosts.wait_until(LEAVE, "a member does not come to its end", are_gone)
     }
 
@@ -156,7 +156,7 @@ impl Members {
         }
     }
 
-    /// Its application hangs from now on.
+    /// Makes the member's application hang.
     pub(super) fn hang(&self, sim: &SimRun, location: usize) {
         if let Some(member) = self.hosts[location].member() {
             tracing::info!(member, "a member hangs");
@@ -165,12 +165,12 @@ impl Members {
         }
     }
 
-    /// Whether it was given something at which it hangs.
+    /// Returns whether the member has received records and hangs on them.
     pub(super) fn hangs(&self, location: usize) -> bool {
         self.hosts[location].hangs.load(Ordering::SeqCst)
     }
 
-    /// It goes on where it hung, unless it has died since.
+    /// Resumes a hanging member, unless it has crashed since.
     pub(super) fn wake(&self, sim: &SimRun, location: usize) {
         let member_host = &self.hosts[location];
         let hung = member_host.stuck.swap(false, Ordering::SeqCst);
@@ -180,7 +180,7 @@ impl Members {
         }
     }
 
-    /// Its session is over by now.
+    /// Records that the member's session must have expired.
     pub(super) fn note_overdue(&self, sim: &SimRun, location: usize) {
         if let Some(member) = self.hosts[location].member() {
             sim.history.note(GroupEvent::Overdue { member });
@@ -195,12 +195,12 @@ impl Members {
         sim.hosts.heal_member(&host(location));
     }
 
-    /// Where each partition was left so far.
+    /// Returns the offset after the last processed record of each partition.
     pub(super) fn ends(&self) -> BTreeMap<u32, u64> {
         self.ends.lock().iter().map(|(partition, (_, end))| (*partition, *end)).collect()
     }
 
-    /// Whether all records up to these ends were worked on since the group was last moved.
+    /// Returns whether all records up to `ends` were processed since the last offset reset.
     pub(super) fn has_reached(&self, ends: &BTreeMap<u32, u64>) -> bool {
         let reached = self.ends.lock();
         let there = |partition| reached.get(partition).map_or(0, |(_, end)| *end);

@@ -1,7 +1,7 @@
-//! The story of a group without members. It is moved more often than its ledger keeps, and all
-//! nodes lose power: what the ledger calls exact then must be. It is moved on while a node is away
-//! that comes back with what others have kept, and all lose power again: what was committed is
-//! committed still. Then nobody uses it until its offsets expire.
+//! Scenario: a group without members. Its offset is reset more often than the ledger retains, then
+//! all nodes lose power: history that the ledger calls exact must be correct. More resets follow
+//! while one node is down. That node catches up from its peers and all lose power again: committed
+//! offsets must survive. Finally the group stays unused until its offsets expire.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,23 +19,23 @@ use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::workload::SETTLE;
 
-/// What the story leads to, as in a batch's table.
+/// Counter names of the states that this scenario reaches.
 pub(crate) const OUTCOMES: [&str; 2] = ["ledger-outgrown", "offsets-expired"];
 
-/// Moves in a row, after each of which the ledger is read: so few that it still has all of them.
+/// Resets per round. The ledger is read after each round, while it still holds them all.
 const AT_ONCE: u64 = 20;
-/// Rows of moves: more than the ledger keeps of a partition.
+/// Number of rounds, enough to overflow a partition's ledger.
 const ROWS: u64 = 5;
-/// The partition that is moved.
+/// The partition whose offset is reset.
 const MOVED: u32 = 0;
-/// Longer than from one checkpoint to the next.
+/// Longer than the checkpoint interval.
 const CHECKPOINTED: Duration = Duration::from_secs(4);
-/// Moments that are asked about.
+/// Number of past times to query.
 const MOMENTS: usize = 12;
-/// Longer than between two looks at what expires.
+/// Longer than the interval between expiry checks.
 const LOOKED_AT: Duration = Duration::from_secs(15);
 
-/// All that the ledger ever told of the partition, by when it happened.
+/// Every fact that the ledger ever reported for the partition, by time.
 type FactsByTime = BTreeMap<i64, Fact>;
 
 pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
@@ -61,17 +61,17 @@ pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     let_expire(sim)
 }
 
-/// The highest offset that a row moves to.
+/// Returns the highest target offset of a round.
 fn highest(row: u64) -> u64 {
     2 * row + 2
 }
 
-/// The partition has so many records that are acknowledged.
+/// Returns whether the partition has acknowledged an offset above `records`.
 fn holds(history: &History, records: u64) -> bool {
     history.last_acknowledged().get(&MOVED).is_some_and(|(last, _)| *last > records)
 }
 
-/// Each row ends behind the one before, and no move leaves the offset as it was.
+/// Runs one round. Each round ends at a higher offset, and every reset changes the offset.
 fn move_often(sim: &mut SimRun, row: u64, moves: &mut FactsByTime) -> Result<(), Broken> {
     let move_all = async move |operator: &mut Operator| {
         for turn in 0..AT_ONCE {
@@ -85,17 +85,17 @@ fn move_often(sim: &mut SimRun, row: u64, moves: &mut FactsByTime) -> Result<(),
     Ok(())
 }
 
-/// Every node begins again with its newest checkpoint, which has all that the group was told.
+/// Restarts every node from its newest checkpoint, which covers all changes to the group.
 fn lose_power(sim: &mut SimRun) -> Result<(), Broken> {
     sim.hosts.run_for(CHECKPOINTED)?;
     Fault::PowerLossAll.strike(sim)?;
     sim.wait_until_whole()
 }
 
-/// Asks where the partition stood at some moments, from the first move to the last.
+/// Queries the partition's past offset at several times between the first and the last reset.
 fn ask_about(sim: &mut SimRun, moves: &FactsByTime) -> Result<(), Broken> {
     let facts: Vec<Fact> = moves.values().cloned().collect();
-    // Coordinators whose clocks differ have written it: nobody can say what was before what.
+    // If coordinators with skewed clocks wrote the facts, their times do not give their order.
     if !facts.windows(2).all(|pair| pair[0].after == pair[1].before) {
         return Ok(());
     }
@@ -105,7 +105,8 @@ fn ask_about(sim: &mut SimRun, moves: &FactsByTime) -> Result<(), Broken> {
     for fact in facts.iter().step_by(facts.len().div_ceil(MOMENTS).max(1)) {
         let at_ms = fact.time_ms.1;
         let reported = ask(sim, async move |operator| operator.past(at_ms).await)?;
-        for Past { offset: reported, .. } in reported.into_iter().filter(|it| it.partition == MOVED)
+        for Past { offset: reported, .. } in
+            reported.into_iter().filter(|past| past.partition == MOVED)
         {
             let (partition, stood) = (MOVED, stood_at(&facts, at_ms));
             sim.history.note(GroupEvent::Remembered { partition, at_ms, reported, stood });
@@ -114,8 +115,8 @@ fn ask_about(sim: &mut SimRun, moves: &FactsByTime) -> Result<(), Broken> {
     Ok(())
 }
 
-/// All clocks go on until the offsets are announced to expire, and then until they have. Groups in
-/// use keep theirs: their readers would notice.
+/// Advances all clocks until expiry is announced, then until the offsets expire. Active groups keep
+/// their offsets; their readers would notice otherwise.
 fn let_expire(sim: &mut SimRun) -> Result<(), Broken> {
     let retention_ms = i64::try_from(OFFSET_RETENTION.as_millis()).unwrap_or(i64::MAX);
     let mut left = Vec::new();

@@ -1,13 +1,11 @@
-//! Stories of one consumer group: who joins, leaves, dies, hangs and is cut off, what strikes its
-//! coordinator, and when offsets are moved. Owns the order of things; members do what the product's
-//! client does, and the oracle judges.
+//! Scenarios for one consumer group: members join, leave, crash, hang and are cut off, the
+//! coordinator fails, and offsets are reset. Owns the order of events. Members run the product's
+//! client, and the oracle checks the result.
 //!
-//! - `interfaces` is what a story needs of the cluster under test.
-//! - `members` is who is there; `member_task` is what each of them does, and `terms` on what terms.
-//! - `memory` is the story of a group without members, `upgrades` that of programs that change
-//!   below one.
-//! - `group_admin` asks about the group, as an operator; `reset_worker` moves its offsets, whatever
-//!   happens meanwhile.
+//! - `interfaces` defines the scenarios' view of the cluster under test.
+//! - `members` tracks the members, `member_task` runs each one, and `terms` has their settings.
+//! - `memory` is the scenario of a group without members, `upgrades` that of a rolling upgrade.
+//! - `group_admin` queries the group as an operator; `reset_worker` resets offsets during faults.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -35,31 +33,30 @@ mod reset_worker;
 pub mod terms;
 pub(crate) mod upgrades;
 
-/// The group, in histories.
+/// The group's number in histories.
 pub const GROUP: u32 = 2;
-/// The shortest session there is: without a word for so long, the group goes on without a member.
+/// The minimum session timeout. The group expels a member that is silent for this long.
 pub const SESSION: Duration = Duration::from_secs(6);
-/// The longest work on the records of one call: longer, and the group goes on without the member.
-/// Above two operations of a member's client, so that a commit and a call that both run into their
-/// deadlines are not taken for work.
+/// Maximum time to process one poll's records before the member is expelled. Exceeds two client
+/// operation timeouts, so that a commit and a call that both time out do not trigger it.
 pub const LONGEST_WORK: Duration = Duration::from_secs(11);
-/// The longest work on what is asked back: longer, and the next owner begins.
+/// Maximum time to drain a revoked partition before its next owner starts.
 pub const LONGEST_DRAIN: Duration = Duration::from_secs(30);
-/// Members when a story begins.
+/// Number of members at the start of a scenario.
 const MEMBERS: usize = 3;
 /// Most members at a time: one more than there are partitions.
 const MOST: usize = 6;
-/// For so long members are at work on what they were given, where that is to last.
+/// Duration of deliberately slow processing.
 const AT_WORK: Duration = Duration::from_secs(1);
-/// For a coordinator and a member that count the same time, in whole steps of the simulation.
+/// Margin for a coordinator and a member that measure the same timeout in whole simulation steps.
 const STEP: Duration = Duration::from_millis(2);
 
-/// What happens to a group.
+/// A scenario for a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum GroupScenario {
-    /// Members join and leave as they should.
+    /// Members join and leave gracefully.
     Planned,
-    /// The coordinator is cut off and joined again.
+    /// The coordinator is cut off and reconnected.
     CoordinatorCut,
     /// The coordinator's node dies and comes back.
     CoordinatorCrash,
@@ -67,13 +64,13 @@ pub(crate) enum GroupScenario {
     MembersLost,
     /// Offsets are moved while everyone reads.
     Reset,
-    /// One of [`SURVIVED`], drawn.
+    /// A random one of [`SURVIVED`].
     Survived,
-    /// Anything.
+    /// Random member and node faults.
     Chaos,
 }
 
-/// What costs a group none of its members.
+/// The scenarios in which no member may be expelled.
 const SURVIVED: [GroupScenario; 4] = [
     GroupScenario::Planned,
     GroupScenario::Reset,
@@ -81,15 +78,15 @@ const SURVIVED: [GroupScenario; 4] = [
     GroupScenario::CoordinatorCrash,
 ];
 
-/// A group under a story.
+/// The state of a group during a scenario.
 #[derive(Default)]
 pub(crate) struct GroupRun {
     members: Members,
-    /// There is none before there is something to move.
+    /// Started on the first reset.
     worker: Option<ResetWorker>,
-    /// Where a member is cut off.
+    /// The host of the member that is cut off.
     cut: Option<usize>,
-    /// Where one hangs.
+    /// The host of the member that hangs.
     stuck: Option<usize>,
 }
 
@@ -102,7 +99,7 @@ enum MemberLoss {
 }
 
 impl GroupRun {
-    /// The first members join.
+    /// Starts the initial members and waits until the group is stable.
     pub(crate) fn begin(sim: &mut SimRun) -> Result<Self, Broken> {
         let mut group_run = Self::default();
         for _ in 0..MEMBERS {
@@ -132,8 +129,8 @@ impl GroupRun {
         }
     }
 
-    /// After everything: those who are there read to the end, leave, and the books are closed.
-    /// Tells whether they got there.
+    /// Lets the remaining members read to the end and leave, then records the group's final state.
+    /// Returns whether they reached the end.
     pub(crate) fn end(mut self, sim: &mut SimRun) -> Result<bool, Broken> {
         if self.members.present().is_empty() {
             self.members.join(sim);
@@ -174,7 +171,7 @@ impl GroupRun {
             let node = sim.cluster.coordinator();
             let node = node.ok_or_else(|| Broken("nobody coordinates the group".to_owned()))?;
             fault.strike_node(sim, node)?;
-            // Whoever is thrown out for this is thrown out by the end.
+            // The last wait is long enough for any expulsion that the faults cause.
             let watched =
                 if strikes_again { SESSION / 4 } else { SESSION + Duration::from_secs(1) };
             sim.hosts.run_for(watched)?;
@@ -244,8 +241,8 @@ impl GroupRun {
         Ok(())
     }
 
-    /// Everybody is at work when another member comes, so that whoever has to give up a partition
-    /// for it is still at work on it. Returns who they are.
+    /// Adds a member while all others hang, so that partitions are revoked during processing.
+    /// Returns the hanging members.
     fn hand_over_slowly(&mut self, sim: &mut SimRun) -> Result<Vec<usize>, Broken> {
         let mut present = self.members.present();
         while present.len() > MEMBERS {
@@ -260,7 +257,7 @@ impl GroupRun {
         Ok(present)
     }
 
-    /// Some partitions, to places that were read already.
+    /// Resets random partitions to offsets that were already read.
     fn reset(&mut self, sim: &mut SimRun) {
         let mut targets = Vec::new();
         for (partition, end) in self.members.ends() {
@@ -277,8 +274,8 @@ impl GroupRun {
         self.worker.get_or_insert_with(|| ResetWorker::start(sim)).push(order);
     }
 
-    /// Every move that was begun is done: while records still come, so that there is something to
-    /// read wherever the group then stands.
+    /// Waits for all pending resets. Call this while producers still run, so that there are records
+    /// to read from any new offset.
     pub(crate) fn wait_until_moved(&self, sim: &mut SimRun) -> Result<(), Broken> {
         let is_idle = || self.worker.as_ref().is_none_or(ResetWorker::is_idle);
         sim.hosts.wait_until(SETTLE, "the group's offsets cannot be moved", is_idle)
@@ -298,16 +295,15 @@ impl GroupRun {
         self.wait_until_moved(sim)
     }
 
-    /// From now on members may lose the cluster for longer than a session.
+    /// Records that members may from now on be disconnected for longer than a session.
     pub(crate) fn expect_outages(&mut self, sim: &SimRun) {
         sim.history.note(GroupEvent::Outages);
-        // Who comes from now on may be expelled for many reasons, and for those of its own terms
-        // too.
+        // New members may be expelled for many reasons anyway, so randomize all their settings.
         self.members.differ(Differing::InAll);
     }
 
-    /// Somebody comes, leaves, dies, hangs, is cut off, goes on or is joined to everyone again, or
-    /// offsets are moved.
+    /// Performs one random action: a member joins, leaves, crashes, hangs, resumes, is cut off or
+    /// is reconnected, or offsets are reset.
     pub(crate) fn stir(&mut self, sim: &mut SimRun) {
         match sim.hosts.draw(0, 6) {
             0 | 1 => self.join_or_leave(sim),
@@ -333,7 +329,7 @@ impl GroupRun {
         }
     }
 
-    /// Who is cut off is joined to everyone again, who hangs goes on, and no move begins any more.
+    /// Reconnects the cut-off member, resumes the hanging one, and drops queued resets.
     pub(crate) fn heal(&mut self, sim: &mut SimRun) {
         self.join_again(sim);
         if let Some(location) = self.stuck.take() {

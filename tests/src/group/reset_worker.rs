@@ -1,6 +1,5 @@
-//! Moves the offsets of the group while anything happens: one order after the other,
-//! each asked until it is answered. What was asked and told is written down. Never decides what to
-//! move, or when.
+//! Resets the group's offsets during faults. Executes orders one at a time, retries each until it
+//! succeeds, and records requests and responses. Never decides what to reset, or when.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,31 +18,31 @@ use crate::history::History;
 use crate::sim_cluster::operator::Operator;
 use crate::sim_run::SimRun;
 
-/// It looks for an order this often.
+/// Poll interval for new orders.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
-/// Orders that wait; what comes on top is not carried out.
+/// Queue capacity; further orders are dropped.
 const MOST_WAITING: usize = 4;
 
-/// What happened to the offsets of groups, as in a batch's table.
+/// Counter names of offset changes, for the coverage table.
 pub(crate) const MOVES: [&str; 2] = ["offsets-reset", "offsets-undone"];
 
-/// Something to be done to the offsets of the running group.
+/// An operation on the offsets of the running group.
 #[derive(Debug, Clone)]
 pub(super) enum ResetOrder {
-    /// These partitions go there.
+    /// Resets each partition to the given offset.
     Reset(Vec<(u32, u64)>),
-    /// Partitions go back to where they stood when one of them was moved before, if one was.
+    /// Restores the offsets as of an earlier reset, if there was one.
     Undo,
 }
 
 #[derive(Debug, Default)]
 struct WorkerState {
     waiting: VecDeque<ResetOrder>,
-    /// One is carried out.
+    /// Whether an order is in progress.
     busy: bool,
 }
 
-/// See the module. A clone is the same worker.
+/// The queue of the reset task. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub(super) struct ResetWorker(Arc<Mutex<WorkerState>>);
 
@@ -77,12 +76,12 @@ impl ResetWorker {
         }
     }
 
-    /// What waits is not carried out any more.
+    /// Drops all queued orders.
     pub(super) fn clear(&self) {
         self.0.lock().waiting.clear();
     }
 
-    /// Whether every order was carried out.
+    /// Returns whether no order is queued or in progress.
     pub(super) fn is_idle(&self) -> bool {
         let state = self.0.lock();
         !state.busy && state.waiting.is_empty()
@@ -96,7 +95,7 @@ impl ResetWorker {
     }
 }
 
-/// Who sits there.
+/// The state of the task that executes the orders.
 struct ResetWorkerHandle {
     operator: Operator,
     history: History,
@@ -109,15 +108,18 @@ impl ResetWorkerHandle {
         match order {
             ResetOrder::Reset(targets) => {
                 self.note_asked(&targets, false);
-                let moved = until_ok(&mut self.operator, async |it| it.reset(&targets).await).await;
+                let moved =
+                    until_ok(&mut self.operator, async |operator| operator.reset(&targets).await)
+                        .await;
                 self.note_done(moved);
                 self.tally.count(MOVES[0]);
             }
             ResetOrder::Undo => {
-                let ledger = until_ok(&mut self.operator, async |it| it.ledger().await).await;
+                let ledger =
+                    until_ok(&mut self.operator, async |operator| operator.ledger().await).await;
                 let Some((at_ms, targets)) = self.draw_undo(&ledger) else { return };
                 self.note_asked(&targets, true);
-                let undo = async |it: &mut Operator| it.undo(at_ms, &targets).await;
+                let undo = async |operator: &mut Operator| operator.undo(at_ms, &targets).await;
                 let moved = until_ok(&mut self.operator, undo).await;
                 self.note_done(moved);
                 self.tally.count(MOVES[1]);
@@ -125,17 +127,18 @@ impl ResetWorkerHandle {
         }
     }
 
-    /// When one of the partitions was moved, and where the others stood then. Of a partition whose
-    /// ledger was written by clocks that jumped back, nobody can say that.
+    /// Picks the time of an earlier reset and returns it with the partitions' offsets at that time.
+    /// Skips partitions whose ledger is out of order because a clock jumped back.
     fn draw_undo(&mut self, ledger: &[(u32, Vec<Fact>)]) -> Option<(i64, Vec<(u32, u64)>)> {
-        let in_order = ledger.iter().filter(|(_, facts)| facts.is_sorted_by_key(|it| it.time_ms));
+        let in_order =
+            ledger.iter().filter(|(_, facts)| facts.is_sorted_by_key(|fact| fact.time_ms));
         let asked = in_order.clone().flat_map(|(_, facts)| facts).filter(|fact| fact.asked);
         let moments: Vec<i64> = asked.map(|fact| fact.time_ms.1).collect();
         let drawn = self.random.random_range(0..moments.len().max(1));
         let at_ms = *moments.get(drawn)?;
         let stood = in_order.filter_map(|(at, facts)| Some((*at, stood_at(facts, at_ms)?)));
         let targets: Vec<(u32, u64)> = stood.collect();
-        // An undo that names none means all.
+        // An undo with an empty partition list would apply to all partitions.
         (!targets.is_empty()).then_some((at_ms, targets))
     }
 

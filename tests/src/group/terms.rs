@@ -1,6 +1,5 @@
-//! Settings that members draw beside the topic: an instance id of their own, an assignor, how long
-//! they may be at work. Drawn for each member where a scenario lets them differ; each that is drawn
-//! is counted, because a setting that no run draws is one that nobody has tested.
+//! Randomized member settings: instance id, assignor and processing timeouts. Drawn per member if
+//! the scenario allows it. Each draw is counted, because a setting that no run uses is untested.
 
 use std::time::Duration;
 
@@ -11,7 +10,7 @@ use waymark_client::Assignor;
 use super::{LONGEST_DRAIN, LONGEST_WORK};
 use crate::counters::reached;
 
-/// What may be drawn, as in a batch's table.
+/// Counter names of the settings, for the coverage table.
 pub(crate) const DRAWN: [&str; 6] = [
     "member-with-an-instance-id",
     "member-range",
@@ -21,21 +20,21 @@ pub(crate) const DRAWN: [&str; 6] = [
     "member-drains-briefly",
 ];
 
-/// A member that hangs is given up long before others are.
+/// A short processing timeout, which expels a hanging member much earlier than the default.
 const BRIEF_WORK: Duration = Duration::from_secs(6);
-/// … and so is what it was asked to give up.
+/// A short drain timeout for revoked partitions.
 const BRIEF_DRAIN: Duration = Duration::from_millis(500);
 
-/// See the module.
+/// The settings of one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Terms {
     /// Kafka's `group.instance.id`, which outlives its process.
     pub instance_id: Option<String>,
-    /// How it wants partitions shared out; `None`: as the group does.
+    /// The requested assignor, or `None` to use the group's.
     pub assignor: Option<Assignor>,
-    /// The longest work on the records of one call.
+    /// Maximum time to process one poll's records.
     pub longest_work: Duration,
-    /// The longest work on what is asked back.
+    /// Maximum time to drain a revoked partition.
     pub longest_drain: Duration,
 }
 
@@ -46,15 +45,15 @@ impl Default for Terms {
     }
 }
 
-/// What members that begin have for themselves.
+/// Selects the settings that new members randomize.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) enum Differing {
-    /// Nothing.
+    /// No settings.
     #[default]
     Not,
-    /// How partitions are to be shared out.
+    /// Only the assignor.
     InAssignor,
-    /// All that there is.
+    /// All settings.
     InAll,
 }
 
@@ -69,7 +68,7 @@ impl Terms {
         }
     }
 
-    /// Those of a member that lives at a place.
+    /// Draws the settings for a member on the host `location`.
     fn drawn(seed: u64, location: &str) -> Self {
         let mut random = SmallRng::seed_from_u64(seed ^ 0x7e42_3500);
         let mut terms = Self::default();

@@ -1,7 +1,7 @@
-//! The story of an upgrade: nodes get a newer program one after the other, one goes back for a
-//! while, and then what came with the new program is made active. Meanwhile offsets are moved,
-//! which a newer program writes in another way once it may. Owns who runs what, and when somebody
-//! tries to finish; a node that met an entry it does not know would stop, and its run with it.
+//! Scenario: a rolling upgrade. Nodes get the newer version one at a time, one is rolled back for a
+//! while, and then the new features are activated. Offsets are reset throughout, which the newer
+//! version writes differently once activated. Owns each node's version and the attempts to finish
+//! the upgrade. A node that met an unknown entry would stop and fail the run.
 
 use std::ops::Range;
 
@@ -15,11 +15,11 @@ use crate::sim_run::SimRun;
 
 /// The partition whose offset is moved.
 const MOVED: u32 = 0;
-/// Longer than from one checkpoint to the next: some nodes start behind a checkpoint, others with
-/// much to apply.
+/// Can exceed the checkpoint interval, so some nodes restart just after a checkpoint and others
+/// have many entries to apply.
 const BETWEEN_MS: Range<u64> = 0..4_000;
 
-/// All nodes run the older program when it begins.
+/// Runs the scenario. All nodes must start on the older version.
 pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     let count = sim.hosts.nodes().count();
     let nodes: Vec<u32> = sim.nodes_in_turn(count).collect();
@@ -36,7 +36,7 @@ pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
         }
     }
     upgrade.finish()?;
-    // Each begins again with its own checkpoint, and applies entries of before and after.
+    // Each node restarts from its own checkpoint and applies entries of both formats.
     Fault::PowerLossAll.strike(upgrade.sim)?;
     upgrade.sim.wait_until_whole()?;
     upgrade.move_offset()
@@ -60,7 +60,7 @@ impl Upgrade<'_> {
         self.move_offset()
     }
 
-    /// Always to another place, so that each move is an entry.
+    /// Resets to a different offset each time, so that every reset writes an entry.
     fn move_offset(&mut self) -> Result<(), Broken> {
         self.moves += 1;
         let to = self.moves % 7;
@@ -68,7 +68,7 @@ impl Upgrade<'_> {
         ask(self.sim, reset).map(drop)
     }
 
-    /// Some node runs the older program.
+    /// Checks that the upgrade cannot be finished while a node runs the older version.
     fn must_not_finish(&mut self) -> Result<(), Broken> {
         let finished = async |operator: &mut Operator| Ok(operator.finish_upgrade().await.is_ok());
         match ask(self.sim, finished)? {
@@ -77,7 +77,7 @@ impl Upgrade<'_> {
         }
     }
 
-    /// While a node loses power: whoever asks again goes on where it ended.
+    /// Finishes the upgrade while a node loses power. A retry resumes an interrupted attempt.
     fn finish(&mut self) -> Result<(), Broken> {
         let node = self.sim.hosts.any_node();
         self.sim.history.note(GroupEvent::NodeFault);
