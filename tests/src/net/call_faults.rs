@@ -1,7 +1,7 @@
-//! Faults of single calls on connections that are well: a call or its answer is lost or late, a
-//! call arrives twice, a stream is cut off in its middle. Where nothing goes wrong, a client's
-//! request that may be repeated is repeated now and then, as if its answer had been lost. The relay
-//! carries it out.
+//! Faults of single calls on healthy connections: a request or response is lost or delayed, a
+//! request is duplicated, or a stream is cut midway. Even without an active fault, idempotent
+//! client requests are sometimes retried as if the response had been lost. The relay applies the
+//! faults.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,15 +13,15 @@ use rand::{Rng, SeedableRng};
 
 use super::repeats::{ClientAnswers, may_be_repeated};
 
-/// The longest that a call or a part of a stream is late, milliseconds.
+/// Maximum delay of a call or stream frame, in milliseconds.
 const LATEST_MS: u64 = 1_500;
-/// A part of a stream has this much less trouble than a call: there are many more of them.
+/// Divisor of the fault rate for stream frames, which far outnumber calls.
 const PARTS_PER_CALL: u8 = 4;
-/// Of the troubles of a part of a stream, one in so many ends the stream.
+/// One in this many frame faults cuts the stream.
 const LATE_PER_CUT: u32 = 6;
 
-/// Calls that Raft, or whoever sends them, may see twice: what they ask for is only looked at, or
-/// is harmless the second time. Nothing below gRPC would repeat any other.
+/// Peer calls that may be duplicated because they are read-only or idempotent. No layer below gRPC
+/// would duplicate any other call.
 const REPEATABLE: [&str; 8] = [
     "Vote",
     "TransferLeader",
@@ -32,13 +32,13 @@ const REPEATABLE: [&str; 8] = [
     "Survey",
     "Inspect",
 ];
-/// Of a hundred calls of clients that may be repeated, so many are.
+/// Percentage of idempotent client calls that are repeated.
 const REPEATED: u8 = 25;
-/// The answer to the first copy is lost, and the second comes at most so much later, milliseconds.
+/// Maximum delay between the dropped first response and the retry, in milliseconds.
 const REPEATED_WITHIN_MS: u64 = 300;
 const PEER_SERVICE: &str = "/waymark.peer.v1.Peer/";
 
-/// What can happen to calls, by name, as in a batch's table.
+/// Counter names of the call faults, for the coverage table.
 pub const CALL_FAULTS: [&str; 6] = [
     "call-lost",
     "call-answer-lost",
@@ -48,18 +48,18 @@ pub const CALL_FAULTS: [&str; 6] = [
     "call-stream-cut",
 ];
 
-/// What is to happen to a call.
+/// The fault to apply to a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CallFault {
     Lost,
     AnswerLost,
     Late(Duration),
     Twice(Duration),
-    /// Nobody hears the first answer, and whoever called repeats it.
+    /// The first response is dropped and the request is retried.
     AskedAgain(Duration),
 }
 
-/// What is to happen to a part of a stream.
+/// The fault to apply to a stream frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum StreamFault {
     Late(Duration),
@@ -68,16 +68,16 @@ pub(super) enum StreamFault {
 
 #[derive(Debug)]
 pub(super) struct FaultState {
-    /// By host, of a hundred calls.
+    /// Percentage of faulty calls, by host.
     chances: BTreeMap<String, u8>,
     random: SmallRng,
 }
 
-/// What goes wrong with the calls of a run. A clone is the same.
+/// The call faults of a run. Clones share the state.
 #[derive(Debug, Clone)]
 pub(crate) struct CallFaults {
     state: Arc<Mutex<FaultState>>,
-    /// What clients were told.
+    /// The responses to client requests.
     answers: ClientAnswers,
 }
 
@@ -88,7 +88,7 @@ impl CallFaults {
         Self { state, answers: ClientAnswers::default() }
     }
 
-    /// With calls to and from a host, from now on.
+    /// Sets the fault rate of calls to and from a host.
     pub(crate) fn set(&self, host: &str, percent: u8) {
         self.lock().chances.insert(host.to_owned(), percent);
     }
@@ -97,7 +97,7 @@ impl CallFaults {
         self.state.lock()
     }
 
-    /// What clients have asked for more than once, and the answers.
+    /// Returns the record of repeated client requests and their responses.
     pub(crate) fn answers(&self) -> &ClientAnswers {
         &self.answers
     }
@@ -157,7 +157,7 @@ mod tests {
         assert_eq!(call("node-1", "node-3", "Vote"), None);
         let troubles: Vec<_> = (0..64).map(|_| call("node-1", "node-2", "Vote")).collect();
         assert!(troubles.iter().all(Option::is_some));
-        assert!(troubles.iter().any(|it| matches!(it, Some(CallFault::Twice(_)))));
+        assert!(troubles.iter().any(|fault| matches!(fault, Some(CallFault::Twice(_)))));
         let twice = |_| matches!(call("node-2", "node-1", "Propose"), Some(CallFault::Twice(_)));
         assert!(!(0..64).any(twice), "a proposal would be made twice");
         faults.set("node-2", 0);

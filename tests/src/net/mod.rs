@@ -1,6 +1,5 @@
-//! The simulated world's side of the seams of dialling and of the wall clock: the one place that
-//! knows its sockets. What goes wrong with links is the cluster's business, and with single calls
-//! the relay's.
+//! Simulated dialling and wall clocks; the only module that uses simulated sockets. The cluster
+//! injects link faults, and the relay injects faults of single calls.
 
 pub mod call_faults;
 mod relay;
@@ -19,17 +18,17 @@ use waymark_proto::transport::{BoxedIo, Connecting, Dial, Purpose};
 use self::call_faults::CallFaults;
 use self::relay::Relay;
 
-/// Bytes on their way between a connection and its relay.
+/// Buffer size between a connection and its relay.
 const PIPE: usize = 1 << 20;
 
 /// Dials `host:port` on the simulated network; a host is named as the cluster names it.
 #[derive(Debug, Clone)]
 pub struct SimDial {
     from: String,
-    /// What its connections are for: a node pings the nodes that it passes calls on to as it pings
-    /// its peers.
+    /// The connections' purpose. A node pings the nodes that it forwards calls to as it pings its
+    /// peers.
     purpose: Purpose,
-    /// What goes wrong with calls; `None`: nothing stands in between.
+    /// The call faults to inject. With `None`, connections have no relay.
     calls: Option<CallFaults>,
 }
 
@@ -56,39 +55,38 @@ impl Dial for SimDial {
     }
 }
 
-/// Clocks that are wrong by an hour and more are no fault to ride out: who leads then tells
-/// producers so, and takes nothing.
+/// Maximum clock skew. An hour or more is not a tolerated fault: the leader then rejects all
+/// records and reports the skew to producers.
 const FARTHEST_MS: i64 = 50 * 60 * 1000;
 
 /// The wall clock of one host of the simulated world.
 #[derive(Debug, Clone, Default)]
 pub struct SimClock {
-    /// How far it is wrong, milliseconds. Clones are one clock.
+    /// The clock's skew in milliseconds, shared by clones.
     ahead_ms: Arc<AtomicI64>,
-    /// What a story leaps over, milliseconds: on the clocks of all nodes alike, so none is wrong by
-    /// it.
+    /// Time skipped by a scenario, in milliseconds. Equal on all nodes, so it adds no skew.
     leapt_ms: Arc<AtomicI64>,
 }
 
 impl SimClock {
-    /// A clock that is ahead by so many milliseconds.
+    /// Creates a clock that is ahead by `ahead_ms`.
     #[must_use]
     pub fn wrong_by(ahead_ms: i64) -> Self {
         Self { ahead_ms: Arc::new(AtomicI64::new(ahead_ms)), ..Self::default() }
     }
 
-    /// It jumps, within what clocks may be wrong by.
+    /// Shifts the clock, clamped to the maximum skew.
     pub fn shift(&self, by_ms: i64) {
         let ahead = self.ahead_ms.load(Ordering::SeqCst).saturating_add(by_ms);
         self.ahead_ms.store(ahead.clamp(-FARTHEST_MS, FARTHEST_MS), Ordering::SeqCst);
     }
 
-    /// So much time has passed, as the clocks of the other nodes show too.
+    /// Skips time. The caller does the same on all other nodes' clocks.
     pub fn leap(&self, by_ms: i64) {
         self.leapt_ms.fetch_add(by_ms, Ordering::SeqCst);
     }
 
-    /// Outside of hosts, where only dropped values look, it shows the epoch.
+    /// Falls back to the epoch outside a host, where only destructors read the clock.
     fn unix_ms(&self) -> i64 {
         let since_epoch = turmoil::since_epoch().unwrap_or_default();
         let ahead_ms = self.ahead_ms.load(Ordering::SeqCst) + self.leapt_ms.load(Ordering::SeqCst);
@@ -102,7 +100,7 @@ impl waymark_proto::environment::Clock for SimClock {
     }
 }
 
-/// The connections that arrive at a port of the host it is polled on.
+/// Accepts connections on a port of the host that polls the stream.
 pub fn incoming(port: u16) -> impl Stream<Item = io::Result<BoxedIo>> + Send {
     try_unfold(None, move |listener: Option<TcpListener>| async move {
         let listener = match listener {

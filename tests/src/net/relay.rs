@@ -1,7 +1,6 @@
-//! Carries the calls of one connection, and what goes wrong with them: it stands on the caller's
-//! host between the product's connection and the network, speaks HTTP/2 both ways, and hands every
-//! call on. It never changes a message, and keeps the pings of the product's connections, so that a
-//! silent network is noticed as soon as without it.
+//! An HTTP/2 proxy that injects faults into the calls of one connection. Runs on the caller's host,
+//! between the product's connection and the network. Never modifies a message, and uses the
+//! product's keep-alive settings, so a silent network is detected as quickly as without it.
 
 use std::error::Error;
 use std::fmt;
@@ -28,7 +27,7 @@ use super::call_faults::{CallFault, CallFaults, StreamFault};
 use super::repeats::CallObserver;
 use crate::counters::reached;
 
-/// What a lost call waits between two looks whether the trouble is over.
+/// Interval at which a lost call checks whether the fault has ended.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 type Failed = Box<dyn Error + Send + Sync>;
 type CallBody = UnsyncBoxBody<Bytes, Failed>;
@@ -42,12 +41,12 @@ pub(super) struct Relay {
 }
 
 impl Relay {
-    /// Between two hosts.
+    /// Creates a relay between two hosts.
     pub(super) fn new(faults: CallFaults, from: &str, to: &str) -> Self {
         Self { faults, from: from.into(), to: to.into() }
     }
 
-    /// Hands calls on until one of the two connections ends.
+    /// Forwards calls until either connection closes.
     pub(super) async fn run(self, near: DuplexStream, far: TcpStream, purpose: Purpose) {
         let far = hyper::client::conn::http2::Builder::new(TokioExecutor::new())
             .timer(TokioTimer::new())
@@ -66,8 +65,7 @@ impl Relay {
             .max_frame_size(MAX_FRAME)
             .auto_date_header(false)
             .serve_connection(TokioIo::new(near), serve);
-        // Whichever ends takes the other with it: the product must see what it would see without a
-        // relay.
+        // Closing either side closes the other, so the product sees the same as without a relay.
         let ended: Result<(), hyper::Error> = tokio::select! {
             ended = near => ended,
             ended = far => ended,
@@ -97,7 +95,7 @@ impl Relay {
             Some(CallFault::AnswerLost) => {
                 reached("call-answer-lost");
                 let asked = async {
-                    // Whatever comes of it: nobody hears.
+                    // Discard the response, whatever it is.
                     if let Ok(answer) = self.ask(request, far).await {
                         drop(answer.into_body().collect().await);
                     }
@@ -127,8 +125,7 @@ impl Relay {
         }
     }
 
-    /// Asks twice, one after the other, if that does no harm. The second answer is the one that is
-    /// heard.
+    /// Sends the request twice in sequence, if that is safe. The caller gets the second response.
     async fn ask_again(
         &self,
         request: Request<Incoming>,
@@ -167,7 +164,7 @@ impl Relay {
         Ok(answer.map(|body| self.faulty(body, observer.map(Direction::Response))))
     }
 
-    /// Nothing is heard until the fault is over; then the call fails.
+    /// Waits until the fault ends, then fails the call.
     async fn silence(&self) -> Failed {
         while self.faults.lock().chance(&self.from, &self.to) > 0 {
             sleep(LOOK_AGAIN).await;
@@ -181,20 +178,20 @@ impl Relay {
     }
 }
 
-/// Which side of a call is read along.
+/// The observed direction of a call.
 enum Direction {
     Request(CallObserver),
     Response(CallObserver),
 }
 
-/// One direction of a call, part by part.
+/// One direction of a call, forwarded frame by frame.
 struct FaultyBody {
     content: Incoming,
     relay: Relay,
     heard: Option<Direction>,
-    /// A message that is said once more.
+    /// A duplicate message to send next.
     copy: Option<Frame<Bytes>>,
-    /// A part that is late, and until when.
+    /// A delayed frame and its timer.
     late: Option<(Pin<Box<Sleep>>, Frame<Bytes>)>,
 }
 
@@ -246,7 +243,7 @@ impl Body for FaultyBody {
 }
 
 impl FaultyBody {
-    /// Reads a part along. Returns it if it is a member's word that comes twice.
+    /// Observes a frame. Returns a copy if it is a member update to duplicate.
     fn observe(&self, part: &Bytes) -> Option<Bytes> {
         match self.heard.as_ref()? {
             Direction::Response(observer) => {

@@ -1,6 +1,5 @@
-//! Decides which calls of clients may be repeated, and compares the answers to those that were made
-//! more than once: because an answer was lost and the client repeats it, or because a relay does.
-//! It reads along, and never changes a call.
+//! Decides which client calls may be repeated, and compares the responses to requests that a client
+//! retried or a relay duplicated. Only observes calls; never modifies them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,11 +12,10 @@ use waymark_proto::v1;
 
 use crate::checkers::repeated_calls::{RepeatableRequest, RepeatedAnswer};
 
-/// Before each message of a call: whether it is compressed, and its length.
+/// Size of the gRPC message prefix: compression flag and length.
 const HEAD: usize = 5;
 
-/// Calls that change nothing the second time. Their answers are of a moment, and histories show
-/// whether they are right.
+/// Idempotent calls. Their responses vary over time, so they are checked through the history.
 const HARMLESS: [&str; 24] = [
     "ClusterService/GetServerInfo",
     "ClusterService/GetMetadata",
@@ -68,29 +66,29 @@ impl Method {
     }
 }
 
-/// Whether a whole call may be repeated.
+/// Returns whether a whole call may be repeated.
 pub(super) fn may_be_repeated(path: &str) -> bool {
     Method::of(path).is_some() && !is_stream(path)
 }
 
-/// The one stream that is read along: of its messages, some are said twice.
+/// Returns whether this is the only observed stream, some of whose messages are duplicated.
 fn is_stream(path: &str) -> bool {
     path.ends_with("/Session")
 }
 
-/// Every answer that decided something.
+/// All definitive responses.
 #[derive(Debug, Default)]
 struct DecisiveAnswers {
     first: BTreeMap<RepeatableRequest, Option<FailureCode>>,
     again: Vec<RepeatedAnswer>,
 }
 
-/// What clients were told. A clone is the same.
+/// The responses to client requests. Clones share the record.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ClientAnswers(Arc<Mutex<DecisiveAnswers>>);
 
 impl ClientAnswers {
-    /// Takes what was asked for more than once so far.
+    /// Removes and returns the repeated requests recorded so far.
     pub(crate) fn take(&self) -> Vec<RepeatedAnswer> {
         std::mem::take(&mut self.0.lock().again)
     }
@@ -99,7 +97,7 @@ impl ClientAnswers {
         let code = failure.map(v1::Failure::code);
         let undecided =
             [v1::RetryClass::Retry, v1::RetryClass::Reroute, v1::RetryClass::UnknownOutcome];
-        if failure.is_some_and(|it| undecided.contains(&it.retry())) {
+        if failure.is_some_and(|failure| undecided.contains(&failure.retry())) {
             return;
         }
         let mut reported = self.0.lock();
@@ -110,42 +108,42 @@ impl ClientAnswers {
     }
 }
 
-/// Reads along one call. A clone reads the same one.
+/// Observes one call. Clones share the state.
 #[derive(Debug, Clone)]
 pub(super) struct CallObserver {
     method: Method,
-    /// A call of one message takes no other.
+    /// Only a stream accepts a duplicate message; a unary call does not.
     is_stream: bool,
     answers: ClientAnswers,
     call: Arc<Mutex<RepeatedCall>>,
 }
 
-/// What was heard of a call so far.
+/// The observed part of a call.
 #[derive(Debug, Default)]
 struct RepeatedCall {
     asks: Messages,
     answers: Messages,
-    /// What was asked for, by the number of the message; of calls with one message, by 0.
+    /// The requests by message number, which is 0 for unary calls.
     asked: BTreeMap<i64, Vec<RepeatableRequest>>,
 }
 
 impl CallObserver {
-    /// `None`: the call may not be repeated.
+    /// Creates an observer, or returns `None` if the call may not be repeated.
     pub(super) fn at(path: &str, answers: &ClientAnswers) -> Option<Self> {
         let (method, is_stream) = (Method::of(path)?, is_stream(path));
         Some(Self { method, is_stream, answers: answers.clone(), call: Arc::default() })
     }
 
-    /// Whether all that was asked for by now may be asked for again. A commit without a sequence,
-    /// or a topic without an id, would be another one.
+    /// Returns whether the requests so far may be repeated. Repeating a commit without a sequence,
+    /// or a topic creation without an id, would be a new request.
     pub(super) fn may_be_repeated(&self) -> bool {
         let call = self.call.lock();
         let always = matches!(self.method, Method::Harmless | Method::Update);
         always || call.asked.values().any(|asks| !asks.is_empty())
     }
 
-    /// A part of what is asked. Whether it is whole messages of many, and gives something up: that
-    /// may be said twice at once.
+    /// Observes a request frame. Returns whether it may be duplicated at once: it consists of whole
+    /// stream messages, and releases a partition or leaves the group.
     pub(super) fn observe_request(&self, part: &Bytes) -> bool {
         let mut call = self.call.lock();
         let began = call.asks.is_empty();
@@ -158,7 +156,7 @@ impl CallObserver {
         self.is_stream && began && gives_up && call.asks.is_empty()
     }
 
-    /// A part of the answer.
+    /// Observes a response frame.
     pub(super) fn observe_response(&self, part: &Bytes) {
         let mut call = self.call.lock();
         for message in call.answers.push(part) {
@@ -171,13 +169,14 @@ impl CallObserver {
             for ask in call.asked.get(&number).into_iter().flatten() {
                 let of_all = matches!(ask, RepeatableRequest::Leave(_));
                 let said = if of_all { Some(&refused) } else { items.next() };
-                said.into_iter().for_each(|it| self.answers.note(ask.clone(), it.as_ref()));
+                said.into_iter()
+                    .for_each(|failure| self.answers.note(ask.clone(), failure.as_ref()));
             }
         }
     }
 }
 
-/// Messages of one direction, which come in any parts.
+/// Reassembles the messages of one direction from arbitrary frames.
 #[derive(Debug, Default)]
 struct Messages(BytesMut);
 
@@ -186,11 +185,11 @@ impl Messages {
         self.0.is_empty()
     }
 
-    /// The messages that are whole with this part.
+    /// Adds a frame and returns the messages that it completes.
     fn push(&mut self, part: &Bytes) -> Vec<Bytes> {
         self.0.extend_from_slice(part);
         let mut whole = Vec::new();
-        while let Some(length) = self.0.get(1..HEAD).map(|mut it| it.get_u32() as usize)
+        while let Some(length) = self.0.get(1..HEAD).map(|mut head| head.get_u32() as usize)
             && self.0.len() >= HEAD + length
         {
             self.0.advance(HEAD);
@@ -200,7 +199,7 @@ impl Messages {
     }
 }
 
-/// What a message asks for, in the order in which it is answered.
+/// Returns a message's number and its requests, in response order.
 fn parse_request(method: Method, message: &Bytes) -> (i64, Vec<RepeatableRequest>) {
     let each = |count: usize, of: fn(String) -> RepeatableRequest| {
         let sum = crc32c::crc32c(message);
@@ -220,7 +219,7 @@ fn parse_request(method: Method, message: &Bytes) -> (i64, Vec<RepeatableRequest
         }
         Method::CreateTopics => {
             let create = v1::CreateTopicsRequest::decode(message.clone()).unwrap_or_default();
-            let named = create.topics.iter().all(|it| !it.topic_id.is_empty());
+            let named = create.topics.iter().all(|topic| !topic.topic_id.is_empty());
             (0, each(if named { create.topics.len() } else { 0 }, RepeatableRequest::Change))
         }
         Method::AddPartitions => {
@@ -232,29 +231,32 @@ fn parse_request(method: Method, message: &Bytes) -> (i64, Vec<RepeatableRequest
 
 fn asks_of(update: &v1::MemberUpdate) -> Vec<RepeatableRequest> {
     let member = &update.member_id;
-    let given_up = update.final_offsets.iter().map(|it| {
-        let (at, fence) = (it.partition.unwrap_or_default(), it.fencing_epoch.unwrap_or_default());
+    let given_up = update.final_offsets.iter().map(|commit| {
+        let (at, fence) =
+            (commit.partition.unwrap_or_default(), commit.fencing_epoch.unwrap_or_default());
         RepeatableRequest::GiveUp(format!(
             "{member} stopped at {:?} of {at} under {fence:#x}",
-            it.offset
+            commit.offset
         ))
     });
     let leaves = (update.leave != 0).then(|| RepeatableRequest::Leave(member.clone()));
     given_up.chain(leaves).collect()
 }
 
-/// What an answer says.
+/// A decoded response.
 struct AnswerContent {
     number: i64,
-    /// Of the whole message: nothing is said of its items then.
+    /// A failure of the whole message, in which case there are no per-item results.
     refused: Option<v1::Failure>,
     items: Vec<Option<v1::Failure>>,
 }
 
 fn parse_response(method: Method, message: &Bytes) -> Option<AnswerContent> {
     let message = message.clone();
-    let of_offsets = |all: Vec<v1::OffsetResult>| all.into_iter().map(|it| it.failure).collect();
-    let of_topics = |all: Vec<v1::TopicResult>| all.into_iter().map(|it| it.failure).collect();
+    let of_offsets =
+        |all: Vec<v1::OffsetResult>| all.into_iter().map(|result| result.failure).collect();
+    let of_topics =
+        |all: Vec<v1::TopicResult>| all.into_iter().map(|result| result.failure).collect();
     let (number, refused, items) = match method {
         Method::Harmless => return None,
         Method::Update => {
@@ -307,7 +309,7 @@ mod tests {
         })
     }
 
-    /// Calls that nobody may repeat for a client, and why.
+    /// Calls that must not be repeated on a client's behalf, and why.
     const NEVER: [(&str, &str); 16] = [
         ("ClusterService/WatchMetadata", "it is a stream that says everything anew"),
         ("FetchService/FetchStream", "it is a stream, and its client begins another"),
@@ -338,7 +340,8 @@ mod tests {
                 if let Some(name) = line.strip_prefix("service ") {
                     service = name.trim_end_matches(" {");
                 }
-                let Some((name, _)) = line.strip_prefix("rpc ").and_then(|it| it.split_once('('))
+                let Some((name, _)) =
+                    line.strip_prefix("rpc ").and_then(|rest| rest.split_once('('))
                 else {
                     continue;
                 };

@@ -17,13 +17,12 @@ impl SimHosts {
         }
     }
 
-    /// Joins a client to all nodes again.
+    /// Reconnects a client to all nodes.
     pub fn heal_member(&mut self, name: &str) {
         self.heal_host(name);
     }
 
-    /// Cuts a node off from everyone. Connections in use stay silent: nothing is told to either
-    /// side.
+    /// Cuts a node off from all hosts. Open connections go silent without notifying either side.
     pub fn isolate(&mut self, node: u32) {
         let cause = self.cause_of(&host(node));
         self.break_off(node, Wrong::Lost, cause);
@@ -35,7 +34,7 @@ impl SimHosts {
         self.peers(node).for_each(|peer| self.break_link(node, peer, Wrong::Lost, cause));
     }
 
-    /// Loses what a node sends to the other nodes; what they send still arrives.
+    /// Drops a node's messages to its peers; their messages still arrive.
     pub fn mute(&mut self, node: u32) {
         let cause = self.cause_of(&host(node));
         for peer in self.peers(node) {
@@ -43,24 +42,24 @@ impl SimHosts {
         }
     }
 
-    /// Joins a node to everyone again.
+    /// Reconnects a node to all hosts.
     pub fn heal(&mut self, node: u32) {
         self.heal_host(&host(node));
     }
 
-    /// Delays all that a node sends and is sent, until [`SimHosts::heal`] lets it arrive together.
+    /// Holds all traffic to and from a node until [`SimHosts::heal`] releases it at once.
     pub fn hold(&mut self, node: u32) {
         let cause = self.cause_of(&host(node));
         self.break_off(node, Wrong::Held, cause);
     }
 
-    /// A name for what is wrong with some links, until [`SimHosts::mend`] ends it.
+    /// Allocates an id for a link fault, which lasts until [`SimHosts::mend`] ends it.
     pub(crate) fn new_cause(&mut self) -> Cause {
         self.causes += 1;
         self.causes
     }
 
-    /// Something is wrong with every link of a node.
+    /// Applies a fault to all links of a node.
     pub(crate) fn break_off(&mut self, node: u32, wrong: Wrong, cause: Cause) {
         self.peers(node).for_each(|peer| self.break_link(node, peer, wrong, cause));
         for client in self.clients.clone() {
@@ -68,7 +67,7 @@ impl SimHosts {
         }
     }
 
-    /// Something is wrong with the link of two nodes.
+    /// Applies a fault to the link between two nodes.
     pub(crate) fn break_link(&mut self, node: u32, other: u32, wrong: Wrong, cause: Cause) {
         self.break_both(&host(node), &host(other), wrong, cause);
     }
@@ -78,12 +77,12 @@ impl SimHosts {
         self.break_way(other, one, wrong, cause);
     }
 
-    /// Something is wrong with the way from one host to another.
+    /// Applies a fault to one direction of a link.
     pub(crate) fn break_way(&mut self, from: &str, to: &str, wrong: Wrong, cause: Cause) {
         self.links.begin(&self.sim, from, to, cause, wrong);
     }
 
-    /// Nothing is wrong any more because of this.
+    /// Ends all link faults with this cause.
     pub(crate) fn mend(&mut self, cause: Cause) {
         self.links.end(&self.sim, cause);
     }
@@ -100,7 +99,7 @@ impl SimHosts {
         }
     }
 
-    /// Something on a node's disk rots, in several places, if there is anything that may.
+    /// Corrupts up to three eligible files on a node's disk.
     pub fn rot(&mut self, node: u32, what: Rot) {
         for _ in 0..self.draw(1, 4) {
             let seed = self.random.random();
@@ -108,20 +107,20 @@ impl SimHosts {
         }
     }
 
-    /// How a node's disk behaves from now on.
+    /// Sets a node's disk condition.
     pub fn set_disk(&mut self, node: u32, condition: DiskCondition) {
         self.cluster.set_disk(node, condition);
     }
 
-    /// The process of a node dies. All that it wrote is there for the next one, synced or not, and
-    /// its peers are told that their connections are closed.
+    /// Crashes a node's process. All its writes survive, synced or not, and its peers see their
+    /// connections close.
     pub fn crash(&mut self, node: u32) {
         self.cluster.power_off(node);
         self.sim.crash(host(node));
     }
 
-    /// All these nodes lose power in one tick: nothing they send or write from here on counts, and
-    /// of what they had not synced an arbitrary part survives.
+    /// Cuts the power of these nodes in one tick. Their further messages and writes are dropped,
+    /// and an arbitrary part of their unsynced writes survives.
     pub fn power_loss(&mut self, nodes: &[u32]) {
         for node in nodes {
             self.cluster.power_off(*node);
@@ -137,24 +136,24 @@ impl SimHosts {
         }
     }
 
-    /// Bits of journals flip while their nodes are down. Returns how many were hit.
+    /// Flips bits in the journals of stopped nodes. Returns the number of journals hit.
     pub(crate) fn rot_journals(&mut self, nodes: &[u32]) -> usize {
         let seed = self.random.random();
         self.cluster.rot_journals(nodes, seed)
     }
 
-    /// A machine whose process is down loses power.
+    /// Cuts the power of a machine whose process is already down.
     pub(crate) fn lose_unsynced(&mut self, node: u32) {
         let seed = self.random.random();
         self.cluster.lose_unsynced(node, seed);
     }
 
-    /// The machine of a node that is down gets an empty disk.
+    /// Replaces a stopped node's disk with an empty one.
     pub(crate) fn lose_disk(&mut self, node: u32) {
         self.cluster.lose_disk(node);
     }
 
-    /// The next lives of nodes that died; who lost power has it again.
+    /// Restarts these nodes, restoring power where it was cut.
     pub fn restart(&mut self, nodes: &[u32]) {
         for node in nodes {
             if let Some(cause) = self.without_power.remove(node) {

@@ -1,5 +1,5 @@
-//! The simulated hosts of one run: nodes and clients on one network, and the time that passes. It
-//! never judges and never knows what a node does.
+//! The simulated hosts of one run: nodes and clients on one network, and simulated time. Defines no
+//! checks and knows nothing about node behaviour.
 
 mod faults;
 
@@ -26,7 +26,7 @@ use crate::log_client::Hosts;
 use crate::node_start::{NodeStart, host};
 use crate::sim_cluster::SimCluster;
 
-/// Longest simulated life of a run: a profile that is not done by then hangs.
+/// Maximum simulated duration. A run that exceeds it counts as hung.
 const DURATION: Duration = Duration::from_secs(600);
 /// Half-open connections per host; a crash loop leaves many, and running out ends the run.
 const CONNECTIONS: usize = 4096;
@@ -53,17 +53,17 @@ impl Hosts for SimHosts {
     }
 }
 
-/// The life of a client.
+/// A client's task.
 type ClientTask = Pin<Box<dyn Future<Output = ()>>>;
 
-/// Clients that begin between two steps: those of a load, of a flood and an operator's.
+/// Maximum clients started between two steps: workload, overload producers and an operator.
 const MOST_NEWCOMERS: usize = 64;
 
-/// The host of all clients but the members of groups, which die and are cut off one by one.
+/// The host of all clients except group members, which crash and are cut off individually.
 const CLIENTS: &str = "clients";
 
-/// Nodes and clients in one simulation. The driver moves time; between two steps it may do anything
-/// to anyone.
+/// Nodes and clients in one simulation. The driver advances time and may inject any fault between
+/// two steps.
 pub struct SimHosts {
     sim: Sim<'static>,
     cluster: Arc<SimCluster>,
@@ -74,8 +74,8 @@ pub struct SimHosts {
     random: SmallRng,
     links: Links,
     causes: Cause,
-    /// What is wrong with the links of a host until it is healed; and of a machine without power,
-    /// until that is back.
+    /// Each host's link faults until it is healed, and those of a powered-off machine until it
+    /// restarts.
     broken: BTreeMap<String, Vec<Cause>>,
     without_power: BTreeMap<u32, Cause>,
     view: View,
@@ -148,14 +148,14 @@ impl SimHosts {
     /// costs time in each step.
     ///
     /// # Panics
-    /// When the clients' host has ended, or too many begin between two steps.
+    /// If the clients' host has ended, or too many clients start between two steps.
     pub fn client(&mut self, life: impl Future<Output = ()> + 'static) {
         self.newcomers
             .try_send(Box::pin(life))
             .expect("the clients' host takes them in every step");
     }
 
-    /// Starts a process on a host of its own, which may die and begin again.
+    /// Starts a member process on its own host, so that it can crash and restart.
     pub fn member<F>(&mut self, name: &str, life: impl Fn() -> F + 'static)
     where
         F: Future<Output = ()> + 'static,
@@ -170,38 +170,38 @@ impl SimHosts {
         self.clients.push(name.to_owned());
     }
 
-    /// The next life of such a process.
+    /// Restarts a member process.
     pub fn restart_member(&mut self, name: &str) {
         self.sim.bounce(name);
     }
 
-    /// It dies; its peers are told that their connections are closed.
+    /// Crashes a member process. Its peers see their connections close.
     pub fn crash_member(&mut self, name: &str) {
         self.sim.crash(name);
     }
 
-    /// A number from the run's seed, for the driver's decisions.
+    /// Draws a number from the run's seed, for the driver's decisions.
     pub fn draw(&mut self, from: u64, below: u64) -> u64 {
         self.random.random_range(from..below)
     }
 
-    /// One of these, drawn.
+    /// Picks a random element.
     pub(crate) fn pick<T: Copy>(&mut self, all: &[T]) -> T {
         all[usize::try_from(self.draw(0, all.len() as u64)).unwrap_or(0)]
     }
 
-    /// A node, drawn.
+    /// Picks a random node.
     pub(crate) fn any_node(&mut self) -> u32 {
         u32::try_from(self.draw(1, u64::from(self.nodes) + 1)).unwrap_or(1)
     }
 
-    /// Simulated time since the start.
+    /// Returns the simulated time since the start.
     #[must_use]
     pub fn elapsed(&self) -> Duration {
         self.sim.elapsed()
     }
 
-    /// Lets the world run for this long.
+    /// Runs the simulation for `time`.
     ///
     /// # Errors
     /// When a task panicked or a host ended with an error.
@@ -209,7 +209,7 @@ impl SimHosts {
         self.run_until(time, || false).map(drop)
     }
 
-    /// Lets the world run until the condition holds, at most for this long; tells whether it held.
+    /// Runs the simulation until the condition holds or `most` elapses. Returns whether it held.
     ///
     /// # Errors
     /// When a task panicked or a host ended with an error.
@@ -241,10 +241,10 @@ impl SimHosts {
         Ok(holds())
     }
 
-    /// Lets the world run until the condition holds, at most for this long.
+    /// Runs the simulation until the condition holds or `most` elapses.
     ///
     /// # Errors
-    /// As [`Self::run_until`], and with this reason when the condition does not hold by then.
+    /// As [`Self::run_until`], and with the message `otherwise` on timeout.
     pub fn wait_until(
         &mut self,
         most: Duration,
@@ -257,13 +257,13 @@ impl SimHosts {
         }
     }
 
-    /// The view from above; what it has found ends a run at once.
+    /// Returns the replica checker, whose findings abort a run.
     #[must_use]
     pub fn view(&self) -> &View {
         &self.view
     }
 
-    /// The nodes of the cluster.
+    /// Returns the node ids.
     pub fn nodes(&self) -> RangeInclusive<u32> {
         1..=self.nodes
     }
