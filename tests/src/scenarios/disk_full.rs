@@ -1,7 +1,6 @@
-//! The story of disks that run full under load (S19): one, and no producer is refused, since the
-//! others have room; then a majority, and records are refused while committed offsets are not; then
-//! there is room, and service comes back with it, without a restart. Owns how full and for how
-//! long; what was promised is the oracle's business.
+//! Scenario: disks fill up under load (S19). With one full disk, no producer is rejected. With a
+//! majority full, records are rejected but offset commits succeed. Once space is freed, service
+//! resumes without a restart. Owns the fill levels and durations; the oracle checks the promises.
 
 use std::time::Duration;
 
@@ -11,15 +10,15 @@ use crate::history::History;
 use crate::sim_hosts::{Broken, SimHosts};
 use crate::sim_run::SimRun;
 
-/// Too little for the entries of other nodes.
+/// Free space that is too small for entries replicated from other nodes.
 const HARDLY_ANY: u64 = 1 << 20;
-/// Too little for records, enough for the rest.
+/// Free space that is too small for records, but enough for other entries.
 const SOME: u64 = 10 << 20;
-/// A node looks at its disk every second, and tells its leaders with heartbeats.
+/// A node checks its disk every second and reports to its leaders with heartbeats.
 const NOTICED: Duration = Duration::from_secs(3);
-/// What nodes tell of when they refuse records because disks are full.
+/// Counter of batches rejected because disks are full.
 const REFUSED: &str = "no-room-for-records";
-/// A majority is full for so long.
+/// Time for which a majority stays full.
 const LASTS: Duration = Duration::from_secs(5);
 
 /// Fills the disk of one node, and then those of all others.
@@ -57,14 +56,14 @@ fn empty(hosts: &mut SimHosts, nodes: &[u32]) {
     nodes.iter().for_each(|node| hosts.set_disk(*node, DiskCondition::Healthy));
 }
 
-/// Commits of offsets that were answered so far.
+/// Returns the number of acknowledged offset commits.
 pub(crate) fn commits(history: &History) -> usize {
     let all = spans(&history.snapshot());
-    let commits = all.iter().filter(|it| matches!(it.what, Call::Commit { .. }));
-    commits.filter(|it| it.answer() == Some(Answer::Done)).count()
+    let commits = all.iter().filter(|span| matches!(span.what, Call::Commit { .. }));
+    commits.filter(|span| span.answer() == Some(Answer::Done)).count()
 }
 
-/// Since so many records and commits, no record was taken, and some offsets were.
+/// Checks that no record, but at least one commit, was acknowledged beyond the given counts.
 pub(crate) fn check_full(
     history: &History,
     records: usize,

@@ -1,6 +1,6 @@
-//! The story of lost disks: under load a node loses its disk while another one lags behind it, and
-//! comes back with an empty disk where that one alone answers. Those two know too little to decide
-//! anything; once the third is there, the node's replicas are replaced. Then the next node.
+//! Scenario: lost disks. Under load, a node loses its disk while a second one lags. It restarts
+//! empty and can reach only the lagging node; those two must not decide anything. Once the third
+//! node is back, the lost replicas are replaced. Repeats with the next node.
 
 use std::ops::Range;
 
@@ -9,14 +9,14 @@ use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::workload::SETTLE;
 
-/// Disks that are lost in a run, each of another node.
+/// Disks lost per run, each on a different node.
 const LOSSES: usize = 2;
-/// Acknowledged while one node lags, so that it lacks something that counts.
+/// Appends acknowledged while one node lags, so that it lacks committed entries.
 const MISSED: usize = 20;
-/// How long the empty one is with the one that lags alone, milliseconds.
+/// Time for which the empty node can reach only the lagging one, in milliseconds.
 const ALONE_MS: Range<u64> = 500..4_000;
 
-/// Loses one disk after the other; the next one only when all replicas are whole again.
+/// Loses one disk at a time, waiting for all replicas to recover in between.
 pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     for node in sim.nodes_in_turn(LOSSES) {
         sim.wait_until_whole()?;
@@ -25,8 +25,8 @@ pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     sim.wait_until_whole()
 }
 
-/// A node loses power, and then something of its disk, while another one lags behind it, and comes
-/// back where that one alone answers; later the third does.
+/// Cuts a node's power and applies `damage` while a second node lags. Restarts the node with only
+/// the lagging one reachable, and reconnects the third later.
 pub(crate) fn damage_disk(
     sim: &mut SimRun,
     node: u32,

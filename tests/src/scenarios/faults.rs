@@ -1,5 +1,5 @@
-//! Faults of a running cluster: each strikes, lasts, and is over, and how long and whom follows
-//! from the seed of the run. Owns the faults; which of them happen when is the scenario's decision.
+//! Temporary faults of a running cluster. The seed determines their duration and target; the
+//! scenario decides which ones happen and when.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,8 +13,7 @@ use crate::sim_hosts::{Broken, SimHosts};
 use crate::sim_run::SimRun;
 use crate::workload::SETTLE;
 
-/// A power loss of all waits so long for an acknowledgement, which there is not while a cluster
-/// recovers.
+/// Maximum wait for an ack before a cluster-wide power loss. A recovering cluster sends none.
 const NEXT_ACK: Duration = Duration::from_secs(1);
 
 /// One fault.
@@ -24,33 +23,33 @@ pub(crate) enum Fault {
     LeaderAlone,
     /// The leader of a partition is cut off from its peers; clients still reach it and believe it.
     LeaderDeposed,
-    /// What a leader sends to its peers is lost, what they send arrives.
+    /// A leader's messages to its peers are dropped; their messages still arrive.
     LeaderMute,
     /// Everything to and from the leader of a partition is delayed, and then arrives at once.
     LeaderHeld,
-    /// The disk of a node needs very long for a sync.
+    /// A node's syncs take very long.
     SlowDisk,
     /// The syncs of a node fail, and it has to stop.
     SyncsFail,
-    /// A process dies; its machine and what it wrote live on.
+    /// A process crashes; its machine and its writes survive.
     Crash,
     /// One machine loses power.
     PowerLoss,
     /// All machines lose power in one tick.
     PowerLossAll,
-    /// Records at rest rot on the disk of a node that runs.
+    /// Segments of a running node are corrupted.
     Rot,
-    /// A process dies; before its next life begins, records rot on its disk, or what a restart
-    /// begins with.
+    /// A process crashes, and its segments and possibly a checkpoint are corrupted before it
+    /// restarts.
     RotAtRest,
     /// Bits of a node's journal flip while it is down.
     JournalRots,
-    /// … of this node's and another one's, in places that hold different entries.
+    /// Like `JournalRots` on two nodes, hitting different entries on each.
     TwoJournalsRot,
 }
 
 impl Fault {
-    /// Those that any story may draw.
+    /// The faults that any scenario may draw.
     pub(crate) const ALL: [Self; 9] = [
         Self::LeaderAlone,
         Self::LeaderDeposed,
@@ -63,7 +62,7 @@ impl Fault {
         Self::PowerLossAll,
     ];
 
-    /// Strikes, lasts and ends; what it leaves behind may take longer.
+    /// Injects the fault, waits, and ends it. Its effects may last longer.
     pub(crate) fn strike(self, sim: &mut SimRun) -> Result<(), Broken> {
         match self {
             Self::LeaderAlone | Self::LeaderDeposed | Self::LeaderMute | Self::LeaderHeld => {
@@ -85,11 +84,11 @@ impl Fault {
         }
     }
 
-    /// As [`Self::strike`], this node.
+    /// Like [`Self::strike`], on the given node.
     pub(crate) fn strike_node(self, sim: &mut SimRun, node: u32) -> Result<(), Broken> {
         sim.history.note(GroupEvent::NodeFault);
         if self == Self::PowerLossAll {
-            // What has just been acknowledged is what a disk may not have yet.
+            // A record that was just acknowledged is the likeliest to be unsynced.
             let before = sim.history.acknowledged();
             sim.hosts.run_until(NEXT_ACK, || sim.history.acknowledged() > before)?;
         }
@@ -97,8 +96,7 @@ impl Fault {
         self.begin(&mut sim.hosts, node);
         let lasts_ms = match self {
             Self::PowerLossAll => 1..500,
-            // Until others lead, producers have found them, and whoever believes the deposed one is
-            // told what was.
+            // Long enough for producers to find a new leader, so that the old one's state is stale.
             Self::LeaderDeposed => 2_000..6_000,
             _ => 1..4_000,
         };
@@ -138,8 +136,7 @@ impl Fault {
             }
             Self::SlowDisk => hosts.set_disk(node, DiskCondition::Healthy),
             Self::SyncsFail => {
-                // Whether it stopped or met no sync in this time: its next life begins on a disk
-                // that works.
+                // Restart the node on a healthy disk, whether or not a failed sync stopped it.
                 hosts.crash(node);
                 hosts.set_disk(node, DiskCondition::Healthy);
                 hosts.restart(&[node]);
@@ -154,16 +151,16 @@ impl Fault {
     }
 }
 
-/// Faults in a row, each one drawn.
+/// A sequence of random faults.
 pub(crate) struct FaultSeries<'a> {
     pub(crate) count: u32,
     pub(crate) faults: &'a [Fault],
-    /// Before each of them, milliseconds.
+    /// Longest pause before each fault, in milliseconds.
     pub(crate) longest_pause_ms: u64,
 }
 
 impl FaultSeries<'_> {
-    /// Strikes one after the other.
+    /// Injects the faults one at a time.
     pub(crate) fn strike(self, sim: &mut SimRun) -> Result<(), Broken> {
         for _ in 0..self.count {
             sim.pause(0..self.longest_pause_ms)?;
@@ -183,7 +180,7 @@ fn next_to(hosts: &SimHosts, node: u32) -> u32 {
     if hosts.nodes().contains(&(node + 1)) { node + 1 } else { 1 }
 }
 
-/// Some partition and its leader, as soon as there is one.
+/// Picks a random partition, waits until it has a leader, and returns both.
 pub(crate) fn leader(sim: &mut SimRun) -> Result<(u32, u32), Broken> {
     let partition = sim.hosts.draw(0, sim.cluster.partitions().into());
     let partition = u32::try_from(partition).unwrap_or(0);

@@ -1,7 +1,6 @@
-//! The story of pulls that are interrupted (S9): a node is away until the others have purged what
-//! it lacks, and comes back. It then dies in the middle of pulls, its machine or its process alone,
-//! and a peer that gives dies too. Whatever it has pulled by then, it ends with everything. Then
-//! the next node.
+//! Scenario: interrupted pulls (S9). A node stays down until its peers have purged the entries that
+//! it lacks. After restarting, it crashes or loses power during pulls, and a source peer crashes
+//! too. It must still catch up completely. Repeats with the next node.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -14,16 +13,16 @@ use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::workload::SETTLE;
 
-/// Absences in a run, each of another node.
+/// Outages per run, each of a different node.
 const ABSENCES: usize = 2;
-/// How often a pull of the one that was away is interrupted, if it lasts that long.
+/// Maximum number of interruptions of one catch-up.
 const INTERRUPTIONS: u32 = 3;
-/// Pieces that arrive before an interruption, at most.
+/// Upper bound on the chunks that arrive before an interruption.
 const MOST_PIECES: u64 = 6;
 /// How long a machine is off, milliseconds.
 const OFF_MS: Range<u64> = 10..1_000;
 
-/// Lets one node after the other be away; the next one only when all replicas are whole again.
+/// Takes one node down at a time, waiting for all replicas to recover in between.
 pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     for node in sim.nodes_in_turn(ABSENCES) {
         sim.wait_until_whole()?;
@@ -38,28 +37,32 @@ pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     }
 }
 
-/// A node is away until its peers have purged more than it has of a shard with records.
+/// Crashes a node and waits until its peers have purged a data shard's log beyond the node's end.
 pub(crate) fn crash_until_purged(sim: &mut SimRun, node: u32) -> Result<(), Broken> {
     let snapshots = sim.cluster.snapshots();
-    let own = snapshots.iter().filter(|it| it.node == node && it.shard != ShardId::CATALOG);
-    let ends: BTreeMap<ShardId, u64> =
-        own.map(|it| (it.shard, it.raft_status.last.map_or(0, |last| last.index))).collect();
+    let own = snapshots
+        .iter()
+        .filter(|replica| replica.node == node && replica.shard != ShardId::CATALOG);
+    let ends: BTreeMap<ShardId, u64> = own
+        .map(|replica| (replica.shard, replica.raft_status.last.map_or(0, |last| last.index)))
+        .collect();
     sim.hosts.crash(node);
     let lacks = || {
         let snapshots = sim.cluster.snapshots();
         ends.iter().any(|(shard, end)| {
-            let mut peers = snapshots.iter().filter(|it| it.shard == *shard && it.node != node);
-            peers.all(|it| it.raft_status.purged.is_some_and(|purged| purged.index > *end))
+            let mut peers =
+                snapshots.iter().filter(|peer| peer.shard == *shard && peer.node != node);
+            peers.all(|peer| peer.raft_status.purged.is_some_and(|purged| purged.index > *end))
         })
     };
     let why = format!("within {SETTLE:?} nobody purged what node {node} lacks");
     sim.hosts.wait_until(SETTLE, &why, lacks)
 }
 
-/// It comes back, and dies at each trap that it meets on its way.
+/// Restarts the node and crashes it each time a pull hits the crash point.
 fn restart_interrupted(sim: &mut SimRun, node: u32) -> Result<(), Broken> {
     for turn in 0..INTERRUPTIONS {
-        // The first piece always comes.
+        // Only the first chunk is certain to arrive.
         let most = if turn == 0 { 1 } else { MOST_PIECES };
         let pieces = u32::try_from(sim.hosts.draw(0, most)).unwrap_or(0);
         sim.cluster.set_trap(node, Some((Point::PulledInPart, pieces)));

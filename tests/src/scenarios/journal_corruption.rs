@@ -1,8 +1,7 @@
-//! The story of journals in doubt (S11 c): under load a node loses power while another one lags
-//! behind it, and damage takes its vote, or the end of its log. It comes back where the one that
-//! lags alone answers. Those two know too little to decide anything, and what is in doubt must not
-//! vote; once the third is there, the replicas in doubt are replaced by learners under new ids.
-//! Then the next node.
+//! Scenario: journals in doubt (S11 c). Under load, a node loses power while a second one lags, and
+//! corruption destroys its vote or its log tail. It restarts and can reach only the lagging node.
+//! Those two must not decide anything, and a replica in doubt must not vote. Once the third node is
+//! back, learners with new ids replace the replicas in doubt. Repeats with the next node.
 
 use std::collections::BTreeMap;
 
@@ -16,13 +15,13 @@ use crate::sim_run::SimRun;
 use crate::swarm::{JOURNAL_CUT, JOURNAL_DOUBTED};
 use crate::workload::SETTLE;
 
-/// Journals that are damaged in a run, each of another node.
+/// Journals damaged per run, each on a different node.
 const DAMAGED: usize = 3;
-/// What a node says of a replica that is not to run, and of one that took its place.
+/// Counters of replicas that must not run, and of their replacements.
 const DOUBTFUL: &str = "replica-doubtful";
 const REPLACED: &str = "replica-replaced";
 
-/// Damages one journal after the other; the next one only when all replicas are whole again.
+/// Damages one journal at a time, waiting for all replicas to recover in between.
 pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     for node in sim.nodes_in_turn(DAMAGED) {
         sim.wait_until_whole()?;
@@ -40,7 +39,8 @@ pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
 
 fn damage_journal(sim: &mut SimRun, node: u32) -> Result<(), Broken> {
     let own = sim.cluster.snapshots().into_iter().filter(|snapshot| snapshot.node == node);
-    let before: BTreeMap<ShardId, ReplicaId> = own.map(|it| (it.shard, it.replica)).collect();
+    let before: BTreeMap<ShardId, ReplicaId> =
+        own.map(|snapshot| (snapshot.shard, snapshot.replica)).collect();
     let seed = sim.hosts.draw(0, u64::MAX);
     damage_disk(sim, node, |sim| match sim.cluster.doubt_journal(node, seed) {
         Some(Corruption::Flipped) => sim.tally.count(JOURNAL_DOUBTED),
@@ -57,7 +57,7 @@ fn damage_journal(sim: &mut SimRun, node: u32) -> Result<(), Broken> {
     wrong.map_or(Ok(()), |wrong| Err(Broken(wrong)))
 }
 
-/// A replica runs under the id that it had, although its node says that it is in doubt.
+/// Returns evidence of a replica that runs under its old id although it is reported in doubt.
 fn runs_in_doubt(
     cluster: &SimCluster,
     node: u32,

@@ -1,9 +1,8 @@
-//! The story of batches that are sent again late: each is appended and its answer lost, then what
-//! stands behind it changes, and only then is it repeated. In every turn its records are gone by
-//! then; in some all nodes have begun anew from what they stored, or one of them from what others
-//! gave it, or the producer is forgotten. Owns what happens in between, and what a repeat must be
-//! told; that nothing is stored twice is the oracle's business, and so is what a group finds that
-//! has committed before all that, and nothing since.
+//! Scenario: late retries. A batch is appended, its response is lost, and it is retried only after
+//! retention has deleted its records. In some rounds all nodes also restart from disk, one node is
+//! rebuilt from its peers, or the producer expires. Owns these steps and the expected response to a
+//! retry. The oracle checks that nothing is stored twice, and that a group which committed only
+//! before these steps keeps its offsets.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,36 +19,36 @@ use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::workload::{LastError, SETTLE, until_ok};
 
-/// What happens before a repeat, beside that the records go.
+/// The event before a retry, in addition to the deletion of the records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Interference {
     Nothing,
     /// All nodes lose power.
     Restart,
-    /// A node loses its disk, and leads with what the others gave it.
+    /// A node loses its disk, is rebuilt from its peers, and becomes the leader.
     NewReplica,
-    /// All clocks say that it is minutes later.
+    /// All clocks jump ahead by minutes, so that producers expire.
     Forgotten,
 }
 
-/// One after the other. What is forgotten comes last: the other clients have to begin anew.
+/// The rounds, in order. Expiry comes last because it forces the other clients to start over.
 const TURNS: [Interference; 4] = [
     Interference::Nothing,
     Interference::Restart,
     Interference::NewReplica,
     Interference::Forgotten,
 ];
-/// Producers are numbered from here on, apart from those of the load.
+/// First producer number, distinct from those of the workload.
 const FIRST_PRODUCER: u32 = 60_000;
 /// Records of a batch.
 const BATCH: u64 = 2;
-/// Longer than nodes remember a silent producer in this story.
+/// Longer than the producer idle timeout in this scenario.
 const MINUTES_MS: i64 = 5 * 60 * 1000;
 const ASK_AGAIN: Duration = Duration::from_millis(100);
-/// The group that commits once in a turn, and who does that for it.
+/// Number of the group that commits once per round, and of its client.
 const QUIET: u32 = 7;
 
-/// Takes the turns.
+/// Runs all rounds.
 pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     for (turn, change) in (0..).zip(TURNS) {
         sim.wait_until_whole()?;
@@ -60,7 +59,7 @@ pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
             let producer = number(turn, batch.partition);
             sim.history.note_sent(batch.partition, producer, &batch.values);
         }
-        // Whoever sent them does not hear of it; the history does.
+        // The history records these responses, but the sender acts as if they were lost.
         let first = send(sim, &batches, AppendAnswer::is_for_good)?;
         if let Some(refused) = first.iter().find(|reported| !is_stored(reported)) {
             return Err(Broken(format!("who sent a batch for the first time was told {refused}")));
@@ -74,7 +73,7 @@ pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     Ok(())
 }
 
-/// What a producer of its own sends to a partition: its first batch, and one that follows it.
+/// Builds the first two batches of a new producer for a partition.
 fn two_batches(turn: u32, partition: u32) -> [Sending; 2] {
     let producer = number(turn, partition);
     [0, BATCH].map(|before| {
@@ -97,7 +96,7 @@ fn is_stored(reported: &AppendAnswer) -> bool {
     matches!(reported, AppendAnswer::Appended { .. })
 }
 
-/// Sends each batch until the answer is as wanted; what it is at last.
+/// Retries each batch until its response satisfies `is_wanted`. Returns the final responses.
 fn send(
     sim: &mut SimRun,
     batches: &[Sending],
@@ -110,8 +109,8 @@ fn send(
         for batch in all {
             let answer = loop {
                 let answer = caller.append(&batch).await;
-                // A refusal speaks of the repeat alone: what an earlier attempt has stored is there
-                // all the same.
+                // A rejection applies only to this attempt; an earlier one may have stored the
+                // batch.
                 if is_stored(&answer) {
                     note_append(&seen, &batch, &answer);
                 }
@@ -130,7 +129,7 @@ fn send(
     Err(Broken(format!("{} of {} batches are told what is to be", answered().len(), batches.len())))
 }
 
-/// The quiet group commits an offset of each partition.
+/// Commits `offset` on every partition for the quiet group.
 fn commit(sim: &mut SimRun, offset: u64) -> Result<(), Broken> {
     let (partitions, seen) = (sim.cluster.partitions(), sim.history.clone());
     in_time(sim, "a group cannot commit", async move |client, _| {
@@ -150,7 +149,7 @@ fn commit(sim: &mut SimRun, offset: u64) -> Result<(), Broken> {
     })
 }
 
-/// … and asks what stands there.
+/// Reads the quiet group's committed offsets.
 fn ask_committed(sim: &mut SimRun) -> Result<(), Broken> {
     let (partitions, seen) = (sim.cluster.partitions(), sim.history.clone());
     in_time(sim, "a group is not told its offsets", async move |client, trouble| {
@@ -164,7 +163,7 @@ fn ask_committed(sim: &mut SimRun) -> Result<(), Broken> {
     })
 }
 
-/// Retention takes all records of these batches.
+/// Makes retention delete the records of these batches.
 fn trim(sim: &mut SimRun, batches: &[Sending], reported: &[AppendAnswer]) -> Result<(), Broken> {
     let locations = batches.iter().zip(reported).filter_map(|(batch, reported)| match reported {
         AppendAnswer::Appended { at: Some(at), .. } => Some((batch.partition, *at)),
@@ -216,7 +215,7 @@ fn interfere(sim: &mut SimRun, change: Interference) -> Result<(), Broken> {
     }
 }
 
-/// Lets a client do something.
+/// Runs `what` with a new client. Fails with `otherwise` on timeout.
 fn in_time(
     sim: &mut SimRun,
     otherwise: &str,
@@ -235,8 +234,8 @@ fn in_time(
     Err(Broken(format!("within {SETTLE:?} {otherwise}: {}", trouble.reported())))
 }
 
-/// A repeat is told what the first attempt was told, for as long as its producer is known. Then it
-/// must not be stored again, unless it is the first of its producer: nobody can know that one.
+/// Checks that a retry gets the original response while its producer is known. After expiry, a
+/// retry must not be stored again, except for a producer's first batch, which is undetectable.
 fn repeat(
     sim: &mut SimRun,
     change: Interference,
@@ -257,7 +256,7 @@ fn repeat(
             AppendAnswer::Refused { .. } | AppendAnswer::Unknown => None,
         };
         let (stands_at, reported) = (location(first), location(again));
-        if reported.is_none() || stands_at.is_some_and(|it| reported != Some(it)) {
+        if reported.is_none() || stands_at.is_some_and(|offset| reported != Some(offset)) {
             let (partition, stands_at) = (batch.partition, stands_at.unwrap_or(0));
             return Err(Broken(format!(
                 "a repeat to partition {partition} of what stood at {stands_at} was told {again}"

@@ -1,7 +1,7 @@
-//! The story of disks that lie (F12g): under load a disk says that it has synced and has not, and
-//! loses all of that with its machine's power at a moment when every other replica has it. Nothing
-//! is lost then; but leaders that the node followed have heard it acknowledge what it no longer
-//! has, and must say so (S10) and have it replaced (S11). Then the next node.
+//! Scenario: lying disks (F12g). Under load, a disk reports syncs that it skips, and loses that
+//! data in a power loss when all other replicas have it. The cluster loses nothing, but the node
+//! now lacks entries that it acknowledged. Its leaders must report that (S10) and have it replaced
+//! (S11). Repeats with the next node.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -15,21 +15,21 @@ use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::workload::SETTLE;
 
-/// How often a disk loses what it lied about.
+/// Minimum number of data losses per run.
 const LOSSES: usize = 4;
-/// … at most, until a leader has said so: of some losses the node itself finds traces, and of many
-/// a leader hears first that another replica comes.
+/// Maximum number of losses while no leader has reported one. The node detects some losses itself,
+/// and often the leader learns of the replacement first.
 const MOST_LOSSES: usize = 24;
-/// For how long it lies before that at least, milliseconds.
+/// Minimum time for which the disk lies before the loss, in milliseconds.
 const LIES_MS: Range<u64> = 200..2_000;
-/// How long its machine is off, milliseconds: so short that leaders elsewhere stay what they are.
+/// Downtime in milliseconds, short enough for leaders on other nodes to keep leading.
 const OFF_MS: Range<u64> = 10..200;
-/// What a node says when its follower has less than it acknowledged, and what a node says of a
-/// replica of its own.
+/// Counters of losses that a leader detects in a follower, and that a node detects in its own
+/// replica.
 const ALARM: &str = "log-reverted";
 const DOUBTFUL: &str = "replica-doubtful";
 
-/// Lets one disk after the other lie; the next one only when all replicas are whole again.
+/// Makes one disk lie at a time, waiting for all replicas to recover in between.
 pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     for (turn, node) in sim.nodes_in_turn(MOST_LOSSES).enumerate() {
         if turn >= LOSSES && sim.tally.of(ALARM) > 0 {
@@ -44,7 +44,7 @@ pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
         if sim.tally.of(ALARM) == alarms {
             continue;
         }
-        // Who found traces of the loss itself is replaced for that.
+        // Do not count replicas that were replaced because they detected the loss themselves.
         let others = || {
             let gone = before.difference(&replica_ids(&sim.cluster, node)).count() as u64;
             gone > sim.tally.of(DOUBTFUL) - doubts

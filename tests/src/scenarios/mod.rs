@@ -22,7 +22,7 @@ use crate::workload::Pace;
 use faults::{Fault, FaultSeries};
 use profile::Profile;
 
-/// Faults while the cluster is born and its first topic made.
+/// Injects faults during cluster bootstrap and the creation of the first topic.
 pub(crate) fn run_before_load(profile: Profile, sim: &mut SimRun) -> Result<(), Broken> {
     if profile != Profile::Birth {
         return Ok(());
@@ -31,7 +31,7 @@ pub(crate) fn run_before_load(profile: Profile, sim: &mut SimRun) -> Result<(), 
     FaultSeries { count: 6, faults, longest_pause_ms: 300 }.strike(sim)
 }
 
-/// Producers are slower where the scenario is about a group, whose members have to follow.
+/// Returns the producers' pace, which is slower in group scenarios so that members keep up.
 pub(crate) fn pace(profile: Profile) -> Pace {
     match profile {
         Profile::GroupPlanned
@@ -46,8 +46,8 @@ pub(crate) fn pace(profile: Profile) -> Pace {
     }
 }
 
-/// Runs the plan's scenario under load. Gives back the group that reads on until the end, if there
-/// is one.
+/// Runs the plan's scenario under load. Returns the group, if any, which keeps consuming until the
+/// run ends.
 pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Broken> {
     let ended = match plan.profile {
         Profile::Calm | Profile::Birth => Ok(()),

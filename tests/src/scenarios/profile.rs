@@ -10,73 +10,70 @@ named_enum! {
     /// A scenario.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
     pub enum Profile {
-        /// No fault at all: what breaks here is broken.
+        /// No faults, so any failure is a plain bug.
         Calm = "calm",
-        /// The leader of a partition is cut off under load, and joined again.
+        /// The leader of a partition is cut off under load, then reconnected.
         LeaderPartition = "leader-partition",
         /// All nodes lose power in one tick, with torn and reordered unsynced writes; several
         /// times.
         PowerLossAll = "power-loss-all",
-        /// Nodes die and lose power while the cluster is born and its first topic made.
+        /// Nodes crash and lose power during bootstrap and the creation of the first topic.
         Birth = "birth",
-        /// Any faults, one after the other, also before the last one is over in its effects.
+        /// Random faults in sequence, without waiting for recovery in between.
         Chaos = "chaos",
-        /// Bits of journals flip while their nodes are down, under load: of one node, or of two in
-        /// different places.
+        /// Under load, bits flip in the journal of one stopped node, or in different entries on
+        /// two.
         JournalRot = "journal-rot",
-        /// Members of a group join and leave as they should, and nothing else happens.
+        /// Group members join and leave gracefully, without faults.
         GroupPlanned = "group-planned",
-        /// As before, while answers are lost and what they answered is asked for again.
+        /// Like `GroupPlanned`, with lost responses and retried requests.
         GroupAskedAgain = "group-asked-again",
-        /// The node that coordinates a group is cut off, and joined again.
+        /// The node that coordinates a group is cut off, then reconnected.
         GroupCoordinatorCut = "group-coordinator-cut",
         /// The node that coordinates a group dies, or loses power, and comes back.
         GroupCoordinatorCrash = "group-coordinator-crash",
-        /// Of the members of a group one is cut off for longer than its session, one hangs, and one
-        /// dies.
+        /// One group member is cut off for longer than its session, one hangs, and one crashes.
         GroupMembersLost = "group-members-lost",
-        /// Offsets of a running group are moved, while members come and go.
+        /// Offsets of a running group are reset while members join and leave.
         GroupReset = "group-reset",
-        /// A group without members is moved more often than its ledger keeps, while nodes are away
-        /// and lose power.
+        /// An empty group's offset is reset more often than its ledger retains, while nodes are
+        /// down or lose power.
         GroupMoved = "group-moved",
         /// Members join, leave, hang, die and are cut off while any faults happen to nodes.
         GroupChaos = "group-chaos",
-        /// Disks run full under load, one and then a majority, and have room again.
+        /// One disk and then a majority fill up under load, and space is freed again.
         DiskFull = "disk-full",
-        /// Records, and what a restart begins with, rot on the disks of nodes, one node at a time.
+        /// Segments and checkpoints are corrupted, on one node at a time.
         Rot = "rot",
         /// A node loses its disk under load and comes back with an empty one, then the next node
         /// does.
         DiskReplaced = "disk-replaced",
-        /// A disk lies about syncs and loses what it lied about, which all others have; then the
-        /// next node's does.
+        /// On one node after another, the disk lies about syncs and loses data that all other nodes
+        /// have.
         DiskLies = "disk-lies",
-        /// The vote or the end of the log of a node's replicas is in doubt after damage to its
-        /// journal; then of the next node's.
+        /// On one node after another, journal damage puts a replica's vote or log tail in doubt.
         JournalDoubt = "journal-doubt",
-        /// A node is away until its peers have purged what it lacks, and dies in the middle of the
-        /// pulls that give it back.
+        /// A node is down until its peers have purged the entries that it lacks, then crashes while
+        /// catching up.
         PullInterrupted = "pull-interrupted",
-        /// A node is cut off from its peers while a topic grows and goes, and is asked for it; then
-        /// the next node.
+        /// One node after another is cut off from its peers and queried for a topic that is being
+        /// grown and deleted.
         CatalogCut = "catalog-cut",
-        /// Batches are sent again after their answers were lost, their records removed, and their
-        /// replicas made anew.
+        /// Batches are retried after their responses were lost, their records deleted and their
+        /// replicas rebuilt.
         LateRetry = "late-retry",
-        /// Nodes get a newer program one after the other, one goes back, and the upgrade is
-        /// finished.
+        /// Nodes are upgraded one at a time, one is rolled back, and the upgrade is finished.
         Upgrade = "upgrade",
         /// Topics are made, written and deleted many times a second, also while a node comes back
         /// with an empty disk.
         TopicChurn = "topic-churn",
-        /// A leader is cut off from its peers, or frozen, for longer than readers may be late, and
-        /// knows nothing of its successor.
+        /// A leader is cut off from its peers, or frozen, for longer than the allowed reader delay,
+        /// and does not learn of its successor.
         LeaderReplaced = "leader-replaced",
         /// As in `Chaos`, while half of the clients speak Kafka's protocol.
         KafkaClients = "kafka-clients",
-        /// Members of a group speak both of Kafka's protocols and gRPC. They come and go as
-        /// planned, or their offsets are moved, or their coordinator is cut off or dies.
+        /// Group members use gRPC and both of Kafka's protocols. They join and leave gracefully, or
+        /// their offsets are reset, or their coordinator is cut off or crashes.
         KafkaMembers = "kafka-members",
         /// Faults of several classes at once, drawn by the seed, for as long as the plan says.
         Swarm = "swarm",

@@ -1,6 +1,6 @@
-//! The story of leaders that are replaced without knowing it: cut off from their peers, but not
-//! from their clients, for longer than a reader may be late; or frozen with all that is sent to
-//! them. Owns whom it happens to; what was promised is the oracle's business.
+//! Scenario: leaders are deposed without noticing. For longer than the allowed reader delay, a
+//! leader is cut off from its peers but not its clients, or frozen with all its traffic held.
+//! Chooses the targets; the oracle checks the promises.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -16,16 +16,16 @@ use crate::scenarios::faults::leader;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 
-/// Each is replaced for so long, milliseconds.
+/// Duration of each leader's isolation, in milliseconds.
 const REPLACED_MS: Range<u64> = 12_000..16_000;
-/// Before that, what it sends still arrives: others have more of its log than it knows of.
+/// Duration of the initial one-way cut, in which followers get more log than the leader knows.
 const DEAF_MS: Range<u64> = 20..200;
-/// As whom those write who go from node to node; the second leader's is the next one.
+/// Producer number of the first token carrier; the second uses the next number.
 const PRODUCER: u32 = 8;
-/// Until everybody is where they were.
+/// Recovery time after healing.
 const BACK: Duration = Duration::from_secs(3);
 
-/// Two leaders are replaced, one after the other.
+/// Deposes two leaders, one after the other.
 pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     for (producer, is_frozen) in (PRODUCER..).zip([false, true]) {
         sim.history.note(GroupEvent::NodeFault);
@@ -47,14 +47,15 @@ pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
         stop.store(true, Ordering::SeqCst);
     }
     let calls = spans(&sim.history.snapshot());
-    let reported = |it: &&Span| matches!(it.what, Call::EndOffset { .. }) && it.answer().is_some();
+    let reported =
+        |span: &&Span| matches!(span.what, Call::EndOffset { .. }) && span.answer().is_some();
     match calls.iter().filter(reported).count() {
         0 => Err(Broken("nobody was told where a partition ends".to_owned())),
         _ => Ok(()),
     }
 }
 
-/// First what the others send to a node is lost, and then what it sends too.
+/// Drops a node's incoming peer traffic first, and then its outgoing traffic too.
 fn cut_off(sim: &mut SimRun, node: u32) -> Result<(), Broken> {
     let cause = sim.hosts.new_cause();
     for peer in sim.hosts.nodes().filter(|peer| *peer != node) {

@@ -1,7 +1,6 @@
-//! The story of nodes that are cut off from their peers while a topic grows and goes (S14): clients
-//! still reach them, and one of those knows no other node. It is told what is so by now, or
-//! nothing. Owns who is cut off and what changes meanwhile; what was promised is the oracle's
-//! business.
+//! Scenario: a node is cut off from its peers while a topic is grown and deleted (S14). Clients
+//! still reach the node, and one of them knows no other. That client must get current metadata or
+//! none. Owns the cuts and the topic changes; the oracle checks the promises.
 
 use std::io;
 use std::ops::Range;
@@ -19,13 +18,13 @@ use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::workload::SETTLE;
 
-/// Cuts in a run, each of another node.
+/// Cuts per run, each of a different node.
 const CUTS: usize = 3;
-/// Until what a majority has is everywhere.
+/// Time for committed entries to reach all nodes.
 const SPREAD: Duration = Duration::from_secs(1);
-/// Whoever waits for the cut looks this often.
+/// Poll interval while waiting for the cut.
 const LOOKS_AGAIN: Duration = Duration::from_millis(20);
-/// How long each change can be believed not to have been, milliseconds.
+/// Time after each change in which a stale response can be observed, in milliseconds.
 const BELIEVED_MS: Range<u64> = 100..1_500;
 
 /// Cuts one node off after the other.
@@ -36,21 +35,21 @@ pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     }
     let calls = spans(&sim.history.snapshot());
     let reported =
-        |it: &&Span| matches!(it.what, Call::LookUpTopic { .. }) && it.answer().is_some();
+        |span: &&Span| matches!(span.what, Call::LookUpTopic { .. }) && span.answer().is_some();
     match calls.iter().filter(reported).count() {
         0 => Err(Broken("nobody was told anything of a topic".to_owned())),
         _ => Ok(()),
     }
 }
 
-/// How far the topic and the node are.
+/// The progress shared by the driver and the admin client.
 #[derive(Debug, Default)]
 struct TopicProgress {
-    /// The topic is there.
+    /// The topic was created.
     is_made: AtomicBool,
     /// The node is cut off.
     is_cut: AtomicBool,
-    /// The topic is gone, or left as it was when something failed.
+    /// The topic was deleted, or abandoned after an error.
     is_over: AtomicBool,
 }
 
@@ -76,7 +75,7 @@ fn cut_off(sim: &mut SimRun, node: u32) -> Result<(), Broken> {
     Ok(())
 }
 
-/// A topic is made; when the node is cut off it grows, is looked at for a while as it is, and goes.
+/// Creates a topic. Once the node is cut off, grows the topic, waits, and deletes it.
 async fn change(
     mut admin: AdminWorkload,
     topic: u32,

@@ -1,5 +1,5 @@
-//! The scenario of a storm: faults of several classes at once, for as long as the plan says. Which
-//! ones there are is the business of `swarm`.
+//! The storm scenario: concurrent faults of several classes for the plan's duration. `swarm`
+//! defines the faults.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -12,11 +12,10 @@ use crate::sim_run::SimRun;
 use crate::swarm::{FaultClass, FaultInjector};
 use crate::workload::SETTLE;
 
-/// Between two things that happen to members of a group at most.
+/// Longest pause between two actions on group members.
 const LONGEST_REST_MS: u64 = 2_500;
 
-/// Faults of several classes at once; then, with a minority still frozen, everything must be
-/// served.
+/// Injects concurrent faults, then checks that all partitions are served with a minority frozen.
 pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Broken> {
     let mut group_run = if plan.has_group() { Some(GroupRun::begin(sim)?) } else { None };
     let stop_admin = admin_workload::start(sim);
@@ -34,14 +33,12 @@ pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Bro
         faults.run_for(sim, Duration::from_secs(plan.seconds))?;
     }
     faults.end_all(sim);
-    // With another node frozen, nothing could be committed for as long as a sync of one of the
-    // others hangs on.
+    // With one node frozen, a stalled sync on another would block all commits.
     let nodes = sim.hosts.nodes();
     let why = format!("{SETTLE:?} after the storm a sync hangs");
     sim.hosts.wait_until(SETTLE, &why, || !nodes.clone().any(|node| sim.cluster.hangs(node)))?;
     if plan.classes().contains(&FaultClass::Rot) {
-        // What rotted on one node may be on its way to another; without the third neither could
-        // have it.
+        // Data corrupted on one node may not have reached a second yet; both then need the third.
         let why = format!("{SETTLE:?} after the storm some replica lacks what its leader has");
         sim.hosts.wait_until(SETTLE, &why, || sim.cluster.is_level())?;
     }

@@ -1,7 +1,6 @@
-//! Clients that make a topic, write to it and delete it, again and again, many of them a second;
-//! and the story of a cluster that has such clients while one of its nodes comes back with an empty
-//! disk. What the catalog says of these topics is written down like that of all others; that no
-//! node stops is what they are there for.
+//! Clients that create, write to and delete many topics per second, and a scenario that runs them
+//! while a node restarts with an empty disk. Catalog responses are recorded as for other topics,
+//! but the main purpose is to check that no node stops.
 
 use std::io;
 use std::sync::Arc;
@@ -16,21 +15,21 @@ use crate::scenarios::disk_replacement::damage_disk;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 
-/// Clients that do it at the same time.
+/// Number of concurrent clients.
 const CLIENTS: u64 = 6;
 /// Partitions of such a topic; each gets a record.
 const PARTITIONS: u32 = 2;
-/// After something failed.
+/// Pause after an error.
 const PAUSE: Duration = Duration::from_millis(50);
-/// How long the story lasts before a disk is lost, and after that.
+/// Duration of the phases before and after the disk loss.
 const QUIET: Duration = Duration::from_secs(6);
-/// Topics without which the story has told nothing.
+/// Minimum number of topics for the scenario to be meaningful.
 const FEWEST: u64 = 100;
 
-/// As in a batch's table: a topic was made, written and deleted by such a client.
+/// Counter of topics that these clients created, wrote to and deleted.
 pub(crate) const SHORT_LIVED: &str = "short-lived-topic";
 
-/// Some of these clients, which end with it.
+/// A set of churn clients, which stop when it is dropped.
 #[derive(Debug)]
 pub(crate) struct Churn(Arc<AtomicBool>);
 
@@ -41,7 +40,7 @@ impl Drop for Churn {
 }
 
 impl Churn {
-    /// They begin at once. All that they do follows from the seed.
+    /// Starts the clients. The seed determines their behaviour.
     pub(crate) fn begin(sim: &mut SimRun, seed: u64) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         for number in 0..CLIENTS {
@@ -73,8 +72,7 @@ async fn make_write_and_delete(admin: &mut AdminWorkload) -> io::Result<()> {
     admin.delete(topic).await
 }
 
-/// Topics come and go, first with nothing else, then while a node loses its disk and is filled up
-/// again.
+/// Churns topics, first without faults, then while a node loses its disk and is rebuilt.
 pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     let seed = sim.hosts.draw(0, u64::MAX);
     let churn = Churn::begin(sim, seed);
