@@ -27,17 +27,17 @@ use crate::log_client::{AppendResult, LogClient, Read, SEGMENT_BYTES};
 use crate::net::{SimClock, SimDial};
 use crate::node_start::host;
 
-/// Of this group's offsets no consumer begins.
+/// A group without committed offsets for consumers to resume from.
 const NO_GROUP: &str = "nobody";
-/// What a record takes beside that: its value, a key, and the frame and head of a batch of its own.
+/// Maximum size of a record beyond its padding: value, key, and its own batch frame and header.
 const MOST_BESIDE: usize = 256;
-/// One attempt of one call.
+/// Timeout of one attempt.
 const ATTEMPT: Duration = Duration::from_secs(1);
-/// One operation with its retries.
+/// Timeout of one operation, including retries.
 const OPERATION: Duration = Duration::from_secs(5);
-/// Longer than any outage of a profile, so that records ride it out.
+/// Delivery timeout, longer than any profile's outages.
 const DELIVERY: Duration = Duration::from_secs(15);
-/// How long a follower waits for the next record.
+/// Poll timeout of a tailing reader.
 pub(super) const POLL: Duration = Duration::from_millis(200);
 
 /// A client, connected when first used.
@@ -45,16 +45,16 @@ pub(super) const POLL: Duration = Duration::from_millis(200);
 pub(super) struct WaymarkClient {
     seed: u64,
     bootstrap: Vec<String>,
-    /// Into the simulated world; `None`: the client's own, into the real one.
+    /// The simulated dialer, or `None` for the real network.
     dial: Option<SimDial>,
-    /// The settings of the topic, if this one makes it.
+    /// The topic's settings, used if this client creates it.
     topic: Vec<(&'static str, &'static str)>,
     client: Option<Client>,
     producer: Option<Producer>,
     follower: Option<Consumer>,
-    /// By group: commits of one consumer keep their order.
+    /// One consumer per group, because a consumer keeps its commits in order.
     committers: BTreeMap<u32, Consumer>,
-    /// For what the client has no call for.
+    /// Connection for requests that the client library does not support.
     listener: NodeConnection,
 }
 
@@ -64,12 +64,12 @@ impl WaymarkClient {
         Self::beginning_at(bootstrap.collect(), seed, Some(dial))
     }
 
-    /// One that makes the topic with these settings.
+    /// Sets the settings with which this client creates the topic.
     pub(super) fn making(self, topic: Vec<(&'static str, &'static str)>) -> Self {
         Self { topic, ..self }
     }
 
-    /// A client of a real cluster.
+    /// Creates a client of a real cluster.
     pub(super) fn real(bootstrap: Vec<String>, seed: u64) -> Self {
         Self::beginning_at(bootstrap, seed, None)
     }
@@ -103,7 +103,7 @@ impl WaymarkClient {
         if let Some(producer) = &self.producer {
             return Ok(producer.clone());
         }
-        // Without lingering every record is a batch of its own, and several are on the way at once.
+        // Without lingering, each record is its own batch and several are in flight at once.
         let linger = Duration::from_millis(self.seed % 3);
         let config = ProducerConfig::default().linger(linger).delivery_timeout(DELIVERY);
         let mut config = config.max_block(OPERATION);
@@ -142,7 +142,7 @@ impl WaymarkClient {
         for sent in sent {
             outcomes.push(match sent {
                 Ok(acknowledged) => outcome(acknowledged.await),
-                // It never had a place in the order.
+                // The record was never queued.
                 Err(_) => AppendResult::Refused,
             });
         }
@@ -172,7 +172,7 @@ impl WaymarkClient {
             records.extend(read.iter().map(|record| (unsigned(record.offset), value_of(record))));
         }
         if admin.list_offsets([at], OffsetSpec::Earliest).await? != start {
-            // What retention takes away while it is read is no gap.
+            // Records that retention deletes during the read must not look like a gap.
             let what = "reading a partition that is cut short meanwhile";
             return Err(Error::Timeout { what, after: OPERATION, last: None, ambiguous: false });
         }
@@ -198,7 +198,7 @@ fn side_topic(topic: u32) -> String {
 impl LogClient for WaymarkClient {
     async fn prepare(&mut self) -> io::Result<()> {
         let admin = self.admin().await?;
-        // The smallest segments that there are, so that a run of seconds rolls some.
+        // Use the minimum segment size, so that even a short run rolls segments.
         let topic = NewTopic::new(TOPIC).config("segment.bytes", SEGMENT_BYTES.to_string());
         let topic = self.topic.iter().fold(topic, |topic, (key, value)| topic.config(*key, *value));
         let topic = topic.partitions(number(PARTITIONS));
@@ -258,9 +258,10 @@ impl LogClient for WaymarkClient {
         };
         match read.await {
             Ok(records) if records.is_empty() => Err(failed("neither a record nor a refusal")),
-            Ok(records) => {
-                Ok(records.iter().map(|it| (unsigned(it.offset), value_of(it))).collect())
-            }
+            Ok(records) => Ok(records
+                .iter()
+                .map(|record| (unsigned(record.offset), value_of(record)))
+                .collect()),
             Err(Error::NoOffset { .. }) => Ok(Vec::new()),
             Err(error) => Err(read_failed(error)),
         }
@@ -359,7 +360,7 @@ impl LogClient for WaymarkClient {
     async fn digests(&mut self, partition: u32, end: u64) -> io::Result<Vec<(u32, String)>> {
         let admin = self.admin().await?;
         let verdicts = admin.verify_replicas([TOPIC]).await.map_err(failed)?;
-        let verdict = verdicts.iter().find(|it| it.at.partition == number(partition));
+        let verdict = verdicts.iter().find(|verdict| verdict.at.partition == number(partition));
         let verdict = verdict.ok_or_else(|| failed("the partition was not compared"))?;
         if verdict.range.1 != i64::try_from(end).unwrap_or(i64::MAX) {
             let range = verdict.range;

@@ -1,6 +1,6 @@
-//! The settings that clients of a run draw, each client for itself, by the names under which users
-//! know them. Each one that is drawn is counted, because a setting that no run draws is one that
-//! nobody has tested. Never one that weakens a promise.
+//! Randomized client settings, drawn per client under their user-facing names. Each draw is
+//! counted, because a setting that no run uses is untested. Excludes settings that weaken a
+//! promise.
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
@@ -8,7 +8,7 @@ use waymark_client::config::Key;
 
 use crate::counters::reached;
 
-/// Whose setting, with its name, and what it may be instead of its default.
+/// Each setting's owner and name, and its non-default values.
 const SETTINGS: [(&str, &[&str]); 14] = [
     ("client client.rack", &["west"]),
     ("client metadata.max.age.ms", &["200"]),
@@ -26,18 +26,18 @@ const SETTINGS: [(&str, &[&str]); 14] = [
     ("producer max.in.flight.requests.per.connection", &["1", "2"]),
 ];
 
-/// What may be drawn, as in a batch's table.
+/// Returns the counter names of the settings.
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     SETTINGS.into_iter().map(|(name, _)| name)
 }
 
-/// Draws the settings of a client, a producer or a consumer; half of them stay as they are.
+/// Draws the settings of a client, producer or consumer. About half stay unchanged.
 pub(super) fn draw<C>(whose: &str, keys: &[Key<C>], seed: u64, config: &mut C) {
     let mut random = SmallRng::seed_from_u64(seed ^ 0x5e77_1265);
     for (name, values) in SETTINGS {
         let (value, is_drawn) = (random.random_range(0..values.len()), random.random_bool(0.5));
         let (of, key) = name.split_once(' ').unwrap_or_default();
-        let key = keys.iter().find(|it| is_drawn && of == whose && it.name == key);
+        let key = keys.iter().find(|known| is_drawn && of == whose && known.name == key);
         if let Some(key) = key {
             key.apply(config, values[value]).expect("the values above are legal");
             reached(name);

@@ -1,6 +1,5 @@
-//! Commits that count only if another one is committed now: the product's client has no call for
-//! them, so they are made as a client in any other language makes them. Owns one attempt at one
-//! node; nothing is repeated here.
+//! Conditional offset commits. The product's client has no API for them, so they use plain gRPC, as
+//! a client in another language would. Makes one attempt on one node and never retries.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,10 +16,10 @@ use super::translation::number;
 use crate::calls::{Answer, CallOutcome};
 use crate::net::SimDial;
 
-/// One attempt.
+/// Timeout of one attempt.
 const ATTEMPT: Duration = Duration::from_secs(1);
 
-/// What is to be committed, and from where; `None`: whatever is committed now.
+/// A commit of `to` that expects the current offset `from`. With `None`, it is unconditional.
 #[derive(Debug, Clone)]
 pub(super) struct OffsetUpdate {
     pub(super) group: String,
@@ -29,17 +28,17 @@ pub(super) struct OffsetUpdate {
     pub(super) to: u64,
 }
 
-/// A connection to some node, which hands calls on to the coordinator. After a call without an
-/// answer it is another node.
+/// A connection to any node, which forwards calls to the coordinator. Switches to the next node
+/// after an unknown outcome.
 #[derive(Debug, Default)]
 pub(super) struct NodeConnection {
     open: Option<Channel>,
-    /// Nodes that it led to.
+    /// Number of nodes tried so far.
     tried: usize,
 }
 
 impl NodeConnection {
-    /// One attempt; `None` for `dial`: into the real world.
+    /// Makes one attempt. Uses the real network if `dial` is `None`.
     pub(super) async fn commit(
         &mut self,
         dial: Option<SimDial>,
@@ -70,7 +69,7 @@ fn connect(dial: Option<SimDial>, address: &str) -> Option<Channel> {
 }
 
 async fn commit(node: Channel, change: OffsetUpdate) -> CallOutcome {
-    let offset = |it: u64| i64::try_from(it).unwrap_or(i64::MAX);
+    let offset = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
     let commit = v1::OffsetCommit {
         topic: Some(v1::TopicRef { name: TOPIC.to_owned(), ..v1::TopicRef::default() }),
         partition: Some(number(change.partition)),
@@ -88,7 +87,7 @@ async fn commit(node: Channel, change: OffsetUpdate) -> CallOutcome {
         return CallOutcome::Unknown;
     };
     let answer = answer.into_inner();
-    let each = answer.results.into_iter().filter_map(|it| it.failure);
+    let each = answer.results.into_iter().filter_map(|result| result.failure);
     match answer.failure.into_iter().chain(each).next() {
         None => CallOutcome::Ok(Answer::Done),
         Some(failure) if failure.code() == FailureCode::ConditionFailed => CallOutcome::Failed,

@@ -1,6 +1,6 @@
-//! Rot of journals at rest, in places of which the product promises something (S2, S11): something
-//! durable follows, and each entry that is lost is on another node, or its replica is known to be
-//! in doubt. Owns the choice of the place, by trying it on a copy; never a verdict.
+//! Corrupts journals at positions that the product's promises cover (S2, S11): durable data
+//! follows, and each lost entry exists on another node or its replica is known to be in doubt.
+//! Chooses a position by trying it on a copy of the disk. Never checks the result.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,30 +15,30 @@ use waymark_proto::ids::{ReplicaKey, ShardId};
 use crate::disk::SimDisk;
 use crate::disk_condition::Corruption;
 
-/// Places tried on one node's disk.
+/// Positions to try per disk.
 const TRIES: usize = 24;
-/// … for one that leaves something in doubt, of each kind of harm.
+/// Positions to try per kind of corruption when a replica should end up in doubt.
 const TRIES_FOR_DOUBT: usize = 32;
-/// How far bits flip that are to take whole flushes, as powers of two, and one bit for so many
-/// bytes.
+/// Widths of damage meant to destroy whole flushes, as powers of two, and the bytes per flipped
+/// bit.
 const WIDTHS: Range<u32> = 8..18;
 const BYTES_FOR_A_BIT: u64 = 512;
-/// As nodes are configured.
+/// Matches the nodes' `journal.file_bytes`.
 const FILE_BYTES: u64 = 1 << 20;
 
-/// A place to rot, and the journal as it is after that.
+/// A range to corrupt, and the resulting journal.
 struct CorruptionTarget {
     path: String,
     bytes: Range<u64>,
     bits: usize,
     after: Journal,
-    /// Entries between what is lost and the end of its log: few of them, and no checkpoint covers
-    /// it.
+    /// Entries between the hole and the end of its log. If there are few, no checkpoint covers the
+    /// hole.
     depth: u64,
 }
 
-/// Flips bits in the journals of nodes that are down, given by their numbers in the list of disks:
-/// never the same entries on two nodes, and no vote or end of a log. Returns how many were hit.
+/// Flips bits in the journals of stopped nodes; `victims` indexes `disks`. Never hits a vote, a log
+/// tail, or the same entries on two nodes. Returns the number of journals hit.
 pub(super) fn rot_journals(disks: &[SimDisk], victims: &[usize], seed: u64) -> usize {
     outside_simulation(async {
         let mut random = SmallRng::seed_from_u64(seed);
@@ -58,9 +58,9 @@ pub(super) fn rot_journals(disks: &[SimDisk], victims: &[usize], seed: u64) -> u
     })
 }
 
-/// Damages the journal of a node that is down so that some of its replicas are in doubt, and each
-/// of the others is as it was, or lacks what another node has. Returns what was done; `None`: no
-/// place was found for it.
+/// Damages a stopped node's journal so that some replicas are in doubt, and the others are intact
+/// or lack only entries that another node has. Returns the kind of damage, or `None` if no suitable
+/// position was found.
 pub(super) fn put_in_doubt(disks: &[SimDisk], victim: usize, seed: u64) -> Option<Corruption> {
     outside_simulation(async {
         let mut random = SmallRng::seed_from_u64(seed);
@@ -94,16 +94,16 @@ pub(super) fn put_in_doubt(disks: &[SimDisk], victim: usize, seed: u64) -> Optio
     })
 }
 
-/// Whether the damaged journal knows of all that it has lost: a replica is in doubt up to its last
-/// entry, or as it was, or lacks what another node has.
+/// Returns whether the damaged journal detects all its losses: each replica is in doubt up to its
+/// last entry, is intact, or lacks only entries that another node has.
 fn is_known(before: &Journal, after: &Journal, others: &[&Journal]) -> bool {
     let known = |key: ReplicaKey| {
         let (was, is) = (before.shard(key), after.shard(key));
         let Some(reason) = is.doubt() else {
             return (was.last(), was.vote()) == (is.last(), is.vote());
         };
-        // Of one that has only its end in doubt: up to which index.
-        let up_to = reason.rsplit(' ').next().and_then(|it| it.parse::<u64>().ok());
+        // If only the log tail is in doubt, the reason ends with the last doubtful index.
+        let up_to = reason.rsplit(' ').next().and_then(|word| word.parse::<u64>().ok());
         up_to.is_none_or(|end| {
             let all = was.last() == is.last() || was.last().is_none_or(|last| last.index <= end);
             all && was.vote() == is.vote()
@@ -114,7 +114,7 @@ fn is_known(before: &Journal, after: &Journal, others: &[&Journal]) -> bool {
     before.keys().into_iter().all(known) && are_elsewhere(&fit, others)
 }
 
-/// Lets something happen outside simulated time.
+/// Runs a future outside simulated time.
 fn outside_simulation<T>(what: impl Future<Output = T>) -> T {
     let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
     runtime.expect("a runtime of one thread").block_on(what)
@@ -138,7 +138,7 @@ fn journal_files(disk: &SimDisk) -> Vec<(String, u64)> {
     files.filter(|(path, len)| path.starts_with("journal/") && *len > 0).collect()
 }
 
-/// The place that costs the newest entries, of those tried that cost any; else one that costs none.
+/// Returns the tried position that destroys the newest entries, or else one that destroys none.
 async fn choose(
     disk: &SimDisk,
     others: &[&Journal],
@@ -178,9 +178,9 @@ fn holes(journal: &Journal) -> Vec<(ShardId, Hole, u64)> {
     journal.keys().into_iter().flat_map(of).collect()
 }
 
-/// Whether each hole is whole on some other node.
+/// Returns whether each hole's entries are intact on some other node.
 fn are_elsewhere(holes: &[(ShardId, Hole, u64)], others: &[&Journal]) -> bool {
-    holes.iter().all(|(shard, hole, _)| others.iter().any(|it| has(it, *shard, hole)))
+    holes.iter().all(|(shard, hole, _)| others.iter().any(|journal| has(journal, *shard, hole)))
 }
 
 fn has(journal: &Journal, shard: ShardId, hole: &Hole) -> bool {

@@ -1,5 +1,5 @@
-//! One simulated machine: its disk and what is wrong with it, its clock, and the life of the node
-//! on it. It is told what to suffer and never decides it.
+//! One simulated machine: its disk, disk faults, clock and node process. Applies faults but never
+//! chooses them.
 
 use std::future::pending;
 use std::ops::Range;
@@ -26,60 +26,58 @@ use crate::disk_condition::DiskCondition;
 use crate::net::SimClock;
 use crate::replica_snapshot::ReplicaSnapshot;
 
-/// What waits for the journal at most, bytes: what this node takes in (`broker.pending_bytes`),
-/// what each other one may send before it hears that it is on disk (`network.node_window_bytes`) …
+/// Each node's share of the bound on bytes queued for the journal: `broker.pending_bytes` for this
+/// node, and `network.node_window_bytes` of unacknowledged data for each peer.
 const MOST_OF_EACH_NODE: usize = 1 << 20;
-/// … and beyond that one request of each of seven shards, as large as the largest batch of a flood.
+/// Added to that bound: one request for each of seven shards, as large as an overload batch.
 const MOST_OF_ALL_SHARDS: usize = 7 * (256 << 10);
-/// What waits for segments at most, bytes: as many as let appliers stand still
-/// (`store.pending_bytes`), and what each replica's has in hand just then: an entry
-/// (`broker.entry_bytes`), or one larger batch of a flood.
+/// Bound on bytes queued for segments: the threshold that blocks appliers (`store.pending_bytes`),
+/// plus the entry that each applier holds (`broker.entry_bytes`) or one larger overload batch.
 const MOST_FOR_SEGMENTS: usize = (1 << 20) + 7 * (64 << 10) + (256 << 10);
-/// Files that a node holds open at most: segments that are read (`store.open_files`), one that is
-/// written and one that is sent for each of its replicas, and the journal's spare ones; beside
-/// those, two for each file that its journal needs. A node that dies again and again begins such a
-/// file in each life.
+/// Bound on a node's open files: segments being read (`store.open_files`), one being written and
+/// one being sent per replica, and spare journal files. Each journal file in use adds two. A node
+/// in a crash loop starts a new journal file on each restart.
 const MOST_OPEN: usize = 96;
 const OPEN_FOR_EACH: usize = 2;
 /// Unsynced writes survive a power loss in one of these ways.
 const LOSSES: [Crash; 3] = [Crash::LoseAll, Crash::TornPrefix, Crash::Shuffle];
 
-/// A sync of a disk that is slow, longer than an election takes.
+/// Sync latency of a slow disk, longer than an election.
 const SLOW: Range<Duration> = Duration::from_millis(300)..Duration::from_secs(2);
 
-/// How often a write fails where some do.
+/// Failure probability for intermittent write faults.
 const SOME: f64 = 0.02;
 
-/// Wall clocks are wrong by up to this; no promise depends on them.
+/// Maximum initial clock skew. No promise depends on wall clocks.
 const CLOCK_ERROR_MS: i64 = 60_000;
 
 /// One machine: its disk, and the node on it while it lives.
 #[derive(Debug)]
 pub(super) struct SimMachine {
-    /// Machines of the cluster.
+    /// Number of machines in the cluster.
     nodes: usize,
     pub(super) disk: SimDisk,
     sync_latency: Range<Duration>,
     pub(super) clock: SimClock,
-    /// Its disk says that it has synced, and has not.
+    /// The disk reports syncs without performing them.
     lies: AtomicBool,
-    /// Lies may be lost with the power: just now, all others have what it lies about.
+    /// The next power loss may drop falsely synced data, because all other nodes have it now.
     exposed: AtomicBool,
-    /// What it was believed to have may be gone, until it is seen to have all again.
+    /// Acknowledged data may be missing. Cleared once the node has caught up.
     doubted: AtomicBool,
-    /// Its disk fails now, so that its node may have to stop (S4).
+    /// The disk is failing now, so the node may have to stop (S4).
     fails: AtomicBool,
-    /// … or has failed in this life of its node.
+    /// The disk has failed since the node started.
     pub(super) doomed: AtomicBool,
-    /// The node's life is over, and that is no fault of its own.
+    /// The node has stopped because of an injected fault.
     pub(super) ended: AtomicBool,
-    /// How far the node's timers are to jump; taken by the life that runs.
+    /// Sends timer jumps to the running node.
     pub(super) skip: watch::Sender<Duration>,
     /// Set by each start, taken by each power cut: nothing of a dead node may be kept alive.
     replicas: Mutex<Option<Consensus>>,
-    /// Starts so far.
+    /// Number of starts so far.
     lives: AtomicU32,
-    /// Its next node knows no entry that came after the first release.
+    /// From its next start, the node knows only the entry types of the first release.
     pub(super) runs_older: AtomicBool,
 }
 
@@ -138,7 +136,7 @@ impl SimMachine {
         });
     }
 
-    /// A disk that ends to lie writes back all that it has not, late.
+    /// Starts or stops lying. A disk that stops writes back all data that it skipped.
     fn set_lies(&self, lies: bool) {
         if self.lies.swap(lies, Ordering::SeqCst) && !lies {
             self.disk.write_back();
@@ -159,13 +157,13 @@ impl SimMachine {
         self.doubted.store(false, Ordering::SeqCst);
     }
 
-    /// The next power loss takes what its disk lies about.
+    /// Makes the next power loss drop the falsely synced data.
     pub(super) fn expose_lies(&self) {
         self.exposed.store(true, Ordering::SeqCst);
     }
 
-    /// Decides what a power loss leaves. Of a disk that lies all is there, unless it was exposed:
-    /// with what others may not have, no promise could be kept.
+    /// Decides which writes survive a power loss. A lying disk keeps everything unless it was
+    /// exposed: no promise could hold if it lost data that other nodes may lack.
     pub(super) fn lose_unsynced(&self, seed: u64) {
         if self.lies() && !self.exposed.swap(false, Ordering::SeqCst) {
             self.disk.write_back();
@@ -176,7 +174,7 @@ impl SimMachine {
         self.disk.crash(LOSSES[mode]);
     }
 
-    /// The handle of a life that begins.
+    /// Resets the per-start state and returns the disk handle for a new start.
     pub(super) fn begin_life(&self) -> SimDisk {
         self.doomed.store(self.fails.load(Ordering::SeqCst), Ordering::SeqCst);
         self.ended.store(false, Ordering::SeqCst);
@@ -186,7 +184,7 @@ impl SimMachine {
         self.disk.attach_anew()
     }
 
-    /// Lets the timers of the life that runs jump when they are told to.
+    /// Advances the running node's timers on request.
     pub(super) async fn skip_when_told(mut reported: watch::Receiver<Duration>) {
         while reported.changed().await.is_ok() {
             let by = *reported.borrow_and_update();
@@ -232,7 +230,7 @@ impl SimMachine {
         shards.into_iter().map(snapshot).collect()
     }
 
-    /// A file of the journal, and how much of it the journal holds for durable although it is not.
+    /// Returns a journal file and length that the journal wrongly considers durable, if any.
     pub(super) fn wrongly_held_for_durable(&self) -> Option<(String, u64)> {
         if self.is_doubted() {
             return None;
@@ -241,7 +239,7 @@ impl SimMachine {
         files.into_iter().find(|(path, bytes)| !self.disk.has_durable(path, *bytes))
     }
 
-    /// What has outgrown its bound.
+    /// Describes any resource that exceeds its bound.
     pub(super) fn beyond_bounds(&self) -> Option<String> {
         let waiting = self.replicas().as_ref().map(Consensus::waiting_bytes)?;
         let queues = [
@@ -255,7 +253,8 @@ impl SimMachine {
         if files <= MOST_OPEN {
             return None;
         }
-        let needed = self.replicas().as_ref().map_or(0, |it| it.durable_bytes().len());
+        let needed =
+            self.replicas().as_ref().map_or(0, |consensus| consensus.durable_bytes().len());
         let most = MOST_OPEN + OPEN_FOR_EACH * needed;
         (files > most).then(|| format!("{files} files are open on its disk, at most {most} may be"))
     }
@@ -265,7 +264,7 @@ impl SimMachine {
         catalog.read(|state| Some(state.catalog()?.topic_named(TOPIC)?.id))
     }
 
-    /// The term in which it serves as the leader of what lives in such a shard.
+    /// Returns the term if this node is the ready leader of the shard that matches `holds`.
     pub(super) fn leads(&self, holds: impl Fn(&ShardState) -> bool) -> Option<u64> {
         let shards = self.replicas().as_ref()?.shards();
         let shard = shards.iter().find(|shard| shard.read(&holds))?;
@@ -274,7 +273,7 @@ impl SimMachine {
     }
 }
 
-/// The state of a replica as its tables would tell it.
+/// Returns a replica's state without pending table writes.
 fn applied_state(shard: &Shard) -> ShardState {
     let mut state = shard.read(ShardState::clone);
     state.drain_rows();

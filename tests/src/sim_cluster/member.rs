@@ -1,6 +1,5 @@
-//! The product's consumer as a member of a group: records in, with the ownership under which they
-//! came. It tells of partitions as its rebalance listener hears of them, and never retries by
-//! itself.
+//! Adapts the product's consumer as a group member. Returns records with their fencing epochs,
+//! reports ownership changes from its rebalance listener, and adds no retries.
 
 use std::fmt;
 use std::io;
@@ -23,14 +22,14 @@ use crate::group::interfaces::{
 };
 use crate::group::terms::Terms;
 
-/// So often that a run of seconds has many.
+/// Short, so that even a short run has many commits.
 const COMMIT_INTERVAL: Duration = Duration::from_millis(100);
-/// So few that reading again takes several calls, with commits in between.
+/// Records per poll. Small, so that rereading takes several polls with commits in between.
 const AT_ONCE: usize = 10;
-/// For the last commits and the goodbye.
+/// Timeout for the final commits and the leave request.
 const FAREWELL: Duration = Duration::from_secs(10);
 
-/// A member, which joins when it is first asked for records.
+/// A member that joins on its first poll.
 pub(super) struct SimMember {
     client: WaymarkClient,
     manner: Manner,

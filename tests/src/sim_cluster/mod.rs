@@ -1,6 +1,6 @@
-//! The real node as a subject: its own composition, over the simulated network, disk, clock and
-//! randomness. Owns what survives a crash (the disks) and the view from above; what a node or a
-//! client does is the product's code.
+//! Runs real nodes on the simulated network, disk, clock and randomness. Owns the disks, which
+//! survive crashes, and access to the nodes' internal state. Nodes and clients run the product's
+//! code.
 
 pub(crate) mod client;
 pub(crate) mod client_settings;
@@ -44,13 +44,13 @@ use crate::node_start::host;
 const CLIENT_PORT: u16 = 7001;
 const PEER_PORT: u16 = 7101;
 const KAFKA_PORT: u16 = 9092;
-/// Clients are not told apart where calls go wrong.
+/// All clients share this host name for call faults.
 const CLIENTS: &str = "client";
 /// The topic of the workload.
 const TOPIC: &str = "load";
 /// More than there are shards, so that some share one.
 const PARTITIONS: u32 = 5;
-/// Of each partition, where real processes run it.
+/// Replicas per partition in a cluster of real processes.
 const REPLICAS: u32 = 3;
 
 /// A cluster of real nodes.
@@ -59,17 +59,16 @@ pub struct SimCluster {
     seed: u64,
     needs: Needs,
     machines: Vec<Arc<SimMachine>>,
-    /// What goes wrong with calls; `None`: nothing ever does, and connections have nothing in
-    /// between.
+    /// The call faults to inject. With `None`, connections have no relay.
     calls: Option<CallFaults>,
     acks: DurabilityClaims,
-    /// Every other client speaks Kafka's protocol.
+    /// Whether half of the clients speak Kafka's protocol.
     mixes_protocols: bool,
 }
 
 impl SimCluster {
-    /// As many machines with empty disks. The seed decides how fast the disks are, how wrong the
-    /// clocks are, and how the nodes are configured.
+    /// Creates `nodes` machines with empty disks. The seed determines disk latency, clock skew and
+    /// node settings.
     #[must_use]
     pub fn new(nodes: u32, seed: u64) -> Self {
         let mut random = SmallRng::seed_from_u64(seed);
@@ -78,31 +77,31 @@ impl SimCluster {
         Self { seed, machines, ..Self::default() }
     }
 
-    /// Nodes that keep their logs below checkpoints, so that peers have what damage takes.
+    /// Makes nodes keep their logs below checkpoints, so that peers can supply damaged entries.
     #[must_use]
     pub fn keeping_logs(self) -> Self {
         Self { needs: Needs { kept_logs: true, ..self.needs }, ..self }
     }
 
-    /// Nodes that soon forget producers who are silent, and a topic whose records nobody holds.
+    /// Makes idle producers expire quickly, and disables the topic's retention holds.
     #[must_use]
     pub fn with_short_memory(self) -> Self {
         Self { needs: Needs { short_memory: true, ..self.needs }, ..self }
     }
 
-    /// Calls can go wrong.
+    /// Enables call faults.
     #[must_use]
     pub fn with_faulty_calls(self) -> Self {
         Self { calls: Some(CallFaults::new(self.seed)), ..self }
     }
 
-    /// Some clients speak gRPC, others Kafka's protocol.
+    /// Makes some clients speak Kafka's protocol instead of gRPC.
     #[must_use]
     pub fn with_kafka_clients(self) -> Self {
         Self { mixes_protocols: true, ..self }
     }
 
-    /// Nodes whose acks are heard: here they are told of.
+    /// Sets the list in which the nodes' acks are collected.
     #[must_use]
     pub fn reporting_acks_to(self, acks: &DurabilityClaims) -> Self {
         Self { acks: acks.clone(), ..self }
@@ -112,7 +111,7 @@ impl SimCluster {
         SimDial::new(from, purpose, self.calls.clone())
     }
 
-    /// The node that leads in the latest term.
+    /// Returns the leader with the highest term.
     fn latest(&self, leads: impl Fn(&SimMachine) -> Option<u64>) -> Option<u32> {
         let leaders = (1..).zip(&self.machines);
         let leaders = leaders.filter_map(|(node, machine)| Some((leads(machine)?, node)));
@@ -128,7 +127,7 @@ impl SimCluster {
         WaymarkClient::new(nodes, seed, self.dial(CLIENTS, Purpose::Stream)).making(topic)
     }
 
-    /// Every node runs, and every replica has all that its leader has but so many entries.
+    /// Returns whether every node runs and no replica lags by more than `entries`.
     fn is_within(&self, entries: u64) -> bool {
         let running = self.machines.iter().map(|machine| machine.replicas().clone());
         let nodes = running.collect::<Option<Vec<Consensus>>>();
@@ -140,7 +139,7 @@ impl SimCluster {
     }
 
     fn disks(&self) -> Vec<SimDisk> {
-        self.machines.iter().map(|it| it.disk.clone()).collect()
+        self.machines.iter().map(|machine| machine.disk.clone()).collect()
     }
 
     fn machine(&self, node: u32) -> &Arc<SimMachine> {
@@ -163,7 +162,7 @@ impl Clients for SimCluster {
             return Box::new(client);
         }
         let first = u32::try_from(seed % u64::from(self.nodes())).unwrap_or_default() + 1;
-        // What goes wrong with single calls is known of gRPC alone.
+        // Call faults are implemented only for gRPC.
         let dial = SimDial::new(CLIENTS, Purpose::Client, None);
         Box::new(KafkaClient::new(self.nodes(), first, client, dial))
     }

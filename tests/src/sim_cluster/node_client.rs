@@ -1,5 +1,5 @@
-//! A client of single nodes over the public protocol alone: the product's client would look for the
-//! leader. Owns its channels.
+//! A client that addresses individual nodes over the public protocol, whereas the product's client
+//! would route to the leader. Owns its channels.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,12 +21,12 @@ use crate::net::SimDial;
 use crate::node_start::host;
 use crate::read_tokens::{AcknowledgedRecord, ReadAnswer, ReadConsistency, ReaderPosition};
 
-/// Longer than a node looks for a quorum.
+/// Request timeout, longer than a node waits for a quorum.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// Of one answer: a few records, so that the reader is on its way for long.
+/// Maximum response size. Only a few records, so that the reader takes long to catch up.
 const BYTES: i32 = 2_000;
 
-/// Asks one node at a time, and believes it.
+/// Sends each request to a chosen node and trusts the response.
 #[derive(Debug)]
 pub struct NodeClient {
     pub(super) dial: SimDial,
@@ -57,7 +57,7 @@ fn consistency(wanted: &ReadConsistency) -> Option<v1::Consistency> {
     Some(v1::Consistency { level: level.into(), tokens, max_age_ms })
 }
 
-/// The leader epoch of the last of some batches: behind a batch's offset and length.
+/// Returns the last batch's leader epoch, which follows the offset and length in its header.
 fn last_epoch(mut batches: &[u8]) -> Option<i32> {
     let mut last = None;
     while let Some((head, _)) = batches.split_first_chunk::<16>() {
@@ -70,10 +70,10 @@ fn last_epoch(mut batches: &[u8]) -> Option<i32> {
 }
 
 impl NodeClient {
-    /// Reads on at a place.
+    /// Fetches from `node` at the given position.
     ///
     /// # Errors
-    /// When the node does not serve it; another one may.
+    /// If this node cannot serve the read; another one may.
     pub async fn read_on(
         &mut self,
         node: u32,
@@ -111,10 +111,10 @@ impl NodeClient {
         Ok(ReadAnswer::GoOn { end: unsigned(data.high_watermark), next })
     }
 
-    /// Appends a value, wherever the partition is led.
+    /// Appends a value through `node`, which need not be the leader.
     ///
     /// # Errors
-    /// When nobody knows whether it is written.
+    /// If the outcome is unknown.
     pub async fn write(
         &mut self,
         node: u32,

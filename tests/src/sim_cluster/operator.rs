@@ -1,5 +1,5 @@
-//! The product's admin client as the operator of a group. It says in the harness's words what a
-//! coordinator answers, and never retries by itself.
+//! Adapts the product's admin client as a group's operator. Converts the coordinator's responses to
+//! the harness's types and adds no retries.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -51,7 +51,7 @@ fn fact(change: &OffsetChange) -> Fact {
     }
 }
 
-/// Every one of them moved, or it is an error.
+/// Converts a reset result. Fails unless every partition was reset.
 fn moved(moves: GroupResetResult) -> io::Result<ResetResult> {
     let given = moves.generation.ok_or_else(|| failed("a reset without a generation"))?;
     let mut offsets = Vec::with_capacity(moves.moves.len());
@@ -62,21 +62,22 @@ fn moved(moves: GroupResetResult) -> io::Result<ResetResult> {
     Ok(ResetResult { generation: generation(given), offsets })
 }
 
-/// Whatever is asked for twice is as if it were done once.
+/// All operations are idempotent.
 impl Operator {
-    /// The group now.
+    /// Describes the group's current state.
     ///
     /// # Errors
-    /// When nobody answers now; the caller tries again, as for all others.
+    /// If the request fails; the caller retries.
     pub async fn describe(&mut self) -> io::Result<Description> {
         let seen = self.admin().await?.describe_group(GROUP).await.map_err(failed)?;
-        let mut members: Vec<String> = seen.members.into_iter().map(|it| it.member_id).collect();
+        let mut members: Vec<String> =
+            seen.members.into_iter().map(|member| member.member_id).collect();
         members.sort();
         let stable = seen.state == GroupState::Stable;
         Ok(Description { generation: generation(seen.generation), members, stable })
     }
 
-    /// Who was expelled so far, and why.
+    /// Returns the members expelled so far, with the causes.
     ///
     /// # Errors
     /// As [`Self::describe`].
@@ -95,7 +96,7 @@ impl Operator {
         Ok(expelled.collect())
     }
 
-    /// The ledger of each partition.
+    /// Returns each partition's ledger.
     ///
     /// # Errors
     /// As [`Self::describe`].
@@ -110,7 +111,7 @@ impl Operator {
         Ok(partitions.into_iter().collect())
     }
 
-    /// Where partitions stood at a time of the ledger's: those of which it knows that exactly.
+    /// Returns the offsets at ledger time `at_ms`, for the partitions where they are known exactly.
     ///
     /// # Errors
     /// As [`Self::describe`].
@@ -118,23 +119,29 @@ impl Operator {
         let look = GroupRestore { to_time_ms: at_ms, dry_run: true, ..GroupRestore::default() };
         let moves = match self.admin().await?.restore_group_offsets(GROUP, &look).await {
             Ok(restored) => restored.moves,
-            // It does not reach back that far.
+            // The ledger does not reach back that far.
             Err(error) if error.is(ErrorCode::InvalidArgument) => return Ok(Vec::new()),
             Err(error) => return Err(failed(error)),
         };
-        let exact = moves.into_iter().filter(|it| it.adjusted.is_none() && it.outcome.is_ok());
-        let past =
-            exact.map(|it| Past { partition: partition(&it.at), offset: it.after.map(unsigned) });
+        let exact =
+            moves.into_iter().filter(|change| change.adjusted.is_none() && change.outcome.is_ok());
+        let past = exact.map(|change| Past {
+            partition: partition(&change.at),
+            offset: change.after.map(unsigned),
+        });
         Ok(past.collect())
     }
 
-    /// What is committed, by partition.
+    /// Returns the committed offsets by partition.
     ///
     /// # Errors
     /// As [`Self::describe`].
     pub async fn committed(&mut self) -> io::Result<Vec<(u32, u64)>> {
         let offsets = self.admin().await?.list_group_offsets(GROUP).await.map_err(failed)?;
-        Ok(offsets.iter().map(|it| (partition(&it.at), unsigned(it.position.offset))).collect())
+        Ok(offsets
+            .iter()
+            .map(|entry| (partition(&entry.at), unsigned(entry.position.offset)))
+            .collect())
     }
 
     /// Moves committed offsets of the running group.
@@ -150,8 +157,8 @@ impl Operator {
         moved(self.admin().await?.reset_group_offsets(GROUP, &reset).await.map_err(failed)?)
     }
 
-    /// Puts committed offsets of the running group back to where they stood at a time of the
-    /// ledger's, which should be these.
+    /// Restores the running group's offsets as of ledger time `at_ms`. `targets` lists the
+    /// partitions and their expected offsets.
     ///
     /// # Errors
     /// As [`Self::describe`].
@@ -162,10 +169,10 @@ impl Operator {
         moved(self.admin().await?.restore_group_offsets(GROUP, &restore).await.map_err(failed)?)
     }
 
-    /// Makes active what all nodes' programs know.
+    /// Activates the features that all nodes support.
     ///
     /// # Errors
-    /// Also when a node runs an older program than the others.
+    /// If the request fails, or a node runs an older version than the others.
     pub async fn finish_upgrade(&mut self) -> io::Result<()> {
         self.admin().await?.finish_upgrade().await.map(drop).map_err(failed)
     }

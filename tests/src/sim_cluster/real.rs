@@ -1,5 +1,5 @@
-//! Clients of a real cluster, with the habits of the simulated ones. Owns where they begin; never
-//! the cluster.
+//! Clients of a real cluster that behave like the simulated ones. Owns their bootstrap addresses,
+//! never the cluster.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::log_client::{Clients, LogClient};
 /// Clients of a real cluster.
 #[derive(Debug)]
 pub(crate) struct RealClients {
-    /// Where they begin.
+    /// The bootstrap addresses.
     pub(crate) bootstrap: Vec<String>,
 }
 

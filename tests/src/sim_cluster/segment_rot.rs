@@ -1,7 +1,6 @@
-//! Chooses the files that rot on the disks of nodes. Owns the rule that leaves two sound copies of
-//! everything that can be given: each file may rot on one node alone, which its name decides, and
-//! of a shard records rot only where two others have them as well, none of which waits for a
-//! checkpoint.
+//! Chooses files to corrupt so that two intact copies always remain available. Each file may rot on
+//! only one node, determined by its name. A segment rots only if two other nodes have it and
+//! neither is waiting for that shard's checkpoint.
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
@@ -11,13 +10,13 @@ use crate::disk_condition::{Corruption, Rot};
 
 const RECORDS: &str = ".log";
 const CHECKPOINT: &str = "/checkpoint";
-/// Bytes among which bits flip.
+/// Maximum width of the range in which bits flip.
 const WIDEST: u64 = 3_000;
 
-/// Of what rots so many others have a copy.
+/// Number of other nodes that must have a copy of a corrupted segment.
 const OTHERS: usize = 2;
 
-/// Rots one file of this node, one of all; `None`: it has none that may.
+/// Corrupts a random eligible file of this node. Returns `None` if there is none.
 pub(super) fn rot(disks: &[SimDisk], node: u32, what: Rot, seed: u64) -> Option<Corruption> {
     let mut random = SmallRng::seed_from_u64(seed);
     let disk = &disks[node as usize - 1];
@@ -45,7 +44,7 @@ pub(super) fn rot(disks: &[SimDisk], node: u32, what: Rot, seed: u64) -> Option<
     }
 }
 
-/// What the other nodes have on their disks.
+/// The files on the other nodes' disks.
 struct Others {
     copies: Vec<(String, u64)>,
     rotten: Vec<String>,
@@ -53,7 +52,7 @@ struct Others {
 
 impl Others {
     fn than(node: u32, disks: &[SimDisk]) -> Self {
-        let others = || (1..).zip(disks).filter(|(other, _)| *other != node).map(|(_, it)| it);
+        let others = || (1..).zip(disks).filter(|(other, _)| *other != node).map(|(_, disk)| disk);
         let copies = others().flat_map(SimDisk::at_rest).collect();
         Self { copies, rotten: others().flat_map(SimDisk::rotten).collect() }
     }
@@ -63,27 +62,26 @@ impl Others {
         let is_copy =
             |(other, held): &&(String, u64)| SegmentFileId::of(other) == location && *held >= len;
         let mut rotten =
-            self.rotten.iter().filter(|it| SegmentFileId::of(it).shard == location.shard);
+            self.rotten.iter().filter(|file| SegmentFileId::of(file).shard == location.shard);
         match what {
             Rot::Records => {
                 let copies = self.copies.iter().filter(is_copy).count();
-                let waits = rotten.any(|it| it.ends_with(CHECKPOINT));
+                let waits = rotten.any(|file| file.ends_with(CHECKPOINT));
                 path.ends_with(RECORDS) && copies >= OTHERS && !waits
             }
-            // Its replica gives nothing before a peer has given it another one, with all that that
-            // one names.
+            // The replica serves nothing until a peer has sent it a new checkpoint and all files
+            // that it references.
             Rot::Checkpoint => path.ends_with(CHECKPOINT) && rotten.next().is_none(),
         }
     }
 }
 
-/// Whether something of what may rot has rotted, and is still there.
+/// Returns whether the disk still has a corrupted segment or checkpoint.
 pub(super) fn has_rot(disk: &SimDisk) -> bool {
     disk.rotten().iter().any(|path| path.ends_with(RECORDS) || path.ends_with(CHECKPOINT))
 }
 
-/// Which file it is, whoever has it: replicas of a shard have the same files in folders of their
-/// own.
+/// Identifies a file across nodes. Replicas of a shard keep the same files in their own folders.
 #[derive(Debug, PartialEq, Eq)]
 struct SegmentFileId<'a> {
     shard: &'a str,
@@ -92,13 +90,13 @@ struct SegmentFileId<'a> {
 
 impl<'a> SegmentFileId<'a> {
     fn of(path: &'a str) -> Self {
-        let folder = path.split('/').nth(1).and_then(|it| it.split('-').next());
+        let folder = path.split('/').nth(1).and_then(|name| name.split('-').next());
         let file = path.splitn(3, '/').nth(2);
         Self { shard: folder.unwrap_or_default(), file: file.unwrap_or_default() }
     }
 }
 
-/// The one node on which a file may rot.
+/// Returns the only node on which a file may rot.
 fn falls_on(path: &str, nodes: usize) -> u32 {
     let SegmentFileId { shard, file } = SegmentFileId::of(path);
     let nodes = u32::try_from(nodes).expect("a cluster has a handful of nodes");

@@ -1,6 +1,6 @@
-//! Configures simulated nodes and their topic: as the product is, from text, with everything small
-//! and quick, so that a run of seconds rolls segments, recycles the journal, checkpoints, and
-//! leaves followers behind it. Never a setting that the product does not have.
+//! Configures simulated nodes and their topic from text, as in production. Sizes and intervals are
+//! small, so that a run of seconds rolls segments, recycles the journal, checkpoints, and leaves
+//! followers behind. Uses only settings that the product has.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -15,48 +15,49 @@ use crate::node_start::{NodeStart, host};
 
 /// More journal than a run writes, KiB.
 const KEPT_KIB: u32 = 16 << 10;
-/// Soon enough for a story to wait for, and longer than the clocks of nodes differ.
+/// Producer idle timeout: short enough for a scenario to wait for, and longer than the clock skew.
 const FORGOTTEN_AFTER: &str = "3 min";
 
-/// Every node has a replica of everything where there are no more.
+/// Up to this cluster size, every node has a replica of every shard.
 const FEW: u32 = 3;
-/// Of so many clusters of five nodes, one has five replicas of everything.
+/// One in this many five-node clusters uses five replicas.
 const ALL_REPLICAS_IN: u64 = 3;
 
-/// What a story needs of its nodes.
+/// The node settings that a scenario requires.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Needs {
     /// Logs are kept below checkpoints for as long as a run lasts.
     pub(super) kept_logs: bool,
-    /// Producers are forgotten within minutes, and nothing keeps retention up.
+    /// Producers expire within minutes, and no hold delays retention.
     pub(super) short_memory: bool,
 }
 
-/// Replicas of each partition: an odd number, so that each one more than one that may be away.
+/// Returns the replication factor. It is odd, since an even one tolerates no more failures.
 pub(super) fn replication(nodes: u32, seed: u64) -> u32 {
     let all = nodes > FEW && nodes % 2 == 1 && (seed / 2).is_multiple_of(ALL_REPLICAS_IN);
     if all { nodes } else { FEW.min(nodes) }
 }
 
-/// The settings of one node; those that must agree in the cluster follow from the run's seed alone.
+/// Builds a node's settings. Those that must agree across the cluster depend only on `seed`.
 pub(super) fn of(start: &NodeStart, seed: u64, needs: Needs) -> Config {
-    // Which files hold a segment's bytes is each replica's own affair.
+    // Replicas may differ in which files hold a segment's bytes.
     let seed_of =
         |key| if key == "store.refer_bytes" { seed ^ u64::from(start.node) } else { seed };
-    let drawn = NODE.iter().map(|it| (it.key, it.by(seed_of(it.key)).to_owned()));
+    let drawn =
+        NODE.iter().map(|setting| (setting.key, setting.by(seed_of(setting.key)).to_owned()));
     let mut values: BTreeMap<&str, String> = drawn.collect();
     values.extend(within_ranges(start, seed, needs));
     let text = text(&values) + &addresses(start);
     Config::parse(&text, []).expect("the settings above are legal")
 }
 
-/// What is drawn from a range.
+/// Draws the settings that have a range of values.
 fn within_ranges(start: &NodeStart, seed: u64, needs: Needs) -> BTreeMap<&'static str, String> {
     let mut random = SmallRng::seed_from_u64(seed);
     let checkpoint_ms = random.random_range(300..3_000);
     let drawn_kib = random.random_range(0..256);
     let kept_kib = if needs.kept_logs { KEPT_KIB } else { drawn_kib };
-    // A pull outlasts what is kept for it in some runs, and in others it does not.
+    // In some runs a pull outlasts the log retained for it, in others it does not.
     let pull_kept_kib = 4 * drawn_kib;
     let write_ms = random.random_range(5..100);
     let drawn_shards = random.random_range(1..=2);
@@ -80,7 +81,7 @@ fn within_ranges(start: &NodeStart, seed: u64, needs: Needs) -> BTreeMap<&'stati
     drawn
 }
 
-/// A section after the other; the keys are sorted by them.
+/// Formats the settings by section. Sorting the keys already groups them.
 fn text(values: &BTreeMap<&str, String>) -> String {
     let (mut text, mut last) = (String::new(), "");
     for (key, value) in values {
@@ -97,7 +98,7 @@ fn text(values: &BTreeMap<&str, String>) -> String {
     text
 }
 
-/// Where the node listens, and where all are.
+/// Formats the node's listen addresses and the addresses of all nodes.
 fn addresses(start: &NodeStart) -> String {
     let id = start.node;
     let mut text = format!(
@@ -113,10 +114,10 @@ fn addresses(start: &NodeStart) -> String {
     text
 }
 
-/// The settings of the topic that all clients use.
+/// Returns the settings of the topic that all clients use.
 pub(super) fn of_topic(seed: u64, needs: Needs) -> Vec<(&'static str, &'static str)> {
     let holds = |setting: &&Drawn| setting.key.starts_with("retention.hold");
-    let drawn = TOPIC.iter().filter(|it| !(needs.short_memory && holds(it)));
+    let drawn = TOPIC.iter().filter(|setting| !(needs.short_memory && holds(setting)));
     drawn.map(|setting| (setting.key, setting.by(seed))).collect()
 }
 

@@ -1,6 +1,5 @@
-//! Single calls to nodes, over gRPC and without the product's client: each goes to one node,
-//! whichever, which passes it on where that is needed. Owns connections, and what an answer means
-//! for whoever sent a batch. It never repeats anything.
+//! Single gRPC calls without the product's client. Each goes to a random node, which forwards it if
+//! necessary. Owns the connections and interprets append responses. Never retries.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,15 +20,14 @@ use super::TOPIC;
 use super::translation::{bytes_of, number, read_by_people, unsigned};
 use crate::plain_callers::{AppendAnswer, Sending};
 
-/// A node is told to answer within this …
+/// The deadline sent to the node.
 const ATTEMPT: Duration = Duration::from_secs(1);
-/// … and is not heard any more after this.
+/// The client-side timeout.
 const PATIENCE: Duration = Duration::from_millis(1_500);
 /// The trailer that says which failure ended a call.
 const CODE: &str = "waymark-code";
 
-/// Makes single calls, each to one node, and repeats nothing by itself. It connects when it is
-/// first used, on the host where that happens.
+/// Sends each call to one node, without retries. Connects on first use, from the calling host.
 #[derive(Debug)]
 pub struct SingleCalls {
     dial: Arc<dyn Dial>,
@@ -48,7 +46,7 @@ impl SingleCalls {
     /// Sends a batch once.
     ///
     /// # Panics
-    /// When the address of a node is none.
+    /// If a node's address is invalid.
     pub async fn append(&mut self, batch: &Sending) -> AppendAnswer {
         let location = self.random.random_range(0..self.nodes.len());
         let (address, connected) = &mut self.nodes[location];
@@ -63,8 +61,7 @@ impl SingleCalls {
             Ok(Err(status)) => ended(&status),
             Err(_) => AppendAnswer::Unknown,
         };
-        // A connection that was cut off stays silent for long: another one is made after a call
-        // without an answer.
+        // A cut connection stays silent for a long time, so reconnect after an unknown outcome.
         if reported != AppendAnswer::Unknown {
             self.nodes[location].1 = Some(channel);
         }
@@ -103,8 +100,7 @@ fn answered(answer: &AppendResponse) -> AppendAnswer {
     }
 }
 
-/// A call that ended without an answer may have had its effect, unless a node says what became of
-/// it.
+/// Interprets an error status. The outcome is unknown unless the node attached a failure code.
 fn ended(status: &Status) -> AppendAnswer {
     let code = status.metadata().get(CODE).and_then(|code| code.to_str().ok()?.parse().ok());
     let code = code.and_then(|code: i32| FailureCode::try_from(code).ok());
@@ -114,7 +110,7 @@ fn ended(status: &Status) -> AppendAnswer {
     })
 }
 
-/// What each class of failures promises.
+/// Maps a failure's retry class to the outcome that it guarantees.
 fn failed(failure: &Failure) -> AppendAnswer {
     match failure.retry() {
         RetryClass::Done => AppendAnswer::Appended { at: None, again: true },

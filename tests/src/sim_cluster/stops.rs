@@ -1,10 +1,10 @@
-//! Decides which stops of a node its faults explain: its power went, or its disk refused something
-//! in this life and the node says that it stops for that. Any other stop breaks the run, whatever
-//! happens to the node's disk beside it.
+//! Decides whether injected faults explain a node's stop: it lost power, or its disk failed a call
+//! since it started and the node gives that as the reason. Any other stop fails the run, even
+//! during a disk fault.
 
 use crate::disk::SimDisk;
 
-/// What nodes say whose disk has refused a write, a sync or a read (S4).
+/// Error texts of a node whose disk failed a write, sync or read (S4).
 const OF_FAILING_DISKS: [&str; 4] = [
     "Input/output error",
     "the journal has failed",
@@ -12,9 +12,9 @@ const OF_FAILING_DISKS: [&str; 4] = [
     "segments cannot be synced",
 ];
 
-/// Whether a node may have ended so, in the life that had this handle of its disk.
+/// Returns whether the node that used this disk handle was allowed to stop with the error `said`.
 pub(super) fn is_explained(disk: &SimDisk, said: &str) -> bool {
-    disk.is_off() || (disk.has_refused() && OF_FAILING_DISKS.iter().any(|it| said.contains(it)))
+    disk.is_off() || (disk.has_refused() && OF_FAILING_DISKS.iter().any(|text| said.contains(text)))
 }
 
 #[cfg(test)]

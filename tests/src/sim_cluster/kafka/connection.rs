@@ -1,5 +1,5 @@
-//! One connection to a node, as Kafka's clients have it: requests go out one after the other, and
-//! answers come back in their order.
+//! A Kafka protocol connection to a node. Requests are pipelined, and responses arrive in request
+//! order.
 
 use std::io;
 
@@ -17,11 +17,11 @@ use super::reader_session::ReaderSession;
 use crate::net::SimDial;
 use crate::node_start::host;
 
-/// See the module.
+/// A Kafka protocol connection to one node.
 #[derive(Debug)]
 pub struct KafkaConnection {
     stream: BoxedIo,
-    /// What a reader reads by it.
+    /// The fetch session on this connection.
     pub(super) session: ReaderSession,
     sent: i32,
     answered: i32,
@@ -50,7 +50,7 @@ impl KafkaConnection {
         self.stream.write_all(&frame).await
     }
 
-    /// The answer to the oldest request that has none yet.
+    /// Reads the response to the oldest request in flight.
     pub(super) async fn answer<R: Request>(&mut self, version: i16) -> io::Result<R::Response> {
         let length = self.stream.read_u32().await?;
         let mut frame = vec![0; usize::try_from(length).map_err(failed)?];
@@ -67,10 +67,10 @@ impl KafkaConnection {
         R::Response::decode(&mut frame, version).map_err(failed)
     }
 
-    /// Asks, and waits for the answer.
+    /// Sends a request and waits for its response.
     ///
     /// # Errors
-    /// When the connection breaks, or what comes back is no such answer.
+    /// If the connection breaks or the response cannot be decoded.
     pub async fn call<R: Request>(&mut self, request: &R, version: i16) -> io::Result<R::Response> {
         self.send(request, version).await?;
         self.answer::<R>(version).await

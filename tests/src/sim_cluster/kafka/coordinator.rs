@@ -1,4 +1,4 @@
-//! Calls to the coordinator of a group by those who are no members of it, and the search for it.
+//! Coordinator lookup, and coordinator requests that need no group membership.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -15,16 +15,16 @@ use super::nodes::{KafkaNodes, topic};
 const FIND_COORDINATOR: i16 = 4;
 const OFFSET_FETCH: i16 = 8;
 
-/// The node that looks after a group.
+/// Finds a group's coordinator.
 pub(super) async fn coordinator(nodes: &mut KafkaNodes, group: &str) -> io::Result<u32> {
     let name = StrBytes::from_string(group.to_owned());
     let request = FindCoordinatorRequest::default().with_coordinator_keys(vec![name]);
     let found = nodes.call_any(&request, FIND_COORDINATOR).await?;
-    let found = found.coordinators.first().map_or(-1, |it| it.node_id.0);
+    let found = found.coordinators.first().map_or(-1, |coordinator| coordinator.node_id.0);
     u32::try_from(found).map_err(|_| failed("nobody coordinates it"))
 }
 
-/// What a group has committed of these partitions; none where it has committed nothing.
+/// Fetches a group's committed offsets. Omits partitions that have none.
 pub(super) async fn committed(
     nodes: &mut KafkaNodes,
     coordinator: u32,
@@ -48,7 +48,7 @@ pub(super) async fn committed(
         }
         heard += 1;
         let partition = u32::try_from(told.partition_index).map_err(failed)?;
-        offsets.extend(u64::try_from(told.committed_offset).ok().map(|it| (partition, it)));
+        offsets.extend(u64::try_from(told.committed_offset).ok().map(|offset| (partition, offset)));
     }
     match heard == partitions.len() {
         true => Ok(offsets),

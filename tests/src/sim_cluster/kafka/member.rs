@@ -1,6 +1,6 @@
-//! A consumer that is a member of a group by Kafka's protocol. As careful applications do, it
-//! commits what it has finished before it gives a partition up, and reads nothing once it has heard
-//! nothing from its coordinator for a session.
+//! A group member that uses Kafka's protocol. Like a careful application, it commits processed
+//! records before releasing a partition, and stops reading after a session timeout without a
+//! response from its coordinator.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -26,35 +26,35 @@ use crate::group::interfaces::{
 use crate::group::terms::Terms;
 use crate::net::SimDial;
 
-/// So often that a run of seconds has many.
+/// Short intervals, so that even a short run has many heartbeats and commits.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 const COMMIT_INTERVAL: Duration = Duration::from_millis(100);
-/// Between two polls of a member that has nothing to read.
+/// Pause after an empty poll.
 const IDLE: Duration = Duration::from_millis(50);
-/// How often it tries to commit before it gives a partition up.
+/// Commit attempts before releasing a partition.
 const ATTEMPTS: usize = 5;
 
-/// A member, which joins when it is first asked for records.
+/// A member that joins on its first poll.
 pub(in super::super) struct KafkaMember {
     nodes: KafkaNodes,
-    /// Tells what Kafka's protocol does not: how often the group was made.
+    /// Fetches the group's incarnation, which Kafka's protocol does not expose.
     others: WaymarkClient,
     dial: SimDial,
     manner: Manner,
     reported: OwnershipEvent,
     membership: KafkaMembership,
     coordinator: Option<u32>,
-    /// When it last asked what its coordinator has answered.
+    /// Send time of the last successful heartbeat.
     heard: Instant,
     heartbeat_due: Instant,
     commit_due: Instant,
-    /// What the coordinator has said that it may own.
+    /// The partitions assigned by the coordinator.
     assigned: BTreeSet<u32>,
-    /// What it owns, with the fencing epoch that its generation stands for.
+    /// The owned partitions, with the fencing epoch derived from the generation.
     owned: BTreeMap<u32, u64>,
-    /// The next to read of what it owns; all before is finished whenever it is asked for more.
+    /// Next offset of each owned partition. Earlier records count as processed at the next poll.
     positions: Positions,
-    /// Commits go out in their order.
+    /// Keeps commits in order.
     order: Arc<Mutex<()>>,
 }
 
@@ -107,7 +107,7 @@ impl KafkaMember {
         Ok(*self.coordinator.insert(node))
     }
 
-    /// Hears from the coordinator what it may own; gives up and takes on accordingly.
+    /// Sends a heartbeat if due, updates the assignment, and releases revoked partitions.
     async fn heartbeat_if_due(&mut self) -> io::Result<()> {
         let now = Instant::now();
         if self.membership.is_member() && now - self.heard >= self.membership.session() {
@@ -132,8 +132,12 @@ impl KafkaMember {
                 self.assigned = assigned.unwrap_or_else(|| std::mem::take(&mut self.assigned));
             }
         }
-        let asked_back: Vec<u32> =
-            self.owned.keys().filter(|it| !self.assigned.contains(it)).copied().collect();
+        let asked_back: Vec<u32> = self
+            .owned
+            .keys()
+            .filter(|partition| !self.assigned.contains(partition))
+            .copied()
+            .collect();
         if !asked_back.is_empty() {
             self.give_up(asked_back).await;
             self.membership.note_given_up();
@@ -142,7 +146,7 @@ impl KafkaMember {
         Ok(())
     }
 
-    /// Commits what is finished of these partitions, and reads them no more.
+    /// Commits the positions of these partitions and stops reading them.
     async fn give_up(&mut self, partitions: Vec<u32>) {
         for _ in 0..ATTEMPTS {
             if self.commit_positions(&partitions).await.is_ok() {
@@ -168,10 +172,14 @@ impl KafkaMember {
         }
     }
 
-    /// Begins to read what it may own and does not yet, where the group has left off.
+    /// Starts reading newly assigned partitions from the group's committed offsets.
     async fn start_assigned(&mut self) -> io::Result<()> {
-        let added: Vec<u32> =
-            self.assigned.iter().filter(|it| !self.owned.contains_key(it)).copied().collect();
+        let added: Vec<u32> = self
+            .assigned
+            .iter()
+            .filter(|partition| !self.owned.contains_key(partition))
+            .copied()
+            .collect();
         if added.is_empty() {
             return Ok(());
         }
@@ -192,7 +200,7 @@ impl KafkaMember {
         Ok(())
     }
 
-    /// The upper half of the group's fencing epochs.
+    /// Returns the upper half of the group's fencing epochs.
     async fn incarnation(&mut self) -> io::Result<u64> {
         let admin = self.others.admin().await?;
         let group = admin.describe_group(GROUP).await.map_err(failed)?;
@@ -202,7 +210,9 @@ impl KafkaMember {
     }
 
     async fn commit_positions(&mut self, partitions: &[u32]) -> io::Result<()> {
-        let offsets = partitions.iter().filter_map(|it| Some((*it, *self.positions.get(it)?)));
+        let offsets = partitions
+            .iter()
+            .filter_map(|partition| Some((*partition, *self.positions.get(partition)?)));
         let request = self.membership.commit(offsets);
         if request.topics.iter().all(|topic| topic.partitions.is_empty()) {
             return Ok(());
@@ -213,13 +223,13 @@ impl KafkaMember {
         let answer = self.nodes.call(node, &request, OFFSET_COMMIT).await;
         let answer = answer.inspect_err(|_| self.coordinator = None)?;
         let codes = answer.topics.iter().flat_map(|topic| &topic.partitions);
-        match codes.map(|it| it.error_code).find(|code| *code != 0) {
+        match codes.map(|partition| partition.error_code).find(|code| *code != 0) {
             None => Ok(()),
             Some(code) => Err(failed(format!("the offsets are not committed: error {code}"))),
         }
     }
 
-    /// Commits by itself, where it is told to.
+    /// Commits automatically if the commit mode requires it.
     async fn commit_finished(&mut self) {
         let now = Instant::now();
         let is_due = match self.manner {
@@ -261,7 +271,7 @@ impl GroupMember for KafkaMember {
     }
 
     fn commit(&mut self, locations: Vec<OwnedOffset>) -> Committing {
-        let offsets = locations.iter().map(|it| (it.partition, it.offset));
+        let offsets = locations.iter().map(|owned| (owned.partition, owned.offset));
         let request = self.membership.commit(offsets);
         let (dial, node, order) = (self.dial.clone(), self.coordinator, Arc::clone(&self.order));
         Box::pin(async move {
@@ -272,7 +282,7 @@ impl GroupMember for KafkaMember {
             });
             let Ok(Ok(answer)) = answer.await else { return false };
             let mut partitions = answer.topics.iter().flat_map(|topic| &topic.partitions);
-            partitions.all(|it| it.error_code == 0)
+            partitions.all(|partition| partition.error_code == 0)
         })
     }
 

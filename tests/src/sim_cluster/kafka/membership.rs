@@ -1,6 +1,6 @@
-//! Keeps a client a member of its group, in either of Kafka's protocols: by the classic one it
-//! joins again whenever the group changes, by the newer one each heartbeat says what it owns
-//! (KIP-848). It talks to the coordinator alone, and decides nothing about partitions.
+//! Maintains group membership with either of Kafka's protocols. The classic one rejoins on every
+//! rebalance; the newer one (KIP-848) reports owned partitions in heartbeats. Talks only to the
+//! coordinator and makes no assignment decisions.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -35,31 +35,31 @@ const HEARTBEAT: i16 = 4;
 const LEAVE_GROUP: i16 = 5;
 const CONSUMER_HEARTBEAT: i16 = 1;
 pub(super) const OFFSET_COMMIT: i16 = 9;
-/// The version of what members say to each other that names a generation.
+/// The subscription format version that includes the generation.
 const SUBSCRIPTION: i16 = 2;
 const ASSIGNMENT: i16 = 0;
 
 const REBALANCE_IN_PROGRESS: i16 = 27;
 const MEMBER_ID_REQUIRED: i16 = 79;
-/// Generation, member, instance and epoch that the group does not know any more.
+/// Error codes for a stale generation, member id, instance id and epoch.
 const GONE: [i16; 4] = [22, 25, 82, 110];
-/// The coordinator lets members of the newer protocol be silent for so long.
+/// The coordinator's session timeout for the newer protocol.
 const SESSION_OF_NEWER: Duration = Duration::from_secs(45);
 const LEAVES: i32 = -1;
 
-/// Which of Kafka's two protocols for members of groups.
+/// Kafka's two group protocols.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum GroupProtocol {
     Classic,
     Newer,
 }
 
-/// What the coordinator has said.
+/// The result of a heartbeat.
 #[derive(Debug)]
 pub(super) enum Heard {
-    /// It may own these; `None`: those that it was told before.
+    /// The client is a member with this assignment; `None` means unchanged.
     Member(Option<BTreeSet<u32>>),
-    /// The group went on without it.
+    /// The member was removed from the group.
     Gone,
 }
 
@@ -69,19 +69,19 @@ pub(super) struct KafkaMembership {
     protocol: GroupProtocol,
     terms: Terms,
     pub(super) id: StrBytes,
-    /// The generation, or the epoch of the newer protocol; −1: no member.
+    /// The generation, or the member epoch of the newer protocol; −1 if not a member.
     pub(super) generation: i32,
     /// The next request of the classic protocol is a join.
     must_join: bool,
-    /// The topic's id, as the coordinator has named it.
+    /// The topic id reported by the coordinator.
     topic_id: Uuid,
-    /// What the coordinator knows that it owns; `None`: it must be told everything.
+    /// The owned partitions last reported to the coordinator. `None` forces a full heartbeat.
     said: Option<BTreeSet<u32>>,
 }
 
 impl KafkaMembership {
     pub(super) fn new(protocol: GroupProtocol, terms: Terms, name: String) -> Self {
-        // The classic protocol gives ids out.
+        // In the classic protocol, the coordinator assigns the id.
         let id = if protocol == GroupProtocol::Newer { name } else { String::new() };
         let id = StrBytes::from_string(id);
         let (must_join, topic_id, said) = (true, Uuid::nil(), None);
@@ -99,19 +99,19 @@ impl KafkaMembership {
         }
     }
 
-    /// Whether it gives up everything before it joins again, as assignors do that know no other
-    /// way.
+    /// Returns whether the member must release all partitions to rejoin, as eager assignors
+    /// require.
     pub(super) fn gives_up_all(&self) -> bool {
         let is_eager = matches!(self.terms.assignor, Some(Assignor::Range | Assignor::RoundRobin));
         self.protocol == GroupProtocol::Classic && self.must_join && is_eager
     }
 
-    /// It has given up what it was told to.
+    /// Schedules a rejoin after the revoked partitions were released.
     pub(super) fn note_given_up(&mut self) {
         self.must_join = true;
     }
 
-    /// The group went on without it: it joins as somebody new.
+    /// Resets the state after an expulsion, so that the client joins as a new member.
     pub(super) fn forget(&mut self) {
         self.generation = -1;
         self.must_join = true;
@@ -129,7 +129,7 @@ impl KafkaMembership {
         i32::try_from(self.terms.longest_drain.as_millis()).unwrap_or(i32::MAX)
     }
 
-    /// One exchange with the coordinator.
+    /// Sends a heartbeat, or joins the group if necessary.
     pub(super) async fn heartbeat(
         &mut self,
         nodes: &mut KafkaNodes,
@@ -202,7 +202,7 @@ impl KafkaMembership {
         bytes.advance(size_of::<i16>());
         let given = ConsumerProtocolAssignment::decode(&mut bytes, ASSIGNMENT).map_err(failed)?;
         let given = given.assigned_partitions.iter().flat_map(|topic| &topic.partitions);
-        Ok(Heard::Member(Some(given.filter_map(|it| u32::try_from(*it).ok()).collect())))
+        Ok(Heard::Member(Some(given.filter_map(|index| u32::try_from(*index).ok()).collect())))
     }
 
     fn assignor(&self) -> &'static str {
@@ -227,7 +227,7 @@ impl KafkaMembership {
         Ok(bytes.freeze())
     }
 
-    /// Says what has changed since the last answer, and everything after an error.
+    /// Sends the fields that changed since the last response, or all fields after an error.
     async fn newer_heartbeat(
         &mut self,
         nodes: &mut KafkaNodes,
@@ -263,7 +263,7 @@ impl KafkaMembership {
         let mut given = BTreeSet::new();
         for topic in assignment.topic_partitions {
             self.topic_id = topic.topic_id;
-            given.extend(topic.partitions.iter().filter_map(|it| u32::try_from(*it).ok()));
+            given.extend(topic.partitions.iter().filter_map(|index| u32::try_from(*index).ok()));
         }
         Ok(Heard::Member(Some(given)))
     }
@@ -290,7 +290,7 @@ impl KafkaMembership {
         if code == 0 { Ok(()) } else { Err(failed(format!("it cannot leave: error {code}"))) }
     }
 
-    /// What commits these offsets, each the next to read.
+    /// Builds a commit request. Each offset is the next one to read.
     pub(super) fn commit(&self, offsets: impl Iterator<Item = (u32, u64)>) -> OffsetCommitRequest {
         let partitions = offsets.map(|(partition, offset)| {
             OffsetCommitRequestPartition::default()

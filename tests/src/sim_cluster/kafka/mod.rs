@@ -1,6 +1,6 @@
-//! A client that speaks Kafka's protocol, so that every fault and every judge meets the nodes'
-//! listener. Its batches are written by another library than the product's. What Kafka has no call
-//! for goes through the product's own client.
+//! A Kafka protocol client, so that all faults and checkers also cover the nodes' Kafka listener.
+//! An independent library encodes its batches. Operations without a Kafka request use the product's
+//! own client.
 
 mod connection;
 mod coordinator;
@@ -27,7 +27,7 @@ use crate::log_client::{AppendResult, LogClient, Read};
 use crate::net::SimDial;
 use async_trait::async_trait;
 
-/// See the module.
+/// A workload client that uses Kafka's protocol.
 #[derive(Debug)]
 pub(super) struct KafkaClient {
     others: WaymarkClient,
@@ -37,7 +37,7 @@ pub(super) struct KafkaClient {
 }
 
 impl KafkaClient {
-    /// A client of so many nodes, with one for what Kafka has no call for.
+    /// Creates a client for `nodes` nodes. `others` handles operations without a Kafka request.
     pub(super) fn new(nodes: u32, first: u32, others: WaymarkClient, dial: SimDial) -> Self {
         let nodes = KafkaNodes::new(nodes, first, dial);
         let positions = (0..PARTITIONS).map(|partition| (partition, 0)).collect();
@@ -73,7 +73,7 @@ impl LogClient for KafkaClient {
             records.extend(read);
         }
         if list_offset(&mut self.nodes, partition, START).await? != start {
-            // What retention takes away while it is read is no gap.
+            // Records that retention deletes during the read must not look like a gap.
             return Err(failed("the partition was cut short meanwhile"));
         }
         Ok(records)

@@ -1,5 +1,5 @@
-//! The metadata of one of Kafka's clients: who leads each partition, as nodes have told it, and its
-//! connections to them. It believes no older leadership than it has heard of.
+//! A Kafka client's connections and its cache of partition leaders. Ignores metadata with a stale
+//! leader epoch.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -15,13 +15,13 @@ use super::super::translation::failed;
 use super::connection::KafkaConnection;
 use crate::net::SimDial;
 
-/// One attempt of one call.
+/// Timeout of one attempt.
 pub(super) const ATTEMPT: Duration = Duration::from_secs(1);
 const METADATA: i16 = 12;
-/// Nodes answer this later where a leader has died.
+/// Longer, because nodes delay metadata responses after a leader has died.
 const METADATA_ATTEMPT: Duration = Duration::from_secs(3);
 
-/// Who leads a partition.
+/// A partition's leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Leader {
     pub(super) node: u32,
@@ -32,10 +32,10 @@ pub(super) struct Leader {
 pub(super) struct KafkaNodes {
     dial: SimDial,
     count: u32,
-    /// The node that is asked who leads.
+    /// The node that receives metadata requests.
     asked: u32,
     leaders: BTreeMap<u32, Leader>,
-    /// Somebody has said that it does not lead.
+    /// Whether the cached leaders need a refresh.
     is_outdated: bool,
     connections: BTreeMap<u32, KafkaConnection>,
 }
@@ -50,7 +50,7 @@ impl KafkaNodes {
         Self { dial, count, asked: first, leaders, is_outdated: true, connections }
     }
 
-    /// Whoever is asked next about leaders is asked anew.
+    /// Makes the next leader lookup refresh the metadata.
     pub(super) fn forget_leaders(&mut self) {
         self.is_outdated = true;
     }
@@ -71,7 +71,7 @@ impl KafkaNodes {
         let answer = self.call_any(&request, METADATA).await?;
         for told in answer.topics.iter().flat_map(|topic| &topic.partitions) {
             let Ok(partition) = u32::try_from(told.partition_index) else { continue };
-            let known = self.leaders.get(&partition).map_or(i32::MIN, |it| it.epoch);
+            let known = self.leaders.get(&partition).map_or(i32::MIN, |leader| leader.epoch);
             if told.leader_epoch < known {
                 continue;
             }
@@ -86,7 +86,7 @@ impl KafkaNodes {
         Ok(())
     }
 
-    /// Asks a node; the next call asks another one if this one does not answer.
+    /// Sends a request to any node. After a failure, the next call uses another node.
     pub(super) async fn call_any<R: Request>(
         &mut self,
         request: &R,
@@ -125,8 +125,8 @@ impl KafkaNodes {
         Ok(answer)
     }
 
-    /// The connection to a node. Whoever takes it puts it back while no answer is outstanding, or
-    /// drops it.
+    /// Takes or opens the connection to a node. The caller must put it back with no request in
+    /// flight, or drop it.
     pub(super) async fn take(&mut self, node: u32) -> io::Result<KafkaConnection> {
         match self.connections.remove(&node) {
             Some(open) => Ok(open),

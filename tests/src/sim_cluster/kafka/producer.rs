@@ -1,5 +1,5 @@
-//! A producer as Kafka's own: idempotent, with several batches on the way to one leader. It sends a
-//! batch again under the number that it had, until it is told what became of it.
+//! An idempotent producer like Kafka's, with several batches in flight to one leader. Retries a
+//! batch with the same sequence number until it learns the outcome.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -24,24 +24,24 @@ use crate::net::SimClock;
 
 const PRODUCE: i16 = 9;
 const INIT_PRODUCER_ID: i16 = 4;
-/// Longer than any outage of a profile, so that records ride it out.
+/// Delivery timeout, longer than any profile's outages.
 const DELIVERY: Duration = Duration::from_secs(15);
-/// A node does nothing more for a request after so long, ms.
+/// Server-side request timeout, in milliseconds.
 const REQUEST_MS: i32 = 1_000;
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// What a producer of Kafka does with an answer.
+/// A Kafka producer's interpretation of an error code.
 enum Verdict {
     Written,
-    /// Written some time ago: nobody remembers where.
+    /// Written earlier, at an offset that is no longer known.
     WrittenSomewhere,
-    /// It will never be taken.
+    /// Rejected permanently.
     Refused,
     /// Not written by this attempt: the leader has changed, or cannot take it now.
     Again,
-    /// Nobody knows.
+    /// The outcome is unknown.
     Unknown,
-    /// The batch before it is missing, or its producer is.
+    /// The previous batch is missing, or the producer is unknown.
     OutOfOrder,
 }
 
@@ -60,12 +60,12 @@ fn verdict(code: i16) -> Verdict {
     }
 }
 
-/// One value on its way, in a batch of its own.
+/// A pending batch with one value.
 #[derive(Debug)]
 struct Batch {
     value: u64,
     sequence: Option<i32>,
-    /// It may have been written by an attempt that nobody answered.
+    /// Whether an attempt with an unknown outcome may have written the batch.
     in_doubt: bool,
     outcome: Option<AppendResult>,
 }
@@ -94,7 +94,7 @@ impl KafkaProducer {
             |value: &u64| Batch { value: *value, sequence: None, in_doubt: false, outcome: None };
         let mut batches: Vec<Batch> = values.iter().map(new).collect();
         let until = Instant::now() + DELIVERY;
-        while batches.iter().any(|it| it.outcome.is_none()) && Instant::now() < until {
+        while batches.iter().any(|batch| batch.outcome.is_none()) && Instant::now() < until {
             if self.id.is_none() {
                 begin_anew(&mut batches).await;
             }
@@ -103,14 +103,14 @@ impl KafkaProducer {
                 sleep(PAUSE).await;
             }
         }
-        if batches.iter().any(|it| it.outcome.is_none()) {
+        if batches.iter().any(|batch| batch.outcome.is_none()) {
             self.id = None;
             begin_anew(&mut batches).await;
         }
-        batches.iter().map(|it| it.outcome.unwrap_or(AppendResult::Refused)).collect()
+        batches.iter().map(|batch| batch.outcome.unwrap_or(AppendResult::Refused)).collect()
     }
 
-    /// Sends all that is open, and hears what became of it.
+    /// Sends all pending batches and processes the responses.
     async fn attempt(
         &mut self,
         nodes: &mut KafkaNodes,
@@ -121,7 +121,7 @@ impl KafkaProducer {
         let leader = nodes.leader(partition).await?;
         let mut connection = timeout(ATTEMPT, nodes.take(leader.node)).await.map_err(failed)??;
         let mut open: Vec<&mut Batch> =
-            batches.iter_mut().filter(|it| it.outcome.is_none()).collect();
+            batches.iter_mut().filter(|batch| batch.outcome.is_none()).collect();
         let next = self.next.entry(partition).or_default();
         for batch in &mut open {
             batch.sequence.get_or_insert_with(|| {
@@ -131,16 +131,18 @@ impl KafkaProducer {
         }
         let exchanged = exchange(&mut connection, partition, id, &mut open);
         let has_lost_its_place = timeout(2 * ATTEMPT, exchanged).await;
-        // Whatever was written, and not answered.
+        // Any batch without a response may have been written.
         let Ok(Ok(has_lost_its_place)) = has_lost_its_place else {
-            open.iter_mut().filter(|it| it.outcome.is_none()).for_each(|it| it.in_doubt = true);
+            open.iter_mut()
+                .filter(|batch| batch.outcome.is_none())
+                .for_each(|batch| batch.in_doubt = true);
             return Err(failed("the connection broke"));
         };
         nodes.put_back(leader.node, connection);
         if has_lost_its_place {
             self.id = None;
         }
-        let is_done = open.iter().all(|it| it.outcome.is_some());
+        let is_done = open.iter().all(|batch| batch.outcome.is_some());
         if is_done { Ok(()) } else { Err(failed("not all of it was taken")) }
     }
 
@@ -159,20 +161,20 @@ impl KafkaProducer {
     }
 }
 
-/// Under another id nothing is recognized that was sent before: what may have been written must not
-/// be sent again, and what follows it must wait until it can no longer come.
+/// Prepares for a new producer id, under which retries are not deduplicated. Batches in doubt must
+/// not be resent, and later batches must wait until those can no longer arrive.
 async fn begin_anew(batches: &mut [Batch]) {
-    let open = || batches.iter().filter(|it| it.outcome.is_none());
-    if open().any(|it| it.in_doubt) {
+    let open = || batches.iter().filter(|batch| batch.outcome.is_none());
+    if open().any(|batch| batch.in_doubt) {
         sleep(2 * ATTEMPT).await;
     }
-    for batch in batches.iter_mut().filter(|it| it.outcome.is_none()) {
+    for batch in batches.iter_mut().filter(|batch| batch.outcome.is_none()) {
         batch.sequence = None;
         batch.outcome = batch.in_doubt.then_some(AppendResult::Unknown);
     }
 }
 
-/// Sends batches without waiting for one before the next. Whether the producer has to begin anew.
+/// Pipelines the batches and reads the responses. Returns whether the producer needs a new id.
 async fn exchange(
     connection: &mut KafkaConnection,
     partition: u32,
@@ -195,7 +197,7 @@ async fn exchange(
     let (mut has_lost_its_place, mut waits) = (false, false);
     for batch in open.iter_mut() {
         let answer = connection.answer::<ProduceRequest>(PRODUCE).await?;
-        let told = answer.responses.first().and_then(|it| it.partition_responses.first());
+        let told = answer.responses.first().and_then(|topic| topic.partition_responses.first());
         let told = told.ok_or_else(|| failed("an answer without the partition"))?;
         match verdict(told.error_code) {
             Verdict::Written => {
@@ -208,14 +210,14 @@ async fn exchange(
             }
             Verdict::Again => waits = true,
             Verdict::Unknown => (batch.in_doubt, waits) = (true, true),
-            // What came before it is sent again, and then it has its place.
+            // If an earlier batch will be retried, that closes the sequence gap.
             Verdict::OutOfOrder => has_lost_its_place |= !waits,
         }
     }
     Ok(has_lost_its_place)
 }
 
-/// A batch of one record, written by other code than the product's.
+/// Encodes a batch of one record without using the product's code.
 fn encoded(value: u64, id: ProducerId, sequence: i32) -> io::Result<Bytes> {
     let record = Record {
         transactional: false,

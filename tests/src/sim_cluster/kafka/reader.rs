@@ -1,5 +1,5 @@
-//! A reader of partitions as Kafka's own: it asks each leader for what comes next, under the
-//! leadership that it knows, and begins at the log's start when its place is gone.
+//! A reader like Kafka's: fetches from each leader with the known leader epoch, and resets to the
+//! log start when its offset is out of range.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -24,20 +24,20 @@ const OUT_OF_RANGE: i16 = 1;
 /// How long a leader waits for the next record, ms.
 const WAIT_MS: i32 = 100;
 const BYTES: i32 = 1 << 20;
-/// Kafka's names of the ends of a log.
+/// Kafka's special timestamps for the end and start of a log.
 pub(super) const END: i64 = -1;
 pub(super) const START: i64 = -2;
 
 /// The next offset to read, by partition.
 pub(super) type Positions = BTreeMap<u32, u64>;
 
-/// What a leader has answered.
+/// One leader's fetch result.
 struct Answered {
     node: u32,
     answer: io::Result<(KafkaConnection, FetchResponse)>,
 }
 
-/// Records of these partitions, from their positions on.
+/// Fetches records from `positions` and advances them.
 pub(super) async fn follow(
     nodes: &mut KafkaNodes,
     positions: &mut Positions,
@@ -81,7 +81,7 @@ async fn ask(
     Answered { node, answer: answer.map(|answer| (connection, answer)) }
 }
 
-/// What a leader gives of a partition, from the reader's position on.
+/// Handles one partition's fetch response and returns the records from the reader's position on.
 async fn apply_response(
     nodes: &mut KafkaNodes,
     positions: &mut Positions,
@@ -109,7 +109,7 @@ async fn apply_response(
     Ok(records.into_iter().map(|(offset, value)| Read { partition, offset, value }).collect())
 }
 
-/// A partition from an offset on, or that it is gone.
+/// Fetches a partition from `offset`. Returns `None` if the offset is out of range.
 pub(super) async fn read_from(
     nodes: &mut KafkaNodes,
     partition: u32,
@@ -131,7 +131,7 @@ pub(super) async fn read_from(
     }
 }
 
-/// Where a partition's log begins or ends.
+/// Returns a partition's start or end offset.
 pub(super) async fn list_offset(
     nodes: &mut KafkaNodes,
     partition: u32,
@@ -152,7 +152,7 @@ pub(super) async fn list_offset(
         Some(told) if told.error_code == 0 => Ok(unsigned(told.offset)),
         told => {
             nodes.forget_leaders();
-            let code = told.map(|it| it.error_code);
+            let code = told.map(|partition| partition.error_code);
             Err(failed(format!("the offset is not told: error {}", code.unwrap_or_default())))
         }
     }
@@ -177,7 +177,7 @@ fn fetch(partitions: Vec<FetchPartition>) -> FetchRequest {
         .with_topics(vec![wanted])
 }
 
-/// Offsets and values, from an offset on: the batch that holds it may begin before.
+/// Decodes the offsets and values at or after `from`. The first batch may start earlier.
 fn records(batches: Bytes, from: u64) -> io::Result<Vec<(u64, u64)>> {
     let records = decode(batches);
     let records = records.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;

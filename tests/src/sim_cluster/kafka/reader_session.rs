@@ -1,5 +1,5 @@
-//! The fetch session of a reader with one leader (KIP-227): a request says only what has changed of
-//! it, and an answer only what is new.
+//! An incremental fetch session with one leader (KIP-227). Requests and responses contain only
+//! changes.
 
 use std::collections::BTreeMap;
 
@@ -17,15 +17,15 @@ pub(super) struct ReaderSession {
 }
 
 impl ReaderSession {
-    /// Asks for these partitions, and for no others any more.
+    /// Builds a request that fetches `wanted` and removes all other partitions from the session.
     pub(super) fn request(
         &mut self,
         wanted: BTreeMap<i32, FetchPartition>,
         request: FetchRequest,
     ) -> FetchRequest {
-        let is_new = |(index, it): &(&i32, &FetchPartition)| self.told.get(index) != Some(it);
-        let new: Vec<_> = wanted.iter().filter(is_new).map(|(_, it)| it.clone()).collect();
-        let gone = self.told.keys().filter(|it| !wanted.contains_key(it)).copied().collect();
+        let is_new = |(index, fetch): &(&i32, &FetchPartition)| self.told.get(index) != Some(fetch);
+        let new: Vec<_> = wanted.iter().filter(is_new).map(|(_, fetch)| fetch.clone()).collect();
+        let gone = self.told.keys().filter(|index| !wanted.contains_key(index)).copied().collect();
         self.told = wanted;
         let new = FetchTopic::default().with_topic(topic()).with_partitions(new);
         let gone = ForgottenTopic::default().with_topic(topic()).with_partitions(gone);
@@ -38,7 +38,7 @@ impl ReaderSession {
 
     pub(super) fn note_response(&mut self, answer: &FetchResponse) {
         if answer.error_code != 0 {
-            // It lives as long as its connection.
+            // A session must last as long as its connection.
             tracing::error!(code = answer.error_code, "a node has lost the session of a reader");
         }
         match answer.session_id {
