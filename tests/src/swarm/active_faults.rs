@@ -26,62 +26,62 @@ use crate::sim_run::SimRun;
 
 /// How far a wall clock jumps, milliseconds: an hour.
 const CLOCK_JUMP_MS: i64 = 3_600_000;
-/// Between two nodes that come back after a power loss of many.
+/// Delay between node restarts after several nodes lost power.
 pub(super) const NEXT_RESTART: Duration = Duration::from_millis(700);
-/// What a log is kept to, bytes: some segments, of which the newest always stays.
+/// Range of the retention size in bytes: a few segments. The newest one is always kept.
 const LOG_BYTES: (u32, u32) = (1, 400_000);
-/// Of a hundred calls, how many go wrong.
+/// Range of the percentage of faulty calls.
 const CALLS_PERCENT: (u8, u8) = (2, 40);
-/// A point is passed so often at most before a machine dies at it.
+/// Maximum hits of a crash point to skip before crashing.
 const MOST_PASSES: u32 = 2;
-/// Lives of a crash loop, each shorter than a recovery may take.
+/// Restarts in a crash loop. Each uptime is shorter than recovery may take.
 const CRASHES: u32 = 5;
 const SHORT_LIFE: Duration = Duration::from_millis(150);
 
-/// What was done, and what undoing it needs.
+/// An injected fault, with the state needed to undo it.
 #[derive(Debug)]
 pub(super) enum ActiveFault {
-    /// Something is wrong with links.
+    /// Some links are faulty.
     Links(Cause),
     /// These nodes are down; they come back one after the other.
     Down(Vec<u32>),
-    /// A node dies so many times more.
+    /// A node will crash `left` more times.
     Loop { node: u32, left: u32, is_down: bool },
-    /// A node's disk does what it should not, and ends its node if it fails.
+    /// A node's disk is faulty; a disk error stops the node.
     Disk { node: u32, condition: DiskCondition },
-    /// A node's disk lies, and is to lose what it lies about at a moment when all others have that,
-    /// which is looked for so often.
+    /// A node's disk lies, and will lose the falsely synced data once all other nodes have it.
+    /// `looks` is the number of checks left for that moment.
     Lies { node: u32, looks: u32 },
-    /// A node's machine is to die at a point.
+    /// A crash point is armed on a node.
     Trap(u32),
-    /// A node stands still; its timers are to jump so far.
+    /// A node is paused; its timers will advance by `jump`.
     Paused { node: u32, cause: Cause, jump: Duration },
     /// Calls to and from a node go wrong.
     Calls(u32),
-    /// Logs are kept short.
+    /// A retention limit is set.
     Limited,
-    /// Topics come and go for as long as it lives.
+    /// Topics are created and deleted until the value is dropped.
     Churn(Churn),
     /// Nothing to undo.
     Done,
 }
 
-/// The nodes as the faults left them.
+/// The combined effect of all active faults on the nodes.
 #[derive(Debug, Default)]
 pub(super) struct FaultState {
-    /// For how many reasons a node is down.
+    /// Number of faults that keep each node down.
     pub(super) down: BTreeMap<u32, u32>,
-    /// Disks that are not as always.
+    /// The unhealthy disks.
     pub(super) disks: BTreeMap<u32, DiskCondition>,
-    /// Nodes that are to die at a point, and nodes whose calls go wrong.
+    /// Nodes with an armed crash point, and nodes with call faults.
     trapped: BTreeSet<u32>,
     calls: BTreeSet<u32>,
-    /// Who does what is done to the cluster itself, and who sends too much.
+    /// The clients for admin operations and for overload.
     admin: AdminQueue,
     flood: Flood,
-    /// Whose disk was lost last, or lost what it had promised to hold.
+    /// The node that most recently lost its disk or durable data.
     pub(super) lost: Option<u32>,
-    /// The frozen nodes, and whether each is down.
+    /// The frozen nodes, each with its link fault, or `None` if it is down.
     frozen: Vec<(u32, Option<Cause>)>,
 }
 
@@ -90,18 +90,18 @@ impl FaultState {
         Self { admin: AdminQueue::start(sim), flood: Flood::start(sim), ..Self::default() }
     }
 
-    /// Nothing more is done to the cluster, and nobody sends too much.
+    /// Stops the admin and overload clients.
     pub(super) fn end_clients(&self) {
         self.admin.end();
         self.flood.end();
     }
 
-    /// Whether everybody who sent too much was told what came of it.
+    /// Returns whether all overload producers have received their outcomes and stopped.
     pub(super) fn clients_have_ended(&self) -> bool {
         self.flood.has_ended()
     }
 
-    /// Does something of this class, if there is anybody to do it to.
+    /// Injects a fault of this class. Returns `None` if there is no eligible target.
     pub(super) fn strike(
         &mut self,
         class: FaultClass,
@@ -155,12 +155,12 @@ impl FaultState {
             FaultClass::LyingDisk => self.begin_lies(node, sim),
             FaultClass::Rot => self.rot(node, sim, random),
             FaultClass::TopicChurn => Some(ActiveFault::Churn(Churn::begin(sim, random.random()))),
-            // Of disks and of links: done above.
+            // Disk and link faults were handled above.
             _ => None,
         }
     }
 
-    /// Undoes it; what is left to do, and how much later.
+    /// Undoes a fault. Returns the remaining step and its delay, if any.
     pub(super) fn end(
         &mut self,
         fault: ActiveFault,
@@ -185,15 +185,14 @@ impl FaultState {
             ActiveFault::Lies { node, looks } => return self.lose_lies(node, looks, sim),
             ActiveFault::Disk { node, condition } => self.repair(node, condition, sim),
             ActiveFault::Trap(node) => {
-                // Sprung or not: who died at it comes back as all who ended do.
+                // If the trap triggered, the node restarts like any other that stopped by itself.
                 self.trapped.remove(&node);
                 if sim.cluster.ended(node).is_none() {
                     sim.cluster.set_trap(node, None);
                 }
             }
             ActiveFault::Paused { node, cause, jump } => {
-                // Its timers first: what it was sent meanwhile has to wait for a process that wakes
-                // up.
+                // Advance the timers first: held messages must wait until the process has woken up.
                 sim.cluster.skip_time(node, jump);
                 return Some((Duration::from_millis(1), ActiveFault::Links(cause)));
             }
@@ -216,7 +215,7 @@ impl FaultState {
         }
         if with_power {
             sim.hosts.power_loss(&up);
-            // Also of a machine whose process is down: what it had not synced goes with the power.
+            // A machine whose process is already down also loses its unsynced writes.
             let others = nodes.iter().copied().filter(|node| !up.contains(node));
             others.for_each(|node| sim.hosts.lose_unsynced(node));
         } else {
@@ -233,7 +232,7 @@ impl FaultState {
         }
     }
 
-    /// Calls of a node go wrong.
+    /// Starts injecting faults into a node's calls.
     fn fault_calls(
         &mut self,
         node: u32,
@@ -257,7 +256,7 @@ impl FaultState {
         Some(ActiveFault::Trap(node))
     }
 
-    /// Whether a node that is not down has ended by itself.
+    /// Returns whether a node that no fault keeps down has stopped by itself.
     pub(super) fn some_ended(
         &self,
         cluster: &SimCluster,
@@ -270,7 +269,7 @@ impl FaultState {
         cluster.ended(node).filter(|_| !self.down.contains_key(&node))
     }
 
-    /// Those that ended by themselves are down from now on; each comes back when its fault ends.
+    /// Takes down nodes that stopped by themselves. Each restarts when its returned fault ends.
     pub(super) fn take_those_ended(
         &mut self,
         sim: &mut SimRun,
@@ -280,7 +279,7 @@ impl FaultState {
         for node in sim.hosts.nodes() {
             let Some(end) = self.has_ended(&sim.cluster, node) else { continue };
             tracing::info!(node, ?end, "a node has ended");
-            // At a point its process dies, or its machine.
+            // A crash point kills either the process or the whole machine.
             let with_power = matches!(end, NodeEnd::Trapped(_)) && random.random_bool(0.7);
             self.take_down(&[node], sim, with_power);
             sim.cluster.set_trap(node, None);
@@ -289,7 +288,7 @@ impl FaultState {
         ended
     }
 
-    /// Every disk is well, and so is every node's life on it: none has to end for what was before.
+    /// Restarts nodes that have stopped, or may still stop, because of an earlier disk fault.
     pub(super) fn renew_those_in_doubt(&mut self, sim: &mut SimRun) {
         for node in sim.hosts.nodes() {
             let up = !self.down.contains_key(&node);
@@ -300,13 +299,13 @@ impl FaultState {
         }
     }
 
-    /// A minority of the replicas of everything stays down, or cut off, or behind links that hold
-    /// all back: one node, or up to as many as partitions can spare. Returns which.
+    /// Takes down, cuts off or holds the traffic of a minority: from one node up to as many as
+    /// every partition can spare. Returns the frozen nodes.
     pub(super) fn freeze(&mut self, sim: &mut SimRun) -> Vec<u32> {
         let spare = sim.cluster.spare() as u64;
         let drawn = sim.hosts.any_node();
         let count = if spare > 1 { sim.hosts.draw(1, spare + 1) } else { spare };
-        // One that is not replaced yet and a whole minority that is frozen would be a majority.
+        // Include a node that awaits replacement: with a full minority it would make a majority.
         let first = self.lost.filter(|_| !sim.cluster.is_whole()).unwrap_or(drawn);
         let nodes = sim.hosts.nodes().cycle().skip_while(|node| *node != first);
         for node in nodes.take(usize::try_from(count).unwrap_or(0)) {
@@ -330,7 +329,7 @@ impl FaultState {
         Some(cause)
     }
 
-    /// The frozen ones are well again.
+    /// Restores the frozen nodes.
     pub(super) fn thaw(&mut self, sim: &mut SimRun) {
         for (node, cause) in std::mem::take(&mut self.frozen) {
             match cause {
@@ -341,7 +340,7 @@ impl FaultState {
     }
 }
 
-/// Somebody, rather a leader: what happens to others is mostly less of a test.
+/// Picks a target, biased towards leaders, whose failures usually test more.
 fn victim(sim: &SimRun, random: &mut SmallRng) -> u32 {
     let partition = random.random_range(0..sim.cluster.partitions());
     let any = random.random_range(sim.hosts.nodes());
@@ -349,7 +348,7 @@ fn victim(sim: &SimRun, random: &mut SmallRng) -> u32 {
     leader.unwrap_or(any)
 }
 
-/// A majority, or all.
+/// Picks at least a majority of the nodes.
 fn many(sim: &SimRun, random: &mut SmallRng) -> Vec<u32> {
     let mut nodes: Vec<u32> = sim.hosts.nodes().collect();
     let majority = nodes.len() / 2 + 1;

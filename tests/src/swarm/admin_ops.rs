@@ -1,6 +1,6 @@
-//! Operations on the cluster that a storm asks for: leaderships handed over, logs kept short. They
-//! run on a host of their own, with a client as any other. No promise depends on their outcome;
-//! that the rest goes on is one.
+//! Admin operations that a storm requests: leadership transfers and retention limits. A separate,
+//! ordinary client runs them. No promise depends on their outcome, but the cluster must keep
+//! working.
 
 use std::collections::VecDeque;
 use std::io;
@@ -14,20 +14,20 @@ use crate::admin_workload::LEADER_MOVED;
 use crate::log_client::LogClient;
 use crate::sim_run::SimRun;
 
-/// It looks for something to do this often.
+/// Poll interval for new operations.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
-/// What waits to be done; what comes on top is not done.
+/// Queue capacity; further operations are dropped.
 const MOST: usize = 32;
 
-/// As in a batch's table.
+/// Counter of retention limit changes.
 pub(crate) const LOG_LIMIT_SET: &str = "log-limit-set";
 
-/// Something to be done.
+/// An admin operation.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum AdminOp {
-    /// The leadership of a partition goes to a node.
+    /// Transfers a partition's leadership to a node.
     MoveLeader { partition: u32, to: u32 },
-    /// The logs of the workload are kept to so many bytes, or as long as they grow.
+    /// Sets the retention size of the workload's logs. `None` removes the limit.
     LimitLogs { bytes: Option<u32> },
 }
 
@@ -53,7 +53,7 @@ struct AdminState {
     over: bool,
 }
 
-/// What is to be done. A clone is the same list.
+/// The pending operations. Clones share the queue.
 #[derive(Debug, Clone, Default)]
 pub(super) struct AdminQueue(Arc<Mutex<AdminState>>);
 
@@ -86,12 +86,12 @@ impl AdminQueue {
         }
     }
 
-    /// What waits is not done any more.
+    /// Closes the queue and abandons pending operations.
     pub(super) fn end(&self) {
         self.0.lock().over = true;
     }
 
-    /// `None`: nothing ever again; `Some(None)`: nothing now.
+    /// Pops an operation. Returns `None` if the queue is closed, and `Some(None)` if it is empty.
     fn next(&self) -> Option<Option<AdminOp>> {
         let mut state = self.0.lock();
         (!state.over).then(|| state.waiting.pop_front())

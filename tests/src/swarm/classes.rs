@@ -10,20 +10,20 @@ use std::str::FromStr;
 pub enum FaultClass {
     /// Some nodes are cut off from others: one alone, one from its peers, one link, halves.
     Partition,
-    /// What one node sends to others, or is sent by them, is lost; the other way is whole.
+    /// A node's outgoing or incoming peer traffic is dropped; the other direction works.
     OneWay,
-    /// What goes over some links waits, and then arrives at once.
+    /// Traffic on some links is held, then delivered at once.
     Hold,
     /// Some links are slow and uneven.
     SlowLink,
-    /// A process dies and comes back; what it wrote is there.
+    /// A process crashes and restarts; its writes survive.
     Crash,
     /// A machine loses power, and with it an arbitrary part of what was not synced.
     PowerLoss,
     /// A majority of the machines, or all, lose power in one tick, and come back one after the
     /// other.
     PowerLossMany,
-    /// A process dies several times while it comes up.
+    /// A process crashes several times during startup.
     CrashLoop,
     /// Writes fail; the node has to stop.
     WritesFail,
@@ -35,35 +35,33 @@ pub enum FaultClass {
     ClockJump,
     /// A disk is full, or nearly.
     DiskFull,
-    /// Single calls are lost, or their answers; come late, or twice; streams are cut off in their
-    /// middle.
+    /// Single requests or responses are lost, delayed or duplicated, and streams are cut midway.
     CallFaults,
-    /// A machine dies between two steps of its disk.
+    /// A machine crashes between two disk operations.
     CrashPoint,
-    /// Some writes fail; the node has to stop, or to do without.
+    /// Some writes fail; the node must stop or tolerate the failure.
     SomeWritesFail,
-    /// Some writes leave only their first bytes, and fail.
+    /// Some writes store only a prefix and then fail.
     ShortWrites,
     /// Reads fail; what cannot be read is not served.
     ReadsFail,
     /// One sync of a journal hangs.
     DiskStall,
-    /// A node stands still, and goes on as if no time had passed.
+    /// A node is paused, then resumes as if no time had passed.
     Pause,
-    /// Leaderships are handed over, some of them to nodes that are not well.
+    /// Leaderships are transferred, sometimes to unhealthy nodes.
     LeaderTransfer,
-    /// Logs are kept short, so that their beginnings go while everything else happens.
+    /// Retention deletes old records concurrently with other faults.
     Retention,
-    /// Producers send far more than a node admits, and records that no log takes.
+    /// Producers send far more than a node admits, including oversized records.
     Overload,
     /// A machine comes back with an empty disk, one at a time and only when all replicas are whole.
     DiskLost,
-    /// A disk says that it has synced and has not, and then its machine loses power, if all others
-    /// have what it lies about.
+    /// A disk reports syncs that it skips. Its machine then loses power, provided that all other
+    /// nodes have the unsynced data.
     LyingDisk,
-    /// What is at rest on a disk rots, of a node that runs or is down: records, what a restart
-    /// begins with, and of one node at a time the journal. What it took is there again before a
-    /// minority is frozen.
+    /// Stored data of a running or stopped node is corrupted: segments, checkpoints, and the
+    /// journal of one node at a time. The data is restored before a minority is frozen.
     Rot,
     /// Topics are made, written and deleted many times a second.
     TopicChurn,
@@ -75,7 +73,7 @@ struct ClassFacts {
     class: FaultClass,
     id: &'static str,
     name: &'static str,
-    /// How long it lasts, milliseconds.
+    /// Range of the fault's duration, in milliseconds.
     lasts: RangeInclusive<u64>,
 }
 
@@ -119,36 +117,36 @@ const fn facts(
 }
 
 impl FaultClass {
-    /// Every class, in the order of the table.
+    /// Returns all classes in table order.
     pub fn all() -> impl Iterator<Item = Self> {
         TABLE.iter().map(|facts| facts.class)
     }
 
     fn facts(self) -> &'static ClassFacts {
-        // The table's order is the variants' order; a test says so.
+        // The table is in variant order; a test checks this.
         &TABLE[self as usize]
     }
 
-    /// As in tests/EVIDENCE.md.
+    /// Returns the id used in tests/EVIDENCE.md.
     #[must_use]
     pub fn id(self) -> &'static str {
         self.facts().id
     }
 
-    /// As on the command line and in a batch's table.
+    /// Returns the name used on the command line and in the coverage table.
     #[must_use]
     pub fn name(self) -> &'static str {
         self.facts().name
     }
 
-    /// Different for every class, and the same whatever other classes there are.
+    /// Returns a seed salt that is unique to this class and independent of the other classes.
     pub(super) fn salt(self) -> u64 {
         let fold =
             |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
         self.name().bytes().fold(0xcbf2_9ce4_8422_2325, fold)
     }
 
-    /// How long it lasts, milliseconds.
+    /// Returns the range of the fault's duration, in milliseconds.
     pub(super) fn lasts(self) -> RangeInclusive<u64> {
         self.facts().lasts.clone()
     }

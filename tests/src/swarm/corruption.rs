@@ -1,5 +1,5 @@
-//! Corruption in a storm: records, what a restart begins with, and journals rot, each counted by
-//! its kind. Never decides when.
+//! Corrupts segments, checkpoints and journals in a storm, and counts each kind. Never decides
+//! when.
 
 use rand::Rng;
 use rand::rngs::SmallRng;
@@ -8,17 +8,17 @@ use super::active_faults::{ActiveFault, FaultState};
 use crate::disk_condition::{Corruption, Rot};
 use crate::sim_run::SimRun;
 
-/// As in a batch's table: what rots in storms.
+/// Counter names of the kinds of corruption in storms.
 pub(crate) const ROTS: [&str; 5] =
     ["rot-of-records", "cut-of-records", "rot-of-checkpoint", "cut-of-checkpoint", JOURNAL_ROTTED];
-/// Of the entries of a journal some are gone, and which is certain.
+/// Counter of journal damage where the lost entries are known exactly.
 const JOURNAL_ROTTED: &str = "rot-of-journal";
-/// … and what is gone is not, after bits flipped, or a file lost its end; only in stories.
+/// Counters of journal bit flips and truncations that leave the loss uncertain. Scenarios only.
 pub(crate) const JOURNAL_DOUBTED: &str = "doubt-of-journal";
 pub(crate) const JOURNAL_CUT: &str = "cut-of-journal";
 
 impl FaultState {
-    /// Something at rest on a node's disk rots, unless another one has lost its copy.
+    /// Corrupts data on a node's disk, unless some node is still missing its copy.
     pub(super) fn rot(
         &mut self,
         node: u32,
@@ -36,10 +36,10 @@ impl FaultState {
         }
     }
 
-    /// A machine loses power, and its journal rots before it is back. What it loses others must
-    /// have, who must not lose it as well: so all of them have everything, or nearly, on disks that
-    /// tell the truth. Without power, because what follows the damage must stay: with the end of a
-    /// journal gone nobody could tell the damage from a write that was cut off.
+    /// Cuts a machine's power and corrupts its journal before the restart. Other nodes must have
+    /// and keep the lost entries, so all must be nearly caught up on honest disks. The power is cut
+    /// first because the data after the damage must survive: without it, the damage would look like
+    /// a torn write.
     fn rot_journal(&mut self, node: u32, sim: &mut SimRun) -> Option<ActiveFault> {
         if !self.may_lose(sim) {
             return None;
@@ -47,7 +47,7 @@ impl FaultState {
         self.take_down(&[node], sim, true);
         if sim.hosts.rot_journals(&[node]) > 0 {
             sim.tally.count(JOURNAL_ROTTED);
-            // Its replicas may have to be replaced, where others have let go of what it lacks.
+            // The node's replicas may need replacing if peers have purged the lost entries.
             self.lost = Some(node);
         }
         Some(ActiveFault::Down(vec![node]))

@@ -1,4 +1,4 @@
-//! Faults of disks, for each class of them. Never decides whose disk, or when.
+//! Maps fault classes to disk conditions. Never chooses the node or the time.
 
 use rand::Rng;
 use rand::rngs::SmallRng;
@@ -6,15 +6,14 @@ use rand::rngs::SmallRng;
 use super::FaultClass;
 use crate::disk_condition::DiskCondition;
 
-/// What a full disk has left at most, bytes: below the mark at which its node has no more room for
-/// records.
+/// Maximum free bytes of a full disk: below the threshold at which its node rejects records.
 const MOST_FREE: u64 = 16 << 20;
-/// Of a hundred reads, how many fail while reads fail.
+/// Possible percentages of failing reads.
 const SOME_READS: [u8; 3] = [5, 40, 100];
 /// How long a sync hangs, milliseconds.
 const STALL_MS: (u32, u32) = (1_000, 15_000);
 
-/// What a disk does in a class of faults of disks.
+/// Draws the disk condition for a class, or returns `None` if it has none.
 pub(super) fn condition(class: FaultClass, random: &mut SmallRng) -> Option<DiskCondition> {
     match class {
         FaultClass::WritesFail => Some(DiskCondition::WritesFail),

@@ -1,4 +1,4 @@
-//! Faults of whole disks in a storm: they are spoiled and repaired, lie, and are lost. Never
+//! Whole-disk faults in a storm: disks fail and recover, lie about syncs, or are lost. Never
 //! decides when.
 
 use std::time::Duration;
@@ -7,11 +7,10 @@ use super::active_faults::{ActiveFault, FaultState, NEXT_RESTART};
 use crate::disk_condition::DiskCondition;
 use crate::sim_run::SimRun;
 
-/// As in a batch's table.
+/// Counter of power losses that dropped falsely synced data.
 pub(crate) const LIES_LOST: &str = "lies-lost";
 
-/// How often a moment is looked for in which a disk may lose what it lies about, and how soon
-/// again.
+/// Number and interval of checks for a moment at which a lying disk may lose its data.
 const LOOKS: u32 = 300;
 const LOOK_AGAIN: Duration = Duration::from_millis(2);
 
@@ -30,9 +29,9 @@ impl FaultState {
         Some(ActiveFault::Disk { node, condition })
     }
 
-    /// Whether a node may lose what it has: all have everything, or nearly, on disks that are well
-    /// and on which nothing has rotted that is not repaired. Two copies of three would be gone, or
-    /// a shard could not go on from what is left of them.
+    /// Returns whether a node may lose its data: all nodes are nearly caught up, on healthy disks
+    /// without unrepaired corruption. Otherwise two of three copies could be lost, or a shard could
+    /// not recover from the rest.
     pub(super) fn may_lose(&self, sim: &SimRun) -> bool {
         self.down.is_empty()
             && self.disks.is_empty()
@@ -40,13 +39,13 @@ impl FaultState {
             && !sim.cluster.has_rot()
     }
 
-    /// Whether a node lost what it had, and does not have it back.
+    /// Returns whether a node has lost data and not recovered it yet.
     pub(super) fn misses_a_copy(&self, sim: &SimRun) -> bool {
         self.lost.is_some() && !sim.cluster.is_whole()
     }
 
-    /// What one disk alone has may go with it, so every other replica must have it, on a disk that
-    /// tells the truth.
+    /// Replaces a node's disk with an empty one, but only if all other replicas have its data on
+    /// honest disks.
     pub(super) fn lose_disk(&mut self, node: u32, sim: &mut SimRun) -> Option<ActiveFault> {
         if !self.may_lose(sim) {
             return None;
@@ -57,14 +56,14 @@ impl FaultState {
         Some(ActiveFault::Down(vec![node]))
     }
 
-    /// A disk begins to lie, while every other tells the truth and has everything.
+    /// Makes a disk lie about syncs, if all other disks are honest and caught up.
     pub(super) fn begin_lies(&mut self, node: u32, sim: &mut SimRun) -> Option<ActiveFault> {
         self.may_lose(sim).then(|| self.spoil(node, sim, DiskCondition::Lies))??;
         Some(ActiveFault::Lies { node, looks: LOOKS })
     }
 
-    /// It has lied: it loses what it lied about, if all others have that; or else that comes to the
-    /// disk late.
+    /// Ends a disk's lying. Drops the falsely synced data if all other nodes have it, and otherwise
+    /// writes it back late.
     pub(super) fn lose_lies(
         &mut self,
         node: u32,
@@ -90,9 +89,8 @@ impl FaultState {
     pub(super) fn repair(&mut self, node: u32, condition: DiskCondition, sim: &mut SimRun) {
         self.disks.remove(&node);
         sim.hosts.set_disk(node, DiskCondition::Healthy);
-        // It goes on if it could; who could not has ended, now or soon. Of those that fail whatever
-        // they do, the next life begins on a disk that works, whether they stopped or met no
-        // failure in this time.
+        // After intermittent faults, a node either continues or soon stops by itself. If all writes
+        // or syncs were failing, restart it on the healthy disk, whether or not it hit a failure.
         if matches!(condition, DiskCondition::WritesFail | DiskCondition::SyncsFail) {
             self.renew(node, sim);
         }

@@ -10,21 +10,20 @@ use rand::{Rng, SeedableRng};
 
 use super::FaultClass;
 
-/// How often a seed draws a class.
+/// Probability that a seed enables a class.
 const DRAWN: f64 = 0.35;
-/// Between two faults of a class on average, milliseconds: from a class that rages to one that
-/// hardly strikes.
+/// Possible mean intervals between two faults of a class, in milliseconds.
 const PAUSES_MS: [u64; 4] = [700, 2_000, 6_000, 15_000];
-/// What a class does is drawn apart from whether it strikes.
+/// Salt that makes a class's actions independent of whether it is enabled.
 pub(super) const ACTING: u64 = 1 << 63;
 
-/// The classes that strike in a run, and how long they pause on average, milliseconds. Of some
-/// classes named, only these strike, and each does.
+/// Returns a run's fault classes with their mean intervals in milliseconds. If `only` is not empty,
+/// returns exactly those classes.
 #[must_use]
 pub fn fault_schedule(seed: u64, only: &BTreeSet<FaultClass>) -> Vec<(FaultClass, u64)> {
     let mut drawn = Vec::new();
     for class in FaultClass::all() {
-        // Each draws for itself, so that one more class leaves the others as they are.
+        // Each class has its own generator, so adding one does not change the others.
         let mut random = SmallRng::seed_from_u64(seed ^ class.salt());
         let (strikes, pause) = (random.random_bool(DRAWN), random.random_range(0..PAUSES_MS.len()));
         if only.contains(&class) || (strikes && only.is_empty()) {
@@ -37,12 +36,12 @@ pub fn fault_schedule(seed: u64, only: &BTreeSet<FaultClass>) -> Vec<(FaultClass
     drawn
 }
 
-/// One class at work.
+/// The schedule of one enabled class.
 pub(super) struct FaultSchedule {
     pub(super) class: FaultClass,
     pause_ms: u64,
     pub(super) random: SmallRng,
-    /// When it strikes next, in simulated time.
+    /// Simulated time of the next fault.
     pub(super) next: Duration,
 }
 
@@ -54,7 +53,7 @@ impl FaultSchedule {
         schedule
     }
 
-    /// Until its next fault: as likely short as long, twice the average at most.
+    /// Schedules the next fault after a uniformly random pause of up to twice the mean.
     pub(super) fn rest(&mut self) {
         self.next += Duration::from_millis(self.random.random_range(1..2 * self.pause_ms));
     }

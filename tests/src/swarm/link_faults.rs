@@ -1,5 +1,5 @@
-//! Faults of the links of a node, for each class of them: cut, one way or both, held, slow, and
-//! held while the node stands still. Never decides when, or to whom.
+//! The link faults of each class: cut in one or both directions, held, slow, or held while the node
+//! is paused. Never chooses the node or the time.
 
 use std::time::Duration;
 
@@ -12,16 +12,15 @@ use crate::links::Wrong;
 use crate::node_start::host;
 use crate::sim_hosts::SimHosts;
 
-/// How a cluster can be parted: where there are three nodes, and where there are more.
+/// Number of network partition shapes for three nodes, and for larger clusters.
 const SHAPES_OF_THREE: u32 = 4;
 const SHAPES: u32 = 6;
 /// How slow a slow link is, milliseconds.
 const SLOW_LINK_MS: (u64, u64) = (30, 400);
-/// How far the timers of a node jump that stood still, milliseconds: beyond the time that its links
-/// were held.
+/// Maximum timer jump of a paused node in milliseconds, on top of the time its links were held.
 const LONGEST_JUMP_MS: u64 = 6_000;
 
-/// Something is wrong with the links of a node, if the class is one of links.
+/// Injects a fault into a node's links. Returns `None` if the class is not a link fault.
 pub(super) fn on_links(
     class: FaultClass,
     node: u32,
@@ -54,16 +53,16 @@ fn partition(node: u32, hosts: &mut SimHosts, random: &mut SmallRng) -> ActiveFa
     let other = others[random.random_range(0..others.len())];
     let cause = hosts.new_cause();
     match shape {
-        // Alone.
+        // The node is isolated from all hosts.
         0 => hosts.break_off(node, Wrong::Lost, cause),
-        // From its peers; clients still reach it and believe it.
-        1 => others.iter().for_each(|it| hosts.break_link(node, *it, Wrong::Lost, cause)),
+        // The node is cut off from its peers; clients still reach and trust it.
+        1 => others.iter().for_each(|peer| hosts.break_link(node, *peer, Wrong::Lost, cause)),
         // One link: both ends still reach a majority.
         2 => hosts.break_link(node, other, Wrong::Lost, cause),
-        // Halves: this one and another against the rest. Of three, the rest is one; of five, it is
-        // the majority.
+        // Halves: this node and one other against the rest, which is one node out of three, or the
+        // majority out of five.
         3 => {
-            for third in others.iter().filter(|it| **it != other) {
+            for third in others.iter().filter(|peer| **peer != other) {
                 hosts.break_link(node, *third, Wrong::Lost, cause);
                 hosts.break_link(other, *third, Wrong::Lost, cause);
             }
@@ -71,17 +70,19 @@ fn partition(node: u32, hosts: &mut SimHosts, random: &mut SmallRng) -> ActiveFa
         // A bridge: the others are two halves, and only this one reaches both.
         4 => {
             let (one, rest) = others.split_at(others.len() / 2);
-            for (here, there) in one.iter().flat_map(|here| rest.iter().map(move |it| (here, it))) {
+            for (here, there) in
+                one.iter().flat_map(|here| rest.iter().map(move |there| (here, there)))
+            {
                 hosts.break_link(*here, *there, Wrong::Lost, cause);
             }
         }
-        // A ring: each reaches its two neighbours. Of five, those are a majority, and each has
-        // another one.
+        // A ring: each node reaches its two neighbours. With five nodes, each sees a different
+        // majority.
         _ => {
             let last = others.len();
             for (location, here) in others.iter().enumerate() {
                 let far = others.iter().skip(location + 2);
-                far.for_each(|it| hosts.break_link(*here, *it, Wrong::Lost, cause));
+                far.for_each(|there| hosts.break_link(*here, *there, Wrong::Lost, cause));
                 if location > 0 && location + 1 < last {
                     hosts.break_link(node, *here, Wrong::Lost, cause);
                 }
@@ -106,7 +107,7 @@ fn one_way(node: u32, hosts: &mut SimHosts, random: &mut SmallRng) -> ActiveFaul
     ActiveFault::Links(cause)
 }
 
-/// The same wrong with one link of a node, or with all.
+/// Applies a fault to one link of a node, or to all its links.
 fn one_or_all(node: u32, hosts: &mut SimHosts, random: &mut SmallRng, wrong: Wrong) -> ActiveFault {
     let cause = hosts.new_cause();
     let others: Vec<u32> = hosts.nodes().filter(|other| *other != node).collect();

@@ -29,14 +29,14 @@ use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::workload::SETTLE;
 
-/// Most storms are over so many nodes.
+/// Cluster size of most storms.
 const FEW: usize = 3;
-/// A node that ended by itself comes back within this, milliseconds.
+/// Maximum downtime of a node that stopped by itself, in milliseconds.
 const BACK_WITHIN_MS: u64 = 4_000;
-/// As in a batch's table: a storm over more than three nodes.
+/// Counter of storms with more than three nodes.
 pub(crate) const MANY_NODES: &str = "more-than-three-nodes";
 
-/// A fault under way.
+/// An active fault and its end time.
 struct Active {
     until: Duration,
     fault: ActiveFault,
@@ -47,7 +47,7 @@ pub(crate) struct FaultInjector {
     schedules: Vec<FaultSchedule>,
     active: Vec<Active>,
     state: FaultState,
-    /// For what no class decides.
+    /// Generator for decisions that belong to no class.
     random: SmallRng,
 }
 
@@ -64,7 +64,7 @@ impl FaultInjector {
         Self { schedules, active: Vec::new(), state, random }
     }
 
-    /// Strikes for so long. What has begun goes on after it.
+    /// Injects faults for `time`. Faults that have started stay active afterwards.
     pub(crate) fn run_for(&mut self, sim: &mut SimRun, time: Duration) -> Result<(), Broken> {
         let end = sim.hosts.elapsed() + time;
         while sim.hosts.elapsed() < end {
@@ -89,7 +89,7 @@ impl FaultInjector {
             }
             let until = now + schedule.lasts();
             let fault = self.state.strike(schedule.class, sim, &mut schedule.random);
-            // A class that finds nobody to strike tries again later.
+            // A class without an eligible target retries later.
             if let Some(fault) = fault {
                 tracing::info!(class = %schedule.class, ?fault, "fault");
                 sim.tally.count(schedule.class.name());
@@ -99,7 +99,7 @@ impl FaultInjector {
         }
     }
 
-    /// Who stopped, or died at a point, is away for a while.
+    /// Keeps nodes that stopped or hit a crash point down for a random time.
     fn take_those_ended(&mut self, sim: &mut SimRun) {
         for fault in self.state.take_those_ended(sim, &mut self.random) {
             let away = Duration::from_millis(self.random.random_range(1..BACK_WITHIN_MS));
@@ -130,13 +130,12 @@ impl FaultInjector {
         self.state.renew_those_in_doubt(sim);
     }
 
-    /// A minority of the nodes is frozen in what it has come to, or cut off if it is well. Returns
-    /// which.
+    /// Freezes a minority of the nodes by stopping or isolating them, and returns those nodes.
     pub(crate) fn freeze(&mut self, sim: &mut SimRun) -> Vec<u32> {
         self.state.freeze(sim)
     }
 
-    /// Ends what is left, up to the last record of those who sent too much.
+    /// Restores the frozen nodes and waits for the overload producers to finish.
     pub(crate) fn thaw(&mut self, sim: &mut SimRun) -> Result<(), Broken> {
         self.state.thaw(sim);
         let why = "who sent too much still waits, without a deadline";

@@ -1,6 +1,6 @@
-//! Producers who send far more at once than a node admits, and now and then a record that no log
-//! takes. They write down what they were told, as all do: what was acknowledged must be there, what
-//! was refused must not.
+//! Producers that send far more at once than a node admits, including some oversized records. Like
+//! all clients they record their outcomes: acknowledged records must be stored, and rejected ones
+//! must not.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -15,17 +15,17 @@ use crate::sim_run::SimRun;
 const PRODUCERS: u32 = 3;
 /// Records of one burst.
 const BURST: u64 = 160;
-/// Bursts of a run: what is sent has to be read back, too.
+/// Maximum bursts per run, limited because all records must be read back.
 const MOST: u64 = 5;
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
-/// The producers of a run. A clone is the same.
+/// The overload producers of a run. Clones share the state.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Flood {
-    /// Bursts that each producer is to have sent by now.
+    /// Number of bursts requested from each producer so far.
     wanted: Arc<AtomicU64>,
     over: Arc<AtomicBool>,
-    /// Producers that have not come to their end.
+    /// Number of producers still running.
     running: Arc<AtomicU32>,
 }
 
@@ -61,18 +61,18 @@ impl Flood {
         flood
     }
 
-    /// One more burst of each; whether there may be one.
+    /// Requests one more burst from each producer. Returns `false` if the limit is reached.
     pub(super) fn send_burst(&self) -> bool {
         let more = |wanted: u64| (wanted < MOST).then_some(wanted + 1);
         self.wanted.fetch_update(Ordering::SeqCst, Ordering::SeqCst, more).is_ok()
     }
 
-    /// They end with what they do.
+    /// Stops the producers after their current burst.
     pub(super) fn end(&self) {
         self.over.store(true, Ordering::SeqCst);
     }
 
-    /// Whether they have: until then records arrive that nobody who reads back has seen.
+    /// Returns whether all producers have stopped. Until then, the final read could miss records.
     pub(super) fn has_ended(&self) -> bool {
         self.running.load(Ordering::SeqCst) == 0
     }
