@@ -1,6 +1,6 @@
-//! Administers the cluster while a storm goes on: moves leaders, and creates, grows, writes and
-//! deletes topics that nobody else uses. Writes down what the catalog says of those topics; no
-//! promise depends on the outcome of the moves.
+//! Administers the cluster during a storm: moves leaders, and creates, grows, writes to and deletes
+//! topics that no other client uses. Records the catalog's responses for those topics. No promise
+//! depends on the outcome of the leader moves.
 
 use std::io;
 use std::sync::Arc;
@@ -17,17 +17,17 @@ use crate::log_client::{Clients as _, LogClient};
 use crate::readers::{ADMIN, Names};
 use crate::sim_run::SimRun;
 
-/// Between two chores at most.
+/// Longest pause between two operations.
 const LONGEST_PAUSE_MS: u64 = 3_000;
-/// Most partitions of a topic that comes and goes.
+/// Maximum partition count of a temporary topic.
 const MOST_PARTITIONS: u32 = 4;
 
-/// The leadership of a partition goes to a node.
+/// Counter of leadership transfers.
 pub(crate) const LEADER_MOVED: &str = "leader-moved";
-/// Every chore, as in a batch's table.
+/// Counter names of all operations, for the coverage table.
 pub(crate) const CHORES: [&str; 2] = [LEADER_MOVED, "topic-came-and-went"];
 
-/// Starts on a host of its own; ends with `stop`.
+/// Starts the workload as a separate client. Returns the flag that stops it.
 pub(crate) fn start(sim: &mut SimRun) -> Arc<AtomicBool> {
     let seed = sim.hosts.draw(0, u64::MAX);
     let mut random = SmallRng::seed_from_u64(seed);
@@ -57,7 +57,7 @@ pub(crate) fn start(sim: &mut SimRun) -> Arc<AtomicBool> {
     stop
 }
 
-/// A client whose calls that change topics are written down.
+/// A client that records its topic changes in the history.
 pub(crate) struct AdminWorkload {
     pub(crate) client: Box<dyn LogClient>,
     pub(crate) history: History,
@@ -70,7 +70,7 @@ impl AdminWorkload {
         Self { client, history: sim.history.clone(), names: sim.names.clone() }
     }
 
-    /// A topic comes, grows, takes a record, and goes. Where a step fails, the rest is left undone.
+    /// Creates a topic, grows it, writes a record and deletes the topic. Stops at the first error.
     async fn make_grow_and_delete(&mut self, partitions: u32, grown: u32) -> io::Result<()> {
         let topic = self.names.next();
         self.make(topic, partitions).await?;
@@ -102,7 +102,7 @@ impl AdminWorkload {
     }
 
     fn end(&self, call: u64, done: io::Result<()>) -> io::Result<()> {
-        // Whatever a failed call says: the client may have asked before, with an effect.
+        // Any error is an unknown outcome: an earlier attempt may have taken effect.
         let outcome =
             if done.is_ok() { CallOutcome::Ok(Answer::Done) } else { CallOutcome::Unknown };
         self.history.end(call, outcome);

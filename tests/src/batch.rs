@@ -1,6 +1,6 @@
-//! Many simulations, each in a process of its own. Owns the order, the progress, the summary, and
-//! going on after an interruption; every failure is made smaller and printed with the command that
-//! repeats it.
+//! Runs many simulations, each in its own process. Owns their order, the progress display, the
+//! summary, and resuming after an interruption. Failures are shrunk and printed with the command
+//! that reproduces them.
 
 use std::collections::BTreeMap;
 use std::io::{IsTerminal, Write};
@@ -16,25 +16,25 @@ use crate::run_cache::RunCache;
 use crate::scenarios::profile::Profile;
 use crate::shrink::shrink;
 
-/// Lines of a report that are worth reading at once; the rest comes with repeating it.
+/// Lines of a failure report to print. Rerunning the seed shows the rest.
 const REPORT_LINES: usize = 20;
-/// Failures that are made smaller: what comes after them is mostly the same bug again.
+/// Number of failures to shrink. Later ones are usually the same bug.
 const SHRUNK: usize = 3;
 
-/// What to run.
+/// A batch of simulation runs.
 #[derive(Debug, Clone)]
 pub struct RunBatch {
-    /// In this order.
+    /// The plans, in execution order.
     pub plans: Vec<Plan>,
-    /// Processes at the same time.
+    /// Number of concurrent processes.
     pub jobs: usize,
-    /// No run begins after so long.
+    /// Time limit after which no new run starts.
     pub at_most: Option<Duration>,
-    /// Runs that are done with this very binary need not be repeated.
+    /// Whether to skip runs that already passed with this binary.
     pub resumes: bool,
 }
 
-/// What has come to light so far.
+/// The results so far.
 #[derive(Debug, Default)]
 struct Sum {
     done: usize,
@@ -50,7 +50,7 @@ struct Sum {
 }
 
 impl RunBatch {
-    /// Runs everything; returns whether every promise held and everything that can happen did.
+    /// Runs all plans. Returns whether every promise held and the expected coverage was reached.
     #[allow(clippy::disallowed_methods, reason = "real time is shown to a person")]
     #[must_use]
     pub fn run(&self) -> bool {
@@ -119,7 +119,7 @@ impl Sum {
         );
         let mut out = std::io::stdout();
         if out.is_terminal() {
-            // A line that cannot be shown is no reason to stop.
+            // A failure to print progress must not stop the batch.
             let _ = write!(out, "\r{line} ");
             let _ = out.flush();
         } else if self.done.is_multiple_of(20) {
@@ -146,11 +146,11 @@ impl Sum {
         self.failed == 0 && self.has_tested()
     }
 
-    /// Whether everything happened that so many runs of these profiles lead to.
+    /// Returns whether the batch reached the coverage expected of its profiles and run count.
     fn has_tested(&self) -> bool {
         let storms = (self.storms >= ENOUGH).then(|| coverage_table::never(&self.counts));
-        let runs = |it: &Profile| self.profiles.get(it.name()).copied().unwrap_or(0);
-        let reported = Profile::ALL.iter().all(|it| runs(it) >= TOLD_ENOUGH);
+        let runs = |profile: &Profile| self.profiles.get(profile.name()).copied().unwrap_or(0);
+        let reported = Profile::ALL.iter().all(|profile| runs(profile) >= TOLD_ENOUGH);
         let stories = reported.then(|| coverage_table::never_in_stories(&self.counts));
         let missing: Vec<String> = storms.into_iter().chain(stories).flatten().collect();
         if !missing.is_empty() {

@@ -3,10 +3,10 @@
 
 use std::path::{Path, PathBuf};
 
-/// The program of this name from the same build as the running test.
+/// Returns the path of the named program from the same build as the running test.
 ///
 /// # Panics
-/// When it was not built; the message says how.
+/// If the program was not built. The message says how to build it.
 #[must_use]
 pub fn path(name: &str) -> PathBuf {
     let this = std::env::current_exe().expect("the system knows which program runs");

@@ -1,72 +1,72 @@
-//! Calls that clients make beside appends and reads: when each began, when it ended, and as what.
-//! Owns these words and the pairing of beginnings and ends; nothing is judged here.
+//! Client calls other than appends and reads, each with its start, end and outcome. Defines their
+//! types and pairs invocations with completions. Checks nothing.
 
 use std::collections::BTreeMap;
 
 use crate::history::Event;
 
-/// What was asked of the cluster.
+/// A request to the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(missing_docs, reason = "a field's name means the same in every variant")]
 pub enum Call {
-    /// The offset after the last record.
+    /// Gets the offset after the last record.
     EndOffset { partition: u32 },
-    /// To commit an offset of a group.
+    /// Commits a group's offset.
     Commit { group: u32, partition: u32, offset: u64 },
-    /// To commit an offset of a group if this one is committed now.
+    /// Commits `to` if the group's committed offset is `from`.
     CommitIf { group: u32, partition: u32, from: u64, to: u64 },
-    /// The committed offset of a group.
+    /// Gets a group's committed offset.
     Committed { group: u32, partition: u32 },
-    /// To make a topic.
+    /// Creates a topic.
     CreateTopic { topic: u32, partitions: u32 },
-    /// To give a topic more partitions: so many in all.
+    /// Grows a topic to a total of `partitions`.
     GrowTopic { topic: u32, partitions: u32 },
-    /// To delete a topic.
+    /// Deletes a topic.
     DeleteTopic { topic: u32 },
-    /// How many partitions a topic has, as of now.
+    /// Gets a topic's current partition count.
     LookUpTopic { topic: u32 },
 }
 
-/// What a call was told.
+/// The response to a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Answer {
-    /// It is done.
+    /// Success without a value.
     Done,
     /// An offset; 0 stands for no committed offset.
     Offset(u64),
-    /// So many partitions; `None`: there is no such topic.
+    /// The partition count, or `None` if the topic does not exist.
     Partitions(Option<u32>),
 }
 
 /// How a call ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CallOutcome {
-    /// It was answered.
+    /// The call succeeded.
     Ok(Answer),
-    /// It certainly changed nothing, now and later.
+    /// The call had no effect and never will.
     Failed,
-    /// Nobody knows: it may have its effect, now or later.
+    /// The call may have taken effect, or may do so later.
     Unknown,
 }
 
-/// A call with its beginning and its end, as places in the history. A call that never ended is
-/// unknown.
+/// A call with its start and end as positions in the history. A call that never ended has an
+/// unknown outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Span {
-    /// Who called.
+    /// The calling client.
     pub client: u32,
-    /// For what.
+    /// The request.
     pub what: Call,
-    /// Where it began.
+    /// Position of the invocation.
     pub from: usize,
-    /// Where it ended, and as what.
+    /// Position of the completion.
     pub to: usize,
-    /// See `to`.
+    /// The call's outcome.
     pub outcome: CallOutcome,
 }
 
 impl Span {
-    /// The answer, if there was one.
+    /// Returns the response, if any.
     #[must_use]
     pub fn answer(&self) -> Option<Answer> {
         match self.outcome {
@@ -75,7 +75,7 @@ impl Span {
         }
     }
 
-    /// The offset that it was told.
+    /// Returns the offset in the response, if any.
     #[must_use]
     pub fn offset(&self) -> Option<u64> {
         match self.answer()? {
@@ -85,7 +85,7 @@ impl Span {
     }
 }
 
-/// Every call of a history, in the order in which they began.
+/// Returns all calls of a history in invocation order.
 #[must_use]
 pub fn spans(events: &[Event]) -> Vec<Span> {
     let mut spans = Vec::new();

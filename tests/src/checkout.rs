@@ -1,31 +1,31 @@
-//! Says of which source evidence is: the commit of the checkout that the simulation was built from,
-//! and whether anything in it was changed since. Owns the questions to git, asked when evidence is
-//! written; what cannot be told is unknown.
+//! Identifies the source behind the evidence: the commit of the checkout that the simulation was
+//! built from, and whether it has uncommitted changes. Queries git when the evidence is written,
+//! and reports the commit as unknown if that fails.
 
 use std::fmt;
 use std::process::Command;
 
 /// Where this crate was built.
 const HERE: &str = env!("CARGO_MANIFEST_DIR");
-/// All of the checkout but the evidence itself, which is written before it is committed.
+/// Pathspec for the whole checkout except the evidence, which is written before it is committed.
 const ALL_BUT_EVIDENCE: [&str; 3] = ["--", ":(top)", ":(top,exclude)tests/EVIDENCE.md"];
 
 /// The source of a build.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Checkout {
-    /// Its commit; `None`: unknown.
+    /// The commit, or `None` if unknown.
     pub commit: Option<String>,
-    /// Whether files differ from it.
+    /// Whether any file differs from the commit.
     pub is_changed: bool,
 }
 
 impl Checkout {
-    /// Of the sources of this program, as they are now.
+    /// Returns the current state of this program's sources.
     #[must_use]
     pub fn now() -> Self {
         let commit = git(&["rev-parse", "HEAD"]);
         let status = git(&[&["status", "--porcelain"], &ALL_BUT_EVIDENCE[..]].concat());
-        Self { commit, is_changed: status.is_none_or(|it| !it.is_empty()) }
+        Self { commit, is_changed: status.is_none_or(|changes| !changes.is_empty()) }
     }
 }
 
@@ -41,7 +41,7 @@ impl fmt::Display for Checkout {
     }
 }
 
-/// What git says; `None` when it cannot be asked, or there is no checkout.
+/// Returns git's output, or `None` if git cannot run or there is no checkout.
 fn git(arguments: &[&str]) -> Option<String> {
     let output = Command::new("git").args(["-C", HERE]).args(arguments).output().ok()?;
     let said = String::from_utf8(output.stdout).ok()?;

@@ -1,5 +1,5 @@
-//! Finds the part of a history that a piece of evidence speaks of: the events that name the same
-//! values and offsets, with when they happened. Never judges.
+//! Finds the history events related to a violation: those that mention the same values and offsets,
+//! with their times. Checks nothing.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,15 +8,15 @@ use crate::history::Event;
 
 /// Events that are shown for one piece of evidence.
 const SHOWN: usize = 12;
-/// Smaller numbers, as those of partitions and nodes, are in every event.
+/// Smaller numbers, such as partition and node ids, occur in every event and are ignored.
 const TELLING: u64 = 16;
 
-/// The first events that name what the evidence names, a line each.
+/// Formats the first events that share a number with the evidence, one line each.
 #[must_use]
 pub(crate) fn around(events: &[(Duration, Event)], evidence: &str) -> Vec<String> {
     let named = numbers(evidence);
     let tells = |(_, event): &&(Duration, Event)| match event {
-        // Everything is in these.
+        // These events would match any evidence.
         Event::Settled { .. } | Event::Compared { .. } => false,
         event => !numbers(&format!("{event:?}")).is_disjoint(&named),
     };
@@ -25,7 +25,7 @@ pub(crate) fn around(events: &[(Duration, Event)], evidence: &str) -> Vec<String
 }
 
 fn numbers(text: &str) -> BTreeSet<u64> {
-    let runs = text.split(|it: char| !it.is_ascii_digit());
+    let runs = text.split(|letter: char| !letter.is_ascii_digit());
     runs.filter_map(|run| run.parse().ok()).filter(|number| *number >= TELLING).collect()
 }
 

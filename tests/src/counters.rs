@@ -1,17 +1,17 @@
-//! Counts events of a run by name: faults that struck, and states that the nodes reached because of
-//! them. A batch of runs in which one stays at zero has not tested what it claims to test.
+//! Counts a run's events by name: injected faults, and the states that nodes reached because of
+//! them. If a counter stays at zero, the batch has not tested what it claims to test.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-/// Counts by name. Clones count together.
+/// Named counters. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct Tally(Arc<Mutex<BTreeMap<String, u64>>>);
 
 impl Tally {
-    /// One more.
+    /// Increments a counter.
     pub fn count(&self, name: &str) {
         let mut counts = self.0.lock();
         match counts.get_mut(name) {
@@ -20,7 +20,7 @@ impl Tally {
         }
     }
 
-    /// So many more of each.
+    /// Adds the counts in `others`.
     pub fn add(&self, others: &BTreeMap<String, u64>) {
         let mut counts = self.0.lock();
         for (name, more) in others {
@@ -28,21 +28,21 @@ impl Tally {
         }
     }
 
-    /// How often one was counted.
+    /// Returns a counter's value.
     #[must_use]
     pub fn of(&self, name: &str) -> u64 {
         self.0.lock().get(name).copied().unwrap_or(0)
     }
 
-    /// All counts.
+    /// Returns all counters.
     #[must_use]
     pub fn counts(&self) -> BTreeMap<String, u64> {
         self.0.lock().clone()
     }
 }
 
-/// Counts a state that only the harness sees, as states of nodes are counted: by the subscriber of
-/// the run.
+/// Counts a state that only the harness sees. Like node states, it is counted by the run's tracing
+/// subscriber.
 pub(crate) fn reached(state: &str) {
     tracing::trace!(target: "reached", state);
 }

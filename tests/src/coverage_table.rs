@@ -1,5 +1,5 @@
-//! The table at the end of a batch: how often each fault struck, each state was reached and each
-//! value of a setting was drawn. What never happened was not tested, whatever the verdicts say.
+//! The table printed after a batch: how often each fault was injected, each state reached and each
+//! setting value drawn. A count of zero means untested, even if all runs passed.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -18,13 +18,13 @@ use crate::swarm::{
     FaultClass, JOURNAL_CUT, JOURNAL_DOUBTED, LIES_LOST, LOG_LIMIT_SET, MANY_NODES, ROTS,
 };
 
-/// Storms after which everything must have happened at least once.
+/// Number of storms after which every storm counter must be above zero.
 pub const ENOUGH: usize = 40;
 
-/// Runs of each story after which everything that they lead to must have happened.
+/// Number of runs per scenario after which every scenario counter must be above zero.
 pub const TOLD_ENOUGH: usize = 4;
 
-/// Faults, then states, with their counts.
+/// Formats the counts of faults, states and settings.
 #[must_use]
 pub fn of(counts: &BTreeMap<String, u64>) -> String {
     let count = |name: &str| counts.get(name).copied().unwrap_or(0);
@@ -45,8 +45,7 @@ pub fn of(counts: &BTreeMap<String, u64>) -> String {
     table
 }
 
-/// Every state that is counted: of nodes, of whoever looks after them, of members, of calls and of
-/// disks.
+/// Returns all counted states of nodes, the admin workload, group members, calls and disks.
 pub fn states() -> impl Iterator<Item = &'static str> {
     let of_nodes = coverage_marks::STATES.iter().copied().chain(admin_workload::CHORES);
     let of_storms = [LOG_LIMIT_SET, LIES_LOST, MANY_NODES, SHORT_LIVED].into_iter().chain(ROTS);
@@ -60,22 +59,22 @@ pub fn states() -> impl Iterator<Item = &'static str> {
         .chain(Point::NAMES)
 }
 
-/// Every state that stories lead to, and no storm has to: of damage to journals, and of what
-/// follows from it and from lies; of groups that nobody uses.
+/// Returns the states that scenarios must reach but storms need not: journal damage, the
+/// consequences of damage and of lying disks, and unused groups.
 pub fn states_of_stories() -> impl Iterator<Item = &'static str> {
     let of_damage =
         coverage_marks::STATES_AFTER_DAMAGE.iter().copied().chain([JOURNAL_DOUBTED, JOURNAL_CUT]);
     of_damage.chain(memory::OUTCOMES)
 }
 
-/// What stayed at zero in storms.
+/// Returns the storm counters that stayed at zero.
 #[must_use]
 pub fn never(counts: &BTreeMap<String, u64>) -> Vec<String> {
     let happen = FaultClass::all().map(FaultClass::name).chain(states()).map(str::to_owned);
     those_at_zero(counts, happen.chain(drawn_settings::names()))
 }
 
-/// What stayed at zero although every story was told.
+/// Returns the scenario counters that stayed at zero.
 #[must_use]
 pub fn never_in_stories(counts: &BTreeMap<String, u64>) -> Vec<String> {
     those_at_zero(counts, states_of_stories().map(str::to_owned))

@@ -1,7 +1,7 @@
-//! The last leaks of real time and real randomness, closed for one thread: the C library's
-//! `getrandom`, `getentropy` and `clock_gettime` are replaced by seeded ones there, and fall
-//! through to the kernel on every other thread. It is a net under the explicit seams (clock,
-//! randomness, disk, dialling), never their substitute.
+//! Closes the last leaks of real time and randomness on one thread: replaces the C library's
+//! `getrandom`, `getentropy` and `clock_gettime` with deterministic versions, which fall through to
+//! the kernel on other threads. This is a safety net under the explicit seams (clock, randomness,
+//! disk, dialling), never a substitute for them.
 //!
 //! Every run needs a fresh thread, because keys of hash maps and thread-local generators are seeded
 //! once per thread, and a fresh process, because tokio drops tasks in an order that depends on
@@ -17,8 +17,8 @@ use std::time::Duration;
 
 /// Simulated Unix time at the start of every run, seconds: any fixed date does.
 pub const EPOCH_SECONDS: u64 = 1_700_000_000;
-/// What the monotonic clock shows at the start of every run, seconds: not zero, so that code may
-/// subtract from it.
+/// The monotonic clock at the start of every run, in seconds. Nonzero, so that code can subtract
+/// from it.
 const BOOT_SECONDS: u64 = 1_000_000;
 const STACK_BYTES: usize = 16 << 20;
 
@@ -30,13 +30,13 @@ thread_local! {
 }
 
 static PANICS: AtomicU64 = AtomicU64::new(0);
-/// Beginnings and ends of steps: odd while one is being taken.
+/// Incremented at the start and end of each step, so it is odd during a step.
 static STEPS: AtomicU64 = AtomicU64::new(0);
 
 /// Runs `body` on a fresh thread whose randomness and clock are a function of `seed` alone.
 ///
 /// # Panics
-/// When the body panics, with its panic.
+/// Propagates a panic of `body`.
 pub fn run<T: Send + 'static>(seed: u64, body: impl FnOnce() -> T + Send + 'static) -> T {
     let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(move || {
         STREAM.set(Some(seed));
@@ -50,7 +50,7 @@ pub fn run<T: Send + 'static>(seed: u64, body: impl FnOnce() -> T + Send + 'stat
     joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-/// Moves the clock of this thread and lets the world take one step.
+/// Sets this thread's clock and runs one simulation step.
 pub fn step<T>(elapsed: Duration, take: impl FnOnce() -> T) -> T {
     SINCE_START.set(elapsed);
     STEPS.fetch_add(1, Ordering::Relaxed);
@@ -59,17 +59,16 @@ pub fn step<T>(elapsed: Duration, take: impl FnOnce() -> T) -> T {
     taken
 }
 
-/// The number of the step that is being taken just now, if one is: a run in which it stays the same
-/// has tasks that never come to rest. Between steps, and after the last one, whoever judges may
-/// take all the time it needs.
+/// Returns the number of the step in progress, if any. If it stays the same, some task never goes
+/// idle. Checkers run between steps and after the last one, and may take any amount of time.
 #[must_use]
 pub fn step_under_way() -> Option<u64> {
     let steps = STEPS.load(Ordering::Relaxed);
     (steps % 2 == 1).then_some(steps)
 }
 
-/// Counts panics of this process from now on. A runtime swallows the panic of a spawned task, so a
-/// run that only looked at its own result would pass although a node fell over.
+/// Starts counting this process's panics. A runtime swallows the panic of a spawned task, so
+/// without the count a run could pass although a node panicked.
 pub fn count_panics() {
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -78,7 +77,7 @@ pub fn count_panics() {
     }));
 }
 
-/// Panics since [`count_panics`].
+/// Returns the number of panics since [`count_panics`].
 #[must_use]
 pub fn panics() -> u64 {
     PANICS.load(Ordering::SeqCst)

@@ -1,41 +1,41 @@
-//! The conditions of a disk: how it behaves, and what rots on it.
+//! Disk conditions and kinds of corruption.
 
 /// How a disk behaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DiskCondition {
-    /// As always.
+    /// No faults.
     Healthy,
-    /// Every sync says that it is done, and nothing is synced before the disk is well again.
+    /// Syncs report success but persist nothing until the disk is healthy again.
     Lies,
     /// Every sync takes very long.
     Slow,
-    /// All files together may grow by so many bytes more, and shrink.
+    /// Disk usage may shrink, but grow by at most `free` bytes.
     Full {
         /// Bytes left.
         free: u64,
     },
     /// Every write fails.
     WritesFail,
-    /// Every sync fails, and what it covered will never reach the disk although reads still see it.
+    /// Every sync fails. Its data never reaches the disk, although reads still see it.
     SyncsFail,
     /// Now and then a write fails.
     SomeWritesFail,
-    /// Now and then a write leaves only its first bytes, and fails.
+    /// Some writes store only a prefix and then fail.
     ShortWrites,
-    /// Now and then a read fails, or all of them.
+    /// Some or all reads fail.
     ReadsFail {
-        /// Of a hundred.
+        /// Percentage of reads that fail.
         percent: u8,
     },
     /// The next sync of the journal hangs.
     Stalled {
-        /// So long, milliseconds.
+        /// Duration of the stall, in milliseconds.
         ms: u32,
     },
 }
 
 impl DiskCondition {
-    /// A node may have to end because of it.
+    /// Returns whether this condition may force a node to stop.
     #[must_use]
     pub fn may_end_a_node(self) -> bool {
         !matches!(
@@ -45,20 +45,20 @@ impl DiskCondition {
     }
 }
 
-/// What rots on a disk.
+/// The kind of file to corrupt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rot {
-    /// Bytes of a file of records.
+    /// A segment file.
     Records,
-    /// Bytes of what a restart begins with.
+    /// A checkpoint file.
     Checkpoint,
 }
 
-/// What time has done to a file.
+/// The kind of damage to a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Corruption {
-    /// Bits of it flipped.
+    /// Bits were flipped.
     Flipped,
-    /// It lost its end.
+    /// The file was truncated.
     Cut,
 }

@@ -1,29 +1,29 @@
-//! The settings that runs draw: whose each is, its key, and the values that seeds choose from. What
-//! no run ever sets has not been tested, whatever the verdicts say, so a batch counts each value,
-//! and a test compares the keys with those that there are. Never knows what a setting does.
+//! The randomized settings: each one's owner, key and possible values. A value that no run uses is
+//! untested, so a batch counts each value, and a test compares these keys with the product's. Knows
+//! nothing about a setting's effect.
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
 use self::Values::{OneOf, Within};
 
-/// What a setting may be in a run.
+/// The possible values of a setting.
 #[derive(Debug, Clone, Copy)]
 pub enum Values {
-    /// As likely one as another; one that stands here several times is likelier.
+    /// A uniform choice from the list. Repeat a value to make it likelier.
     OneOf(&'static [&'static str]),
-    /// Any of this range: whoever draws it knows more.
+    /// A description of a range. The caller draws the actual value.
     Within(&'static str),
 }
 
 /// A setting that runs draw.
 #[derive(Debug, Clone, Copy)]
 pub struct Drawn {
-    /// Whose it is.
+    /// The setting's owner: `node` or `topic`.
     pub of: &'static str,
-    /// As it is documented; with its section, if it has one.
+    /// The documented key, with its section if it has one.
     pub key: &'static str,
-    /// See there.
+    /// The possible values.
     pub values: Values,
 }
 
@@ -31,11 +31,11 @@ const fn drawn(of: &'static str, key: &'static str, values: Values) -> Drawn {
     Drawn { of, key, values }
 }
 
-/// Of nodes. All nodes of a run have the same.
+/// Node settings, common to all nodes of a run.
 pub const NODE: [Drawn; 47] = [
     drawn("node", "broker.entries_in_flight", Within("1 to 8")),
     drawn("node", "broker.entry_bytes", OneOf(&["16 KiB", "64 KiB"])),
-    // Longer than clocks are wrong by: of groups in use nothing may go.
+    // Longer than any clock skew, so that offsets of active groups never expire.
     drawn("node", "broker.offset_retention", OneOf(&["10 h"])),
     drawn("node", "broker.pending_bytes", OneOf(&["1 MiB"])),
     drawn("node", "broker.producer_idle", OneOf(&["1 d"])),
@@ -83,7 +83,7 @@ pub const NODE: [Drawn; 47] = [
     drawn("node", "store.segment_write_bytes", OneOf(&["4 KiB", "64 KiB"])),
 ];
 
-/// Of the topic that all clients use.
+/// Settings of the topic that all clients use.
 pub const TOPIC: [Drawn; 12] = [
     drawn("topic", "cleanup.policy", OneOf(&["delete"])),
     drawn("topic", "compression.type", OneOf(&["producer"])),
@@ -91,7 +91,7 @@ pub const TOPIC: [Drawn; 12] = [
     drawn("topic", "message.timestamp.after.max.ms", OneOf(&["3600000", "7200000"])),
     drawn("topic", "message.timestamp.type", OneOf(&["CreateTime", "CreateTime", "LogAppendTime"])),
     drawn("topic", "min.insync.replicas", OneOf(&["1", "2"])),
-    // A storm limits logs while it goes on.
+    // A storm sets this limit at run time.
     drawn("topic", "retention.bytes", OneOf(&["-1"])),
     drawn("topic", "retention.hold.groups", OneOf(&["", "", "group-1"])),
     drawn("topic", "retention.hold.max.bytes", OneOf(&["10737418240", "100000"])),
@@ -118,12 +118,12 @@ pub const NOT_DRAWN: &[(&str, &str)] = &[
     ("node.threads", "a simulation has one thread"),
 ];
 
-/// Every setting that runs draw.
+/// Returns all randomized settings.
 pub fn all() -> impl Iterator<Item = &'static Drawn> {
     NODE.iter().chain(&TOPIC)
 }
 
-/// Every value of every setting, as it is counted.
+/// Returns the counter name of every value of every setting.
 pub fn names() -> impl Iterator<Item = String> {
     all().flat_map(|setting| {
         let mut values = match setting.values {
@@ -137,8 +137,8 @@ pub fn names() -> impl Iterator<Item = String> {
 }
 
 impl Drawn {
-    /// What the run of a seed has: one of the values, or the range that holds it. Each setting
-    /// draws for itself, so that one more leaves the others as they are.
+    /// Returns the value for `seed`, or the description of its range. Each setting has its own
+    /// generator, so adding one does not change the others.
     #[must_use]
     pub fn by(&self, seed: u64) -> &'static str {
         match self.values {
@@ -152,7 +152,7 @@ impl Drawn {
         }
     }
 
-    /// As in a batch's table.
+    /// Returns the counter name for `value`.
     #[must_use]
     pub fn name(&self, value: &str) -> String {
         format!("{} {}={value}", self.of, self.key)
@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     fn keys(settings: &[Drawn]) -> BTreeSet<String> {
-        settings.iter().map(|it| it.key.to_owned()).collect()
+        settings.iter().map(|setting| setting.key.to_owned()).collect()
     }
 
     #[test]
@@ -192,8 +192,9 @@ mod tests {
     #[test]
     fn so_many_seeds_as_a_batch_needs_draw_every_value() {
         let seeds = 1..=u64::try_from(crate::coverage_table::ENOUGH).unwrap();
-        let drawn: BTreeSet<String> =
-            seeds.flat_map(|seed| all().map(move |it| it.name(it.by(seed)))).collect();
+        let drawn: BTreeSet<String> = seeds
+            .flat_map(|seed| all().map(move |setting| setting.name(setting.by(seed))))
+            .collect();
         assert_eq!(drawn, names().collect());
     }
 }

@@ -1,6 +1,6 @@
-//! Writes tests/EVIDENCE.md from the notes of runs: of which build they are, what was run, what
-//! struck, what was reached, what was checked, and what is not drawn and why. Never runs anything,
-//! and says nothing that the notes do not say.
+//! Generates tests/EVIDENCE.md from the run cache: the build, the runs, the injected faults, the
+//! reached states, the checks, and the excluded faults with reasons. Never runs anything, and
+//! reports only cached results.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -19,7 +19,7 @@ use crate::run_cache::RunCache;
 use crate::scenarios::profile::Profile;
 use crate::swarm::FaultClass;
 
-/// What no storm does, and why.
+/// Faults that no storm injects, and why.
 const NOT_DRAWN: &str = "\
 - Losses that cannot be told from a torn tail: a flush that was synced and is gone without a trace at the very end of a
   journal (S2). Nobody who reads that disk can know that it was there.
@@ -30,7 +30,7 @@ const NOT_DRAWN: &str = "\
   what a quorum acknowledged may then be on one disk only, and the two others elect a leader without it.
 ";
 
-/// What is not as good as it should be, and what the simulation does not judge.
+/// Known weaknesses, and properties that the simulation does not check.
 const WEAKNESSES: &str = "\
 - A replica whose checkpoint has rotted waits for a peer's; meanwhile it does not vote, and gives nobody what else it has. With the
   disk of a second replica lost just then, the shard stands still although the third has everything: an operator decides, with
@@ -54,11 +54,11 @@ const WEAKNESSES: &str = "\
   breaks a bound of a whole cluster: the bounds are for the worst that may happen, and what was tried let in more and stayed within.
 ";
 
-/// The whole file.
+/// Renders the whole file.
 #[must_use]
 pub fn of(done: &RunCache, checkout: &Checkout) -> String {
     let runs: Vec<PlainCounts<'_>> =
-        done.all().filter_map(|(plan, it)| PlainCounts::of(plan, it)).collect();
+        done.all().filter_map(|(plan, outcome)| PlainCounts::of(plan, outcome)).collect();
     let build = done.build();
     let mut text = format!(
         "# Evidence\n\nWritten by `cargo run --profile sim -p waymark-tests --bin sim -- --evidence tests/EVIDENCE.md` from the notes of
@@ -69,7 +69,7 @@ checkout was at {checkout}.\n\n",
     totals(&mut text, &runs);
     counts(&mut text, &runs);
     text.push_str("\n## What is checked\n\n| promise | |\n|---|---|\n");
-    let promises = invariants::TABLE.iter().map(|it| (it.id, it.sentence));
+    let promises = invariants::TABLE.iter().map(|invariant| (invariant.id, invariant.sentence));
     for (id, sentence) in promises.chain([lateness::PROMISE]).chain(RULES) {
         // Writing to a String cannot fail.
         let _ = writeln!(text, "| {id} | {sentence} |");
@@ -86,7 +86,7 @@ run without it held.\n\n| bug | against | shows in | as | by seed | seeds tried 
     for mutant in mutants::TABLE {
         let (seed, seeds) = done.found(mutant).map_or_else(
             || ("not looked for".to_owned(), "0".to_owned()),
-            |it| (it.seed.to_string(), it.seeds.to_string()),
+            |found| (found.seed.to_string(), found.seeds.to_string()),
         );
         let mutants::Mutant { name, against, profile, shows, .. } = mutant;
         let _ = writeln!(text, "| {name} | {against} | {profile} | {shows} | {seed} | {seeds} |");
@@ -105,17 +105,17 @@ run without it held.\n\n| bug | against | shows in | as | by seed | seeds tried 
     text
 }
 
-/// A run as its seed decides it: nothing planted, no fault chosen or left out by hand.
+/// A run determined by its seed alone: no planted bug, no manually selected or excluded faults.
 struct PlainCounts<'a> {
     profile: &'a str,
     seed: u64,
-    /// How long its storm lasted, if it was one.
+    /// The duration of the storm, if the run was one.
     storm_seconds: Option<u64>,
     outcome: &'a Outcome,
 }
 
 impl<'a> PlainCounts<'a> {
-    /// From the arguments of a run.
+    /// Parses the command-line arguments of a run.
     fn of(plan: &'a str, outcome: &'a Outcome) -> Option<Self> {
         let words: Vec<&str> = plan.split(' ').collect();
         if words.iter().any(|word| ["--plant", "--only", "--without"].contains(word)) {
@@ -133,7 +133,7 @@ impl<'a> PlainCounts<'a> {
     }
 }
 
-/// A row for each story and each length of storms, and one for all.
+/// Writes a row for each scenario and each storm duration, and a total.
 fn totals(text: &mut String, runs: &[PlainCounts<'_>]) {
     text.push_str("## Runs\n\nOnly runs as their seeds decide them: none with a planted bug, or with faults chosen by hand. Speed is simulated seconds
 for each second of one process, each on a core of a shared machine.\n
@@ -160,18 +160,18 @@ fn row<'a>(
     let seeds = || runs.iter().map(|run| run.seed);
     let (first, last) = (seeds().min().unwrap_or(0), seeds().max().unwrap_or(0));
     let all: Vec<&Outcome> = runs.iter().map(|run| run.outcome).collect();
-    let sum = |of: fn(&Outcome) -> u64| all.iter().map(|it| of(it)).sum::<u64>();
-    let failed = all.iter().filter(|it| !it.held()).count();
-    let hundredths = sum(|it| it.simulated_ms) / 36_000;
-    let speed = sum(|it| it.simulated_ms) / sum(|it| it.real_ms).max(1);
+    let sum = |of: fn(&Outcome) -> u64| all.iter().map(|outcome| of(outcome)).sum::<u64>();
+    let failed = all.iter().filter(|outcome| !outcome.held()).count();
+    let hundredths = sum(|outcome| outcome.simulated_ms) / 36_000;
+    let speed = sum(|outcome| outcome.simulated_ms) / sum(|outcome| outcome.real_ms).max(1);
     let _ = writeln!(
         text,
         "| {profile} | {storm} | {first} to {last} | {} | {failed} | {}.{:02} | {speed} | {} | {} |",
         all.len(),
         hundredths / 100,
         hundredths % 100,
-        sum(|it| it.acknowledged),
-        sum(|it| it.read)
+        sum(|outcome| outcome.acknowledged),
+        sum(|outcome| outcome.read)
     );
 }
 

@@ -1,5 +1,5 @@
-//! Kinds of faults that may happen to nodes in a run, as far as log lines depend on them: each
-//! scenario and each class of faults brings its own. Never says what a line means.
+//! Maps each scenario and fault class to the kinds of faults that can explain log lines. Never
+//! interprets a line.
 
 use std::collections::BTreeSet;
 
@@ -7,12 +7,12 @@ use crate::plan::Plan;
 use crate::scenarios::profile::Profile;
 use crate::swarm::FaultClass;
 
-/// Something that may happen to nodes.
+/// A kind of fault that may affect nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum FaultKind {
     /// Processes die, or machines lose power.
     Down,
-    /// Links are cut or slow, calls go wrong, a process stands still.
+    /// Links are cut or slow, calls fail, or a process is paused.
     Cut,
     /// Disks fail writes or syncs.
     DiskFails,
@@ -24,23 +24,23 @@ pub(crate) enum FaultKind {
     DiskFull,
     /// Disks are lost.
     DiskLost,
-    /// Disks lie, and lose what they lied about.
+    /// Disks lie about syncs and lose the unsynced data.
     DiskLies,
     /// Journals rot.
     JournalRots,
     /// Records at rest rot.
     RecordsRot,
-    /// What a restart begins with rots.
+    /// Checkpoints rot.
     CheckpointRots,
-    /// Logs are kept short, or offsets of groups that nobody uses expire.
+    /// Retention trims logs, or offsets of unused groups expire.
     Retention,
     /// Leaderships are handed over.
     Moves,
-    /// Members of groups die, are cut off, or come and go.
+    /// Group members crash, are cut off, join or leave.
     Members,
 }
 
-/// What may happen in a run of this plan.
+/// Returns the kinds of faults possible in a run of this plan.
 pub(crate) fn of(plan: &Plan) -> BTreeSet<FaultKind> {
     use FaultKind::{
         CheckpointRots, Cut, DiskFails, DiskFull, DiskLies, DiskLost, DiskSlow, Down, JournalRots,
@@ -68,8 +68,8 @@ pub(crate) fn of(plan: &Plan) -> BTreeSet<FaultKind> {
         Profile::DiskReplaced | Profile::TopicChurn => &[Down, Cut, DiskLost],
         Profile::LateRetry => &[Down, Cut, DiskLost, Moves, Retention],
         Profile::DiskLies => &[Down, DiskLies],
-        // After each storm one node is frozen, down or cut off; the admin workload moves leaders in
-        // each.
+        // Every storm ends with a node frozen, down or cut off, and its admin workload moves
+        // leaders.
         Profile::Swarm => &[Down, Cut, Moves],
     };
     let members = plan.has_group().then_some(Members);

@@ -1,73 +1,73 @@
-//! The history of a consumer group: what its members were told and did, what an operator asked for
-//! and was told, and what was done to them from outside. Nothing is judged here.
+//! The history of a consumer group: member actions and notifications, operator requests and
+//! responses, and injected faults. Checks nothing.
 
-/// One thing of the group of the run. Members are numbered: each start of a process is another one.
-/// A fencing epoch's lower half is the generation that gave the partition.
+/// An event of the run's group. Each start of a member process gets a new member number. The lower
+/// half of a fencing epoch is the generation that assigned the partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(missing_docs, reason = "a field's name means the same in every variant")]
 pub enum GroupEvent {
-    /// A process begins, and will join.
+    /// A member process starts and will join.
     Started { member: u32 },
-    /// The group knows it by this id from now on.
+    /// The member has this id from now on.
     Named { member: u32, id: String },
-    /// It leaves as it should.
+    /// The member starts to leave gracefully.
     Leaving { member: u32 },
-    /// Its process dies.
+    /// The member's process crashes.
     Crashed { member: u32 },
-    /// Nothing it sends or is sent arrives from now on.
+    /// All traffic to and from the member is dropped from now on.
     CutOff { member: u32 },
-    /// Its application hangs at what it was given; its connections are as always.
+    /// The member's application hangs while processing; its connections stay healthy.
     Stuck { member: u32 },
-    /// It has been cut off for longer than its session.
+    /// The member has been cut off for longer than its session timeout.
     Overdue { member: u32 },
-    /// It goes on where it hung.
+    /// The hanging member resumes.
     WentOn { member: u32 },
-    /// It is joined to everyone again.
+    /// The member is reconnected.
     Healed { member: u32 },
     /// A node is struck by a fault.
     NodeFault,
-    /// From now on the cluster may be away for longer than a session, so that members lose it.
+    /// From now on the cluster may be unavailable for longer than a session timeout.
     Outages,
-    /// A member was told that a partition is its own.
+    /// A member learned that it owns a partition.
     Owned { member: u32, partition: u32, fence: u64 },
-    /// A member was told that it has lost a partition without handing it over.
+    /// A member learned that it lost a partition without a hand-off.
     Lost { member: u32, partition: u32, fence: u64 },
-    /// A member was given a record.
+    /// A member received a record.
     HandedOut { member: u32, partition: u32, offset: u64, fence: u64 },
     /// A member is done with a record.
     Finished { partition: u32, offset: u64 },
-    /// A member has nothing more in hand of all that it was given. Excused: it knows that the group
-    /// went on without it, or took longer than it may.
+    /// A member has processed all records that it received. `excused` means that it knows it was
+    /// expelled, or exceeded its time limit.
     WorkEnded { member: u32, excused: bool },
-    /// A member commits; the number is the commit's own.
+    /// A member sends a commit; `commit` identifies it.
     Commit { commit: u64, partition: u32, offset: u64, fence: u64 },
-    /// It was told that this commit counts.
+    /// The commit was acknowledged.
     Committed { commit: u64 },
-    /// An operator moves the committed offset of a partition; an undo: to where the ledger says
-    /// that it stood.
+    /// An operator requests an offset reset. For an undo, `to` is the past offset according to the
+    /// ledger.
     ResetAsked { partition: u32, to: u64, undo: bool },
-    /// It was told that this is done, in this generation, and where it went.
+    /// The reset was acknowledged, with this resulting offset and generation.
     ResetDone { partition: u32, to: u64, generation: u32 },
-    /// The group was asked for, every partition being where it should be.
+    /// An operator found the group stable.
     Described { generation: u32, members: Vec<String> },
-    /// It never came to have so many members, every partition being where it should be.
+    /// The group never became stable with this many members.
     Unsettled { members: usize },
-    /// The group's events tell of an expulsion.
+    /// The group's event log reports an expulsion.
     Expelled { id: String, cause: ExpelledFor },
-    /// An operator was told where a partition stood exactly at a time, and where it did.
+    /// A partition's offset at a past time: as `reported` to be exact, and as it really `stood`.
     Remembered { partition: u32, at_ms: i64, reported: Option<u64>, stood: Option<u64> },
-    /// The ledger of a partition, oldest first; whole: nothing of it was dropped yet.
+    /// A partition's ledger, oldest first. `whole` means that no fact was dropped yet.
     Ledger { partition: u32, facts: Vec<Fact>, whole: bool },
 }
 
-/// Why the group says that it expelled a member.
+/// The reported cause of an expulsion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ExpelledFor {
-    /// It was connected, and silent.
+    /// The member was connected but silent.
     Silence,
-    /// Its connection broke, and it did not come back.
+    /// The member's connection broke and it did not reconnect.
     Crash,
-    /// It worked on the same records for too long.
+    /// The member processed the same records for too long.
     Work,
     /// Anything else.
     Other,
@@ -76,19 +76,19 @@ pub enum ExpelledFor {
 /// One fact of the ledger.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fact {
-    /// `None`: nothing was committed.
+    /// The previous offset, or `None` if none was committed.
     pub before: Option<u64>,
-    /// `None`: nothing is committed any more.
+    /// The new offset, or `None` if it was removed.
     pub after: Option<u64>,
-    /// Somebody asked for it: no commit of a member.
+    /// Whether the change was requested from outside rather than committed by a member.
     pub asked: bool,
-    /// When, by the coordinator's clock, Unix ms: the first and the last of the commits that it
-    /// stands for.
+    /// Times of the first and last commit folded into this fact, in Unix ms on the coordinator's
+    /// clock.
     pub time_ms: (i64, i64),
 }
 
-/// Where an offset stood at a time, by the facts of its ledger; `None`: nothing was committed, or
-/// they do not tell exactly.
+/// Returns the committed offset at `at_ms` according to the ledger, or `None` if there was none or
+/// the facts do not determine it exactly.
 #[must_use]
 pub fn stood_at(facts: &[Fact], at_ms: i64) -> Option<u64> {
     let later = facts.partition_point(|fact| fact.time_ms.1 <= at_ms);
@@ -97,7 +97,7 @@ pub fn stood_at(facts: &[Fact], at_ms: i64) -> Option<u64> {
     last.after.filter(|_| !is_amidst)
 }
 
-/// The generation that gave a partition.
+/// Returns the generation that assigned a partition, given its fencing epoch.
 #[must_use]
 pub fn generation_of(fence: u64) -> u64 {
     fence & u64::from(u32::MAX)

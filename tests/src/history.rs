@@ -1,6 +1,6 @@
-//! The history of a run: what the clients did and saw, in the order in which it happened. Every
-//! call is its beginning and its end, which is an answer, a refusal, or nothing that anybody knows.
-//! Clients only append here; nothing is judged.
+//! The history of a run: the clients' actions and observations, in order. Each call has an
+//! invocation and a completion, which is a response, a rejection or an unknown outcome. Clients
+//! only append events; nothing is checked here.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,56 +16,53 @@ use crate::checkers::repeated_calls::RepeatedAnswer;
 use crate::group_history::GroupEvent;
 use crate::log_client::AppendResult;
 
-/// What a client tried or was told. Every value is sent once at most, so that it names its record;
-/// a producer's values rise in the order in which it sent them.
+/// A client action or observation. Each value is sent at most once, so it identifies its record. A
+/// producer's values increase in send order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(missing_docs, reason = "a field's name means the same in every variant")]
 pub enum Event {
     /// A producer sends a value.
     AppendInvoked { partition: u32, producer: u32, value: u64 },
-    /// It was acknowledged at this offset.
+    /// The value was acknowledged at this offset.
     AppendOk { partition: u32, offset: u64, value: u64 },
-    /// It was refused and certainly not written.
+    /// The value was rejected and definitely not written.
     AppendFailed { partition: u32, value: u64 },
-    /// Nobody knows: it may be written, now or later.
+    /// The outcome is unknown: the value may be written now or later.
     AppendUnknown { partition: u32, value: u64 },
-    /// A value that is sent is to be stored at this offset, or not at all.
+    /// A conditional append: the value must be stored at this offset or not at all.
     OnlyAt { partition: u32, value: u64, offset: u64 },
-    /// A reader goes on at this offset of a partition, or at the first record behind it.
+    /// A reader seeks to this offset, or to the first record after it.
     Sought { reader: u32, partition: u32, offset: u64 },
-    /// A reader was given this value at this offset, while faults may still go on. `None`: a member
-    /// of a group, whose ownership decides where it reads.
+    /// A reader received this value at this offset, possibly during faults. `reader` is `None` for
+    /// a group member, whose ownership determines its position.
     Read { reader: Option<u32>, partition: u32, offset: u64, value: u64 },
-    /// After all faults: the whole partition, as each reader is given it now.
+    /// After all faults: the final content of the partition.
     Settled { partition: u32, records: Vec<(u64, u64)> },
-    /// After all faults: what each replica of a partition holds, as one digest per node, and of how
-    /// many there should be one.
+    /// After all faults: the digest of each replica of a partition, by node. `of` is the expected
+    /// number of replicas.
     Compared { partition: u32, replicas: Vec<(u32, String)>, of: u32 },
-    /// A group's offset was asked for after every earlier event, and this was the answer.
+    /// A group's committed offset, requested after all earlier events.
     CommittedSeen { group: u32, partition: u32, offset: u64 },
-    /// A client calls; the number is the call's own.
+    /// A client starts a call; `call` identifies it.
     Invoked { call: u64, client: u32, what: Call },
-    /// That call ended.
+    /// A call completed.
     Ended { call: u64, outcome: CallOutcome },
-    /// Logs are kept to so many bytes from now on: what is at their beginning may go.
+    /// Retention limits logs to this size from now on, so their oldest records may be deleted.
     LogsLimited { bytes: u64 },
-    /// After all faults: where a partition's log begins, and how many bytes its records from there
-    /// on have at most.
+    /// After all faults: a partition's log start, and an upper bound on the retained bytes.
     LogStart { partition: u32, offset: u64, kept: u64 },
-    /// After all faults: what was given to a reader who began before the beginning, instead of a
-    /// refusal.
+    /// After all faults: the records returned by a read below the log start, which should have been
+    /// rejected.
     ReadGone { partition: u32, records: Vec<(u64, u64)> },
-    /// A node told a reader that there is no such place as where it was.
+    /// A node rejected a reader's position as nonexistent.
     Denied { partition: u32, offset: u64, node: u32 },
-    /// A node was shown the read token of the record at this offset, and told where the partition
-    /// ends.
+    /// A node received the read token of the record at `offset` and reported this end offset.
     ShownSince { partition: u32, offset: u64, end: u64, node: u32 },
-    /// Somebody who reads was given bytes that are not those of a record, and what the client says
-    /// of them.
+    /// A reader received corrupt bytes; `what` is the client's error message.
     DamageGiven { what: String },
-    /// A client was told of the same thing twice, because it asked again or a relay did.
+    /// A request got two responses, because the client or a relay repeated it.
     ToldAgain(RepeatedAnswer),
-    /// Of the consumer group of the run.
+    /// An event of the run's consumer group.
     Group(GroupEvent),
 }
 
@@ -78,11 +75,11 @@ impl From<GroupEvent> for Event {
 /// A shared, growing history. Clones write to the same one.
 #[derive(Debug, Clone, Default)]
 pub struct History {
-    /// With the simulated time of each, which never falls.
+    /// The events with their simulated times, which never decrease.
     events: Arc<Mutex<Vec<(Duration, Event)>>>,
-    /// Counted beside, because a driver asks in every tick.
+    /// Counted separately, because the driver reads it on every tick.
     acknowledged: Arc<AtomicUsize>,
-    /// Offset and value of what was acknowledged last, by partition; for the same reason.
+    /// Each partition's last acknowledged offset and value, cached for the same reason.
     last: Arc<Mutex<BTreeMap<u32, (u64, u64)>>>,
     calls: Arc<AtomicU64>,
     /// When a real run began; a simulation has its own time.
@@ -90,13 +87,13 @@ pub struct History {
 }
 
 impl History {
-    /// Of a real run that begins now.
+    /// Creates the history of a real-time run that starts now.
     #[must_use]
     pub fn real() -> Self {
         Self { begun: Some(Instant::now()), ..Self::default() }
     }
 
-    /// Notes an event as the latest.
+    /// Appends an event.
     pub fn note(&self, event: impl Into<Event>) {
         let event = event.into();
         if let Event::AppendOk { partition, offset, value } = event {
@@ -104,21 +101,21 @@ impl History {
             self.last.lock().insert(partition, (offset, value));
         }
         let mut events = self.events.lock();
-        // The driver stands outside of time: what it notes happened when the last thing did.
+        // The driver runs outside simulated time, so its events get the previous event's time.
         let last = events.last().map_or(Duration::ZERO, |(at, _)| *at);
         let real = || self.begun.map_or(last, |begun| begun.elapsed());
         let now = turmoil::sim_elapsed().unwrap_or_else(real);
         events.push((now.max(last), event));
     }
 
-    /// A producer sends these values to a partition.
+    /// Records that a producer sends these values to a partition.
     pub(crate) fn note_sent(&self, partition: u32, producer: u32, values: &[u64]) {
         for value in values.iter().copied() {
             self.note(Event::AppendInvoked { partition, producer, value });
         }
     }
 
-    /// What became of them, as far as it was told.
+    /// Records the results of appending these values.
     pub(crate) fn note_results(
         &self,
         partition: u32,
@@ -134,8 +131,8 @@ impl History {
         }
     }
 
-    /// Notes it when what was read came damaged, which [`io::ErrorKind::InvalidData`] says. Hands
-    /// on whatever was read.
+    /// Records a read that failed with [`io::ErrorKind::InvalidData`], which indicates corruption.
+    /// Returns `read` unchanged.
     pub(crate) fn note_damage<T>(&self, read: io::Result<T>) -> io::Result<T> {
         read.inspect_err(|error| {
             if error.kind() == io::ErrorKind::InvalidData {
@@ -144,7 +141,7 @@ impl History {
         })
     }
 
-    /// A client calls; what it returns names the call.
+    /// Records the start of a call and returns its id.
     #[must_use]
     pub fn invoke(&self, client: u32, what: Call) -> u64 {
         let call = self.calls.fetch_add(1, Ordering::SeqCst);
@@ -152,13 +149,13 @@ impl History {
         call
     }
 
-    /// A call ended.
+    /// Records the end of a call.
     pub fn end(&self, call: u64, outcome: CallOutcome) {
         self.note(Event::Ended { call, outcome });
     }
 
-    /// A client asks; the question and its answer are written down. One without an answer changed
-    /// nothing.
+    /// Runs a read-only call and records its request and response. An error counts as having no
+    /// effect.
     pub(crate) async fn ask<T: Copy>(
         &self,
         client: u32,
@@ -168,30 +165,30 @@ impl History {
     ) -> io::Result<T> {
         let call = self.invoke(client, what);
         let reported = asking.await;
-        let outcome = reported.as_ref().map(|it| CallOutcome::Ok(answer(*it)));
+        let outcome = reported.as_ref().map(|value| CallOutcome::Ok(answer(*value)));
         self.end(call, outcome.unwrap_or(CallOutcome::Failed));
         reported
     }
 
-    /// Everything so far, in order.
+    /// Returns all events in order.
     #[must_use]
     pub fn snapshot(&self) -> Vec<Event> {
         self.events.lock().iter().map(|(_, event)| event.clone()).collect()
     }
 
-    /// Everything so far, with when it happened.
+    /// Returns all events with their times.
     #[must_use]
     pub fn stamped(&self) -> Vec<(Duration, Event)> {
         self.events.lock().clone()
     }
 
-    /// How many appends were acknowledged so far.
+    /// Returns the number of acknowledged appends.
     #[must_use]
     pub fn acknowledged(&self) -> usize {
         self.acknowledged.load(Ordering::SeqCst)
     }
 
-    /// How many records were read so far, at the end as well as under load.
+    /// Returns the number of records read, under load and in the final read.
     #[must_use]
     pub fn read(&self) -> usize {
         let count = |(_, event): &(Duration, Event)| match event {
@@ -202,13 +199,13 @@ impl History {
         self.events.lock().iter().map(count).sum()
     }
 
-    /// Offset and value of what was acknowledged last, by partition.
+    /// Returns each partition's last acknowledged offset and value.
     #[must_use]
     pub fn last_acknowledged(&self) -> BTreeMap<u32, (u64, u64)> {
         self.last.lock().clone()
     }
 
-    /// Appends without an answer so far, the oldest first, each with when it began.
+    /// Returns the appends still in flight with their start times, oldest first.
     #[must_use]
     pub fn unanswered(&self) -> Vec<(Duration, u32, u64)> {
         let mut open: BTreeMap<u64, (Duration, u32)> = BTreeMap::new();

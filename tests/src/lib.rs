@@ -1,6 +1,5 @@
-//! The harness for tests of whole clusters: a simulated world that repeats from its seed, clients
-//! that write down what they were told, and checks of what the cluster promised. Never part of the
-//! product.
+//! The harness for whole-cluster tests: a simulation that is reproducible from its seed, clients
+//! that record a history, and checks of the cluster's promises. Never part of the product.
 //!
 //! One simulation runs in one process (see [`deterministic_libc`]); the binary `sim` is that
 //! process, and tests start it by [`process::Simulation`]. A [`plan::Plan`] decides a run: its

@@ -1,36 +1,35 @@
-//! The state of each link of the simulated network: what is wrong with it, and why. Several faults
-//! may want something of the same link, and one that is over must not heal what another one still
-//! breaks. Never decides what happens.
+//! Tracks the faults on each simulated link, and their causes. Faults may overlap on a link, and
+//! ending one must not heal a link that another still breaks. Never chooses faults.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use turmoil::Sim;
 
-/// Names a fault for as long as it lasts.
+/// Identifies an active fault.
 pub(crate) type Cause = u64;
 
-/// What may be wrong with one direction of a link.
+/// A fault on one direction of a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Wrong {
-    /// What is sent is lost; nobody is told.
+    /// Messages are silently dropped.
     Lost,
-    /// What is sent waits, and arrives together when this is over. Both directions of a link wait,
-    /// or none.
+    /// Messages are held and delivered together when the fault ends. Always affects both
+    /// directions.
     Held,
-    /// What is sent takes up to so long.
+    /// Messages take up to this long.
     Slow(Duration),
 }
 
-/// The causes of what is wrong, by direction.
+/// The active faults and their causes, by link direction.
 #[derive(Debug, Default)]
 pub(crate) struct Links {
     wrongs: BTreeMap<(String, String), BTreeMap<Cause, Wrong>>,
-    /// As every link is while nothing is wrong.
+    /// The maximum latency of a healthy link.
     longest_latency: Duration,
 }
 
-/// What the network was told of one link.
+/// The effective network rules for one link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 struct LinkRules {
     lost: bool,
@@ -44,7 +43,7 @@ impl Links {
         Self { wrongs: BTreeMap::new(), longest_latency }
     }
 
-    /// From now on this is wrong with the way `from` one host `to` another.
+    /// Starts a fault on the direction `from` one host `to` another.
     pub(crate) fn begin(
         &mut self,
         sim: &Sim<'static>,
@@ -59,7 +58,7 @@ impl Links {
         self.apply(sim, from, to, before);
     }
 
-    /// Nothing is wrong any more because of this.
+    /// Ends all faults with this cause.
     pub(crate) fn end(&mut self, sim: &Sim<'static>, cause: Cause) {
         let of_it = self.wrongs.iter().filter(|(_, causes)| causes.contains_key(&cause));
         let ways: Vec<(String, String)> = of_it.map(|(way, _)| way.clone()).collect();
@@ -83,10 +82,10 @@ impl Links {
     }
 
     fn rules(&self, from: &str, to: &str) -> LinkRules {
-        let is = |from: &str, to: &str, wrong| self.wrongs(from, to).any(|it| it == wrong);
+        let is = |from: &str, to: &str, wrong| self.wrongs(from, to).any(|fault| fault == wrong);
         let (lost, lost_back) = (is(from, to, Wrong::Lost), is(to, from, Wrong::Lost));
         let both = self.wrongs(from, to).chain(self.wrongs(to, from));
-        let slow = both.filter_map(|it| match it {
+        let slow = both.filter_map(|fault| match fault {
             Wrong::Slow(longest) => Some(longest),
             Wrong::Lost | Wrong::Held => None,
         });

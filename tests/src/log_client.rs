@@ -11,95 +11,92 @@ use async_trait::async_trait;
 use crate::calls::CallOutcome;
 use crate::sim_cluster::single_calls::SingleCalls;
 
-/// What an append came to.
+/// The outcome of an append.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AppendResult {
     /// Acknowledged at this offset.
     At(u64),
     /// Refused, certainly not written.
     Refused,
-    /// Nobody knows.
+    /// The record may or may not be written.
     Unknown,
 }
 
 /// A record that was read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Read {
-    /// Of which partition.
+    /// The record's partition.
     pub partition: u32,
-    /// At which offset.
+    /// The record's offset.
     pub offset: u64,
-    /// What it holds.
+    /// The record's value.
     pub value: u64,
 }
 
-/// Producers are numbered, and their values begin with their number. Those from here on send large
-/// records, and some that are larger than any log takes.
+/// Producers from this number on send large records, some of them too large for any log. A value's
+/// upper bits hold its producer's number.
 pub const FIRST_LARGE_PRODUCER: u32 = 1 << 16;
 
-/// A log of the workload is kept in segments of so many bytes at most …
+/// Maximum segment size of the workload's topic.
 pub const SEGMENT_BYTES: u32 = 1 << 16;
-/// … but for one batch of large records, which is larger by itself.
+/// Maximum size of a segment with one batch of large records, which alone exceeds the usual limit.
 pub const LARGEST_SEGMENT_BYTES: u32 = 288 << 10;
 
-/// Committed offsets of a group that nobody uses are kept for so long: longer than clocks jump.
+/// Retention of an unused group's committed offsets. Longer than any clock jump.
 pub const OFFSET_RETENTION: Duration = Duration::from_secs(10 * 3600);
 
-/// A client of the cluster under test. It connects when it is first used, on the host where that
-/// happens.
+/// A client of the cluster under test. Connects on first use, from the calling host.
 #[async_trait]
 pub trait LogClient: Send + Debug {
-    /// Makes the partitions, unless they are there. Returns once all of them can be used.
+    /// Creates the partitions unless they exist. Returns once all of them are usable.
     ///
     /// # Errors
-    /// When they cannot be made now; the caller tries again.
+    /// If they cannot be created now; the caller retries.
     async fn prepare(&mut self) -> io::Result<()>;
-    /// Sends each value once, in this order and without waiting for one before the next. The client
-    /// retries only where that cannot repeat it. One outcome per value.
+    /// Sends each value once, pipelined and in order. The client retries only if that cannot create
+    /// a duplicate. Returns one outcome per value.
     async fn append(&mut self, partition: u32, values: &[u64]) -> Vec<AppendResult>;
     /// As [`Self::append`], with a key that decides the partition.
     async fn append_keyed(&mut self, key: &[u8], values: &[u64]) -> Vec<AppendResult>;
-    /// Records of all partitions after those that it returned before, as they come; none after a
-    /// while without any.
+    /// Returns the next records from all partitions, or none after a timeout.
     ///
     /// # Errors
     /// When they cannot be read now; the caller tries again.
     async fn follow(&mut self) -> io::Result<Vec<Read>>;
-    /// The whole partition up to its high watermark, as offsets and values.
+    /// Reads the whole partition up to its high watermark, as offsets and values.
     ///
     /// # Errors
     /// When it cannot be read now; the caller tries again.
     async fn read_all(&mut self, partition: u32) -> io::Result<Vec<(u64, u64)>>;
-    /// The first offset of a partition's log.
+    /// Returns the first offset of a partition's log.
     ///
     /// # Errors
-    /// When it cannot be told now; the caller tries again.
+    /// If the lookup fails; the caller retries.
     async fn log_start(&mut self, partition: u32) -> io::Result<u64>;
-    /// What a reader is given who begins at an offset that is gone; none when it is told so.
+    /// Reads from a deleted offset. Returns no records if the read is rejected as out of range.
     ///
     /// # Errors
-    /// When nothing can be told now; the caller tries again.
+    /// If the read fails for another reason; the caller retries.
     async fn read_gone(&mut self, partition: u32, offset: u64) -> io::Result<Vec<(u64, u64)>>;
-    /// Goes on following a partition from this offset.
+    /// Sets the offset from which `follow` reads a partition.
     ///
     /// # Errors
-    /// When nothing is followed and that cannot begin now; the caller tries again.
+    /// If the consumer does not exist yet and cannot be created now; the caller retries.
     async fn seek(&mut self, partition: u32, offset: u64) -> io::Result<()>;
-    /// The offset after the last record of a partition.
+    /// Returns the offset after the last record of a partition.
     ///
     /// # Errors
-    /// When it cannot be told now; the caller tries again.
+    /// If the lookup fails; the caller retries.
     async fn end_offset(&mut self, partition: u32) -> io::Result<u64>;
-    /// Commits the offset of a group; returns whether that was acknowledged. Otherwise nobody
-    /// knows.
+    /// Commits a group's offset. Returns `true` if acknowledged; otherwise the outcome is unknown.
     async fn commit(&mut self, group: u32, partition: u32, offset: u64) -> bool;
-    /// The committed offset of a group; 0 without any.
+    /// Returns a group's committed offset, or 0 if there is none.
     ///
     /// # Errors
     /// When it cannot be read now; the caller tries again.
     async fn committed(&mut self, group: u32, partition: u32) -> io::Result<u64>;
-    /// Commits an offset if `from` is committed now; `None`: whatever is. One attempt, which
-    /// nothing repeats.
+    /// Commits `to` if the committed offset is `from`, or unconditionally if `from` is `None`.
+    /// Never retries.
     async fn commit_if(
         &mut self,
         group: u32,
@@ -107,67 +104,66 @@ pub trait LogClient: Send + Debug {
         from: Option<u64>,
         to: u64,
     ) -> CallOutcome;
-    /// The leadership of a partition goes to a node.
+    /// Transfers a partition's leadership to a node.
     ///
     /// # Errors
     /// When that cannot be done now.
     async fn move_leader(&mut self, partition: u32, to: u32) -> io::Result<()>;
-    /// The logs of the workload are kept to so many bytes, or as long as they grow.
+    /// Sets the retention size of the workload's logs. `None` removes the limit.
     ///
     /// # Errors
-    /// When that is refused or unknown.
+    /// If the request is rejected or its outcome is unknown.
     async fn limit_logs(&mut self, bytes: Option<u32>) -> io::Result<()>;
-    /// Makes a topic that nothing else uses, named by its number.
+    /// Creates a side topic that nothing else uses, named after its number.
     ///
     /// # Errors
-    /// When nobody knows whether it is made, as for the calls below.
+    /// If the outcome is unknown.
     async fn create_topic(&mut self, topic: u32, partitions: u32) -> io::Result<()>;
-    /// Gives it more partitions: so many in all.
+    /// Grows a side topic to a total of `partitions`.
     ///
     /// # Errors
     /// As [`Self::create_topic`].
     async fn grow_topic(&mut self, topic: u32, partitions: u32) -> io::Result<()>;
-    /// Writes a record to a partition of it.
+    /// Writes a record to a partition of a side topic.
     ///
     /// # Errors
     /// As [`Self::create_topic`].
     async fn write_to_topic(&mut self, topic: u32, partition: u32) -> io::Result<()>;
-    /// Deletes it.
+    /// Deletes a side topic.
     ///
     /// # Errors
     /// As [`Self::create_topic`].
     async fn delete_topic(&mut self, topic: u32) -> io::Result<()>;
-    /// How many partitions it has as of now; `None`: there is no such topic.
+    /// Returns a side topic's current partition count, or `None` if it does not exist.
     ///
     /// # Errors
-    /// When that cannot be told now.
+    /// If the lookup fails.
     async fn look_up_topic(&mut self, topic: u32) -> io::Result<Option<u32>>;
-    /// Bytes of a log that a record with this value takes, at most.
+    /// Returns an upper bound on the stored size of a record with this value.
     fn stored_at_most(&self, value: u64) -> u64;
-    /// What each replica of a partition holds from its start up to an offset, as one digest per
-    /// node.
+    /// Returns each replica's digest of a partition from its start to `end`, by node.
     ///
     /// # Errors
-    /// When not every replica holds so much, or some cannot be asked now; the caller tries again.
+    /// If a replica is lagging or unreachable; the caller retries.
     async fn digests(&mut self, partition: u32, end: u64) -> io::Result<Vec<(u32, String)>>;
 }
 
-/// What a workload is done with.
+/// A factory for the clients of a workload.
 pub trait Clients: Send + Sync + Debug + 'static {
-    /// Partitions that it may use: 0 to this, exclusive.
+    /// Returns the number of partitions available to the workload.
     fn partitions(&self) -> u32;
-    /// Replicas that each of them has.
+    /// Returns the number of replicas per partition.
     fn replicas(&self) -> u32;
-    /// A client that runs on its own host.
+    /// Creates an independent client.
     fn client(&self, seed: u64) -> Box<dyn LogClient>;
-    /// One who makes single calls, and runs on its own host.
+    /// Creates an independent client for single calls.
     fn caller(&self, seed: u64) -> SingleCalls;
 }
 
 /// Where clients of a workload run.
 pub trait Hosts {
-    /// Starts one.
+    /// Starts a client task.
     fn host(&mut self, life: impl Future<Output = ()> + 'static);
-    /// A number from the run's seed.
+    /// Draws a number in `from..below` from the run's seed.
     fn draw(&mut self, from: u64, below: u64) -> u64;
 }

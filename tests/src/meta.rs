@@ -1,6 +1,6 @@
-//! The test of the tests: the same seed twice, in two processes, with every event of all crates
-//! hashed. Where the two differ, the first line that does is shown: something that no seed decides
-//! took part there.
+//! Checks that the simulation is deterministic: runs a seed in two processes and hashes every event
+//! of all crates. If the runs differ, prints the first differing line, which points to the source
+//! of nondeterminism.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};
@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use crate::plan::Plan;
 use crate::process::Simulation;
 
-/// Whether a run repeats; what it shows is printed.
+/// Returns whether a run is reproducible, and prints the result.
 ///
 /// # Panics
 /// When the traces cannot be written or read.
@@ -29,7 +29,7 @@ pub fn repeats(plan: &Plan) -> bool {
         return true;
     }
     println!("{first:?} and {second:?}");
-    // Traces are large and slow to write: only of what is known to differ.
+    // Traces are large and slow to write, so write them only after a mismatch.
     let folder = tempfile::tempdir().expect("a temporary folder");
     let traces = [folder.path().join("first"), folder.path().join("second")];
     let [one, other] = traces.each_ref().map(PathBuf::as_path);
@@ -41,7 +41,7 @@ pub fn repeats(plan: &Plan) -> bool {
     false
 }
 
-/// Two runs at the same time.
+/// Executes two runs concurrently.
 fn both<T: Send>(of: [Option<&Path>; 2], run: impl Fn(Option<&Path>) -> T + Sync) -> [T; 2] {
     let run = &run;
     std::thread::scope(|scope| {
@@ -50,8 +50,7 @@ fn both<T: Send>(of: [Option<&Path>; 2], run: impl Fn(Option<&Path>) -> T + Sync
     })
 }
 
-/// The first line that differs, by its number from 1; a trace that ends before the other differs
-/// there.
+/// Returns the first differing line and its 1-based number. A shorter trace differs at its end.
 fn first_difference(one: &Path, other: &Path) -> Option<(usize, String, String)> {
     let lines = |path: &Path| BufReader::new(File::open(path).expect("a trace")).lines();
     let (mut one, mut other) = (lines(one), lines(other));

@@ -1,7 +1,7 @@
-//! The planted bugs that whole clusters show: where each shows, as what, and how many seeds it may
-//! take. A suite that lets one of them live would not notice such a bug made by mistake. A find
-//! counts only where the same run without the bug holds, and only if what broke is what the bug
-//! breaks. Bugs that only smaller tests can see are listed there.
+//! The planted bugs that whole-cluster runs must detect, with each one's profile, symptom and seed
+//! budget. A suite that misses one would also miss a real bug of that kind. A detection counts only
+//! if the symptom is the expected one and the same run passes without the bug. Bugs that only
+//! smaller tests can detect are listed with those tests.
 
 use std::fmt;
 
@@ -19,39 +19,39 @@ use self::Sign::{Breaks, BreaksOrPanics, Says};
 /// A bug that is planted by name.
 #[derive(Debug)]
 pub struct Mutant {
-    /// As in `mutants::planted!`.
+    /// The name passed to `mutants::planted!`.
     pub name: &'static str,
-    /// The guarantee that it takes away.
+    /// The guarantee that the bug violates.
     pub against: &'static str,
-    /// Where it shows.
+    /// The profile that exposes the bug.
     pub profile: Profile,
-    /// As what.
+    /// The expected symptom.
     pub shows: Sign,
-    /// A seed that is known to show it, tried first.
+    /// A seed known to expose the bug, tried first.
     pub first_seed: u64,
-    /// The one class of faults that a storm is made of to show it; `None`: what its seed draws.
+    /// Restricts the storm to one fault class. With `None`, the seed selects the classes.
     pub only: Option<FaultClass>,
 }
 
-/// What a bug shows as.
+/// The symptom of a bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Sign {
-    /// The promise or rule of this id is broken, whatever else is.
+    /// The promise or rule with this id is violated, possibly among others.
     Breaks(&'static str),
-    /// A node falls over, or something is not served, and what is said of it has these words.
+    /// A node fails or the cluster stops serving, and the error contains this text.
     Says(&'static str),
-    /// The promise or rule of this id is broken, or openraft notices first and panics: it judges
-    /// its own state in some builds, and in others it does not.
+    /// The promise or rule with this id is violated, or openraft panics first: it validates its own
+    /// state only in some builds.
     BreaksOrPanics(&'static str),
 }
 
 impl Sign {
-    /// Whether a run shows it.
+    /// Returns whether the outcome has this symptom.
     #[must_use]
     pub fn is_in(self, outcome: &Outcome) -> bool {
         match self {
-            Self::Breaks(id) => outcome.violations.iter().any(|it| id_of(it) == id),
-            Self::Says(words) => outcome.broken.as_ref().is_some_and(|it| it.contains(words)),
+            Self::Breaks(id) => outcome.violations.iter().any(|violation| id_of(violation) == id),
+            Self::Says(words) => outcome.broken.as_ref().is_some_and(|error| error.contains(words)),
             Self::BreaksOrPanics(id) => {
                 Self::Breaks(id).is_in(outcome) || Self::Says("panics at").is_in(outcome)
             }
@@ -69,13 +69,13 @@ impl fmt::Display for Sign {
     }
 }
 
-/// A planted bug must be found within so many seeds. Mostly it is by the first one that is tried,
-/// which was found to show it; any change of the product may make it another one.
+/// A planted bug must be detected within this many seeds. The first seed usually suffices, but any
+/// change to the product may alter which seeds expose it.
 pub const FOUND_WITHIN: u64 = 40;
-/// How long a storm lasts that is to find one, simulated seconds.
+/// Duration of a storm with a planted bug, in simulated seconds.
 pub const STORM_SECONDS: u64 = 20;
 
-/// Every one of them, by guarantee.
+/// All planted bugs, grouped by guarantee.
 pub const TABLE: &[Mutant] = &[
     mutant("ack-before-fsync", "G1", Profile::PowerLossAll, Breaks("R6"), 1),
     mutant("ack-before-commit", "G1", Profile::LeaderPartition, Breaks("G1"), 1),
@@ -224,8 +224,8 @@ pub const TABLE: &[Mutant] = &[
     ),
 ];
 
-/// Promises and rules that no bug of the table is found by, and why. Each is shown to fail on a bad
-/// history made by hand.
+/// Promises and rules that detect no bug in the table, and why. Each is tested against a
+/// handwritten bad history.
 pub const NOT_SHOWN: &[(&str, &str)] = &[
     ("G3", "`read-skips-records` breaks it too, together with G3d"),
     ("G3c", "replicas check each producer's sequence: to break the order takes two bugs at once"),
@@ -253,13 +253,13 @@ const fn mutant(
 /// How a bug was found.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Detection {
-    /// The seed that showed it.
+    /// The seed that exposed the bug.
     pub seed: u64,
-    /// Seeds that it took.
+    /// Number of seeds tried.
     pub seeds: u64,
 }
 
-/// Whether a run holds without its bug.
+/// Returns whether the run passes without its planted bug.
 fn holds_without(planted: &Plan, done: &RunCache) -> bool {
     let plan = Plan { plant: None, ..planted.clone() };
     if done.outcome_of(&plan).is_some() {
@@ -278,7 +278,7 @@ impl Mutant {
         Self { only: Some(class), ..self }
     }
 
-    /// Runs seeds until the bug shows as what it should.
+    /// Tries seeds until the bug shows its expected symptom.
     fn hunt(&self, done: &RunCache) -> Option<Detection> {
         let plans = (0..FOUND_WITHIN).map(|turn| Plan {
             plant: Some(self.name),
@@ -295,14 +295,14 @@ impl Mutant {
     }
 }
 
-/// Hunts all of them, so many at a time. Returns whether each was found.
+/// Tests all planted bugs, `jobs` at a time. Returns whether all were detected.
 #[must_use]
 pub fn hunt_all(jobs: usize) -> bool {
     hunt(&TABLE.iter().collect::<Vec<_>>(), jobs)
 }
 
-/// Hunts these, so many at a time, and prints and notes a line for each. Returns whether each was
-/// found.
+/// Tests these bugs, `jobs` at a time, printing each result and caching detections. Returns whether
+/// all were detected.
 #[must_use]
 pub fn hunt(mutants: &[&Mutant], jobs: usize) -> bool {
     let done = RunCache::open();
@@ -364,13 +364,13 @@ mod tests {
 
     #[test]
     fn every_guarantee_has_bugs_that_take_it_away() {
-        let all: BTreeSet<&str> = TABLE.iter().map(|it| it.against).collect();
+        let all: BTreeSet<&str> = TABLE.iter().map(|mutant| mutant.against).collect();
         assert_eq!(Vec::from_iter(all), ["G1", "G2", "G3", "G4", "G5", "G6", "G7", "G8"]);
     }
 
     #[test]
     fn every_promise_and_rule_has_a_bug_that_breaks_it_or_a_reason_why_not() {
-        let shown = TABLE.iter().filter_map(|it| match it.shows {
+        let shown = TABLE.iter().filter_map(|mutant| match mutant.shows {
             Breaks(id) | BreaksOrPanics(id) => Some(id),
             Says(_) => None,
         });
@@ -381,7 +381,7 @@ mod tests {
     }
 
     fn ids() -> impl Iterator<Item = &'static str> {
-        let promises = crate::invariants::TABLE.iter().map(|it| it.id);
+        let promises = crate::invariants::TABLE.iter().map(|invariant| invariant.id);
         let from_above = crate::checkers::replica_checker::RULES.iter().map(|(id, _)| *id);
         promises.chain([crate::checkers::lateness::PROMISE.0]).chain(from_above)
     }

@@ -1,5 +1,5 @@
-//! Kinds that people name on a command line: each variant stands with its name, so that none is
-//! without one, and none is left out of the list of all.
+//! Enums with command-line names. Each variant is declared with its name, so that none can lack a
+//! name or be missing from `ALL`.
 
 /// An enum with `ALL` and `name`, from variants that are written as `Variant = "name"`.
 macro_rules! named_enum {
@@ -13,10 +13,10 @@ macro_rules! named_enum {
         }
 
         impl $kind {
-            /// Every one.
+            /// All variants.
             pub const ALL: [Self; [$($name),*].len()] = [$(Self::$variant),*];
 
-            /// As it is called on the command line.
+            /// Returns the name used on the command line.
             #[must_use]
             pub fn name(self) -> &'static str {
                 match self {

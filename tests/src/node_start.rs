@@ -8,15 +8,15 @@ use crate::disk::Point;
 /// One start of one node.
 #[derive(Debug, Clone, Copy)]
 pub struct NodeStart {
-    /// 1, 2, 3 …
+    /// The node's id, starting at 1.
     pub node: u32,
-    /// Nodes of the cluster, 1 to this.
+    /// Number of nodes in the cluster.
     pub nodes: u32,
     /// Differs for every node and every start, and follows from the seed of the run.
     pub seed: u64,
 }
 
-/// The name of a node's host on the simulated network.
+/// Returns the name of a node's host on the simulated network.
 #[must_use]
 pub fn host(node: u32) -> String {
     format!("node-{node}")
@@ -28,17 +28,17 @@ pub type NodeLife = Pin<Box<dyn Future<Output = Result<(), Box<dyn std::error::E
 /// How a node's life ended by itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NodeEnd {
-    /// It stopped, because its disk failed.
+    /// The node stopped because its disk failed.
     Stopped,
-    /// Its machine lost power where a trap was set.
+    /// The machine lost power at an armed crash point.
     Trapped(Point),
 }
 
-/// What a node runs.
+/// The program version that a node runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProgramVersion {
-    /// One that knows no entry that came after the first release.
+    /// A version that knows only the entry types of the first release.
     Older,
-    /// The one that is tested.
+    /// The version under test.
     Newer,
 }

@@ -11,7 +11,7 @@ use crate::invariants::TABLE;
 pub struct Violation {
     /// The promise's id.
     pub id: &'static str,
-    /// What the history shows.
+    /// A description of the violation in the history.
     pub evidence: String,
 }
 
@@ -21,17 +21,17 @@ impl fmt::Display for Violation {
     }
 }
 
-/// Promises that hold at every moment, whatever is still to come.
+/// Promises that must hold for every prefix of a history.
 const AT_EVERY_MOMENT: [&str; 3] = ["G2", "G4e", "G6"];
 
-/// What a run has broken that did not come to its end: most promises are of what is there then.
+/// Returns the violations of an unfinished run. Skips promises that need the final state.
 pub(crate) fn judge_unfinished(events: &[Event]) -> Vec<Violation> {
     let mut broken = judge(events);
-    broken.retain(|it| AT_EVERY_MOMENT.contains(&it.id));
+    broken.retain(|violation| AT_EVERY_MOMENT.contains(&violation.id));
     broken
 }
 
-/// Every broken promise, in the order of the table.
+/// Returns all violations, in table order.
 #[must_use]
 pub fn judge(events: &[Event]) -> Vec<Violation> {
     let broken = TABLE.iter().flat_map(|invariant| {

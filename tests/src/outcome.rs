@@ -1,63 +1,62 @@
-//! The outcome of a run, as its process tells it: one line of JSON at the end, read back by whoever
-//! started the process.
+//! The outcome of a run, which its process prints as a final line of JSON for the parent to parse.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-/// The line begins so.
+/// Prefix of the outcome line.
 const MARK: &str = "outcome ";
 
-/// What a run came to.
+/// The result of a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Outcome {
-    /// The hash of all events, and how many they were.
+    /// The hash and count of all events.
     pub fingerprint: String,
     /// Appends acknowledged.
     pub acknowledged: u64,
-    /// Records that readers were given.
+    /// Records delivered to readers.
     pub read: u64,
-    /// How long the run lasted in its own time, milliseconds.
+    /// Simulated duration, in milliseconds.
     pub simulated_ms: u64,
-    /// … and in that of the machine that ran it: nothing follows from it.
+    /// Real duration, in milliseconds. Informational only.
     pub real_ms: u64,
-    /// Promises broken, id first.
+    /// The violations, each prefixed with its id.
     pub violations: Vec<String>,
-    /// A node fell over, or the cluster did not serve again.
+    /// The error, if a node failed or the cluster did not recover.
     pub broken: Option<String>,
     /// Faults that struck and states that were reached.
     pub counts: BTreeMap<String, u64>,
 }
 
 impl Outcome {
-    /// Every promise held.
+    /// Returns whether the run passed.
     #[must_use]
     pub fn held(&self) -> bool {
         self.violations.is_empty() && self.broken.is_none()
     }
 
-    /// What went wrong, in few words: the id of the first promise broken, or the kind of what ended
-    /// the run. Two runs that fail in the same way have the same.
+    /// Returns the id of the first violation, or else the kind of error that ended the run. Runs
+    /// that fail in the same way have the same signature.
     #[must_use]
     pub fn signature(&self) -> Option<String> {
-        let first = self.violations.first().map(|it| id_of(it).to_owned());
+        let first = self.violations.first().map(|violation| id_of(violation).to_owned());
         first.or_else(|| self.broken.as_deref().map(kind_of))
     }
 
-    /// The last line of a run.
+    /// Formats the last line of a run's output.
     #[must_use]
     pub fn line(&self) -> String {
         format!("{MARK}{}", self.to_json())
     }
 
-    /// The outcome among the lines of a process; `None`: it ended before.
+    /// Parses the outcome from a process's output. Returns `None` if the process exited early.
     #[must_use]
     pub fn among(output: &str) -> Option<Self> {
         let line = output.lines().rev().find_map(|line| line.strip_prefix(MARK))?;
         Self::from_json(&serde_json::from_str(line).ok()?)
     }
 
-    /// As JSON.
+    /// Converts the outcome to JSON.
     #[must_use]
     pub fn to_json(&self) -> Value {
         json!({
@@ -72,11 +71,11 @@ impl Outcome {
         })
     }
 
-    /// Back from JSON.
+    /// Parses an outcome from JSON.
     #[must_use]
     pub fn from_json(value: &Value) -> Option<Self> {
-        let word = |it: &Value| it.as_str().map(str::to_owned);
-        let words = |it: &Value| it.as_array()?.iter().map(word).collect::<Option<_>>();
+        let word = |item: &Value| item.as_str().map(str::to_owned);
+        let words = |list: &Value| list.as_array()?.iter().map(word).collect::<Option<_>>();
         let count = |(name, count): (&String, &Value)| Some((name.clone(), count.as_u64()?));
         Some(Self {
             fingerprint: value["fingerprint"].as_str()?.to_owned(),
@@ -91,14 +90,14 @@ impl Outcome {
     }
 }
 
-/// The id of a violation in words.
+/// Returns the id of a formatted violation.
 #[must_use]
 pub fn id_of(violation: &str) -> &str {
     violation.split(':').next().unwrap_or_default()
 }
 
-/// Of why a run ended, what two runs have in common that end for the same reason: the words before
-/// the first colon, without their numbers.
+/// Returns the part of an error that is equal for equal causes: the text before the first colon,
+/// with digits masked.
 fn kind_of(broken: &str) -> String {
     let words = broken.split(':').next().unwrap_or_default();
     words.replace(|letter: char| letter.is_ascii_digit(), "#")

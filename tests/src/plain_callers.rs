@@ -1,7 +1,6 @@
-//! Appends by single calls and decides itself what it repeats, as a program without the client
-//! does. Owns the words between it and the nodes, and what it does in every run: batches without a
-//! producer, half of them on the condition that nobody else has appended since. It writes down what
-//! it was told; nothing is judged here.
+//! Appends with single calls and controls its own retries, like a program without the client
+//! library. Defines the request and response types and the standard workload: batches without a
+//! producer id, half of them conditional on the end offset. Records the responses; checks nothing.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,47 +16,47 @@ use crate::history::{Event, History};
 use crate::log_client::Clients;
 use crate::sim_cluster::single_calls::SingleCalls;
 
-/// Most records of a batch.
+/// Maximum records per batch.
 const BATCH: u64 = 3;
 
 /// A batch as it is sent.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Sending {
-    /// Where to.
+    /// The target partition.
     pub partition: u32,
-    /// What its records hold.
+    /// The record values.
     pub values: Vec<u64>,
-    /// It is to begin at this offset, or not to be appended.
+    /// The required base offset of a conditional append.
     pub only_at: Option<u64>,
-    /// What a repeat is known by: a producer, and its records before this batch.
+    /// The producer id and base sequence, which identify a retry.
     pub stamp: Option<(i64, i32)>,
 }
 
-/// What a node says of a batch.
+/// A node's response to an append.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AppendAnswer {
-    /// It is stored.
+    /// The batch is stored.
     Appended {
-        /// Where; `None`: that is forgotten.
+        /// The base offset, or `None` if the node no longer knows it.
         at: Option<u64>,
-        /// An earlier attempt has stored it.
+        /// Whether an earlier attempt stored the batch.
         again: bool,
     },
-    /// It is not stored, and will not be.
+    /// The batch is not stored, and will not be.
     Refused {
-        /// Where the log ended, if that was the reason.
+        /// The log's end offset, if the condition failed.
         end: Option<u64>,
-        /// Sent once more as it is, it is refused again.
+        /// Whether an identical retry would also be rejected.
         for_good: bool,
-        /// For people.
+        /// A human-readable reason.
         why: String,
     },
-    /// Nobody knows.
+    /// The outcome is unknown.
     Unknown,
 }
 
 impl AppendAnswer {
-    /// Sending the batch once more changes nothing.
+    /// Returns whether the response is final, so that a retry changes nothing.
     #[must_use]
     pub fn is_for_good(&self) -> bool {
         matches!(self, Self::Appended { .. } | Self::Refused { for_good: true, .. })
@@ -75,7 +74,7 @@ impl fmt::Display for AppendAnswer {
     }
 }
 
-/// Who does so in every run.
+/// The workload client that appends with single calls.
 pub(crate) struct PlainCaller {
     caller: SingleCalls,
     partitions: u32,
@@ -84,14 +83,14 @@ pub(crate) struct PlainCaller {
     random: SmallRng,
     pause_ms: u64,
     sent: u64,
-    /// Batches of which nobody knows: what comes after one may be stored before it.
+    /// Number of batches with an unknown outcome. Later batches may be stored before them.
     unknown: u32,
-    /// Where it believes that partitions end.
+    /// The last known end offset of each partition.
     ends: BTreeMap<u32, u64>,
 }
 
 impl PlainCaller {
-    /// Numbered as a producer.
+    /// Creates a caller; `number` is its producer number.
     pub(crate) fn new(
         number: u32,
         clients: &dyn Clients,
@@ -139,7 +138,7 @@ impl PlainCaller {
                 self.history.note(Event::OnlyAt { partition, value, offset });
             }
         }
-        // Who is refused because of the condition is told where the log ends, as of now.
+        // A failed condition reports the current end offset, so record this as a lookup too.
         let question = self.history.invoke(self.number, Call::EndOffset { partition });
         let reported = self.caller.append(&batch).await;
         let end = match &reported {
@@ -158,7 +157,7 @@ impl PlainCaller {
     }
 }
 
-/// Writes down what became of a batch.
+/// Records the outcome of a batch.
 pub(crate) fn note_append(history: &History, batch: &Sending, reported: &AppendAnswer) {
     let partition = batch.partition;
     for (value, location) in batch.values.iter().copied().zip(0..) {

@@ -1,5 +1,4 @@
-//! Finds texts for people that show Rust's own words for values. Never knows where a text comes
-//! from.
+//! Detects Rust `Debug` output in user-facing text, regardless of the text's source.
 
 /// Options, ids and keys as `{:?}` shows them.
 const INSIDE: [&str; 9] = [
@@ -14,7 +13,7 @@ const INSIDE: [&str; 9] = [
     "LogId {",
 ];
 
-/// Rust's word that a text shows, if any.
+/// Returns a `Debug` fragment that the text contains, if any.
 #[must_use]
 pub fn inside_of(text: &str) -> Option<&'static str> {
     let is_name = |c: char| c.is_alphanumeric() || c == '_';

@@ -1,5 +1,5 @@
-//! The plan of a run: all that decides it, apart from the code, as a value and as the arguments
-//! that repeat it.
+//! The plan of a run: all its inputs apart from the code, as a value and as the arguments that
+//! reproduce it.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -10,55 +10,55 @@ use rand::{Rng, SeedableRng};
 use crate::scenarios::profile::Profile;
 use crate::swarm::FaultClass;
 
-/// How long a storm lasts unless somebody says otherwise, simulated seconds.
+/// Default duration of a storm, in simulated seconds.
 pub const STORM_SECONDS: u64 = 60;
 
-/// Of so many seeds of a storm one has a group: its members cost as much as all other clients.
+/// One in this many storms has a group, whose members cost as much as all other clients.
 const ONE_GROUP_IN: u64 = 4;
-/// … and of so many, one has clients that speak Kafka's protocol.
+/// One in this many storms has clients that speak Kafka's protocol.
 const KAFKA_CLIENTS_IN: u64 = 9;
 
-/// Nodes of a story, and of most storms.
+/// Cluster size of scenarios and of most storms.
 const FEW: u32 = 3;
-/// Of so many seeds of a storm, how many have five nodes, and how many four.
+/// Out of `SEEDS` storms, `OF_FIVE` have five nodes and `OF_FOUR` have four.
 const SEEDS: u32 = 24;
 const OF_FIVE: u32 = 4;
 const OF_FOUR: u32 = 1;
-/// How large a cluster is, is drawn apart from what happens to it.
+/// Salt that makes the cluster size independent of the faults.
 const SIZE: u64 = 0x006e_6f64_6573;
 
-/// What a run is to be.
+/// The inputs of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
-    /// The story, or a storm.
+    /// A scenario, or a storm.
     pub profile: Profile,
     /// Decides every schedule and every fault.
     pub seed: u64,
-    /// How long a storm lasts, simulated seconds. Stories have their own length.
+    /// Duration of a storm, in simulated seconds. Scenarios ignore it.
     pub seconds: u64,
     /// Classes of faults that a storm leaves out, though its seed draws them.
     pub without: BTreeSet<FaultClass>,
-    /// Classes of faults that a storm is made of, whatever its seed draws; none: as the seed draws.
+    /// If not empty, the storm uses these fault classes instead of those that its seed draws.
     pub only: BTreeSet<FaultClass>,
     /// A bug to plant, by its name in the code.
     pub plant: Option<&'static str>,
 }
 
 impl Plan {
-    /// A run as its seed alone decides it.
+    /// Creates the default plan for a profile and seed.
     #[must_use]
     pub fn new(profile: Profile, seed: u64) -> Self {
         let (without, only) = (BTreeSet::new(), BTreeSet::new());
         Self { profile, seed, seconds: STORM_SECONDS, without, only, plant: None }
     }
 
-    /// The classes of faults that strike.
+    /// Returns the fault classes to inject.
     #[must_use]
     pub fn classes(&self) -> Vec<FaultClass> {
         self.fault_schedule().into_iter().map(|(class, _)| class).collect()
     }
 
-    /// … and how long each pauses on average, milliseconds.
+    /// Returns the fault classes with their mean intervals in milliseconds.
     pub(crate) fn fault_schedule(&self) -> Vec<(FaultClass, u64)> {
         if self.profile != Profile::Swarm {
             return Vec::new();
@@ -67,21 +67,21 @@ impl Plan {
         drawn.filter(|(class, _)| !self.without.contains(class)).collect()
     }
 
-    /// Whether a group lives through the storm.
+    /// Returns whether the run is a storm with a consumer group.
     #[must_use]
     pub fn has_group(&self) -> bool {
         self.profile == Profile::Swarm && self.seed.is_multiple_of(ONE_GROUP_IN)
     }
 
-    /// Whether some of the clients speak Kafka's protocol.
+    /// Returns whether some clients speak Kafka's protocol.
     #[must_use]
     pub fn has_kafka_clients(&self) -> bool {
         let storm = self.profile == Profile::Swarm && self.seed.is_multiple_of(KAFKA_CLIENTS_IN);
         storm || matches!(self.profile, Profile::KafkaClients | Profile::KafkaMembers)
     }
 
-    /// Nodes of the cluster. Majorities of more than three are made differently: a minority is more
-    /// than one node, and cuts have shapes that three nodes do not know.
+    /// Returns the cluster size. More than three nodes add cases: minorities of several nodes, and
+    /// new shapes of network partitions.
     #[must_use]
     pub fn nodes(&self) -> u32 {
         if self.profile != Profile::Swarm {
@@ -94,7 +94,7 @@ impl Plan {
         }
     }
 
-    /// The arguments of the binary `sim` that run it.
+    /// Returns the arguments that make `sim` run this plan.
     #[must_use]
     pub fn arguments(&self) -> Vec<String> {
         let mut arguments =

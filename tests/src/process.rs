@@ -1,6 +1,5 @@
-//! Runs a plan in a process of its own and reads what it came to. Two simulations never share a
-//! process: task numbers are process-wide, and they decide the order in which a crash closes
-//! things.
+//! Runs a plan in a child process and parses its outcome. Simulations never share a process: task
+//! ids are process-wide, and they determine the order in which a crash closes resources.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -15,10 +14,10 @@ use crate::binary;
 use crate::outcome::Outcome;
 use crate::plan::Plan;
 
-/// Runs that were made here, or are being made, by what decides them.
+/// Runs that this process has started or finished, by their arguments.
 static MADE: Mutex<BTreeMap<String, Arc<OnceLock<EndedRun>>>> = Mutex::new(BTreeMap::new());
 
-/// Does the same with each of these, in their order, with so many at a time.
+/// Calls `work` on each item in order, on `jobs` threads.
 pub(crate) fn for_each<T: Sync>(all: &[T], jobs: usize, work: impl Fn(&T) + Sync) {
     let next = AtomicUsize::new(0);
     std::thread::scope(|scope| {
@@ -35,25 +34,25 @@ pub(crate) fn for_each<T: Sync>(all: &[T], jobs: usize, work: impl Fn(&T) + Sync
 /// A run to be started.
 #[derive(Debug, Clone)]
 pub struct Simulation {
-    /// All that decides it.
+    /// The run's inputs.
     pub plan: Plan,
     /// Whether all events of all crates are hashed, which costs four times the time.
     pub detailed: bool,
-    /// Where its events are written as well.
+    /// A file to also write the events to.
     pub trace: Option<PathBuf>,
 }
 
 /// A run that ended.
 #[derive(Debug, Clone)]
 pub struct EndedRun {
-    /// What it came to; one that the watchdog or a signal ended broke.
+    /// The outcome. A run killed by the watchdog or a signal counts as broken.
     pub outcome: Outcome,
-    /// Everything it printed, with the command that repeats it.
+    /// The run's output, followed by the command that reproduces it.
     pub report: String,
 }
 
 impl EndedRun {
-    /// No promise was broken and nothing fell over.
+    /// Returns whether the run passed.
     #[must_use]
     pub fn held(&self) -> bool {
         self.outcome.held()
@@ -61,14 +60,14 @@ impl EndedRun {
 }
 
 impl Simulation {
-    /// A run without detail and without trace.
+    /// Creates a run without detailed hashing or a trace.
     #[must_use]
     pub fn new(plan: Plan) -> Self {
         Self { plan, detailed: false, trace: None }
     }
 
-    /// What a run without detail and without trace comes to. A run repeats, so one that several
-    /// tests ask for is made once; who asks while it is made waits for it.
+    /// Runs a plan without detailed hashing or a trace. Runs are deterministic, so each plan runs
+    /// once and tests share the result; concurrent callers wait for it.
     ///
     /// # Panics
     /// When the program cannot be started.
@@ -81,7 +80,7 @@ impl Simulation {
         made.get_or_init(|| Self::new(plan.clone()).run()).clone()
     }
 
-    /// Runs it to its end.
+    /// Runs the simulation to completion.
     ///
     /// # Panics
     /// When the program cannot be started.

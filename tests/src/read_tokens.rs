@@ -1,6 +1,6 @@
-//! A reader that carries what one node told it to another: places, leader epochs and read tokens. A
-//! node that was replaced as the leader knows less than its caller. Owns the walk from node to
-//! node; what a node may say is the oracle's business.
+//! A reader that carries positions, leader epochs and read tokens from one node to another, so that
+//! a deposed leader knows less than its caller. Owns the choice of nodes; the oracle checks the
+//! responses.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,12 +15,12 @@ use crate::calls::{Answer, Call, CallOutcome};
 use crate::history::{Event, History};
 use crate::sim_cluster::node_client::NodeClient;
 
-/// As in histories.
+/// This client's number in histories.
 const CARRIER: u32 = 7;
-/// Between two calls.
+/// Pause between two calls.
 const PAUSE: Duration = Duration::from_millis(30);
 
-/// Where a reader is in a partition, as the last node that it read from told it.
+/// A reader's position in a partition, according to the last node that it read from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReaderPosition {
     /// The partition.
@@ -31,57 +31,57 @@ pub struct ReaderPosition {
     pub epoch: Option<i32>,
 }
 
-/// How new an answer has to be.
+/// The required freshness of a read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReadConsistency {
-    /// What is committed, as of any time.
+    /// Committed data, however stale.
     Committed,
-    /// As of now.
+    /// Linearizable.
     Newest,
-    /// At least what a read token stands for; an empty one, as earlier nodes gave out, stands for
-    /// all there is.
+    /// At least as fresh as a read token. An empty token, as older nodes issued, requires the
+    /// latest state.
     Since(Bytes),
-    /// No older than a moment.
+    /// Bounded staleness, with a minimal bound.
     Lately,
 }
 
-/// What a node says to a reader.
+/// A node's response to a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReadAnswer {
-    /// The partition ends here, and the reader goes on there.
+    /// The read succeeded.
     GoOn {
         /// The high watermark.
         end: u64,
-        /// Behind what was given.
+        /// The position after the returned records.
         next: ReaderPosition,
     },
-    /// There is no such place in the log.
+    /// The position does not exist in the log.
     Denied,
 }
 
 /// A record that was acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AcknowledgedRecord {
-    /// Where it is.
+    /// The record's offset.
     pub offset: u64,
-    /// For reads that must show it.
+    /// The token for reads that must include the record.
     pub token: Bytes,
 }
 
-/// Where somebody carries things to and fro.
+/// The partition and nodes that the reader uses.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct CarrierRoute {
-    /// What is read.
+    /// The partition to read.
     pub(crate) partition: u32,
-    /// The node that led it.
+    /// The partition's deposed leader.
     pub(crate) replaced: u32,
-    /// The last of all nodes.
+    /// The highest node id.
     pub(crate) last_node: u32,
-    /// As whom it writes; nobody else does.
+    /// The producer number reserved for this client's writes.
     pub(crate) producer: u32,
 }
 
-/// Goes from node to node until `stop`, most often back to the one that was replaced.
+/// Sends requests to random nodes until `stop` is set, favouring the deposed leader.
 pub(crate) async fn carry(
     client: NodeClient,
     route: CarrierRoute,
@@ -113,10 +113,10 @@ struct TokenCarrier {
     client: NodeClient,
     route: CarrierRoute,
     history: History,
-    /// What every node has, also one that was replaced since.
+    /// The starting position, which every node has, including the deposed leader.
     began: ReaderPosition,
     location: ReaderPosition,
-    /// The last record of its own.
+    /// The last record that this client wrote.
     written: Option<AcknowledgedRecord>,
     sent: u64,
 }
@@ -137,7 +137,7 @@ impl TokenCarrier {
         });
     }
 
-    /// Only who asks for it is promised the end as of now.
+    /// Reads on. The end offset must be current only if `wanted` is stronger than `Committed`.
     async fn read(&mut self, node: u32, wanted: ReadConsistency) {
         let partition = self.route.partition;
         let what = Call::EndOffset { partition };
@@ -151,8 +151,8 @@ impl TokenCarrier {
         }
     }
 
-    /// Shows the token of its last record, and reads where it began: a node that lacks what is
-    /// behind would refuse to read there, token or not.
+    /// Reads with the token of the last write. Uses the starting position, because a lagging node
+    /// would reject a later one regardless of the token.
     async fn read_written(&mut self, node: u32) {
         let Some(AcknowledgedRecord { offset, token }) = self.written.clone() else { return };
         if let Some((end, _)) = self.read_at(node, self.began, &ReadConsistency::Since(token)).await
@@ -162,7 +162,7 @@ impl TokenCarrier {
         }
     }
 
-    /// Reads on, and returns where the partition ends.
+    /// Reads from the current position, advances it, and returns the partition's end offset.
     async fn read_on(&mut self, node: u32, wanted: &ReadConsistency) -> Option<u64> {
         let (end, next) = self.read_at(node, self.location, wanted).await?;
         self.location = next;

@@ -1,6 +1,6 @@
-//! Readers of a run that are no members of a group: one follows everything and commits, one seeks,
-//! restarts and commits to a group of its own, two change the same offsets, one only reads
-//! metadata. They write down what they asked and were told; nothing is judged here.
+//! Readers that are not group members: one tails all partitions and commits; one seeks, restarts
+//! and commits to its own group; two compete for the same offsets; one reads only metadata. They
+//! record requests and responses, and check nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -18,8 +18,8 @@ use crate::counters::reached;
 use crate::history::{Event, History};
 use crate::log_client::{Clients, LogClient, Read};
 
-/// Numbers of clients in histories. Each life of the restarting reader is another client, numbered
-/// from here on.
+/// Client numbers in histories. Each restart of the restarting reader is a new client, numbered
+/// from `RESTARTING_READER` on.
 pub(crate) const FOLLOWER: u32 = 1;
 pub(crate) const AUDITOR: u32 = 2;
 pub(crate) const ADMIN: u32 = 3;
@@ -29,45 +29,45 @@ const SAMPLER: u32 = 6;
 const RIVAL: u32 = 7;
 const RESTARTING_READER: u32 = 100;
 
-/// The group of the follower, whose offsets rise.
+/// The group of the tailing reader, whose offsets never decrease.
 pub(crate) const FOLLOWERS: u32 = 1;
-/// The group of the restarting reader, whose offsets do not.
+/// The group of the restarting reader, whose offsets may decrease.
 const RESTARTING_READERS: u32 = 3;
 /// The group of the rivals.
 const RIVALS: u32 = 4;
 
-/// An offset was committed that counts only if another one stood there, as in a batch's table.
+/// Counter of successful conditional commits.
 pub(crate) const CHANGED: &str = "offset-committed-from";
 
 const ASK_AGAIN: Duration = Duration::from_millis(100);
-/// Between two questions of the metadata reader at most.
+/// Longest pause between two requests of the metadata reader.
 const LONGEST_PAUSE_MS: u64 = 150;
-/// Between two turns of a rival at most.
+/// Longest pause between two attempts of a rival.
 const LONGEST_TRUCE_MS: u64 = 300;
-/// So few that rivals meet.
+/// Number of contested partitions, small enough to cause conflicts.
 const CONTESTED: u32 = 2;
-/// Between two questions of a prober.
+/// Pause between two probes.
 const PROBES_AGAIN: Duration = Duration::from_millis(50);
-/// Of the restarting reader's turns one in so many is its last.
+/// The restarting reader restarts after one in this many iterations.
 const TURNS_OF_A_LIFE: u32 = 12;
 
-/// Numbers of topics that came and may have gone again; each names one topic.
+/// Allocates unique numbers for temporary topics.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Names(Arc<AtomicU32>);
 
 impl Names {
-    /// Another one.
+    /// Allocates the next number.
     pub(crate) fn next(&self) -> u32 {
         self.0.fetch_add(1, Ordering::SeqCst) + 1
     }
 
-    /// The newest; 0 before the first.
+    /// Returns the latest number, or 0 if none was allocated.
     fn newest(&self) -> u32 {
         self.0.load(Ordering::SeqCst)
     }
 }
 
-/// One client and what it writes down.
+/// A client that records its calls in the history.
 struct RecordedClient {
     client: Box<dyn LogClient>,
     number: u32,
@@ -91,7 +91,7 @@ impl RecordedClient {
         self.history.end(call, outcome);
     }
 
-    /// Nothing is committed before the first: that one has no condition.
+    /// Commits `to` if `from` is committed. The first commit (`from` is 0) is unconditional.
     async fn change(&mut self, partition: u32, from: u64, to: u64) {
         let group = RIVALS;
         let (what, condition) = match from {
@@ -122,7 +122,7 @@ impl RecordedClient {
         drop(self.history.ask(self.number, what, asking, Answer::Partitions).await);
     }
 
-    /// Returns whether it did.
+    /// Seeks, and returns whether that succeeded.
     async fn seek(&mut self, partition: u32, offset: u64) -> bool {
         let went = self.client.seek(partition, offset).await.is_ok();
         self.history.note(Event::Sought { reader: self.number, partition, offset });
@@ -134,8 +134,8 @@ impl RecordedClient {
     }
 }
 
-/// Reads all partitions from their beginning while records come, commits one partition's offset
-/// after every read, and looks whether it counts.
+/// Tails all partitions from the beginning. After every read, commits one partition's offset and
+/// reads it back.
 pub(crate) async fn follow(
     client: Box<dyn LogClient>,
     partitions: u32,
@@ -164,7 +164,7 @@ pub(crate) async fn follow(
     }
 }
 
-/// Which partitions gave a record that they had taken after a moment. Clones are the same.
+/// The partitions that delivered a record appended after sampling began. Clones share the set.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SampledPartitions {
     given: Arc<Mutex<BTreeSet<u32>>>,
@@ -172,19 +172,18 @@ pub(crate) struct SampledPartitions {
 }
 
 impl SampledPartitions {
-    /// Those so far.
+    /// Returns the partitions that have delivered so far.
     pub(crate) fn given(&self) -> MutexGuard<'_, BTreeSet<u32>> {
         self.given.lock()
     }
 
-    /// Nobody waits for the others.
+    /// Stops sampling.
     pub(crate) fn end(&self) {
         self.over.store(true, Ordering::SeqCst);
     }
 }
 
-/// Reads each partition from what was acknowledged last, until it is given a record that was
-/// acknowledged later.
+/// Reads each partition from its last acknowledged record until a later one is delivered.
 pub(crate) async fn sample(
     mut client: Box<dyn LogClient>,
     partitions: u32,
@@ -219,7 +218,7 @@ pub(crate) async fn sample(
     }
 }
 
-/// The settled committed offset of the follower, asked for until it is told.
+/// Records the tailing reader's final committed offset, retrying until the lookup succeeds.
 pub(crate) async fn audit(client: &mut Box<dyn LogClient>, history: &History, partition: u32) {
     let ask = async |client: &mut Box<dyn LogClient>| {
         let what = Call::Committed { group: FOLLOWERS, partition };
@@ -231,8 +230,7 @@ pub(crate) async fn audit(client: &mut Box<dyn LogClient>, history: &History, pa
     }
 }
 
-/// A reader that goes anywhere, commits where it is, dies without a word, and begins anew at what
-/// was committed.
+/// A reader that seeks and commits at random, crashes, and restarts from its committed offsets.
 pub(crate) struct RestartingReader {
     pub(crate) clients: Arc<dyn Clients>,
     pub(crate) history: History,
@@ -289,8 +287,8 @@ impl RestartingReader {
     }
 }
 
-/// Asks one node alone where a partition ends that it leads now, until `stop`: whoever is deposed
-/// has somebody who believes it.
+/// Polls one node, the partition's current leader, for the end offset until `stop` is set. This
+/// exposes stale responses once that leader is deposed.
 pub(crate) async fn probe_end_offset(
     client: Box<dyn LogClient>,
     partition: u32,
@@ -304,8 +302,7 @@ pub(crate) async fn probe_end_offset(
     }
 }
 
-/// Asks one node alone what a topic is, until `stop`: a node that knows no better has somebody who
-/// asks it.
+/// Polls one node for a topic's metadata until `stop` is set. This exposes a stale catalog.
 pub(crate) async fn probe_topic(
     client: Box<dyn LogClient>,
     topic: u32,
@@ -319,12 +316,12 @@ pub(crate) async fn probe_topic(
     }
 }
 
-/// One of two who raise the same offsets, each only from where it last saw one: whoever is slower
-/// has to look again.
+/// One of two clients that raise the same offsets with conditional commits. The loser of a race
+/// must read the offset again.
 pub(crate) struct Rival {
     pub(crate) client: Box<dyn LogClient>,
     pub(crate) history: History,
-    /// The first or the second.
+    /// The rival's index, 0 or 1.
     pub(crate) number: u32,
     pub(crate) seed: u64,
 }
@@ -338,7 +335,7 @@ impl Rival {
             sleep(Duration::from_millis(random.random_range(1..LONGEST_TRUCE_MS))).await;
             let partition = random.random_range(0..CONTESTED);
             let Some(from) = recorded.committed(RIVALS, partition).await else { continue };
-            // No two of them ever write the same.
+            // One rival writes even offsets and the other odd ones, so they never write the same.
             let step = u64::from(from % 2 != u64::from(number % 2));
             let to = from + 2 * random.random_range(1..9_u64) + step;
             recorded.change(partition, from, to).await;
@@ -346,7 +343,7 @@ impl Rival {
     }
 }
 
-/// Asks where partitions end, what is committed, and what is in the catalog.
+/// Queries end offsets, committed offsets and the catalog.
 pub(crate) struct MetadataReader {
     pub(crate) client: Box<dyn LogClient>,
     pub(crate) history: History,

@@ -1,28 +1,26 @@
-//! Bugs of the product that simulations and chaos runs have found, so that nobody has to find them
-//! twice. Owns the list; each names the test that would find it again, and has a line in
-//! `tests/regressions.txt`: a seed that plays its scenario, and the scenario as a sentence.
-//! Schedules change with the harness, so the seed shows what it was about, and the test is what
-//! keeps it away.
+//! Product bugs that simulations and chaos runs have found. Each names its regression test and has
+//! a line in `tests/regressions.txt` with a seed and a one-sentence scenario. Schedules change with
+//! the harness, so the seed only illustrates the scenario; the test prevents the regression.
 
 use crate::plan::Plan;
 use crate::scenarios::profile::Profile;
 
-/// A bug that was found, and is no more.
+/// A fixed bug.
 #[derive(Debug)]
 pub struct Regression {
-    /// What showed it first.
+    /// The run or check that first exposed the bug.
     pub found_by: &'static str,
-    /// What was promised and did not hold.
+    /// The symptom.
     pub showed_as: &'static str,
-    /// Why.
+    /// The root cause.
     pub cause: &'static str,
-    /// What was done about it.
+    /// The fix.
     pub fix: &'static str,
-    /// The test that finds it again, or the bug that puts it back and that a test has to find.
+    /// The regression test, or the planted bug that reintroduces the defect for a test to detect.
     pub kept_by: &'static str,
 }
 
-/// All of them, the newest last.
+/// All fixed bugs, oldest first.
 pub const TABLE: &[Regression] = &[
     Regression {
         found_by: "`chaos`, seed 1",
@@ -240,24 +238,24 @@ pub const TABLE: &[Regression] = &[
 
 /// The file of seeds.
 const SCENARIOS: &str = include_str!("../regressions.txt");
-/// Instead of a profile: what only real processes show.
+/// Replaces the profile for bugs that only real processes expose.
 const PROCESSES: &str = "processes";
 
 /// A line of the file of seeds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Scenario {
-    /// What plays it; `None`: no simulation can.
+    /// The plan that runs the scenario, or `None` if no simulation can.
     pub plan: Option<Plan>,
     /// As [`Regression::kept_by`].
     pub kept_by: &'static str,
-    /// What happens, and what is promised of it.
+    /// The scenario and its expected behaviour.
     pub sentence: &'static str,
 }
 
-/// Every scenario.
+/// Parses all scenarios.
 ///
 /// # Errors
-/// The line that is not written as the head of the file says.
+/// Returns the first line that does not match the format in the file's header.
 pub fn scenarios() -> Result<Vec<Scenario>, String> {
     let lines = SCENARIOS.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
     lines.map(|line| scenario(line).ok_or_else(|| line.to_owned())).collect()
@@ -287,7 +285,7 @@ mod tests {
             let path = entry.unwrap().path();
             if path.is_dir() {
                 sources(&path, all);
-            } else if path.extension().is_some_and(|it| it == "rs") {
+            } else if path.extension().is_some_and(|extension| extension == "rs") {
                 all.push_str(&fs::read_to_string(path).unwrap());
             }
         }

@@ -1,4 +1,4 @@
-//! Replicas drawn by hand, for the tests of those who judge from above. Nothing of it runs.
+//! Static replica snapshots for the unit tests of the replica checkers.
 
 use waymark_node::consensus::RaftStatus;
 use waymark_node::state::ShardState;
@@ -7,7 +7,7 @@ use waymark_proto::ids::{NodeId, ReplicaId, ShardId};
 
 use crate::replica_snapshot::ReplicaSnapshot;
 
-/// The shard of all of them.
+/// The shard of all fixtures.
 pub(crate) const SHARD: ShardId = ShardId(3);
 
 pub(crate) fn replica(node: u32) -> ReplicaId {
@@ -22,13 +22,13 @@ pub(crate) fn vote(term: u64, node: u32) -> Vote {
     Vote { term, voted_for: replica(node), committed: true }
 }
 
-/// A log of node 1 from index 0 on, by the terms of its entries.
+/// Builds a log led by node 1, starting at index 0, with one entry per element of `terms`.
 pub(crate) fn log(terms: &[u64]) -> Vec<LogId> {
     terms.iter().zip(0..).map(|(term, index)| entry(*term, 1, index)).collect()
 }
 
-/// A replica in its first life that follows node 1 in term 1, with this log from index 0 on, all of
-/// it durable, and so much of it applied.
+/// Builds a replica in its first life that follows node 1 in term 1. All of `log` is durable, and
+/// its first `applied` entries are applied.
 pub(crate) fn snapshot(node: u32, log: &[LogId], applied: usize) -> ReplicaSnapshot {
     let own: Vec<LogId> = log.to_vec();
     let raft_status = RaftStatus {

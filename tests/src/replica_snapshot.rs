@@ -7,26 +7,26 @@ use waymark_node::state::ShardState;
 use waymark_node::storage::raft_record::LogId;
 use waymark_proto::ids::{ReplicaId, ShardId};
 
-/// A replica as it is at one moment, seen from above.
+/// The internal state of a replica at one moment.
 pub struct ReplicaSnapshot {
-    /// Its node.
+    /// The replica's node.
     pub node: u32,
     /// How often that node was started.
     pub life: u32,
-    /// Its shard.
+    /// The replica's shard.
     pub shard: ShardId,
-    /// Its own id.
+    /// The replica's id.
     pub replica: ReplicaId,
-    /// Where its log and vote stand.
+    /// The state of its log and vote.
     pub raft_status: RaftStatus,
-    /// What stands at an index of its log.
+    /// Returns the log id at an index.
     pub entry: Box<dyn Fn(u64) -> Option<LogId>>,
-    /// Whether its journal holds an entry as durable.
+    /// Returns whether the journal considers an entry durable.
     pub on_disk: Box<dyn Fn(LogId) -> bool>,
-    /// What it has applied, with nothing left to be written to its tables: equal where equal
-    /// entries were applied.
+    /// Returns the applied state without pending table writes. Equal on replicas that applied the
+    /// same entries.
     pub state: Box<dyn Fn() -> ShardState>,
-    /// Its disk has kept every word so far: it never said that it had synced what it had not.
+    /// Whether the disk has performed every sync that it reported.
     pub honest_disk: bool,
 }
 

@@ -1,6 +1,5 @@
-//! The notes of runs that are done, so that an interrupted batch goes on where it was: a line for
-//! each run, in a file for each build of the simulation. A build that differs has to run everything
-//! again.
+//! Caches finished runs so that an interrupted batch can resume: one line per run, one file per
+//! build of the simulation. A different build reruns everything.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -15,26 +14,26 @@ use crate::mutants::{Detection, Mutant};
 use crate::outcome::Outcome;
 use crate::plan::Plan;
 
-/// Runs that are done.
+/// The results of finished runs.
 #[derive(Debug)]
 pub struct RunCache {
-    /// By the arguments of the run.
+    /// Outcomes by run arguments.
     before: BTreeMap<String, Outcome>,
     /// Planted bugs that were found, by their names.
     found: BTreeMap<String, Detection>,
-    /// What names the build that they are of.
+    /// The id of the build that produced the results.
     build: String,
     notes: Option<Mutex<File>>,
 }
 
 impl RunCache {
-    /// Of this build. Without a place to write, nothing is remembered.
+    /// Opens this build's cache. If the file is not writable, new results are not saved.
     #[must_use]
     pub fn open() -> Self {
         Self::at(&notes_of_this_build())
     }
 
-    /// With the notes of this file.
+    /// Opens the cache at `path`.
     pub(crate) fn at(path: &Path) -> Self {
         let before = fs::read_to_string(path).unwrap_or_default();
         let (before, found) = (
@@ -42,44 +41,44 @@ impl RunCache {
             before.lines().filter_map(one_found).collect(),
         );
         if let Some(folder) = path.parent() {
-            // Whether it is there shows when the file is opened.
+            // A failure here surfaces when the file is opened.
             let _ = fs::create_dir_all(folder);
         }
         let notes = OpenOptions::new().create(true).append(true).open(path);
-        let build = path.file_stem().map(|it| it.to_string_lossy().into_owned());
+        let build = path.file_stem().map(|stem| stem.to_string_lossy().into_owned());
         let build = build.unwrap_or_default();
         Self { before, found, build, notes: notes.ok().map(Mutex::new) }
     }
 
-    /// What names the build that the notes are of: the checksum of its binary.
+    /// Returns the build's id, which is the checksum of its binary.
     #[must_use]
     pub fn build(&self) -> &str {
         &self.build
     }
 
-    /// Every run that was noted, by its arguments; of several the last.
+    /// Returns the arguments and latest outcome of every cached run.
     pub fn all(&self) -> impl Iterator<Item = (&str, &Outcome)> {
         self.before.iter().map(|(plan, outcome)| (plan.as_str(), outcome))
     }
 
-    /// What a run came to that is done. One that failed is to be run again.
+    /// Returns the cached outcome if the run passed. Failed runs must be rerun.
     #[must_use]
     pub fn outcome_of(&self, plan: &Plan) -> Option<Outcome> {
-        self.before.get(&plan.arguments().join(" ")).filter(|it| it.held()).cloned()
+        self.before.get(&plan.arguments().join(" ")).filter(|outcome| outcome.held()).cloned()
     }
 
-    /// How a planted bug was found.
+    /// Returns the cached detection of a planted bug.
     #[must_use]
     pub fn found(&self, mutant: &Mutant) -> Option<&Detection> {
         self.found.get(mutant.name)
     }
 
-    /// A run is done.
+    /// Records a finished run.
     pub fn note(&self, plan: &Plan, outcome: &Outcome) {
         self.write(&json!({ "plan": plan.arguments().join(" "), "outcome": outcome.to_json() }));
     }
 
-    /// A planted bug was found.
+    /// Records the detection of a planted bug.
     pub fn note_found(&self, mutant: &Mutant, found: &Detection) {
         let Detection { seed, seeds } = found;
         self.write(&json!({ "planted": mutant.name, "seed": seed, "seeds": seeds }));
@@ -88,7 +87,7 @@ impl RunCache {
     fn write(&self, line: &Value) {
         let Some(notes) = &self.notes else { return };
         let mut notes = notes.lock();
-        // What is not noted is run again.
+        // If the write fails, the run is simply repeated.
         let _ = writeln!(notes, "{line}");
     }
 }
@@ -104,7 +103,7 @@ fn one_found(line: &str) -> Option<(String, Detection)> {
     Some((value["planted"].as_str()?.to_owned(), found))
 }
 
-/// Beside the binary, named by what is in it.
+/// Returns the cache path: next to the binary, named after its checksum.
 fn notes_of_this_build() -> PathBuf {
     let binary = binary::path("sim");
     let sum = fs::read(&binary).map_or(0, |bytes| crc32c::crc32c(&bytes));

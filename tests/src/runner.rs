@@ -1,5 +1,5 @@
-//! The course of a run: birth, load, faults, calm, and reading everything back. Which faults happen
-//! is the scenario's business, what was promised is the oracle's.
+//! The phases of a run: bootstrap, load, faults, recovery and the final read. The scenario chooses
+//! the faults, and the oracle checks the promises.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,23 +20,23 @@ use crate::sim_hosts::{Broken, SimHosts};
 use crate::sim_run::SimRun;
 use crate::workload::{Load, Preparation};
 
-/// All damage is known once everything was read, and repaired this much later.
+/// Deadline for repairs after the final read, by which all damage has been detected.
 const REPAIRED_WITHIN: Duration = Duration::from_secs(60);
 
-/// What a run came to.
+/// The result of a run.
 #[derive(Debug)]
 pub struct RunVerdict {
     /// Appends acknowledged: a run without any proves nothing.
     pub acknowledged: usize,
-    /// Records that readers were given, and whoever read everything back.
+    /// Records delivered to readers, including the final read.
     pub read: usize,
     /// Promises broken.
     pub violations: Vec<Violation>,
-    /// Why it ended early, beside what is broken.
+    /// The error that ended the run early, in addition to the violations.
     pub broken: Option<Broken>,
-    /// What happened around the first of them.
+    /// The history events related to the first violation.
     pub around: Vec<String>,
-    /// All that clients did and were told.
+    /// The client history.
     pub history: History,
     /// Simulated time.
     pub elapsed: Duration,
@@ -45,7 +45,7 @@ pub struct RunVerdict {
 /// Runs a plan on a cluster. Call it inside [`crate::deterministic_libc::run`].
 ///
 /// # Errors
-/// When a node fell over, or the cluster did not serve again after the faults.
+/// If a node failed, or the cluster did not recover after the faults.
 pub fn run(plan: &Plan, cluster: &Arc<SimCluster>, tally: &Tally) -> Result<RunVerdict, Broken> {
     let mut sim = SimRun {
         hosts: SimHosts::start(Arc::clone(cluster), plan.nodes(), plan.seed),
@@ -82,7 +82,7 @@ pub fn run(plan: &Plan, cluster: &Arc<SimCluster>, tally: &Tally) -> Result<RunV
     };
     let view = sim.hosts.view();
     if !view.found().is_empty() {
-        // What is seen from above ends a run at once.
+        // The replica checker aborted the run, so the error only repeats its violation.
         broken = None;
     }
     violations.splice(0..0, view.found().iter().cloned());
@@ -92,14 +92,13 @@ pub fn run(plan: &Plan, cluster: &Arc<SimCluster>, tally: &Tally) -> Result<RunV
         broken => broken,
     };
     let (elapsed, history) = (sim.hosts.elapsed(), sim.history);
-    let first = violations.first().map(|it| around(&history.stamped(), &it.evidence));
+    let first = violations.first().map(|violation| around(&history.stamped(), &violation.evidence));
     let around = first.unwrap_or_default();
     let (acknowledged, read) = (history.acknowledged(), history.read());
     Ok(RunVerdict { acknowledged, read, violations, broken, around, history, elapsed })
 }
 
-/// Everything up to the reading back; tells whether the group, if there is one, came to the end of
-/// what it reads.
+/// Runs all phases through the final read. Returns whether the group, if any, consumed all records.
 fn play(plan: &Plan, sim: &mut SimRun) -> Result<bool, Broken> {
     let preparation = Preparation::start(sim);
     scenarios::run_before_load(plan.profile, sim)?;

@@ -1,6 +1,5 @@
-//! Makes a failing run smaller: without the classes of faults that it does not need, then shorter,
-//! as long as it still fails in the same way. Owns the order of attempts; a run is a pure function
-//! of its plan, so that each attempt counts once.
+//! Shrinks a failing run: removes unneeded fault classes, then shortens the storm, as long as it
+//! fails in the same way. A run is a pure function of its plan, so each candidate runs only once.
 
 use crate::outcome::Outcome;
 use crate::plan::Plan;
@@ -8,7 +7,7 @@ use crate::plan::Plan;
 /// The shortest storm that is tried, simulated seconds.
 const SHORTEST: u64 = 1;
 
-/// The smallest plan found that fails as this one does.
+/// Returns the smallest plan found that fails with `signature`.
 pub fn shrink(plan: &Plan, signature: &str, mut run: impl FnMut(&Plan) -> Outcome) -> Plan {
     let mut smallest = plan.clone();
     let mut fails = |plan: &Plan| run(plan).signature().as_deref() == Some(signature);
@@ -34,7 +33,7 @@ mod tests {
     use super::*;
     use crate::scenarios::profile::Profile;
 
-    /// Fails while its first class strikes for ten seconds or more.
+    /// Fails if `needed` is injected for at least ten seconds.
     fn outcome(plan: &Plan, needed: crate::swarm::FaultClass) -> Outcome {
         let fails = plan.classes().contains(&needed) && plan.seconds >= 10;
         let violations = fails.then(|| "G1: gone".to_owned()).into_iter().collect();

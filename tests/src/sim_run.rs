@@ -1,6 +1,6 @@
-//! One simulated run, as its scenario has it: the hosts and their time, the cluster on them, and
-//! what is written down and counted. Owns what scenarios do between their faults; what was promised
-//! is the oracle's business.
+//! A scenario's view of one simulated run: the hosts and their time, the cluster, the history and
+//! the counters. Provides the steps that scenarios take between faults; the oracle checks the
+//! promises.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -15,48 +15,47 @@ use crate::sim_cluster::SimCluster;
 use crate::sim_hosts::{Broken, SimHosts};
 use crate::workload::SETTLE;
 
-/// After a fault, also while a minority is still frozen, everything must be served again within
-/// this.
+/// Deadline for all partitions to be served after a fault, even with a minority still frozen.
 const SERVED_WITHIN: Duration = Duration::from_secs(10);
 
-/// See the module.
+/// The state of one simulated run.
 #[derive(Debug)]
 pub(crate) struct SimRun {
     pub(crate) hosts: SimHosts,
     pub(crate) cluster: Arc<SimCluster>,
     pub(crate) history: History,
-    /// Of topics that come and go.
+    /// Allocates numbers for temporary topics.
     pub(crate) names: Names,
     pub(crate) tally: Tally,
 }
 
 impl SimRun {
-    /// A client with a seed of its own.
+    /// Creates a client with its own seed.
     pub(crate) fn new_client(&mut self) -> Box<dyn LogClient> {
         self.cluster.client(self.hosts.draw(0, u64::MAX))
     }
 
-    /// So many nodes in their order, the first of them drawn.
+    /// Returns `count` nodes in round-robin order, starting at a random one.
     pub(crate) fn nodes_in_turn(&mut self, count: usize) -> impl Iterator<Item = u32> + use<> {
         let nodes = self.hosts.nodes();
         let first = self.hosts.draw(0, nodes.clone().count() as u64);
         nodes.cycle().skip(usize::try_from(first).unwrap_or(0)).take(count)
     }
 
-    /// Lets the world run for a time drawn from these milliseconds.
+    /// Runs the simulation for a random number of milliseconds in `ms`.
     pub(crate) fn pause(&mut self, ms: Range<u64>) -> Result<(), Broken> {
         let pause = Duration::from_millis(self.hosts.draw(ms.start, ms.end));
         self.hosts.run_for(pause)
     }
 
-    /// Waits until every replica votes and has what its leader has, or nearly.
+    /// Waits until every replica votes and is nearly caught up.
     pub(crate) fn wait_until_whole(&mut self) -> Result<(), Broken> {
         let why =
             format!("after {SETTLE:?} there are still replicas that do not vote or lag behind");
         self.hosts.wait_until(SETTLE, &why, || self.cluster.is_whole())
     }
 
-    /// Every partition takes records again soon, and gives some of them.
+    /// Waits until every partition accepts new records and delivers some of them.
     pub(crate) fn wait_until_served(&mut self, when: &str) -> Result<(), Broken> {
         let before = self.history.last_acknowledged();
         let all = self.cluster.partitions();
@@ -79,11 +78,11 @@ impl SimRun {
     }
 }
 
-/// Offset and value of the record that each partition took last.
+/// Each partition's last acknowledged offset and value.
 type Newest = BTreeMap<u32, (u64, u64)>;
 
-/// Which of the partitions have taken nothing since, or given nothing of it; `None`: each has done
-/// both.
+/// Describes the partitions that have not accepted or not delivered a record since `before`.
+/// Returns `None` if all have done both.
 fn unserved(all: u32, before: &Newest, now: &Newest, given: &BTreeSet<u32>) -> Option<String> {
     let took = |partition: &u32| now.get(partition) != before.get(partition);
     let silent: Vec<u32> = (0..all).filter(|partition| !took(partition)).collect();
@@ -104,8 +103,8 @@ mod tests {
         let (before, now): (Newest, Newest) = (newest([1, 1]), newest([2, 2]));
         let left = |now, given: &[u32]| unserved(2, &before, now, &given.iter().copied().collect());
         assert_eq!(left(&now, &[0, 1]), None);
-        assert!(left(&now, &[1]).is_some_and(|it| it.contains("[0] do not give")));
+        assert!(left(&now, &[1]).is_some_and(|why| why.contains("[0] do not give")));
         let stuck = newest([2, 1]);
-        assert!(left(&stuck, &[0, 1]).is_some_and(|it| it.contains("[1] take no")));
+        assert!(left(&stuck, &[0, 1]).is_some_and(|why| why.contains("[1] take no")));
     }
 }

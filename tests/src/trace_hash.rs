@@ -42,8 +42,8 @@ struct HashState {
     dump: Option<BufWriter<File>>,
 }
 
-/// A subscriber that hashes instead of printing, counts the states that nodes say they reached, and
-/// keeps their acks and what nobody expected. Clones share the hash.
+/// A subscriber that hashes events instead of printing them. Also counts the states that nodes
+/// report, and collects acks and unexpected log lines. Clones share the hash.
 #[derive(Debug, Clone)]
 pub struct TraceHash {
     state: Arc<Mutex<HashState>>,
@@ -54,8 +54,8 @@ pub struct TraceHash {
 }
 
 impl TraceHash {
-    /// Hashes events up to `level`; writes them to `dump` as well when it is given, to be compared
-    /// by `diff`. What nobody expects goes to `unexpected`, which knows.
+    /// Creates a subscriber that hashes events up to `level` and writes them to `dump`, if given,
+    /// for use with `diff`. Passes each line to `unexpected` for checking.
     ///
     /// # Errors
     /// When the dump cannot be created.
@@ -72,19 +72,19 @@ impl TraceHash {
         Ok(Self { state, level, reached, acks: DurabilityClaims::default(), unexpected })
     }
 
-    /// What nodes call done, for whoever compares it with what is.
+    /// Returns the nodes' durability claims, for the ack checker.
     #[must_use]
     pub fn acks(&self) -> &DurabilityClaims {
         &self.acks
     }
 
-    /// The lines so far that nobody expected.
+    /// Returns the unexpected log lines so far.
     #[must_use]
     pub fn unexpected(&self) -> Vec<String> {
         self.unexpected.lines()
     }
 
-    /// The hash so far; flushes the dump.
+    /// Flushes the dump and returns the hash so far.
     ///
     /// # Panics
     /// When the dump cannot be written.
@@ -122,7 +122,7 @@ impl Subscriber for TraceHash {
             || [coverage_marks::TARGET, ack_trace::TARGET].contains(&metadata.target())
     }
 
-    /// What nodes reach is told at the lowest level.
+    /// Enables all levels, because nodes report reached states at trace level.
     fn max_level_hint(&self) -> Option<LevelFilter> {
         Some(LevelFilter::TRACE)
     }

@@ -1,7 +1,6 @@
-//! The workload of every scenario: clients produce in bursts, one of them with keys and one that
-//! dies and begins anew, append by single calls, read in several ways, and at the end read
-//! everything back. They write down what they were told; nothing is judged here, and nothing breaks
-//! here.
+//! The workload of every scenario. Clients produce in bursts (one with keys, one that crashes and
+//! restarts), append with single calls, read in several ways, and finally read everything back.
+//! They record the responses. This module checks nothing and injects no faults into nodes.
 
 use std::io;
 use std::sync::Arc;
@@ -20,27 +19,27 @@ use crate::readers::{MetadataReader, Names, RestartingReader, Rival, follow};
 use crate::sim_hosts::{Broken, SimHosts};
 use crate::sim_run::SimRun;
 
-/// Most records of a burst: more than a producer may have on the way, so that some wait.
+/// Maximum records per burst: more than a producer may have in flight, so that some queue.
 const BURST: u64 = 8;
 /// After the last fault, everything must be served again within this.
 pub(crate) const SETTLE: Duration = Duration::from_secs(60);
 const ASK_AGAIN: Duration = Duration::from_millis(100);
-/// Bursts of a life, on average, of a producer that dies.
+/// Mean number of bursts between two crashes of the crashing producer.
 const BURSTS_OF_A_LIFE: u32 = 12;
-/// A producer that dies waits for its last acknowledgements at most so long.
+/// Maximum time that a crashing producer waits for its last acknowledgements.
 const LAST_WORDS_MS: u64 = 60;
-/// Who makes single calls pauses so much longer than a producer.
+/// Factor by which the single-call client pauses longer than a producer.
 const PAUSES_OF_A_LONER: u64 = 4;
-/// Keys of the producer that has some: several for each partition.
+/// Number of keys of the keyed producer: several per partition.
 const KEYS: u64 = 16;
 
-/// The making of the partitions that everything else uses.
+/// The task that creates the workload's partitions.
 pub(crate) struct Preparation {
     ready: Arc<AtomicBool>,
     trouble: LastError,
 }
 
-/// What was last asked in vain, for whoever waits too long.
+/// The latest error of a retry loop, reported on timeout.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct LastError(Arc<Mutex<String>>);
 
@@ -78,12 +77,12 @@ impl Preparation {
     }
 }
 
-/// Makes the partitions, as long as it takes.
+/// Creates the partitions, retrying until that succeeds.
 pub(crate) async fn prepare(client: &mut Box<dyn LogClient>, trouble: &LastError) {
     until_ok(client, trouble, async |client| client.prepare().await).await;
 }
 
-/// Asks until there is an answer.
+/// Retries a request until it succeeds.
 pub(crate) async fn until_ok<T>(
     client: &mut Box<dyn LogClient>,
     trouble: &LastError,
@@ -100,7 +99,7 @@ pub(crate) async fn until_ok<T>(
     }
 }
 
-/// Who produces and reads.
+/// The workload's clients and their rate.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Pace {
     producers: u32,
@@ -110,9 +109,9 @@ pub(crate) struct Pace {
 }
 
 impl Pace {
-    /// Something is always on the way, and somebody follows.
+    /// Records are always in flight, and readers tail them.
     pub(crate) const BUSY: Self = Self { producers: 3, pause_ms: 40, followed: true };
-    /// A group reads, for longer: there is something new whenever it looks.
+    /// For the longer group scenarios: slower, but every poll still finds new records.
     pub(crate) const STEADY: Self = Self { producers: 2, pause_ms: 120, followed: false };
 }
 
@@ -187,31 +186,31 @@ impl Load {
         });
     }
 
-    /// Asks every client to come to its end.
+    /// Signals all clients to stop.
     pub(crate) fn end(&self) {
         self.stop.store(true, Ordering::SeqCst);
     }
 
-    /// Whether every client has.
+    /// Returns whether all clients have stopped.
     pub(crate) fn has_ended(&self) -> bool {
         self.running.load(Ordering::SeqCst) == 0
     }
 
-    /// Lets every client come to its end.
+    /// Stops all clients and waits for them.
     pub(crate) fn stop(&self, hosts: &mut SimHosts) -> Result<(), Broken> {
         self.end();
         hosts.wait_until(SETTLE, "a client still waits, without a deadline", || self.has_ended())
     }
 }
 
-/// How a producer is.
+/// A producer's behaviour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Habit {
-    /// It names partitions, and lives as long as the run.
+    /// Chooses partitions explicitly and never crashes.
     Plain,
-    /// It dies in the middle of bursts, and begins anew as another producer.
+    /// Crashes during bursts and restarts as a new producer.
     Mortal,
-    /// Its records have keys, and these decide the partition.
+    /// Partitions its records by key.
     Keyed,
 }
 
@@ -231,7 +230,7 @@ struct Burster {
     client: Box<dyn LogClient>,
     number: u32,
     habit: Habit,
-    /// Lives before this one.
+    /// Number of restarts so far.
     lives: u32,
     history: History,
     random: SmallRng,
@@ -280,8 +279,8 @@ impl Burster {
         let first = (u64::from(self.number) << 32) | self.sent;
         self.sent += count;
         let values: Vec<u64> = (first..first + count).collect();
-        // Each life is another producer: what an earlier one has on the way may come after what
-        // this one sends.
+        // Each restart is a new producer, because the old one's in-flight records may be stored
+        // after the new one's.
         let producer = self.number + (self.lives << 8);
         self.history.note_sent(partition, producer, &values);
         let dies = self.habit == Habit::Mortal && self.random.random_ratio(1, BURSTS_OF_A_LIFE);
@@ -305,8 +304,8 @@ impl Burster {
     }
 }
 
-/// The partition of a key, as every client of Kafka's kind finds it: murmur2 of the key, without
-/// its sign. Written from its description, so that it shares no mistake with the client.
+/// Returns a key's partition as Kafka clients compute it: murmur2 without the sign bit. Implemented
+/// from the description, so that it shares no bug with the client.
 fn partition_of(key: &[u8], partitions: u32) -> u32 {
     const MIX: u32 = 0x5bd1_e995;
     let length = u32::try_from(key.len()).expect("a key is short");

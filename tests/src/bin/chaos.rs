@@ -8,8 +8,8 @@ use clap::Parser;
 use waymark_node::config::Size;
 use waymark_tests::chaos::{Chaos, ChaosFault, ChaosScenario};
 
-/// What may arrive while a node is away: enough to interrupt its catching up; no more than a disk
-/// has.
+/// Bounds on the data written while a node is down: enough to interrupt its catch-up, and no more
+/// than a disk holds.
 const ARRIVING: (Size, Size) = (Size::mib(16), Size::gib(100));
 
 /// Three real node processes, killed, stopped, cut off from each other and filled up while

@@ -1,6 +1,6 @@
-//! Runs simulations. One seed of one profile runs in this process; more of them run in processes of
-//! their own, as many at once as there are cores. It exits with 0 when every promise held, 1 when
-//! one was broken, 2 when it was called wrongly, 3 when a node fell over, 4 when real time ran out.
+//! Runs simulations. A single seed and profile runs in this process; several run in child
+//! processes, one per core. Exit codes: 0 if every promise held, 1 if one was violated, 2 for a
+//! usage error, 3 if a node failed, 4 on a real-time timeout.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -31,19 +31,18 @@ use waymark_tests::swarm::FaultClass;
 use waymark_tests::trace_hash::{Fingerprint, TraceHash};
 use waymark_tests::{deterministic_libc, evidence, meta};
 
-/// A run is many small allocations on one thread; this makes it a tenth shorter.
+/// A run makes many small allocations on one thread; mimalloc cuts its time by a tenth.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Seeds of a batch without a range, and without an end while there is time.
+/// The default seed range, and the end of the range for a batch with a time limit.
 const SEEDS: Range<u64> = 1..101;
 const UNTIL_TIME_ENDS: u64 = 1_000_000;
-/// Real time that a run may take, and more for each simulated second of a storm.
+/// Real-time limit of a run, and the extra allowance per simulated second of a storm.
 const PATIENCE: Duration = Duration::from_secs(300);
 const PATIENCE_PER_SECOND: Duration = Duration::from_secs(10);
-/// Looks, one a second of real time, that may find the world in the same step. A step takes
-/// milliseconds; tasks that never come to rest stop simulated time for ever, and only real time
-/// tells.
+/// Consecutive watchdog checks, one per real second, that may see the same step. A step takes
+/// milliseconds. Tasks that never go idle stop simulated time, which only real time can detect.
 const MOST_LOOKS_IN_VAIN: u32 = 30;
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
@@ -103,13 +102,13 @@ struct SimArguments {
 
 #[derive(Debug, Clone)]
 enum Profiles {
-    /// Each with every seed.
+    /// Runs each of these profiles with every seed.
     All(Vec<Profile>),
-    /// A storm with every seed, and with some a story as well, each in its turn.
+    /// Runs a storm with every seed, and with some seeds also a scenario, in rotation.
     Mixed,
 }
 
-/// Seeds between two that play a story in a mixed batch.
+/// In a mixed batch, one in this many seeds also runs a scenario.
 const ONE_STORY_IN: u64 = 20;
 
 fn profiles(given: &str) -> Result<Profiles, String> {
@@ -121,9 +120,9 @@ fn profiles(given: &str) -> Result<Profiles, String> {
 }
 
 impl Profiles {
-    /// What is played with a seed.
+    /// Returns the profiles to run with `seed`.
     fn of(&self, seed: u64) -> Vec<Profile> {
-        let stories = || Profile::ALL.into_iter().filter(|it| *it != Profile::Swarm);
+        let stories = || Profile::ALL.into_iter().filter(|profile| *profile != Profile::Swarm);
         match self {
             Self::All(each) => each.clone(),
             Self::Mixed => {
@@ -144,7 +143,7 @@ fn seeds(given: &str) -> Result<Range<u64>, String> {
 
 impl SimArguments {
     fn plan(&self, profile: Profile, seed: u64) -> Plan {
-        // One name for the whole life of the process.
+        // The name must live as long as the process.
         let plant = self.plant.clone().map(|name| &*name.leak());
         let without: BTreeSet<FaultClass> = self.without.iter().copied().collect();
         let only: BTreeSet<FaultClass> = self.only.iter().copied().collect();
@@ -160,7 +159,8 @@ impl SimArguments {
         let endless = || SEEDS.start..UNTIL_TIME_ENDS;
         let usual = || if self.minutes.is_some() { endless() } else { SEEDS };
         let seeds = self.seeds.clone().unwrap_or_else(usual);
-        let each = |seed| self.profile.of(seed).into_iter().map(move |it| self.plan(it, seed));
+        let each =
+            |seed| self.profile.of(seed).into_iter().map(move |profile| self.plan(profile, seed));
         RunBatch {
             plans: seeds.flat_map(each).collect(),
             jobs: self.jobs(),
@@ -225,7 +225,8 @@ fn run_here(arguments: &SimArguments, plan: Plan) -> ExitCode {
         Ok((verdict, fingerprint)) => {
             println!("fingerprint {fingerprint}");
             println!("{} acknowledged in {:?} simulated", verdict.acknowledged, verdict.elapsed);
-            let mut violated = verdict.violations.iter().map(|it| format!("violated {it}"));
+            let mut violated =
+                verdict.violations.iter().map(|violation| format!("violated {violation}"));
             let first = violated.next().into_iter().chain(verdict.around);
             first.chain(violated).for_each(|line| println!("{line}"));
             outcome.fingerprint = fingerprint.to_string();
@@ -244,7 +245,7 @@ fn run_here(arguments: &SimArguments, plan: Plan) -> ExitCode {
     ExitCode::from(code)
 }
 
-/// A line for each thing that a client did or was told, beside the trace.
+/// Writes the client history next to the trace, one event per line.
 fn write_history(trace: &Path, history: &History) -> std::io::Result<()> {
     let mut file = BufWriter::new(File::create(format!("{}.history", trace.display()))?);
     for (at, event) in history.stamped() {
@@ -275,7 +276,7 @@ fn simulate(
         (1..=plan.nodes()).for_each(|node| cluster.set_program(node, ProgramVersion::Older));
     }
     let verdict = tracing::subscriber::with_default(hash.clone(), || run(plan, &cluster, tally));
-    // Also of a run that broke: the trace is written up to there.
+    // This flushes the trace, so do it for a failed run too.
     let fingerprint = hash.fingerprint();
     let verdict = verdict?;
     if let Some(trace) = trace {
@@ -283,7 +284,7 @@ fn simulate(
         written.map_err(|error| Broken(format!("the history cannot be written: {error}")))?;
     }
     match hash.unexpected().as_slice() {
-        // A broken promise says more.
+        // A violation is more informative than an unexpected log line.
         [] => Ok((verdict, fingerprint)),
         _ if !verdict.violations.is_empty() => Ok((verdict, fingerprint)),
         lines => Err(Broken(format!("unexpected log lines: {}", lines.join("; ")))),
@@ -294,7 +295,7 @@ fn simulate(
 fn watch(patience: Duration) {
     std::thread::spawn(move || {
         let (mut waited, mut seen, mut in_vain) = (Duration::ZERO, None, 0);
-        // Its own naps are counted, because a process that is stopped meanwhile has not been slow.
+        // Count sleeps instead of reading the clock: a suspended process is not a slow one.
         while waited < patience && in_vain < MOST_LOOKS_IN_VAIN {
             std::thread::sleep(LOOK_AGAIN);
             waited += LOOK_AGAIN;
