@@ -1,5 +1,5 @@
-//! Metadata: nodes, topics and who leads them. Leader and epoch come from one look at one state,
-//! because clients ignore a leader whose epoch is not newer than what they know.
+//! Serves Metadata: nodes, topics and their leaders. Leader and epoch come from one read of one
+//! state, because clients ignore a leader whose epoch is not newer than the epoch they know.
 
 use futures::future::join_all;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
@@ -18,21 +18,23 @@ use super::error_codes::{
     Family, INVALID_REQUEST, LEADER_NOT_AVAILABLE, NONE, REQUEST_TIMED_OUT, UNKNOWN_TOPIC_ID,
     code_of,
 };
-use super::topic_names::{from_uuid, look_up, to_uuid};
+use super::metadata_cache::MetadataKey;
+use super::response::{Response, encoded};
+use super::topic_names::{KnownTopic, from_uuid, look_up, to_uuid};
 use super::{KafkaService, Unanswerable};
 use crate::api::admin::{ConfigOperation, NewTopic, PartitionLocation, Topic};
 use crate::api::refusal::refuse;
 
-/// From this version on, a topic may be named by its id alone …
+/// From this version on, a topic may be named by its id alone.
 const BY_ID: i16 = 12;
-/// … and from this one on, no topics are no longer all topics.
-const NONE_IS_NONE: i16 = 1;
-/// Topics of one look; a cluster may have more.
+/// Before this version, an empty list of topics means all topics.
+const EMPTY_MEANS_NONE: i16 = 1;
+/// Topics in one page of the catalog; a cluster may have more.
 const PAGE: usize = 10_000;
 /// How long the answer waits for new leaders, and for those of how many topics.
 const LED_WITHIN: Duration = Duration::from_secs(2);
 const MOST_WAITED_FOR: usize = 100;
-/// How long a topic that is created on the way may take.
+/// The timeout for the automatic creation of a topic.
 const CREATED_WITHIN: Duration = Duration::from_secs(10);
 
 impl KafkaService {
@@ -41,36 +43,60 @@ impl KafkaService {
         asked: MetadataRequest,
         version: i16,
         next: watch::Receiver<()>,
-    ) -> Result<MetadataResponse, Unanswerable> {
+    ) -> Result<Response, Unanswerable> {
         let all_wanted = match &asked.topics {
             None => true,
-            Some(topics) => topics.is_empty() && version < NONE_IS_NONE,
+            Some(topics) => topics.is_empty() && version < EMPTY_MEANS_NONE,
         };
+        if all_wanted {
+            return self.metadata_of_all_topics(version).await;
+        }
         let creates = self.parts.creates_topics && asked.allow_auto_topic_creation;
-        let topics = if all_wanted {
-            self.all_topics().await?
-        } else {
-            let named = asked.topics.into_iter().flatten();
-            let named = named.map(|topic| self.one_topic(topic, version, creates));
-            let topics = join_all(named).await;
-            self.until_led(&topics, next).await;
-            topics
-        };
-        let topics = self.with_partitions(topics);
-        let cluster = *self.parts.cluster.borrow();
-        let answer = MetadataResponse::default()
-            .with_brokers(self.brokers().await)
-            .with_cluster_id(cluster.map(|id| StrBytes::from_string(id.to_string())))
-            .with_controller_id(broker(self.parts.node))
-            .with_topics(topics);
-        Ok(answer)
+        let named = asked.topics.into_iter().flatten();
+        let topics = join_all(named.map(|topic| self.one_topic(topic, version, creates))).await;
+        self.until_led(&topics, next).await;
+        encoded(&self.metadata_response(self.brokers().await, topics), version)
     }
 
-    /// Waits until the leaders answer. A client asks when its leader is gone, often before
-    /// anybody here knows; told of the old one, some wait five seconds before they ask again. No
-    /// other request waits for it.
+    async fn metadata_of_all_topics(&self, version: i16) -> Result<Response, Unanswerable> {
+        let metadata_version = *self.parts.admin.metadata_version().borrow();
+        // A client would take the topics missing from a partial list for deleted. It asks another
+        // node when its connection is closed.
+        let topics = self.topics().await.map_err(|failure| {
+            Unanswerable::NotNow(format!("topics cannot be listed: {failure}"))
+        })?;
+        let key = MetadataKey {
+            metadata_version,
+            brokers: self.brokers().await,
+            topics: topics.iter().map(KnownTopic::from).collect(),
+        };
+        if let Some(response) = self.metadata_cache.get(version, &key) {
+            return Ok(response);
+        }
+        let topics = topics.iter().map(without_partitions).collect();
+        let response = encoded(&self.metadata_response(key.brokers.clone(), topics), version)?;
+        self.metadata_cache.insert(version, key, response.clone());
+        Ok(response)
+    }
+
+    fn metadata_response(
+        &self,
+        brokers: Vec<MetadataResponseBroker>,
+        topics: Vec<MetadataResponseTopic>,
+    ) -> MetadataResponse {
+        let cluster = *self.parts.cluster.borrow();
+        MetadataResponse::default()
+            .with_brokers(brokers)
+            .with_cluster_id(cluster.map(|id| StrBytes::from_string(id.to_string())))
+            .with_controller_id(broker(self.parts.node))
+            .with_topics(self.with_partitions(topics))
+    }
+
+    /// Waits until the leaders respond, or until the connection's next request arrives. A client
+    /// often notices a dead leader before this node does. Given the old leader again, some clients
+    /// wait five seconds before they retry.
     async fn until_led(&self, topics: &[MetadataResponseTopic], mut next: watch::Receiver<()>) {
-        let ids: Vec<TopicId> = topics.iter().filter_map(|it| from_uuid(it.topic_id)).collect();
+        let ids: Vec<TopicId> = topics.iter().filter_map(|topic| from_uuid(topic.topic_id)).collect();
         if ids.is_empty() || ids.len() > MOST_WAITED_FOR {
             return;
         }
@@ -86,43 +112,33 @@ impl KafkaService {
         let partitions = |id| locate(id).into_iter();
         let now = |topic: MetadataResponseTopic| match from_uuid(topic.topic_id) {
             Some(id) if topic.error_code == NONE => {
-                topic.with_partitions(partitions(id).map(|it| self.partition(it)).collect())
+                topic.with_partitions(partitions(id).map(|found| self.partition(found)).collect())
             }
             _ => topic,
         };
         topics.into_iter().map(now).collect()
     }
 
-    /// Nodes that Kafka's clients can reach, and that live.
+    /// Lists the live nodes that Kafka's clients can reach.
     pub(super) async fn brokers(&self) -> Vec<MetadataResponseBroker> {
         let states = self.parts.admin.node_states().await.unwrap_or_default();
-        let is_down = |node: &NodeId| states.iter().any(|it| it.view.node == *node && !it.alive);
+        let state_of = |node: &NodeId| states.iter().find(|state| state.view.node == *node);
+        let is_down = |node: &NodeId| state_of(node).is_some_and(|state| !state.alive);
         let rack = |node: &NodeId| {
-            let found = states.iter().find(|it| it.view.node == *node);
-            found.map(|it| it.view.rack.clone()).filter(|rack| !rack.is_empty())
+            state_of(node).map(|state| state.view.rack.clone()).filter(|rack| !rack.is_empty())
         };
         let reachable = self.parts.addresses.iter().filter(|(node, _)| !is_down(node));
-        let told = reachable.map(|(node, at)| {
+        let brokers = reachable.map(|(node, at)| {
             MetadataResponseBroker::default()
                 .with_node_id(broker(*node))
                 .with_host(StrBytes::from_string(at.host.clone()))
                 .with_port(at.port)
                 .with_rack(rack(node).map(StrBytes::from_string))
         });
-        told.collect()
+        brokers.collect()
     }
 
-    /// A client that is told less than all would take the others for deleted. It asks another node
-    /// when its connection is closed.
-    async fn all_topics(&self) -> Result<Vec<MetadataResponseTopic>, Unanswerable> {
-        let all = self.topics().await;
-        let all = all.map_err(|failure| {
-            Unanswerable::NotNow(format!("topics cannot be listed: {failure}"))
-        })?;
-        Ok(all.iter().map(without_partitions).collect())
-    }
-
-    /// All topics, or none.
+    /// Lists all topics, never only a part of them.
     pub(super) async fn topics(&self) -> Result<Vec<Topic>, Failure> {
         let (mut all, mut after) = (Vec::new(), String::new());
         loop {
@@ -158,7 +174,7 @@ impl KafkaService {
             Err(failure) if failure.code == FailureCode::TopicNotFound => match name {
                 None => Err(UNKNOWN_TOPIC_ID),
                 Some(name) if creates && id.is_none() => {
-                    self.create_on_the_way(name).await.map_err(|failure| not_created(&failure))
+                    self.auto_create(name).await.map_err(|failure| not_created(&failure))
                 }
                 Some(_) => Err(code_of(&failure, Family::Offsets)),
             },
@@ -167,7 +183,7 @@ impl KafkaService {
         found.map_or_else(refused, |topic| without_partitions(&topic))
     }
 
-    async fn create_on_the_way(&self, name: &str) -> Result<Topic, Failure> {
+    async fn auto_create(&self, name: &str) -> Result<Topic, Failure> {
         legal_name(name)?;
         let topic = NewTopic {
             name: name.to_owned(),

@@ -13,6 +13,7 @@
 //! | `error_codes` | the mapping from failures to Kafka's error codes |
 //! | `topic_names` | names and ids of topics |
 //! | `metadata`, `describe_topic_partitions` | partition leaders, in full or paginated |
+//! | `metadata_cache` | the encoded Metadata response for all topics |
 //! | `topics` | creating, growing and deleting topics |
 //! | `elect_leaders` | preferred leader elections |
 //! | `groups`, `consumer_group_heartbeat` | members of the classic and of the newer protocol |
@@ -52,6 +53,7 @@ mod log_dirs;
 mod members;
 mod memory;
 mod metadata;
+mod metadata_cache;
 mod offsets;
 mod other_nodes;
 mod pipelined_batches;
@@ -97,6 +99,7 @@ use self::decoding::Lengths;
 use self::fetch_session::{ConnectionSession, FetchSessions};
 pub(crate) use self::listener::KafkaListener;
 use self::memory::Memory;
+use self::metadata_cache::MetadataCache;
 use self::pipelined_batches::PipelinedBatches;
 use self::refusal_log::RefusalLog;
 use self::remembered_members::RememberedMembers;
@@ -152,6 +155,7 @@ struct KafkaService {
     parts: Arc<KafkaParts>,
     peers: Arc<Peers>,
     names: Arc<TopicNames>,
+    metadata_cache: Arc<MetadataCache>,
     unconfirmed: Arc<UnconfirmedTopics>,
     /// The current generation of each classic member, because a rejoining member does not always
     /// send its own.
@@ -252,6 +256,7 @@ impl KafkaService {
             peers: Arc::new(Peers::new(Arc::clone(&parts.dial))),
             parts: Arc::new(parts),
             names: Arc::default(),
+            metadata_cache: Arc::default(),
             unconfirmed: Arc::default(),
             generations: Arc::default(),
             consumers: Arc::default(),
@@ -282,10 +287,7 @@ impl KafkaService {
             }
             ApiKey::Metadata => {
                 let (asked, next): (MetadataRequest, _) = (request.read()?, request.next);
-                let answering = async move {
-                    encoded(&this.metadata(asked, version, next).await?, version).map(Some)
-                };
-                Ok(answering.boxed())
+                Ok(async move { this.metadata(asked, version, next).await.map(Some) }.boxed())
             }
             ApiKey::DescribeTopicPartitions => {
                 let asked: DescribeTopicPartitionsRequest = request.read()?;

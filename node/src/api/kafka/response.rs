@@ -13,7 +13,7 @@ use super::versions::response_header;
 const HEADER_WITH_TAGS: i16 = 1;
 
 /// A response body, without length prefix or header.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Response {
     /// The version of the response header.
     pub(super) header: i16,

@@ -25,10 +25,16 @@ struct Known {
 }
 
 /// A cache entry.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct KnownTopic {
     pub(super) id: TopicId,
     pub(super) partitions: i32,
+}
+
+impl From<&Topic> for KnownTopic {
+    fn from(topic: &Topic) -> Self {
+        Self { id: topic.id, partitions: topic.partitions }
+    }
 }
 
 impl TopicNames {
@@ -49,8 +55,7 @@ impl TopicNames {
                 return Ok(*topic);
             }
         }
-        let found = look_up(parts, Some(name), None).await?;
-        let topic = KnownTopic { id: found.id, partitions: found.partitions };
+        let topic = KnownTopic::from(&look_up(parts, Some(name), None).await?);
         let mut known = self.0.lock();
         if known.version != version || known.topics.len() >= MOST {
             *known = Known { version, topics: HashMap::new() };
