@@ -316,7 +316,7 @@ async fn a_reset_asks_for_what_was_written_and_tells_what_will_be_read_again() {
     let fake = FakeGroupService::start(GroupServiceState { moves: response, ..service() });
     let (exit, out, error) = fake.waymark("reset g --topic t:1 --to 4 --dry-run --note why").await;
     assert_eq!((exit, error.as_str()), (Exit::Done, ""));
-    let summary = "dry run, nothing changed: 12 records to replay, 0 records to skip; 3 members would go on from there";
+    let summary = "dry run, nothing changed: 12 records to replay, 0 records to skip; 3 members would go on from there, those that use Kafka's protocol after a short pause";
     assert!(out.contains(summary), "{out}");
     let asked = fake.service.lock().resets.remove(0);
     assert!(asked.dry_run && asked.note == "why");

@@ -252,7 +252,10 @@ fn summary(reported: &MovesOutput) -> String {
     );
     let members = match (reported.members, reported.dry_run) {
         (0, _) => String::new(),
-        (some, true) => format!("; {} would go on from there", count(some, "member")),
+        (some, true) => format!(
+            "; {} would go on from there, those that use Kafka's protocol after a short pause",
+            count(some, "member")
+        ),
         (1, false) => "; 1 member goes on from there".to_owned(),
         (some, false) => format!("; {some} members go on from there"),
     };
