@@ -137,7 +137,7 @@ fn take_members(rest: &mut &[u8]) -> Result<RaftMembership, BadMembership> {
         (0..take_count(rest)?).map(|_| take_replicas(rest)).collect::<Result<_, _>>()?;
     let nodes = take_replicas(rest)?;
     if configs.iter().flatten().any(|voter| !nodes.contains(voter)) {
-        return Err(BadMembership("a voter that is not a context"));
+        return Err(BadMembership("a voter that is not a member"));
     }
     Ok(RaftMembership::new_with_defaults(configs, nodes))
 }
