@@ -241,8 +241,8 @@ impl ReplayedLog {
         if missing.end - missing.start > MOST_MISSING {
             // Only a checkpoint can cover so many. Until one does, the replica has nothing before
             // the gap.
-            let first = self.end_lost.map_or(missing.start, |lost| lost.first);
-            self.end_lost = Some(IndexRange { first, last: missing.end - 1 });
+            let gap = IndexRange { first: missing.start, last: missing.end - 1 };
+            self.end_lost = Some(self.end_lost.map_or(gap, |lost| lost.join(gap)));
             spots.clear();
             return;
         }
@@ -253,4 +253,19 @@ impl ReplayedLog {
 /// A leader only appends, so two entries from the same leader belong to the same log.
 pub(super) fn same_leader(one: LogId, other: LogId) -> bool {
     (one.term, one.leader) == (other.term, other.leader)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_huge_gap_widens_the_doubt_about_the_end_and_never_narrows_it() {
+        for (lost, doubted) in [(5, MOST_MISSING), (2 * MOST_MISSING, 2 * MOST_MISSING)] {
+            let mut log = ReplayedLog::default();
+            log.lose(IndexRange { first: lost, last: lost }, false, 1);
+            log.gap(&mut Vec::new(), 0..MOST_MISSING + 1);
+            assert_eq!(log.doubts(false), Some(Doubt { vote: false, end: Some(doubted) }));
+        }
+    }
 }
