@@ -24,8 +24,27 @@ type Holders = Vec<(Arc<ReplicaStore>, SegmentKey)>;
 /// State kept between reclaim passes.
 #[derive(Debug, Default)]
 pub(in crate::storage) struct Reclaimer {
-    /// The number of segments that held each file when it was last punched.
-    done: BTreeMap<u64, usize>,
+    /// The last punch of each file.
+    done: BTreeMap<u64, Punched>,
+}
+
+/// A journal file as its last punch left it.
+#[derive(Debug, Default)]
+struct Punched {
+    /// The number of segments that held it.
+    holders: usize,
+    /// The size of all its holes. Not stored, so the first punch after a restart counts them all.
+    bytes: u64,
+}
+
+impl Punched {
+    /// Records a punch of `bytes`, earlier holes included, and returns how many of them are new.
+    fn record(&mut self, holders: usize, bytes: u64) -> u64 {
+        let freed = bytes.saturating_sub(self.bytes);
+        self.holders = holders;
+        self.bytes += freed;
+        freed
+    }
 }
 
 impl Reclaimer {
@@ -41,7 +60,8 @@ impl Reclaimer {
         }
         self.done.retain(|file, _| held.contains_key(file));
         held.retain(|file, holders| {
-            self.done.get(file) != Some(&holders.len()) && has_left_the_journal(*file, holders)
+            self.done.get(file).is_none_or(|punched| punched.holders != holders.len())
+                && has_left_the_journal(*file, holders)
         });
         while !held.is_empty() {
             let rest = held.keys().nth(FILES_AT_ONCE).copied();
@@ -82,8 +102,8 @@ impl Reclaimer {
             let disk = replica.context.disk.as_ref();
             match punch(disk, &path, file, &holders, bodies).await {
                 Ok(Some(bytes)) => {
-                    replica.context.stats.reclaimed_bytes.add(bytes);
-                    self.done.insert(file, holders.len());
+                    let freed = self.done.entry(file).or_default().record(holders.len(), bytes);
+                    replica.context.stats.reclaimed_bytes.add(freed);
                 }
                 Ok(None) => {}
                 // A segment was removed meanwhile, or the file system cannot punch holes.
@@ -178,6 +198,14 @@ impl ReplicaStore {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_hole_that_is_punched_again_is_counted_once() {
+        let mut file = Punched::default();
+        assert_eq!(file.record(3, 8192), 8192);
+        assert_eq!(file.record(2, 12_288), 4096);
+        assert_eq!(file.record(1, 12_288), 0);
+    }
 
     #[test]
     fn whole_blocks_that_no_body_touches_are_given_back() {
