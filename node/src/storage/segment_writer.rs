@@ -13,7 +13,7 @@ use waymark_proto::ids::ReplicaKey;
 
 use super::segment::{Reclaimer, ReplicaStore, StoreContext, WritePass};
 
-/// Interval between reclaim passes while disk space is low.
+/// Interval between checks of free space, and between reclaim passes while it is low.
 const LOW_DISK_PAUSE: Duration = Duration::from_secs(10);
 
 /// Replicas that are open. A clone is the same list.
@@ -89,16 +89,26 @@ pub(super) async fn reclaim_all(
     stopping: CancellationToken,
 ) {
     let mut reclaimer = Reclaimer::default();
+    let mut waited = Duration::ZERO;
     while let Some(alive) = context.upgrade() {
         let (options, space) = (alive.options.clone(), alive.disk.space().await);
         drop(alive);
         let is_low = space.is_ok_and(|space| space.free < 2 * options.min_free_bytes);
-        let pause = if is_low { LOW_DISK_PAUSE } else { options.reclaim_interval };
-        if timeout(pause.min(options.reclaim_interval), stopping.cancelled()).await.is_ok() {
+        let pause = next_pause(options.reclaim_interval, waited);
+        if timeout(pause, stopping.cancelled()).await.is_ok() {
             return;
         }
-        reclaimer.look(&replicas.alive()).await;
+        waited += pause;
+        if is_low || waited >= options.reclaim_interval {
+            waited = Duration::ZERO;
+            reclaimer.look(&replicas.alive()).await;
+        }
     }
+}
+
+/// Splits the reclaim interval into short pauses, because the disk may fill up during it.
+fn next_pause(interval: Duration, waited: Duration) -> Duration {
+    interval.saturating_sub(waited).min(LOW_DISK_PAUSE)
 }
 
 /// Writes and syncs until `stopping` is cancelled, or the store and all its replicas are dropped.
@@ -151,5 +161,17 @@ async fn sync(unsynced: &Notify, replicas: &OpenReplicas) {
     loop {
         unsynced.notified().await;
         replicas.sync_all().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_reclaim_interval_is_split_into_short_pauses_and_ends_on_time() {
+        let secs = Duration::from_secs;
+        assert_eq!(next_pause(secs(305), Duration::ZERO), LOW_DISK_PAUSE);
+        assert_eq!(next_pause(secs(305), secs(301)), secs(4));
     }
 }
