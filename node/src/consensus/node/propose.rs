@@ -41,7 +41,7 @@ impl LeaderClient {
             refused = match outcome {
                 Ok(committed) => return Ok(committed),
                 Err(ProposeError::ExpiredUnsent) => return Err(refused),
-                Err(unknown @ ProposeError::OutcomeUnknown(_)) => return Err(unknown),
+                Err(error) if is_final(&error) => return Err(error),
                 Err(certain) => certain,
             };
             if let ProposeError::NotLeader { leader, .. } = &refused {
@@ -67,6 +67,11 @@ impl LeaderClient {
     }
 }
 
+/// Whether a retry could write the command twice, or would only be refused again.
+fn is_final(error: &ProposeError) -> bool {
+    matches!(error, ProposeError::OutcomeUnknown(_) | ProposeError::TooLarge { .. })
+}
+
 /// Proposes to the local replica.
 pub(crate) async fn local(
     replicas: &Replicas,
@@ -76,4 +81,16 @@ pub(crate) async fn local(
 ) -> Result<Committed, ProposeError> {
     let replica = replicas.get(shard).ok_or(ProposeError::NotHere(shard))?;
     replica.propose_encoded(command, deadline).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_that_is_too_large_or_perhaps_written_is_not_retried() {
+        assert!(is_final(&ProposeError::TooLarge { bytes: 9, limit: 8 }));
+        assert!(is_final(&ProposeError::OutcomeUnknown("lost".to_owned())));
+        assert!(!is_final(&ProposeError::NoQuorum(ShardId::CATALOG)));
+    }
 }
