@@ -30,6 +30,7 @@ pub struct ReplicaStatus {
     /// Its high watermark.
     pub high_watermark: i64,
     /// The digest, or the error from computing it. `None` if the replica does not have the range.
+    /// The error is text because the peer protocol carries only its message.
     pub digest: Option<Result<[u8; 16], String>>,
 }
 

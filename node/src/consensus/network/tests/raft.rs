@@ -83,7 +83,7 @@ impl RaftLogStorage<C> for MemoryLog {
     }
 }
 
-/// Counts bytes; its checkpoints name the files of its node.
+/// Keeps only the applied log id and membership; its checkpoints name the files of its node.
 #[derive(Clone, Default)]
 struct StateMachine {
     applied: Arc<Mutex<(Option<LogId>, Membership)>>,
