@@ -234,12 +234,7 @@ impl ReplicaStore {
     pub(super) async fn publish(&self, encoded: Bytes) -> Result<Checkpoint, StoreError> {
         let _turn = self.publishing.lock().await;
         self.publish_in_turn(&encoded).await?;
-        let path = self.checkpoint_path();
-        let damaged = |error: manifest::Unreadable| StoreError::Damaged {
-            path: path.clone(),
-            offset: 0,
-            what: error.to_string(),
-        };
+        let damaged = |error: manifest::Unreadable| error.at(self.checkpoint_path());
         let checkpoint = manifest::decode(encoded).map_err(damaged)?.checkpoint;
         self.known().checkpoint = Some(checkpoint.clone());
         Ok(checkpoint)
@@ -247,19 +242,27 @@ impl ReplicaStore {
 
     /// Writes the checkpoint file. The caller must hold `publishing`.
     pub(super) async fn publish_in_turn(&self, encoded: &Bytes) -> Result<(), StoreError> {
-        let (folder, path) = (self.folder(), self.checkpoint_path());
+        self.write_manifest(&self.checkpoint_path(), encoded).await
+    }
+
+    /// Replaces the file at `path` with a manifest, atomically and durably.
+    pub(super) async fn write_manifest(
+        &self,
+        path: &str,
+        encoded: &Bytes,
+    ) -> Result<(), StoreError> {
         let fresh = format!("{path}.new");
         let disk = &self.context.disk;
-        self.make_folder(&folder).await?;
+        self.make_folder(&self.folder()).await?;
         let write = async {
             let file = disk.open(&fresh, OpenMode::Write).await?;
             file.set_len(0).await?;
             file.write_at(0, vec![manifest::to_file(encoded)]).await?;
             self.context.synced(file.sync().await)?;
-            disk.rename(&fresh, &path).await?;
+            disk.rename(&fresh, path).await?;
             self.sync_folders().await
         };
-        write.await.map_err(io_error(&path))
+        write.await.map_err(io_error(path))
     }
 }
 

@@ -45,6 +45,13 @@ pub(super) struct Manifest {
 #[error("{0}")]
 pub(super) struct Unreadable(&'static str);
 
+impl Unreadable {
+    /// Reports the manifest at `path` as damaged.
+    pub(super) fn at(&self, path: String) -> StoreError {
+        StoreError::Damaged { path, offset: 0, what: self.to_string() }
+    }
+}
+
 fn stored_replica(replica: ReplicaId) -> StoredReplica {
     StoredReplica { node: replica.node.0, incarnation: replica.incarnation }
 }
@@ -130,11 +137,7 @@ fn extent(segment: &StoredSegment) -> Option<FileExtent> {
 
 /// Decodes the checkpoint in a peer's manifest.
 pub(in crate::storage) fn read(encoded: Bytes) -> Result<Checkpoint, StoreError> {
-    let decoded = decode(encoded).map_err(|error| StoreError::Damaged {
-        path: "a peer's manifest".to_owned(),
-        offset: 0,
-        what: error.to_string(),
-    });
+    let decoded = decode(encoded).map_err(|error| error.at("a peer's manifest".to_owned()));
     Ok(decoded?.checkpoint)
 }
 

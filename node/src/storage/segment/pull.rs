@@ -34,11 +34,8 @@ pub(super) struct Pulled {
 
 impl ReplicaStore {
     pub(super) fn open_manifest(&self, encoded: &Bytes) -> Result<Manifest, StoreError> {
-        manifest::decode(encoded.clone()).map_err(|error| StoreError::Damaged {
-            path: format!("{} (manifest)", self.folder()),
-            offset: 0,
-            what: error.to_string(),
-        })
+        manifest::decode(encoded.clone())
+            .map_err(|error| error.at(format!("{} (manifest)", self.folder())))
     }
 
     /// Returns the ranges of a manifest's segments that are missing locally (S9).

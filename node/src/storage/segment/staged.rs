@@ -35,18 +35,7 @@ impl ReplicaStore {
             return Ok(());
         }
         self.open_manifest(encoded)?;
-        let (folder, path, disk) = (self.folder(), self.note_path(), &self.context.disk);
-        let fresh = format!("{path}.new");
-        self.make_folder(&folder).await?;
-        let write = async {
-            let file = disk.open(&fresh, OpenMode::Write).await?;
-            file.set_len(0).await?;
-            file.write_at(0, vec![manifest::to_file(encoded)]).await?;
-            self.context.synced(file.sync().await)?;
-            disk.rename(&fresh, &path).await?;
-            self.sync_folders().await
-        };
-        write.await.map_err(io_error(&path))?;
+        self.write_manifest(&self.note_path(), encoded).await?;
         self.known().pulling = Some(encoded.clone());
         Ok(())
     }
