@@ -20,8 +20,9 @@ enum Line {
 struct Item {
     topic: String,
     partition: i32,
-    /// Named `committed` by `group describe`; null if nothing was committed.
-    #[serde(alias = "committed")]
+    /// Named `committed` by `group describe`; null if nothing was committed. `deserialize_with`
+    /// makes the field required, so that a misspelt name is not taken for null.
+    #[serde(alias = "committed", deserialize_with = "Option::deserialize")]
     offset: Option<i64>,
 }
 
@@ -93,5 +94,14 @@ mod tests {
             assert!(targets(wrong).unwrap_err().starts_with("line 2: "), "{wrong}");
         }
         assert!(targets("\n").is_err());
+    }
+
+    #[test]
+    fn a_json_line_without_an_offset_refuses_the_file() {
+        for wrong in [r#"{"topic":"t","partition":1}"#, r#"{"topic":"t","partition":1,"ofset":7}"#]
+        {
+            let error = targets(&format!("t,0,5\n{wrong}")).unwrap_err();
+            assert!(error.starts_with("line 2: "), "{error}");
+        }
     }
 }
