@@ -6,6 +6,7 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;
 use serde::Serialize;
+use tokio_util::sync::CancellationToken;
 
 /// The largest recorded latency in µs; longer ones are clamped. Two minutes, as in the measurements
 /// of Waymark's peers.
@@ -64,7 +65,10 @@ pub(super) fn whole(rate: f64) -> u64 {
 /// The outcomes of the records of one `produce`. Updated in the producer's task, read by the
 /// command.
 #[derive(Debug, Default)]
-pub(super) struct ProduceTally(Mutex<ProduceCounts>);
+pub(super) struct ProduceTally {
+    counts: Mutex<ProduceCounts>,
+    any_failed: CancellationToken,
+}
 
 #[derive(Debug, Default)]
 struct ProduceCounts {
@@ -103,30 +107,36 @@ pub(super) struct Quantiles {
 
 impl ProduceTally {
     pub(super) fn acknowledged(&self, bytes: u64, latency: Duration) {
-        let mut counts = self.0.lock();
+        let mut counts = self.counts.lock();
         counts.records += 1;
         counts.bytes += bytes;
         counts.latencies.add(latency);
     }
 
     pub(super) fn failed(&self, line: u64, error: crate::Error) {
-        let mut counts = self.0.lock();
+        let mut counts = self.counts.lock();
         counts.failed += 1;
         if counts.first_failure.as_ref().is_none_or(|(first, _)| line < *first) {
             counts.first_failure = Some((line, error));
         }
+        self.any_failed.cancel();
+    }
+
+    /// Resolves as soon as a record has failed.
+    pub(super) async fn until_failure(&self) {
+        self.any_failed.cancelled().await;
     }
 
     pub(super) fn first_failure(&self) -> Option<(u64, crate::Error)> {
-        self.0.lock().first_failure.clone()
+        self.counts.lock().first_failure.clone()
     }
 
     pub(super) fn records(&self) -> u64 {
-        self.0.lock().records
+        self.counts.lock().records
     }
 
     pub(super) fn summary(&self, took: Duration, interrupted: bool) -> Summary {
-        let counts = self.0.lock();
+        let counts = self.counts.lock();
         let quantile = |share| counts.latencies.quantile(share);
         Summary {
             records: counts.records,
@@ -201,5 +211,14 @@ mod tests {
         let text = tally.summary(Duration::from_secs(2), false).text();
         assert!(text.contains("1 records acknowledged, 1 NOT acknowledged"), "{text}");
         assert!(text.contains("0.5 MB/s"), "{text}");
+    }
+
+    #[tokio::test]
+    async fn only_a_failed_record_ends_the_wait_for_a_failure() {
+        let tally = ProduceTally::default();
+        tally.acknowledged(1, Duration::ZERO);
+        assert!(tokio::time::timeout(Duration::ZERO, tally.until_failure()).await.is_err());
+        tally.failed(2, crate::Error::BufferFull);
+        assert!(tokio::time::timeout(Duration::ZERO, tally.until_failure()).await.is_ok());
     }
 }

@@ -32,7 +32,7 @@ use keys::Split;
 
 /// The time allowed for in-flight records to be acknowledged after an interrupt.
 const LAST_ACKS: Duration = Duration::from_secs(5);
-/// The number of records between progress updates and failure checks: responsive, yet cheap.
+/// The number of records between progress updates: responsive, yet cheap.
 const LOOK_EVERY: u64 = 256;
 /// A byte takes at most six bytes in JSON, as `\u0000`. `JSON_ROOM` allows for field names and
 /// numbers.
@@ -225,15 +225,13 @@ async fn send_all(
     for number in 1_u64.. {
         let bytes = tokio::select! {
             bytes = input.next() => bytes?,
+            () = sender.tally.until_failure() => return Ok(()),
             () = context.interrupt.cancelled() => return Ok(()),
         };
         let Some(bytes) = bytes else { return Ok(()) };
         progress.set_position(input.read);
         if number % LOOK_EVERY == 0 {
             progress.set_message(format!("{} acknowledged", sender.tally.records()));
-            if sender.tally.first_failure().is_some() {
-                return Ok(());
-            }
         }
         let unusable =
             |why| Failure::unusable(format!("{} is no record: {why}", input.location(number)));
