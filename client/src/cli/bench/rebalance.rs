@@ -118,8 +118,8 @@ pub(super) async fn run(
 ) -> Result<Measured, Failure> {
     let linger = Duration::from_millis(5);
     let (load, producer) = Load::with_producer(&arguments.load, linger, context).await?;
-    let ends = load.client.admin();
-    let book = BenchShared::default();
+    let starts = end_offsets(&load).await?;
+    let book = Arc::new(Mutex::new(DeliveryChecker { starts, ..DeliveryChecker::default() }));
     let config = ConsumerConfig::default()
         .group_id(&arguments.group)
         .auto_offset_reset(OffsetReset::Earliest)
@@ -137,7 +137,7 @@ pub(super) async fn run(
     let members = changes(&arguments, &load, &config, &book, members).await?;
     let _ = stop.send(true);
     let sent = sending.await.map_err(|error| Failure::unusable(error.to_string()))??;
-    read_to_the_end(&ends, &load, &book).await?;
+    read_to_the_end(&load, &book).await?;
     for member in members {
         member.leave().await?;
     }
@@ -234,20 +234,17 @@ async fn send(
     }
 }
 
-async fn read_to_the_end(
-    admin: &crate::Admin,
-    load: &Load,
-    book: &BenchShared,
-) -> Result<(), Failure> {
-    let deadline = Instant::now() + LAST_READS;
+async fn end_offsets(load: &Load) -> Result<BTreeMap<i32, i64>, Failure> {
     let all = (0..load.partitions).map(|partition| (&*load.topic, partition));
-    let listed = admin.list_offsets(all, OffsetSpec::Latest).await?;
-    let ends: BTreeMap<i32, i64> =
-        listed.into_iter().map(|end| (end.at.partition, end.offset.unwrap_or_default())).collect();
+    let listed = load.client.admin().list_offsets(all, OffsetSpec::Latest).await?;
+    Ok(listed.into_iter().map(|end| (end.at.partition, end.offset.unwrap_or_default())).collect())
+}
+
+async fn read_to_the_end(load: &Load, book: &BenchShared) -> Result<(), Failure> {
+    let deadline = Instant::now() + LAST_READS;
+    let ends = end_offsets(load).await?;
     loop {
-        let behind = ends.iter().any(|(partition, end)| {
-            *end > book.lock().partitions.get(partition).map_or(0, |page| page.next)
-        });
+        let behind = ends.iter().any(|(partition, end)| *end > book.lock().position(*partition));
         if !behind || Instant::now() > deadline {
             return Ok(());
         }
@@ -262,7 +259,7 @@ fn result(
     sent: u64,
 ) -> Result<Measured, Failure> {
     let book = book.lock();
-    let read = book.sum(|page| u64::try_from(page.next).unwrap_or_default());
+    let read = book.records_read();
     let repeated = book.sum(|page| page.repeated);
     let missed = book.sum(|page| page.missed) + sent.saturating_sub(read);
     let stale = book.sum(|page| page.stale);

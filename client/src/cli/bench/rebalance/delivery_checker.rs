@@ -12,6 +12,8 @@ use crate::record::ConsumerRecord;
 /// Tracks the deliveries of all partitions.
 #[derive(Debug, Default)]
 pub(super) struct DeliveryChecker {
+    /// The offset of this run's first record in each partition.
+    pub(super) starts: BTreeMap<i32, i64>,
     pub(super) partitions: BTreeMap<i32, PartitionDeliveries>,
     /// The reset in progress.
     pub(super) reset: Option<LiveReset>,
@@ -69,8 +71,10 @@ impl DeliveryChecker {
     }
 
     pub(super) fn note(&mut self, partition: i32, offset: i64, fence: i64, now: Instant) {
+        let start = self.start(partition);
         let page = self.partitions.entry(partition).or_insert_with(|| PartitionDeliveries {
-            next: 0,
+            // The group may first read records that an earlier run left unread.
+            next: start.min(offset),
             repeated: 0,
             missed: 0,
             stale: 0,
@@ -111,6 +115,22 @@ impl DeliveryChecker {
             let took = went_on.map(|(_, at)| at.saturating_duration_since(asked));
             self.reset_took.extend(took);
         }
+    }
+
+    fn start(&self, partition: i32) -> i64 {
+        self.starts.get(&partition).copied().unwrap_or_default()
+    }
+
+    /// Returns the offset that the partition should deliver next.
+    pub(super) fn position(&self, partition: i32) -> i64 {
+        self.partitions.get(&partition).map_or(self.start(partition), |page| page.next)
+    }
+
+    /// Counts the records of this run that the group has passed.
+    pub(super) fn records_read(&self) -> u64 {
+        let read =
+            self.partitions.iter().map(|(partition, page)| page.next - self.start(*partition));
+        read.map(|records| u64::try_from(records).unwrap_or_default()).sum()
     }
 
     pub(super) fn sum(&self, of: impl Fn(&PartitionDeliveries) -> u64) -> u64 {
@@ -167,5 +187,18 @@ mod tests {
         }
         assert!((book.gaps(|gap| gap.moved).max() - 30.0).abs() < 0.5);
         assert!((book.gaps(|gap| !gap.moved).max() - 10.0).abs() < 0.5);
+    }
+
+    #[test]
+    fn records_of_an_earlier_run_count_neither_as_missed_nor_as_read() {
+        let now = Instant::now();
+        let starts = BTreeMap::from([(0, 50), (1, 50), (2, 50)]);
+        let mut book = DeliveryChecker { starts, ..DeliveryChecker::default() };
+        for (partition, offset) in [(0, 50), (1, 49), (1, 50)] {
+            book.note(partition, offset, 1, now);
+        }
+        assert_eq!((book.sum(|page| page.missed + page.repeated), book.records_read()), (0, 2));
+        book.note(2, 53, 1, now);
+        assert_eq!(book.sum(|page| page.missed), 3, "the first records of this run were skipped");
     }
 }
