@@ -430,3 +430,10 @@ async fn history_and_watch_are_lines_where_nobody_watches() {
     assert_eq!(out.matches("group g  state").count(), 2, "{out}");
     assert!(!out.contains('\u{1b}'), "{out}");
 }
+
+#[tokio::test]
+async fn the_lag_of_a_group_that_is_named_twice_is_shown_twice() {
+    let fake = FakeGroupService::start(service());
+    let (exit, out, error) = fake.waymark("lag g g --output json").await;
+    assert_eq!((exit, out.lines().count()), (Exit::Done, 2), "{error}");
+}

@@ -121,7 +121,10 @@ impl Admin {
                 }
             }
             let missing = || Err(Error::protocol("a group that was asked for has no answer"));
-            Ok(groups.iter().map(|group| found.remove(group).unwrap_or_else(missing)).collect())
+            Ok(groups
+                .iter()
+                .map(|group| found.get(group).cloned().unwrap_or_else(missing))
+                .collect())
         })
         .await
     }
