@@ -437,3 +437,14 @@ async fn the_lag_of_a_group_that_is_named_twice_is_shown_twice() {
     let (exit, out, error) = fake.waymark("lag g g --output json").await;
     assert_eq!((exit, out.lines().count()), (Exit::Done, 2), "{error}");
 }
+
+#[tokio::test]
+async fn a_match_shows_what_it_found_and_says_whose_groups_are_missing() {
+    let fake = FakeGroupService::start(service());
+    fake.service.lock().groups.truncate(1);
+    for line in ["lag --match g --output json", "describe --match g --output json"] {
+        let (exit, out, error) = fake.waymark(line).await;
+        assert_eq!((exit, out.lines().count()), (Exit::Different, 1), "{line}: {error}");
+        assert!(error.ends_with("are missing: 3"), "{line}: {error}");
+    }
+}

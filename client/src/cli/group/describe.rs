@@ -46,7 +46,8 @@ pub(super) async fn run(
     context: &mut Context<'_>,
 ) -> Result<Exit, Failure> {
     let admin = context.global.connect().await?.admin();
-    let groups = select_groups(&admin, &arguments.groups, arguments.pattern.as_ref()).await?;
+    let (groups, incomplete) =
+        select_groups(&admin, &arguments.groups, arguments.pattern.as_ref()).await?;
     let described = admin.describe_groups(groups.iter().cloned()).await?;
     let lags = admin.group_lag(groups.iter().cloned()).await?;
     let mut failure = None;
@@ -61,7 +62,7 @@ pub(super) async fn run(
             }
         }
     }
-    context.finished(failure)
+    context.finished(failure.or(incomplete))
 }
 
 fn reported(group: GroupDescription, lag: &GroupLag, topic: Option<&str>) -> GroupOutput {

@@ -71,7 +71,8 @@ pub(super) async fn run(
 ) -> std::result::Result<Exit, Failure> {
     let admin = context.global.connect().await?.admin();
     let named = !arguments.groups.is_empty();
-    let groups = select_groups(&admin, &arguments.groups, arguments.pattern.as_ref()).await?;
+    let (groups, incomplete) =
+        select_groups(&admin, &arguments.groups, arguments.pattern.as_ref()).await?;
     let nothing_matches = groups.is_empty() && arguments.pattern.is_some();
     let lags = if nothing_matches { Vec::new() } else { query_lag(&admin, groups).await? };
     let mut failure = None;
@@ -91,7 +92,7 @@ pub(super) async fn run(
     } else {
         context.out.line(summary(&all))?;
     }
-    context.finished(failure)
+    context.finished(failure.or(incomplete))
 }
 
 /// Renders one line per group.

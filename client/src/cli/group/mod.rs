@@ -23,6 +23,7 @@ use regex::Regex;
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
+use super::output::listed;
 use crate::admin::{Admin, GroupFilter};
 use crate::error::{Error, ErrorCode};
 
@@ -72,20 +73,27 @@ pub(super) async fn run(command: GroupCommand, context: &mut Context<'_>) -> Res
     }
 }
 
-/// Returns the named groups, and those that match the pattern.
+/// Returns the named groups, and those that match the pattern. If matches may be missing, also
+/// returns the failure to end with once the rest is printed.
 async fn select_groups(
     admin: &Admin,
     named: &[String],
     pattern: Option<&Regex>,
-) -> Result<Vec<String>, Failure> {
+) -> Result<(Vec<String>, Option<Failure>), Failure> {
     let mut chosen = named.to_vec();
+    let mut incomplete = None;
     if let Some(pattern) = pattern {
         let filter = GroupFilter { pattern: pattern.as_str().to_owned(), ..GroupFilter::default() };
         let found = admin.list_groups(&filter).await?;
         let new = found.groups.into_iter().map(|group| group.group);
         chosen.extend(new.filter(|group| !named.contains(group)));
+        if !found.silent_nodes.is_empty() {
+            let nodes = listed(&found.silent_nodes);
+            let message = format!("groups of nodes that did not answer are missing: {nodes}");
+            incomplete = Some(Failure::new(Exit::Different, message));
+        }
     }
-    Ok(chosen)
+    Ok((chosen, incomplete))
 }
 
 /// Converts the error of a group call, adding advice.
