@@ -24,20 +24,24 @@ impl Admin {
         let mut done = LeadersMoved::default();
         loop {
             let all = self.all_partitions().await?;
-            let is_left =
-                |led: &&Partition| led.about.leader == Some(node) && !done.left.contains(&led.at);
+            let is_left = |led: &&Partition| {
+                led.about.leader == Some(node) && !done.left.contains_key(&led.at)
+            };
             let Some(next) = all.iter().find(is_left) else { return Ok(done) };
-            let transfer = match least_busy(&all, next, node) {
-                Some(to) => LeaderTransfer { at: next.at.clone(), to_node: Some(to) },
-                None => {
-                    done.left.push(next.at.clone());
+            let Some(to) = least_busy(&all, next, node) else {
+                done.left.insert(next.at.clone(), "no other replica is in sync".to_owned());
+                continue;
+            };
+            let transfer = LeaderTransfer { at: next.at.clone(), to_node: Some(to) };
+            let reason = match self.transfer_leaders([transfer.clone()]).await?.remove(0) {
+                Ok(()) if self.has_left(&next.at, node).await? => {
+                    done.moved.push(transfer);
                     continue;
                 }
+                Ok(()) => format!("node {to} did not take over in time"),
+                Err(error) => error.to_string(),
             };
-            match self.transfer_leaders([transfer.clone()]).await?.remove(0) {
-                Ok(()) if self.has_left(&next.at, node).await? => done.moved.push(transfer),
-                Ok(()) | Err(_) => done.left.push(next.at.clone()),
-            }
+            done.left.insert(next.at.clone(), reason);
         }
     }
 

@@ -276,6 +276,6 @@ pub struct LeadersMoved {
     /// One partition of each set that moved, with its new leader: partitions that share a replica
     /// set move together. Transferring these back restores all of the node's leaderships.
     pub moved: Vec<LeaderTransfer>,
-    /// Partitions that the node still leads: no other replica is in sync, or the transfer failed.
-    pub left: Vec<TopicPartition>,
+    /// Partitions that the node still leads, each with the reason in words.
+    pub left: BTreeMap<TopicPartition, String>,
 }

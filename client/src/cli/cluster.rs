@@ -1,6 +1,7 @@
 //! `cluster describe|health|verify|info|transfer|upgrade`. Only reports: the cluster decides health
 //! and verdicts.
 
+use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -261,14 +262,19 @@ async fn transfer_from(
     if done.left.is_empty() {
         return Ok(Exit::Done);
     }
-    let left: Vec<String> = done.left.iter().map(ToString::to_string).collect();
-    Err(Failure::new(
-        Exit::Refused,
-        format!(
-            "node {node} still leads {}: no other replica is in sync; `waymark cluster health` says why",
-            left.join(", ")
-        ),
-    ))
+    let left = by_reason(&done.left);
+    let message = format!("node {node} still leads {left}; see `waymark cluster health`");
+    Err(Failure::new(Exit::Refused, message))
+}
+
+/// Lists the partitions, stating each reason once.
+fn by_reason(left: &BTreeMap<TopicPartition, String>) -> String {
+    let mut grouped: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for (at, reason) in left {
+        grouped.entry(reason.as_str()).or_default().push(at.to_string());
+    }
+    let parts = grouped.iter().map(|(reason, all)| format!("{}: {reason}", all.join(", ")));
+    parts.collect::<Vec<_>>().join("; ")
 }
 
 #[cfg(test)]
@@ -282,5 +288,12 @@ mod tests {
         for wrong in ["", "a", "/1", "a/", "a/-1", "a/x"] {
             assert!(wrong.parse::<PartitionArg>().is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn partitions_that_did_not_move_are_listed_with_their_own_reasons() {
+        let left = [(0, "behind"), (1, "refused"), (2, "behind")]
+            .map(|(partition, reason)| (TopicPartition::new("t", partition), reason.to_owned()));
+        assert_eq!(by_reason(&BTreeMap::from(left)), "t/0, t/2: behind; t/1: refused");
     }
 }
