@@ -84,6 +84,9 @@ fn show(
     context: &mut Context<'_>,
 ) -> Result<(), Failure> {
     if context.out.is_json() {
+        if let Err(failure) = shown {
+            print_note!("no answer: {failure}; trying again");
+        }
         let lags = shown.as_deref().unwrap_or_default();
         return lags.iter().try_for_each(|lag| context.out.json(lag));
     }
