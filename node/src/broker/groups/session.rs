@@ -12,6 +12,7 @@ use waymark_proto::ids::TopicPartition;
 use super::coordinator::{Assigned, MemberAssignment, MemberUpdate, Revoked};
 use super::liveness::{GroupLiveness, millis};
 use super::repeated_calls::{left_before, verdicts};
+use super::topics::inherited_topics;
 use crate::broker::BrokerCore;
 use crate::broker::refusal::{failure, refused};
 use crate::consensus::Shard;
@@ -73,7 +74,7 @@ impl BrokerCore {
             group.members.contains_key(&member)
                 || (update.assignor_only_if_first && !group.members.is_empty())
         });
-        let join = Join {
+        let mut join = Join {
             member: Arc::clone(&member),
             takes_over: update.replaces
                 || self.seat_is_free(shard, &update.group, update.instance.as_deref()),
@@ -84,6 +85,10 @@ impl BrokerCore {
             assignor: update.assignor.filter(|_| !keeps_assignor),
             limits,
         };
+        let inherited = shard.read(|state| inherited_topics(state.group(&update.group)?, &join));
+        if let Some(topics) = inherited {
+            join.topics = topics;
+        }
         let (group, instance) = (&update.group, join.instance.clone().unwrap_or_default());
         let join = GroupChange::Join(join);
         let joined = self.change_group(shard, group, update.actor, join, deadline).await;

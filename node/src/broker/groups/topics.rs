@@ -11,7 +11,7 @@ use waymark_proto::ids::TopicId;
 use crate::broker::BrokerCore;
 use crate::broker::refusal::failure;
 use crate::state::catalog::{TopicEntry, TopicPhase};
-use crate::state::groups::{Subscription, TopicFacts};
+use crate::state::groups::{Group, Join, Subscription, TopicFacts};
 
 /// Memory that one compiled pattern may take, bytes.
 const PATTERN_BYTES: usize = 1 << 20;
@@ -55,6 +55,22 @@ impl BrokerCore {
             there.filter_map(facts).collect()
         })
     }
+}
+
+/// Returns the recorded topics of the static member that a join replaces, if the subscription is
+/// the same. Such a join causes no rebalance, so it must leave topic changes to `topic_changes`:
+/// partitions that it recorded first would get no owner.
+pub(super) fn inherited_topics(
+    group: &Group,
+    join: &Join,
+) -> Option<BTreeMap<TopicId, TopicFacts>> {
+    let id = group.static_member(join.instance.as_deref()?)?;
+    let old = group.members.get(id)?;
+    if *id == join.member || old.subscription != join.subscription {
+        return None;
+    }
+    let known = group.topics.iter().filter(|(topic, _)| old.topics.contains(*topic));
+    Some(known.map(|(topic, facts)| (*topic, facts.clone())).collect())
 }
 
 /// Returns a topic's id, name and partition count, or `None` if it is being deleted.

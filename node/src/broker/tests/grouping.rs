@@ -325,6 +325,23 @@ async fn new_partitions_and_topics_that_match_are_picked_up() {
     assert!(kinds(&fixture).await.contains(&EventKind::Topics));
 }
 
+#[tokio::test(start_paused = true)]
+async fn partitions_added_just_before_a_static_member_returns_get_an_owner() {
+    let _clean = clean();
+    let fixture = BrokerFixture::start().await;
+    let joins = |id: &str| MemberUpdate {
+        instance: Some("worker".to_owned()),
+        replaces: true,
+        limits: Some(Limits { session_ms: 60_000, processing_ms: 60_000, drain_ms: 60_000 }),
+        ..says(id, None)
+    };
+    send(&fixture, joins("a")).await.expect("joined");
+    fixture.broker.add_partitions(&orders(), 6, change()).await.expect("grown");
+    send(&fixture, joins("b")).await.expect("returned");
+    sleep(BEAT * 6).await;
+    assert_eq!(assignment(&fixture, "b").await.assigned.len(), 6);
+}
+
 /// Counts the rebalances while two members with different assignors send heartbeats.
 async fn generations_of_members_that_differ() -> i32 {
     let fixture = BrokerFixture::start().await;
