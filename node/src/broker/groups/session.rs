@@ -12,7 +12,7 @@ use waymark_proto::ids::TopicPartition;
 use super::coordinator::{Assigned, MemberAssignment, MemberUpdate, Revoked};
 use super::liveness::{GroupLiveness, millis};
 use super::repeated_calls::{left_before, verdicts};
-use super::topics::inherited_topics;
+use super::topics::{check_pattern, inherited_topics};
 use crate::broker::BrokerCore;
 use crate::broker::refusal::{failure, refused};
 use crate::consensus::Shard;
@@ -66,6 +66,7 @@ impl BrokerCore {
         };
         // A lagging local catalog would take topics away from a rejoining member.
         self.catalog_barrier(deadline).await?;
+        check_pattern(&subscription.pattern)?;
         let topics = self.topics_of(&subscription)?;
         let member: MemberId = update.member.as_str().into();
         let keeps_assignor = shard.read(|state| {
@@ -222,6 +223,9 @@ impl BrokerCore {
     ) -> Result<Join, Failure> {
         let known = shard.read(|state| state.group(&update.group)?.members.get(id).cloned());
         let member = known.ok_or_else(stranger)?;
+        if let Some(wanted) = &update.subscription {
+            check_pattern(&wanted.pattern)?;
+        }
         let subscription = update.subscription.clone().unwrap_or(member.subscription);
         Ok(Join {
             member: Arc::clone(id),

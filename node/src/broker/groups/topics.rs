@@ -21,12 +21,22 @@ pub(super) fn whole(pattern: &str) -> Result<Option<Regex>, Failure> {
     if pattern.is_empty() {
         return Ok(None);
     }
-    let anchored = format!("^(?:{pattern})$");
-    let built = regex::RegexBuilder::new(&anchored).size_limit(PATTERN_BYTES).build();
+    compile(&format!("^(?:{pattern})$"), pattern).map(Some)
+}
+
+/// Refuses a pattern such as `a)|(b`, which is valid only inside the parentheses of [`whole`]. Only
+/// for requests: a recorded pattern must keep resolving, or its group would miss topic changes.
+pub(super) fn check_pattern(pattern: &str) -> Result<(), Failure> {
+    if pattern.is_empty() { Ok(()) } else { compile(pattern, pattern).map(drop) }
+}
+
+/// Compiles `source`. A failure names the `pattern` that the member sent.
+fn compile(source: &str, pattern: &str) -> Result<Regex, Failure> {
+    let built = regex::RegexBuilder::new(source).size_limit(PATTERN_BYTES).build();
     let invalid = |error: regex::Error| {
         failure(FailureCode::InvalidPattern, format!("the pattern {pattern:?}: {error}"))
     };
-    built.map(Some).map_err(invalid)
+    built.map_err(invalid)
 }
 
 impl BrokerCore {
@@ -93,6 +103,12 @@ mod tests {
         assert_eq!(failure.code, FailureCode::InvalidPattern);
         assert!(failure.message.contains('('), "{}", failure.message);
         assert!(whole("").unwrap().is_none());
+    }
+
+    #[test]
+    fn a_pattern_with_unbalanced_parentheses_is_refused() {
+        assert_eq!(check_pattern("a)|(b").unwrap_err().code, FailureCode::InvalidPattern);
+        assert!(check_pattern("(a)|(b)").is_ok() && check_pattern("").is_ok());
     }
 
     #[test]
