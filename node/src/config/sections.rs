@@ -222,8 +222,8 @@ section! {
         /// refused at once, and clients try again. Kafka's clients may fill half of it, and then
         /// wait.
         pending_bytes: Size = Size::mib(256), between(Size::mib(1), Size::gib(16));
-        /// Most bytes of batches in one Raft entry, unless a single batch is larger; at most a
-        /// quarter of a journal file.
+        /// Most bytes of batches in one Raft entry, unless a single batch is larger; at most an
+        /// eighth of a journal file.
         entry_bytes: Size = Size::kib(512), between(Size::kib(4), Size::mib(16));
         /// Large entries of one shard on the way at once. Small ones go one by one; meanwhile
         /// batches gather for the next.
