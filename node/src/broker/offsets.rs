@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use tokio::time::Instant;
 use waymark_proto::batch;
+use waymark_proto::batch::header::ReceivedBatch;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
 
@@ -16,6 +17,9 @@ use crate::mutants;
 use crate::state::command::{CommitOffsets, LogStartRise};
 use crate::state::groups::Actor;
 use crate::state::{Command, Reply};
+
+/// Bytes of one read while scanning a segment.
+const SCAN_BYTES: usize = 1 << 20;
 
 #[async_trait]
 impl OffsetAdmin for Broker {
@@ -47,7 +51,15 @@ impl OffsetAdmin for Broker {
             OffsetSpec::Latest => Ok(found(end)),
             OffsetSpec::AtTime(time) => first_at(&shard, at, time, start, end).await,
             OffsetSpec::MaxTimestamp if start == end => Ok(FoundOffset::default()),
-            OffsetSpec::MaxTimestamp => first_at(&shard, at, newest, start, end).await,
+            OffsetSpec::MaxTimestamp => {
+                let record = first_at(&shard, at, newest, start, end).await?;
+                if record.offset.is_some() || start == 0 {
+                    return Ok(record);
+                }
+                // The state's maximum includes deleted records.
+                let newest = max_timestamp(&shard, at, start, end).await?;
+                first_at(&shard, at, newest, start, end).await
+            }
         }
     }
 
@@ -187,8 +199,7 @@ async fn first_at(
         let Some(batch) = batch else { return Ok(FoundOffset::default()) };
         let epoch =
             batch.get(12..16).and_then(|bytes| bytes.try_into().ok()).map(i32::from_be_bytes);
-        let unreadable = |_| failure(FailureCode::Internal, "a stored batch cannot be decoded");
-        let records = batch::decode(batch).map_err(unreadable)?;
+        let records = batch::decode(batch).map_err(|_| undecodable())?;
         let first =
             records.iter().find(|record| record.timestamp_ms >= time_ms && record.offset >= start);
         if let Some(record) = first {
@@ -204,4 +215,41 @@ async fn first_at(
             None => return Ok(FoundOffset::default()),
         }
     }
+}
+
+/// Returns the largest timestamp in `start..end`, which must not be empty. Scans only the segments
+/// that lie partly outside the range.
+async fn max_timestamp(
+    shard: &Shard,
+    at: TopicPartition,
+    start: i64,
+    end: i64,
+) -> Result<i64, Failure> {
+    // The header of the first batch may cover deleted records.
+    let first = shard.store().read(at, start, end, 1).await.map_err(|error| unread(&error))?;
+    let records = batch::decode(first.bytes).map_err(|_| undecodable())?;
+    let kept = records.into_iter().filter(|record| record.offset >= start);
+    let mut newest = kept.map(|record| record.timestamp_ms).max().unwrap_or(i64::MIN);
+    for segment in shard.store().segments(at) {
+        let mut from = segment.base_offset.max(first.next_offset);
+        let to = segment.next_offset.min(end);
+        if from < to && (from, to) == (segment.base_offset, segment.next_offset) {
+            newest = newest.max(segment.max_timestamp);
+            continue;
+        }
+        while from < to {
+            let read = shard.store().read(at, from, to, SCAN_BYTES).await;
+            let mut read = read.map_err(|error| unread(&error))?;
+            while !read.bytes.is_empty() {
+                let batch = ReceivedBatch::split_from(&mut read.bytes, false);
+                newest = newest.max(batch.map_err(|_| undecodable())?.header.max_timestamp);
+            }
+            from = read.next_offset;
+        }
+    }
+    Ok(newest)
+}
+
+fn undecodable() -> Failure {
+    failure(FailureCode::Internal, "a stored batch cannot be decoded")
 }

@@ -93,8 +93,8 @@ async fn ends_are_found_by_name_and_by_time() {
 }
 
 /// Appends three batches of two records with unordered timestamps and deletes the first three
-/// records. Returns the offsets found for the given minutes after noon.
-async fn found_after_a_deletion(minutes: &[i64]) -> Vec<Option<i64>> {
+/// records.
+async fn after_a_deletion() -> BrokerFixture {
     let fixture = BrokerFixture::start().await;
     for batch in [[0, 1], [7, 2], [4, 6]] {
         let records = batch.map(|minute| PlainRecord {
@@ -107,6 +107,20 @@ async fn found_after_a_deletion(minutes: &[i64]) -> Vec<Option<i64>> {
     }
     let deleted = fixture.broker.delete_records(at(0), Some(3), Instant::now() + PATIENCE).await;
     assert_eq!(deleted, Ok(3));
+    fixture
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_largest_timestamp_is_found_among_the_records_that_remain() {
+    let _clean = clean();
+    let fixture = after_a_deletion().await;
+    let found = fixture.broker.find_offset(at(0), OffsetSpec::MaxTimestamp, None).await;
+    assert_eq!(found.expect("found").offset, Some(5));
+}
+
+/// Returns the offsets found for the given minutes after noon.
+async fn found_after_a_deletion(minutes: &[i64]) -> Vec<Option<i64>> {
+    let fixture = after_a_deletion().await;
     let mut found = Vec::new();
     for minute in minutes {
         let time = OffsetSpec::AtTime(NOON + minute * MINUTE);
