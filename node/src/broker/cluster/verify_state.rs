@@ -43,6 +43,7 @@ impl BrokerCore {
         deadline: Instant,
     ) -> Result<StateComparison, Failure> {
         let mut ahead = AHEAD.iter().cycle();
+        let mut earlier = None;
         loop {
             let newest = self.consensus.read_index_anywhere(shard, deadline).await;
             let newest = newest.map_err(|error| unproposed(&error))?;
@@ -52,14 +53,25 @@ impl BrokerCore {
                 (node, self.consensus.state_digest(node, shard, index, until).await)
             };
             let seen = join_all(voters.iter().map(|node| ask(*node))).await;
-            let is_missing = seen.iter().any(|(_, digest)| !matches!(digest, Ok(Some(_))));
-            if is_missing && until < deadline {
-                continue;
-            }
             let replicas = seen.into_iter().map(|(node, seen)| (node, digest(seen))).collect();
-            return Ok(StateComparison { part: format!("shard {shard}"), index, replicas });
+            let latest = StateComparison { part: format!("shard {shard}"), index, replicas };
+            let best = most_complete(earlier, latest);
+            if missing(&best) == 0 || until >= deadline {
+                return Ok(best);
+            }
+            earlier = Some(best);
         }
     }
+}
+
+/// Returns the attempt with more digests. The latest may have asked for an index that an idle shard
+/// never reaches, which says nothing about its replicas.
+fn most_complete(earlier: Option<StateComparison>, latest: StateComparison) -> StateComparison {
+    earlier.filter(|earlier| missing(earlier) < missing(&latest)).unwrap_or(latest)
+}
+
+fn missing(comparison: &StateComparison) -> usize {
+    comparison.replicas.iter().filter(|(_, digest)| digest.is_err()).count()
 }
 
 fn digest(seen: Result<Option<[u8; 16]>, PeerError>) -> Result<String, Failure> {
@@ -68,5 +80,21 @@ fn digest(seen: Result<Option<[u8; 16]>, PeerError>) -> Result<String, Failure> 
         Ok(Some(digest)) => Ok(digest.iter().map(|byte| format!("{byte:02x}")).collect()),
         Ok(None) => Err(unavailable("it was not at the same entry as the others in time")),
         Err(error) => Err(unavailable(&error.to_string())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_attempt_that_most_replicas_answered_is_reported() {
+        let attempt = |index: u64, seen: Option<[u8; 16]>| StateComparison {
+            part: String::new(),
+            index,
+            replicas: vec![(NodeId(1), digest(Ok(seen))), (NodeId(2), digest(Ok(None)))],
+        };
+        assert_eq!(most_complete(Some(attempt(1, Some([0; 16]))), attempt(9, None)).index, 1);
+        assert_eq!(most_complete(Some(attempt(1, None)), attempt(9, Some([0; 16]))).index, 9);
     }
 }
