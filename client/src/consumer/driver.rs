@@ -249,8 +249,10 @@ impl Driver {
             }
             self.forget(run);
         }
+        // Decided once, so that a leaderless partition does not block the partitions after it.
+        let backing_off = now < self.not_before;
         for want in wanted {
-            self.reconcile_one(&want, now, &mut controls);
+            self.reconcile_one(&want, now, backing_off, &mut controls);
         }
         for (number, control) in controls {
             if let Some(node) = self.nodes.get(&number) {
@@ -263,6 +265,7 @@ impl Driver {
         &mut self,
         want: &FetchTarget,
         now: Instant,
+        backing_off: bool,
         controls: &mut BTreeMap<i32, wire::FetchControl>,
     ) {
         if let Some(cursor) = self.cursors.get_mut(&want.run) {
@@ -274,7 +277,7 @@ impl Driver {
             }
             return;
         }
-        if want.paused || now < self.not_before {
+        if want.paused || backing_off {
             return;
         }
         let leader = self.client.metadata().leader(&want.at.topic, want.at.partition);
@@ -283,8 +286,10 @@ impl Driver {
             // A lagging node may have reported the topic as missing, so look it up again.
             self.client.metadata().add_topic(&want.at.topic);
             self.refresh_wanted = true;
-            let pause = self.backoff.pause(&self.client.config().random);
-            self.not_before = now + pause.min(LEADER_PAUSE);
+            if self.not_before <= now {
+                let pause = self.backoff.pause(&self.client.config().random);
+                self.not_before = now + pause.min(LEADER_PAUSE);
+            }
             return;
         };
         self.next_cursor += 1;

@@ -227,3 +227,15 @@ async fn records_come_as_a_stream_and_in_polls() {
     assert_eq!(consumer.seek_to_beginning((TOPIC, 0)).await.unwrap(), 0);
     assert_eq!(values(&consumer, 1).await[0].1, 0);
 }
+
+#[tokio::test]
+async fn a_partition_without_a_leader_does_not_block_the_others() {
+    let fake = filled(2, 2).await;
+    fake.lock().leaderless = Some(0);
+    let consumer = consumer(&fake, config()).await;
+    let both = [(TOPIC, 0), (TOPIC, 1)];
+    consumer.assign_from(both, waymark_client::StartAt::Offset(0)).await.unwrap();
+    assert_eq!(values(&consumer, 1).await[0].0, 1);
+    fake.lock().leaderless = None;
+    assert_eq!(values(&consumer, 1).await[0].0, 0);
+}

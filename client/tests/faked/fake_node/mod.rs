@@ -81,6 +81,8 @@ pub struct Inner {
     pub sent_bytes: i64,
     pub next_producer: i64,
     pub partitions: i32,
+    /// A partition for which metadata names no leader.
+    pub leaderless: Option<i32>,
     /// Sent with every receipt and every accepted commit.
     pub throttle_ms: i32,
     /// Stale frames to send after a removal, to prove that they are ignored.

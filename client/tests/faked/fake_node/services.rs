@@ -44,9 +44,10 @@ impl wire::cluster_service_server::ClusterService for Fake {
         &self,
         request: Request<wire::GetMetadataRequest>,
     ) -> Result<Response<wire::GetMetadataResponse>, Status> {
+        let leaderless = self.lock().leaderless;
         let partitions = (0..self.lock().partitions).map(|partition| wire::PartitionMetadata {
             partition,
-            leader: Some(1),
+            leader: (leaderless != Some(partition)).then_some(1),
             leader_epoch: 1,
             ..Default::default()
         });
