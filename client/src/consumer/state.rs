@@ -116,8 +116,7 @@ pub(super) struct FetchTarget {
 pub(super) struct ConsumerState {
     slots: Vec<Assigned>,
     next_run: ReadingRun,
-    /// The slot that is being handed out; stays until its data is used up, so that batches are not
-    /// interleaved.
+    /// The slot whose turn it is, modulo the number of slots. A turn lasts for one chunk.
     current: usize,
     /// Slots whose `finished` lags behind the position.
     handed: Vec<usize>,

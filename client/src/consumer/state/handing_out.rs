@@ -37,7 +37,7 @@ impl ConsumerState {
         }
     }
 
-    /// Returns the slot to read from: the current slot while it has data, then the next in turn.
+    /// Returns the slot to read from: the first that has data, starting at the current one.
     fn next_slot(&self) -> Option<usize> {
         let count = self.slots.len();
         (0..count).map(|step| (self.current + step) % count).find(|i| self.slots[*i].has_data())
@@ -65,6 +65,7 @@ impl ConsumerState {
                 let (stream, bytes) = (chunk.stream, chunk.credit);
                 slot.open = None;
                 self.piece_ended = true;
+                self.current = index + 1;
                 self.give_back(stream, bytes);
                 break;
             };

@@ -139,3 +139,13 @@ fn a_partition_without_a_start_has_nothing_to_commit_until_the_application_seeks
     assert_eq!(state.positions(true)[&at(0)].offset, 7);
     assert_eq!(state.wanted().len(), 1);
 }
+
+#[test]
+fn a_partition_with_a_backlog_yields_to_the_next_after_each_chunk() {
+    let mut state = state();
+    fetch(&mut state, 0, BATCHES, 1_000_000);
+    fetch(&mut state, 0, BATCHES, 2_000_000);
+    fetch(&mut state, 1, BATCHES, 1_000_000);
+    while hand_out(&mut state, 1)[0].0 == 0 {}
+    assert_eq!(state.slots[0].chunks.len(), 1, "the second chunk waits for its turn");
+}
