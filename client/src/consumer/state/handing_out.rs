@@ -59,8 +59,17 @@ impl ConsumerState {
         }
         let Some((decoder, chunk)) = &mut slot.open else { return Ok(()) };
         let (before, already) = (slot.position, into.len());
+        let mut outcome = Ok(());
         while into.len() < most {
-            let Some(mut record) = decoder.next_from(slot.position)? else {
+            let next = match decoder.next_from(slot.position) {
+                Ok(next) => next,
+                Err(error) => {
+                    // The records before the corrupt batch still count as handed out.
+                    outcome = Err(error);
+                    break;
+                }
+            };
+            let Some(mut record) = next else {
                 slot.position = slot.position.max(chunk.next_offset);
                 let (stream, bytes) = (chunk.stream, chunk.credit);
                 slot.open = None;
@@ -79,6 +88,6 @@ impl ConsumerState {
         if self.slots[index].position != before && !self.handed.contains(&index) {
             self.handed.push(index);
         }
-        Ok(())
+        outcome
     }
 }

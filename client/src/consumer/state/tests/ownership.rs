@@ -23,10 +23,10 @@ fn state() -> ConsumerState {
     state
 }
 
-fn fetch(state: &mut ConsumerState, partition: i32, batches: &'static [u8], next_offset: i64) {
+fn fetch(state: &mut ConsumerState, partition: i32, batches: &[u8], next_offset: i64) {
     let run = state.slot(&at(partition)).unwrap().run;
     let chunk = Chunk {
-        batches: Bytes::from_static(batches),
+        batches: Bytes::copy_from_slice(batches),
         next_offset,
         stream: STREAM,
         credit: batches.len(),
@@ -148,4 +148,17 @@ fn a_partition_with_a_backlog_yields_to_the_next_after_each_chunk() {
     fetch(&mut state, 1, BATCHES, 1_000_000);
     while hand_out(&mut state, 1)[0].0 == 0 {}
     assert_eq!(state.slots[0].chunks.len(), 1, "the second chunk waits for its turn");
+}
+
+#[test]
+fn records_before_a_corrupt_batch_count_as_handed_out() {
+    let mut state = state();
+    let mut batches = BATCHES.repeat(2);
+    *batches.last_mut().unwrap() ^= 1;
+    fetch(&mut state, 0, &batches, 1000);
+    let records = hand_out(&mut state, usize::MAX);
+    assert!(state.has_in_hand(&at(0)));
+    assert_eq!(state.finish_handed(), u64::try_from(records.len()).unwrap());
+    assert_eq!(state.positions(true)[&at(0)].offset, records.last().unwrap().1 + 1);
+    assert!(matches!(state.hand_out(1, &mut Vec::new()), Err(Error::Corrupt { .. })));
 }
