@@ -6,7 +6,7 @@ use std::time::Duration;
 use waymark_proto::transport::{Dial, TcpDial};
 
 use super::key::{ConfigError, Key, ValueType};
-use super::read_pairs;
+use super::{capped, read_pairs};
 use waymark_proto::environment::{Clock, Random, SystemClock};
 
 const I32: i64 = i32::MAX as i64;
@@ -85,14 +85,14 @@ impl ClientConfig {
     /// Sets `request.timeout.ms`.
     #[must_use]
     pub fn request_timeout(mut self, timeout: Duration) -> Self {
-        self.request_timeout = timeout;
+        self.request_timeout = capped(timeout);
         self
     }
 
     /// Sets `default.api.timeout.ms`.
     #[must_use]
     pub fn default_api_timeout(mut self, timeout: Duration) -> Self {
-        self.api_timeout = timeout;
+        self.api_timeout = capped(timeout);
         self
     }
 
@@ -106,8 +106,8 @@ impl ClientConfig {
     /// Sets `retry.backoff.ms` and `retry.backoff.max.ms`.
     #[must_use]
     pub fn retry_backoff(mut self, first: Duration, longest: Duration) -> Self {
-        self.retry_backoff = first;
-        self.retry_backoff_max = longest;
+        self.retry_backoff = capped(first);
+        self.retry_backoff_max = capped(longest);
         self
     }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::capped;
 use super::key::ConfigError;
 
 /// The position to start from if there is no committed offset, or the offset is out of range.
@@ -198,21 +199,21 @@ impl ConsumerConfig {
     /// Sets `session.timeout.ms`.
     #[must_use]
     pub fn session_timeout(mut self, timeout: Duration) -> Self {
-        self.session_timeout = timeout;
+        self.session_timeout = capped(timeout);
         self
     }
 
     /// Sets `max.poll.interval.ms`.
     #[must_use]
     pub fn max_poll_interval(mut self, interval: Duration) -> Self {
-        self.max_poll_interval = interval;
+        self.max_poll_interval = capped(interval);
         self
     }
 
     /// Sets `drain.timeout.ms`.
     #[must_use]
     pub fn drain_timeout(mut self, timeout: Duration) -> Self {
-        self.drain_timeout = timeout;
+        self.drain_timeout = capped(timeout);
         self
     }
 
@@ -226,7 +227,7 @@ impl ConsumerConfig {
     /// Sets `auto.commit.interval.ms`.
     #[must_use]
     pub fn auto_commit_interval(mut self, interval: Duration) -> Self {
-        self.auto_commit_interval = interval;
+        self.auto_commit_interval = capped(interval);
         self
     }
 

@@ -9,12 +9,19 @@ mod key;
 mod producer;
 mod unsupported;
 
+use std::time::Duration;
+
 pub use client::{CLIENT_KEYS, ClientConfig};
 pub use consumer::{Assignor, AutoCommit, CommitAfter, ConsumerConfig, OffsetReset};
 pub use consumer_keys::CONSUMER_KEYS;
 pub use key::{ConfigError, Key, Value, ValueType};
 pub use producer::{Acks, Compression, PRODUCER_KEYS, ProducerConfig};
 use unsupported::Unsupported;
+
+/// Caps a duration at 30 years, so that adding it to an instant cannot overflow.
+pub(crate) fn capped(duration: Duration) -> Duration {
+    duration.min(Duration::from_secs(30 * 365 * 86_400))
+}
 
 /// Applies key-value pairs with Kafka's names, from the shared client keys or from `keys`. Fails on
 /// the first invalid pair.
@@ -171,7 +178,7 @@ mod tests {
             |key, value| ConsumerConfig::from_map([("bootstrap.servers", "a:1"), (key, value)]);
         assert!(with("session.timeout.ms", "5999").is_err());
         let (_, config) = with("session.timeout.ms", "6000").unwrap();
-        assert_eq!(config.session_timeout, std::time::Duration::from_secs(6));
+        assert_eq!(config.session_timeout, Duration::from_secs(6));
         assert!(with("group.protocol", "classic").is_err());
         let (_, config) = with("group.instance.id", "instance-1").unwrap();
         assert_eq!(config.instance_id.as_deref(), Some("instance-1"));
@@ -192,7 +199,7 @@ mod tests {
 
     #[test]
     fn a_consumer_that_would_commit_without_a_pause_is_refused() {
-        let config = ConsumerConfig::default().auto_commit_interval(std::time::Duration::ZERO);
+        let config = ConsumerConfig::default().auto_commit_interval(Duration::ZERO);
         let error = config.validate().unwrap_err();
         assert!(
             matches!(error, ConfigError::Conflict { key: "auto.commit.interval.ms", .. }),

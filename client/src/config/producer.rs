@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::key::{ConfigError, Key, ValueType};
-use super::{ClientConfig, read_pairs};
+use super::{ClientConfig, capped, read_pairs};
 use crate::partitioner::Partitioner;
 
 const I32: i64 = i32::MAX as i64;
@@ -106,7 +106,7 @@ impl ProducerConfig {
     /// Sets `linger.ms`.
     #[must_use]
     pub fn linger(mut self, linger: Duration) -> Self {
-        self.linger = linger;
+        self.linger = capped(linger);
         self
     }
 
@@ -141,7 +141,7 @@ impl ProducerConfig {
     /// Sets `max.block.ms`.
     #[must_use]
     pub fn max_block(mut self, longest: Duration) -> Self {
-        self.max_block = longest;
+        self.max_block = capped(longest);
         self
     }
 
@@ -176,7 +176,7 @@ impl ProducerConfig {
     /// Sets `delivery.timeout.ms`.
     #[must_use]
     pub fn delivery_timeout(mut self, timeout: Duration) -> Self {
-        self.delivery_timeout = timeout;
+        self.delivery_timeout = capped(timeout);
         self
     }
 

@@ -47,7 +47,7 @@ pub use subscription::Subscription;
 
 use self::core::ConsumerCore;
 use crate::client::Client;
-use crate::config::{AutoCommit, CommitAfter, ConsumerConfig, OffsetReset};
+use crate::config::{AutoCommit, CommitAfter, ConsumerConfig, OffsetReset, capped};
 use crate::error::{Error, Result};
 use crate::record::{ConsumerRecord, TopicPartition};
 use commit::{CommitCause, Committer, OffsetsToCommit};
@@ -251,7 +251,7 @@ impl Consumer {
     pub async fn poll(&self, timeout: Duration) -> Result<Vec<ConsumerRecord>> {
         let most = self.core.config.max_poll_records;
         let mut records = Vec::new();
-        let deadline = Instant::now() + timeout;
+        let deadline = Instant::now() + capped(timeout);
         match tokio::time::timeout_at(deadline, self.receive(most, &mut records)).await {
             Ok(Err(error)) => Err(error),
             Ok(Ok(())) | Err(_) => Ok(records),
@@ -341,7 +341,7 @@ impl Consumer {
     /// When the final commit fails or times out, or the coordinator is not notified in time. The
     /// coordinator then removes this member when its session expires.
     pub async fn close(&self, deadline: Duration) -> Result<()> {
-        let within = Instant::now().checked_add(deadline).unwrap_or_else(far_away);
+        let within = Instant::now() + capped(deadline);
         drop(self.begin_poll());
         let outcome = match tokio::time::timeout_at(within, self.membership.lock()).await {
             Ok(mut membership) => match membership.take() {
@@ -368,11 +368,6 @@ impl Consumer {
 
 fn late(deadline: Duration) -> Error {
     Error::Timeout { what: "closing the consumer", after: deadline, last: None, ambiguous: true }
-}
-
-/// Returns a deadline that in effect never expires.
-fn far_away() -> Instant {
-    Instant::now() + Duration::from_secs(86_400 * 365)
 }
 
 /// Counts a receiver as waiting until dropped, which also covers cancellation.

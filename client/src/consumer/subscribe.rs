@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
+use super::Consumer;
 use super::membership::{self, RebalanceListener};
 use super::membership_status::GroupMetadata;
 use super::notice::Notice;
 use super::subscription::Subscription;
-use super::{Consumer, far_away};
 use crate::error::{Error, Result};
 
 impl Consumer {
@@ -83,7 +83,7 @@ impl Consumer {
     /// As [`Self::close`]. The subscription has ended in any case.
     pub async fn unsubscribe(&self) -> Result<()> {
         let allowed = self.core.config.drain_timeout + self.core.client.config().request_timeout;
-        let deadline = Instant::now().checked_add(allowed).unwrap_or_else(far_away);
+        let deadline = Instant::now() + allowed;
         drop(self.begin_poll());
         let mut membership = self.membership.lock().await;
         // Keep the handle until the leave completes, so that the next call can finish a cancelled

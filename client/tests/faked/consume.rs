@@ -239,3 +239,14 @@ async fn a_partition_without_a_leader_does_not_block_the_others() {
     fake.lock().leaderless = None;
     assert_eq!(values(&consumer, 1).await[0].0, 0);
 }
+
+#[tokio::test]
+async fn the_longest_duration_is_a_valid_timeout() {
+    let fake = Fake::start(1);
+    let patient =
+        ProducerConfig::default().max_block(Duration::MAX).delivery_timeout(Duration::MAX);
+    let producer = fake.client().await.producer(patient).await.unwrap();
+    producer.send_and_wait(ProducerRecord::new(TOPIC).value("v")).await.unwrap();
+    let consumer = assigned(&fake, config()).await;
+    assert_eq!(consumer.poll(Duration::MAX).await.unwrap().len(), 1);
+}
