@@ -259,7 +259,8 @@ impl Member {
     pub(super) fn give_up(&mut self, key: &Key, last: Option<OffsetAndMetadata>, sequence: i64) {
         if let Some(holding) = self.holdings.get_mut(key) {
             holding.phase = HoldingPhase::GivenUp { last, said_in: self.said + 1 };
-            self.sequence = sequence;
+            // A lost partition passes 0, while final offsets of others may still be pending.
+            self.sequence = self.sequence.max(sequence);
         }
     }
 

@@ -203,3 +203,12 @@ async fn who_leaves_claims_what_it_has_given_up_until_it_says_goodbye() {
     let goodbye = member.leave_message();
     assert_eq!((goodbye.leave(), goodbye.final_offsets.len()), (wire::Leave::ForGood, 1));
 }
+
+#[tokio::test]
+async fn losing_a_partition_keeps_the_commit_sequence_of_other_final_offsets() {
+    let mut member = member();
+    member.apply(&update(3, &[(0, 10), (1, 11)]), Instant::now());
+    member.give_up(&(TOPIC, 0), Some(42.into()), 7);
+    member.give_up(&(TOPIC, 1), None, 0);
+    assert_eq!(member.message(None).commit_seq, 7);
+}
