@@ -121,6 +121,24 @@ impl ProducerRecord {
         &self.topic
     }
 
+    /// Returns the key, if there is one.
+    #[must_use]
+    pub fn key_bytes(&self) -> Option<&[u8]> {
+        self.key.as_deref()
+    }
+
+    /// Returns the value; `None` for a tombstone.
+    #[must_use]
+    pub fn value_bytes(&self) -> Option<&[u8]> {
+        self.value.as_deref()
+    }
+
+    /// Returns the headers, in the order in which they were added.
+    #[must_use]
+    pub fn headers(&self) -> &[Header] {
+        &self.headers
+    }
+
     /// Returns an upper bound of the record's encoded size, which is its cost in buffer memory.
     pub(crate) fn cost(&self) -> usize {
         let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);

@@ -343,3 +343,11 @@ async fn a_partition_that_does_not_exist_is_named() {
     let error = producer.send(ProducerRecord::new(TOPIC).partition(3)).await.unwrap_err();
     assert!(matches!(error, Error::UnknownPartition { partitions: 3, .. }), "{error}");
 }
+
+#[test]
+fn an_application_can_read_the_key_value_and_headers_of_a_record() {
+    let record = record("v").key("k").header("h", "1");
+    assert_eq!(record.key_bytes().unwrap(), b"k");
+    assert_eq!(record.value_bytes().unwrap(), b"v");
+    assert_eq!(record.headers()[0].key, "h");
+}
