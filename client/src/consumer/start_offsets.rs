@@ -195,26 +195,17 @@ pub(super) async fn list(
         return Ok(found);
     }
     let mut none = Vec::new();
-    for (at, answer) in list_offsets(client, partitions, spec).await? {
-        match answer {
-            Some(offset) => drop(found.insert(at, offset)),
-            None => none.push(at),
+    for answer in client.admin().list_offsets(partitions.to_vec(), spec).await? {
+        match answer.offset {
+            Some(offset) => drop(found.insert(answer.at, offset)),
+            None => none.push(answer.at),
         }
     }
     if !none.is_empty() {
-        let ends = list_offsets(client, &none, OffsetSpec::Latest).await?;
-        found.extend(ends.into_iter().map(|(at, end)| (at, end.unwrap_or(0))));
+        let ends = client.admin().list_offsets(none, OffsetSpec::Latest).await?;
+        found.extend(ends.into_iter().map(|end| (end.at, end.offset.unwrap_or(0))));
     }
     Ok(found)
-}
-
-async fn list_offsets(
-    client: &Client,
-    partitions: &[TopicPartition],
-    spec: OffsetSpec,
-) -> Result<BTreeMap<TopicPartition, Option<i64>>> {
-    let answers = client.admin().list_offsets(partitions.to_vec(), spec).await?;
-    Ok(answers.into_iter().map(|found| (found.at, found.offset)).collect())
 }
 
 /// Returns the group's committed offsets, omitting partitions without a commit.

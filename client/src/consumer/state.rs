@@ -149,26 +149,24 @@ impl ConsumerState {
 
     /// Replaces the assignment. Retained partitions keep their state.
     pub(super) fn assign(&mut self, partitions: Vec<(TopicPartition, [u8; 16], Option<i64>)>) {
-        let mut old = std::mem::take(&mut self.slots);
-        self.acknowledge(&mut old);
-        (self.current, self.handed) = (0, Vec::new());
+        self.acknowledge();
+        let mut slots = Vec::new();
         for (at, topic_id, start) in partitions {
-            let kept = old.iter().position(|slot| slot.at == at && slot.topic_id == topic_id);
-            match (kept, start) {
-                (Some(index), None) => self.slots.push(old.swap_remove(index)),
-                (_, start) => {
-                    let run = self.begin_run();
-                    self.slots.push(fresh(at, topic_id, run, start.unwrap_or(0)));
-                }
-            }
+            let kept =
+                self.slots.iter().position(|slot| slot.at == at && slot.topic_id == topic_id);
+            slots.push(match (kept, start) {
+                (Some(index), None) => self.slots.swap_remove(index),
+                _ => fresh(at, topic_id, self.begin_run(), start.unwrap_or(0)),
+            });
         }
-        old.iter_mut().for_each(|slot| self.discard(slot));
+        (0..self.slots.len()).for_each(|index| self.discard(index));
+        (self.slots, self.current) = (slots, 0);
     }
 
-    fn acknowledge(&mut self, slots: &mut [Assigned]) {
+    fn acknowledge(&mut self) {
         self.left_in_hand.clear();
         for index in std::mem::take(&mut self.handed) {
-            if let Some(slot) = slots.get_mut(index) {
+            if let Some(slot) = self.slots.get_mut(index) {
                 slot.finished = (slot.position, slot.epoch);
                 slot.hand_epoch = slot.fencing_epoch;
             }
@@ -181,9 +179,10 @@ impl ConsumerState {
     }
 
     /// Drops a slot's buffered chunks and returns their credit.
-    fn discard(&mut self, slot: &mut Assigned) {
+    fn discard(&mut self, index: usize) {
+        let slot = &mut self.slots[index];
         let open = slot.open.take().map(|(_, chunk)| chunk);
-        for chunk in slot.chunks.drain(..).chain(open) {
+        for chunk in std::mem::take(&mut slot.chunks).into_iter().chain(open) {
             self.give_back(chunk.stream, chunk.credit);
         }
     }
@@ -214,8 +213,8 @@ impl ConsumerState {
         (sought.fencing_epoch, sought.hand_epoch) = (slot.fencing_epoch, slot.hand_epoch);
         // The new position resolves any pending `NoOffset` error of this partition.
         self.failures.retain(|error| !matches!(error, Error::NoOffset { at: of, .. } if of == at));
-        let mut old = std::mem::replace(&mut self.slots[index], sought);
-        self.discard(&mut old);
+        self.discard(index);
+        self.slots[index] = sought;
         Ok(())
     }
 
@@ -282,9 +281,7 @@ impl ConsumerState {
 
     /// Marks all records handed out so far as finished, and returns their number.
     pub(super) fn finish_handed(&mut self) -> u64 {
-        let mut slots = std::mem::take(&mut self.slots);
-        self.acknowledge(&mut slots);
-        self.slots = slots;
+        self.acknowledge();
         std::mem::take(&mut self.in_hand)
     }
 

@@ -18,23 +18,14 @@ impl ConsumerState {
             self.current = index;
             if let Err(error) = self.hand_out_of(index, most, into) {
                 self.slots[index].stopped = true;
-                let mut broken = std::mem::take(&mut self.slots);
-                self.discard(&mut broken[index]);
-                self.slots = broken;
+                self.discard(index);
                 self.failures.push_back(error);
             }
         }
-        match self.failures.pop_front() {
-            Some(error) if into.is_empty() => Err(error),
-            Some(error) => {
-                self.failures.push_front(error);
-                Ok(())
-            }
-            None => match &self.ended {
-                Some(error) if into.is_empty() => Err(error.clone()),
-                _ => Ok(()),
-            },
+        if !into.is_empty() {
+            return Ok(());
         }
+        self.failures.pop_front().or_else(|| self.ended.clone()).map_or(Ok(()), Err)
     }
 
     /// Returns the slot to read from: the first that has data, starting at the current one.

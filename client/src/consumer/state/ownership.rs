@@ -51,8 +51,8 @@ impl ConsumerState {
         if self.handed.contains(&index) {
             slot.hand_epoch = self.slots[index].hand_epoch;
         }
-        let mut old = std::mem::replace(&mut self.slots[index], slot);
-        self.discard(&mut old);
+        self.discard(index);
+        self.slots[index] = slot;
     }
 
     /// Opens a held partition for fetching.
@@ -74,9 +74,7 @@ impl ConsumerState {
         // records.
         (slot.gate, slot.run) = (FlowState::Draining, run);
         (slot.fetch_from, slot.fetch_epoch) = (slot.position, slot.epoch);
-        let mut slots = std::mem::take(&mut self.slots);
-        self.discard(&mut slots[index]);
-        self.slots = slots;
+        self.discard(index);
     }
 
     /// Returns whether the application may still be processing records of the partition, including
@@ -92,8 +90,8 @@ impl ConsumerState {
         at: &TopicPartition,
     ) -> Option<OffsetAndMetadata> {
         let index = self.slots.iter().position(|slot| slot.at == *at)?;
-        let mut gone = self.slots.remove(index);
-        self.discard(&mut gone);
+        self.discard(index);
+        let gone = self.slots.remove(index);
         if self.handed.contains(&index) {
             self.left_in_hand.insert(at.clone());
         }
