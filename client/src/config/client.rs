@@ -136,11 +136,9 @@ impl ClientConfig {
     ///
     /// # Errors
     /// Fails on an unknown or unsupported key, an illegal value, or a missing `bootstrap.servers`.
-    pub fn from_map<K, V>(pairs: impl IntoIterator<Item = (K, V)>) -> Result<Self, ConfigError>
-    where
-        K: AsRef<str>,
-        V: AsRef<str>,
-    {
+    pub fn from_map<K: AsRef<str>, V: AsRef<str>>(
+        pairs: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<Self, ConfigError> {
         read_pairs::<(), _, _>(pairs, &[], &mut ())
     }
 

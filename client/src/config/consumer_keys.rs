@@ -150,13 +150,9 @@ impl ConsumerConfig {
     ///
     /// # Errors
     /// Fails on an unknown or unsupported key, an illegal value, or a missing `bootstrap.servers`.
-    pub fn from_map<K, V>(
+    pub fn from_map<K: AsRef<str>, V: AsRef<str>>(
         pairs: impl IntoIterator<Item = (K, V)>,
-    ) -> Result<(ClientConfig, Self), ConfigError>
-    where
-        K: AsRef<str>,
-        V: AsRef<str>,
-    {
+    ) -> Result<(ClientConfig, Self), ConfigError> {
         let mut config = Self::default();
         let client = read_pairs(pairs, CONSUMER_KEYS, &mut config)?;
         config.validate()?;

@@ -192,13 +192,9 @@ impl ProducerConfig {
     /// # Errors
     /// Fails on an unknown or unsupported key, an illegal value, conflicting values, or a missing
     /// `bootstrap.servers`.
-    pub fn from_map<K, V>(
+    pub fn from_map<K: AsRef<str>, V: AsRef<str>>(
         pairs: impl IntoIterator<Item = (K, V)>,
-    ) -> Result<(ClientConfig, Self), ConfigError>
-    where
-        K: AsRef<str>,
-        V: AsRef<str>,
-    {
+    ) -> Result<(ClientConfig, Self), ConfigError> {
         let mut config = Self::default();
         let client = read_pairs(pairs, PRODUCER_KEYS, &mut config)?;
         config.validate(client.request_timeout)?;

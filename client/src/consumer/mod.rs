@@ -145,10 +145,10 @@ impl Consumer {
     /// When a partition does not exist or the lookup of its start offset times out;
     /// [`Error::NoOffset`] if the reset policy is `none`; [`Error::SubscriptionConflict`] while
     /// subscribed. On error, the assignment is unchanged.
-    pub async fn assign<P>(&self, partitions: impl IntoIterator<Item = P>) -> Result<()>
-    where
-        P: Into<TopicPartition>,
-    {
+    pub async fn assign<P: Into<TopicPartition>>(
+        &self,
+        partitions: impl IntoIterator<Item = P>,
+    ) -> Result<()> {
         self.assign_from(partitions, StartAt::Committed).await
     }
 
@@ -156,14 +156,11 @@ impl Consumer {
     ///
     /// # Errors
     /// As [`Self::assign`].
-    pub async fn assign_from<P>(
+    pub async fn assign_from<P: Into<TopicPartition>>(
         &self,
         partitions: impl IntoIterator<Item = P>,
         start: StartAt,
-    ) -> Result<()>
-    where
-        P: Into<TopicPartition>,
-    {
+    ) -> Result<()> {
         self.assigned_by_hand()?;
         let mut assignment = Vec::new();
         let mut fresh = Vec::new();

@@ -119,14 +119,10 @@ impl Consumer {
     ///
     /// # Errors
     /// As [`Self::commit_sync`].
-    pub async fn commit_offsets<P, O>(
+    pub async fn commit_offsets<P: Into<TopicPartition>, O: Into<OffsetAndMetadata>>(
         &self,
         offsets: impl IntoIterator<Item = (P, O)>,
-    ) -> Result<()>
-    where
-        P: Into<TopicPartition>,
-        O: Into<OffsetAndMetadata>,
-    {
+    ) -> Result<()> {
         let offsets = offsets.into_iter().map(|(at, offset)| (at.into(), offset.into())).collect();
         self.core.commit_offsets(offsets, CommitCause::Sync).await
     }
@@ -135,13 +131,10 @@ impl Consumer {
     ///
     /// # Errors
     /// When there is no group, or the offsets cannot be read in time.
-    pub async fn committed<P>(
+    pub async fn committed<P: Into<TopicPartition>>(
         &self,
         partitions: impl IntoIterator<Item = P>,
-    ) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>>
-    where
-        P: Into<TopicPartition>,
-    {
+    ) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>> {
         self.core.committed(partitions.into_iter().map(Into::into).collect()).await
     }
 
@@ -150,13 +143,10 @@ impl Consumer {
     ///
     /// # Errors
     /// When the lookup times out.
-    pub async fn offsets_for_times<P>(
+    pub async fn offsets_for_times<P: Into<TopicPartition>>(
         &self,
         times: impl IntoIterator<Item = (P, i64)>,
-    ) -> Result<BTreeMap<TopicPartition, Option<OffsetAndTimestamp>>>
-    where
-        P: Into<TopicPartition>,
-    {
+    ) -> Result<BTreeMap<TopicPartition, Option<OffsetAndTimestamp>>> {
         let times = times.into_iter().map(|(at, time_ms)| (at.into(), time_ms)).collect();
         start_offsets::at_times(&self.core.client, &times).await
     }
@@ -165,13 +155,10 @@ impl Consumer {
     ///
     /// # Errors
     /// When the lookup times out.
-    pub async fn beginning_offsets<P>(
+    pub async fn beginning_offsets<P: Into<TopicPartition>>(
         &self,
         partitions: impl IntoIterator<Item = P>,
-    ) -> Result<BTreeMap<TopicPartition, i64>>
-    where
-        P: Into<TopicPartition>,
-    {
+    ) -> Result<BTreeMap<TopicPartition, i64>> {
         let partitions: Vec<_> = partitions.into_iter().map(Into::into).collect();
         start_offsets::list(&self.core.client, &partitions, OffsetSpec::Earliest).await
     }
@@ -180,13 +167,10 @@ impl Consumer {
     ///
     /// # Errors
     /// When the lookup times out.
-    pub async fn end_offsets<P>(
+    pub async fn end_offsets<P: Into<TopicPartition>>(
         &self,
         partitions: impl IntoIterator<Item = P>,
-    ) -> Result<BTreeMap<TopicPartition, i64>>
-    where
-        P: Into<TopicPartition>,
-    {
+    ) -> Result<BTreeMap<TopicPartition, i64>> {
         let partitions: Vec<_> = partitions.into_iter().map(Into::into).collect();
         start_offsets::list(&self.core.client, &partitions, OffsetSpec::Latest).await
     }

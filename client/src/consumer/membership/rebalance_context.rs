@@ -88,14 +88,10 @@ impl RebalanceContext {
     ///
     /// # Errors
     /// When the commit was refused or not confirmed in time.
-    pub async fn commit_offsets<P, O>(
+    pub async fn commit_offsets<P: Into<TopicPartition>, O: Into<OffsetAndMetadata>>(
         &self,
         offsets: impl IntoIterator<Item = (P, O)>,
-    ) -> Result<()>
-    where
-        P: Into<TopicPartition>,
-        O: Into<OffsetAndMetadata>,
-    {
+    ) -> Result<()> {
         let offsets = offsets.into_iter().map(|(at, offset)| (at.into(), offset.into())).collect();
         self.core.commit_offsets(offsets, self.cause(CommitCause::Sync)).await
     }
@@ -104,13 +100,10 @@ impl RebalanceContext {
     ///
     /// # Errors
     /// When the offsets cannot be read in time.
-    pub async fn committed<P>(
+    pub async fn committed<P: Into<TopicPartition>>(
         &self,
         partitions: impl IntoIterator<Item = P>,
-    ) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>>
-    where
-        P: Into<TopicPartition>,
-    {
+    ) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>> {
         self.core.committed(partitions.into_iter().map(Into::into).collect()).await
     }
 }
