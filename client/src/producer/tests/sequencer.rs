@@ -28,6 +28,13 @@ fn batch(sequencer: &mut PartitionSequencer) -> u32 {
     sequencer.sent(first, 2, bytes, waiting.ticket)
 }
 
+/// Returns a sequencer with `N` batches in flight, and their serial numbers.
+fn with_batches<const N: usize>() -> (PartitionSequencer, [u32; N]) {
+    let mut sequencer = PartitionSequencer::new(ME);
+    let serials = std::array::from_fn(|_| batch(&mut sequencer));
+    (sequencer, serials)
+}
+
 fn refused(code: FailureCode, retry: RetryClass, expected: Option<i64>) -> Result<BatchReceipt> {
     let refusal = ServerError { expected, ..ServerError::new(code, retry, "", "") };
     Err(Error::Refused(Arc::new(refusal)))
@@ -60,17 +67,13 @@ fn ok() -> Result<BatchReceipt> {
 
 #[tokio::test]
 async fn sequences_count_records() {
-    let mut sequencer = PartitionSequencer::new(ME);
-    for _ in 0..3 {
-        batch(&mut sequencer);
-    }
+    let (sequencer, _) = with_batches::<3>();
     assert_eq!(sequences(&sequencer), [(0, 0), (0, 2), (0, 4)]);
 }
 
 #[tokio::test]
 async fn nothing_is_repeated_while_something_is_on_the_wire() {
-    let mut sequencer = PartitionSequencer::new(ME);
-    let (one, two) = (batch(&mut sequencer), batch(&mut sequencer));
+    let (mut sequencer, [one, two]) = with_batches::<2>();
     answered(&mut sequencer, one, refused(FailureCode::NoQuorum, RetryClass::Retry, None));
     assert!(sequencer.repeat(5, Instant::now()).is_empty(), "the second is unanswered");
     let early = refused(FailureCode::OutOfOrderSequence, RetryClass::Fenced, Some(0));
@@ -83,8 +86,7 @@ async fn nothing_is_repeated_while_something_is_on_the_wire() {
 
 #[tokio::test]
 async fn a_batch_behind_a_refused_one_waits_as_long_as_that() {
-    let mut sequencer = PartitionSequencer::new(ME);
-    let (first, second) = (batch(&mut sequencer), batch(&mut sequencer));
+    let (mut sequencer, [first, second]) = with_batches::<2>();
     let now = Instant::now();
     let pause = Duration::from_millis(10);
     let moved = refused(FailureCode::NotLeader, RetryClass::Reroute, None);
@@ -96,8 +98,7 @@ async fn a_batch_behind_a_refused_one_waits_as_long_as_that() {
 
 #[tokio::test]
 async fn an_unknown_batch_keeps_its_number_even_if_the_epoch_should_rise() {
-    let mut sequencer = PartitionSequencer::new(ME);
-    let (one, two) = (batch(&mut sequencer), batch(&mut sequencer));
+    let (mut sequencer, [one, two]) = with_batches::<2>();
     let unknown = refused(FailureCode::OutcomeUnknown, RetryClass::UnknownOutcome, None);
     answered(&mut sequencer, two, unknown);
     answered(&mut sequencer, one, refused(FailureCode::InvalidTimestamp, RetryClass::Fix, None));
@@ -111,8 +112,7 @@ async fn an_unknown_batch_keeps_its_number_even_if_the_epoch_should_rise() {
 
 #[tokio::test]
 async fn an_ack_behind_a_batch_given_up_shows_that_it_was_appended() {
-    let mut sequencer = PartitionSequencer::new(ME);
-    let (_, two) = (batch(&mut sequencer), batch(&mut sequencer));
+    let (mut sequencer, [_, two]) = with_batches::<2>();
     let late = Instant::now() + Duration::from_secs(61);
     sequencer.inflight[1].ticket.expires = late + Duration::from_secs(60);
     let given_up = sequencer.expire(late, |maybe| too_late(Duration::ZERO, maybe, None));
@@ -126,8 +126,7 @@ async fn an_ack_behind_a_batch_given_up_shows_that_it_was_appended() {
 
 #[tokio::test]
 async fn a_batch_given_up_says_why_the_last_attempt_was_refused() {
-    let mut sequencer = PartitionSequencer::new(ME);
-    let one = batch(&mut sequencer);
+    let (mut sequencer, [one]) = with_batches::<1>();
     let full = || refused(FailureCode::StorageFull, RetryClass::Retry, None);
     assert!(answered(&mut sequencer, one, full()).is_empty(), "it goes again");
     let reported = sequencer.refusal().cloned();
@@ -144,8 +143,7 @@ async fn a_batch_given_up_says_why_the_last_attempt_was_refused() {
 
 #[tokio::test]
 async fn a_refusal_behind_an_unknown_outcome_does_not_say_that_nothing_was_appended() {
-    let mut sequencer = PartitionSequencer::new(ME);
-    let one = batch(&mut sequencer);
+    let (mut sequencer, [one]) = with_batches::<1>();
     let lost = refused(FailureCode::OutcomeUnknown, RetryClass::UnknownOutcome, None);
     assert!(answered(&mut sequencer, one, lost).is_empty(), "it goes again");
     sequencer.repeat(5, Instant::now());
@@ -158,8 +156,7 @@ async fn a_refusal_behind_an_unknown_outcome_does_not_say_that_nothing_was_appen
 
 #[tokio::test]
 async fn a_batch_given_up_unsent_raises_the_epoch_for_what_follows() {
-    let mut sequencer = PartitionSequencer::new(ME);
-    let _ = batch(&mut sequencer);
+    let (mut sequencer, _) = with_batches::<1>();
     let late = Instant::now() + Duration::from_secs(61);
     drop(sequencer.expire(late, |maybe| too_late(Duration::ZERO, maybe, None)));
     let _ = batch(&mut sequencer);
@@ -168,8 +165,7 @@ async fn a_batch_given_up_unsent_raises_the_epoch_for_what_follows() {
 
 #[tokio::test]
 async fn acknowledged_records_that_are_gone_are_reported() {
-    let mut sequencer = PartitionSequencer::new(ME);
-    let one = batch(&mut sequencer);
+    let (mut sequencer, [one]) = with_batches::<1>();
     answered(&mut sequencer, one, ok());
     let two = batch(&mut sequencer);
     let lost = refused(FailureCode::OutOfOrderSequence, RetryClass::Fenced, Some(0));
@@ -180,8 +176,7 @@ async fn acknowledged_records_that_are_gone_are_reported() {
 
 #[tokio::test]
 async fn a_broken_stream_makes_everything_on_it_unknown_and_due_again() {
-    let mut sequencer = PartitionSequencer::new(ME);
-    let one = batch(&mut sequencer);
+    let (mut sequencer, [one]) = with_batches::<1>();
     sequencer.stream_failed(Instant::now(), &broke());
     assert!(sequencer.inflight[0].unknown);
     let again = sequencer.repeat(5, Instant::now());
@@ -214,8 +209,7 @@ fn too_large() -> Result<BatchReceipt> {
 
 #[tokio::test]
 async fn a_batch_that_is_too_large_goes_again_in_two_under_its_own_sequences() {
-    let mut sequencer = PartitionSequencer::new(ME);
-    let (one, two) = (batch(&mut sequencer), batch(&mut sequencer));
+    let (mut sequencer, [one, two]) = with_batches::<2>();
     assert!(answered(&mut sequencer, one, too_large()).is_empty());
     let gap = refused(FailureCode::OutOfOrderSequence, RetryClass::Fenced, Some(0));
     assert!(answered(&mut sequencer, two, gap).is_empty());
@@ -232,8 +226,7 @@ async fn a_batch_that_is_too_large_goes_again_in_two_under_its_own_sequences() {
 
 #[tokio::test]
 async fn a_batch_that_may_be_in_the_log_is_never_split() {
-    let mut sequencer = PartitionSequencer::new(ME);
-    let one = batch(&mut sequencer);
+    let (mut sequencer, [one]) = with_batches::<1>();
     sequencer.stream_failed(Instant::now(), &broke());
     sequencer.repeat(5, Instant::now());
     assert_eq!(answered(&mut sequencer, one, too_large()).len(), 1);
@@ -241,8 +234,7 @@ async fn a_batch_that_may_be_in_the_log_is_never_split() {
 
 #[tokio::test]
 async fn a_single_record_that_is_too_large_is_refused() {
-    let mut sequencer = PartitionSequencer::new(ME);
-    let one = batch(&mut sequencer);
+    let (mut sequencer, [one]) = with_batches::<1>();
     answered(&mut sequencer, one, too_large());
     let halves = sequencer.repeat(5, Instant::now());
     assert_eq!(answered(&mut sequencer, halves[0].0, too_large()).len(), 1);
