@@ -42,6 +42,8 @@ struct Sum {
     failed: usize,
     acknowledged: u64,
     simulated_ms: u64,
+    /// The part of `simulated_ms` from cached runs, which take no real time.
+    cached_ms: u64,
     storms: usize,
     /// Runs of each profile.
     profiles: BTreeMap<&'static str, usize>,
@@ -85,6 +87,9 @@ impl Sum {
         self.again += usize::from(again);
         self.acknowledged += outcome.acknowledged;
         self.simulated_ms += outcome.simulated_ms;
+        if again {
+            self.cached_ms += outcome.simulated_ms;
+        }
         self.storms += usize::from(plan.profile == Profile::Swarm);
         *self.profiles.entry(plan.profile.name()).or_default() += 1;
         for (name, count) in &outcome.counts {
@@ -107,9 +112,14 @@ impl Sum {
         reported.take(REPORT_LINES).chain(repeat).for_each(|line| println!("{line}"));
     }
 
+    /// Returns simulated seconds per real second.
+    fn speed(&self, seconds: f64) -> f64 {
+        Duration::from_millis(self.simulated_ms - self.cached_ms).as_secs_f64() / seconds
+    }
+
     fn show_progress(&self, all: usize, elapsed: Duration) {
         let seconds = elapsed.as_secs_f64().max(0.001);
-        let speed = Duration::from_millis(self.simulated_ms).as_secs_f64() / seconds;
+        let speed = self.speed(seconds);
         let fresh = (self.done - self.again).max(1);
         #[allow(clippy::cast_precision_loss, reason = "an estimate for a person")]
         let left = seconds / fresh as f64 * all.saturating_sub(self.done) as f64;
@@ -157,5 +167,19 @@ impl Sum {
             println!("never happened in {} runs: {}", self.done, missing.join(", "));
         }
         missing.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cached_runs_do_not_count_towards_the_speed() {
+        let outcome = Outcome { simulated_ms: 60_000, ..Outcome::default() };
+        let mut sum = Sum::default();
+        sum.add(&Plan::new(Profile::Calm, 1), &outcome, true);
+        sum.add(&Plan::new(Profile::Calm, 2), &outcome, false);
+        assert_eq!(format!("{:.1}", sum.speed(2.0)), "30.0");
     }
 }
