@@ -3,23 +3,16 @@
 
 use crate::fault_kinds::FaultKind;
 
-/// An allowed log line: a prefix of its target, a substring of its message, its possible causes,
-/// and the reason.
+/// An allowed log line: a substring of its message, its possible causes, and the reason.
 pub(super) struct Expected {
-    pub(super) target: &'static str,
     pub(super) says: &'static str,
     /// The run must allow at least one of these faults. If empty, the line is allowed in any run.
     pub(super) causes: &'static [FaultKind],
     pub(super) why: &'static str,
 }
 
-const fn expected(
-    target: &'static str,
-    says: &'static str,
-    causes: &'static [FaultKind],
-    why: &'static str,
-) -> Expected {
-    Expected { target, says, causes, why }
+const fn expected(says: &'static str, causes: &'static [FaultKind], why: &'static str) -> Expected {
+    Expected { says, causes, why }
 }
 
 /// Allowed with or without faults.
@@ -51,333 +44,250 @@ const RECORDS: &[FaultKind] =
 const SHORT: &[FaultKind] = &[FaultKind::Retention];
 const SLOW: &[FaultKind] = &[FaultKind::DiskSlow, FaultKind::DiskFull, FaultKind::Cut];
 
-/// All allowed lines. Never list a line that indicates a product bug.
-pub(super) const EXPECTED: &[Expected] = &[
-    expected(
+/// All allowed lines, by a prefix of their target. Never list a line that indicates a product bug.
+pub(super) const EXPECTED: &[(&str, &[Expected])] = &[
+    (
         "waymark_node::api::kafka",
-        "the offsets of group",
-        ALWAYS,
-        "a coordinator cannot answer now, and no client of Kafka's protocol may take that for none",
+        &[expected(
+            "the offsets of group",
+            ALWAYS,
+            "a coordinator cannot answer now, and no client of Kafka's protocol may take that for none",
+        )],
     ),
-    expected(
+    (
         "waymark_node::storage::journal",
-        "a journal flush has failed",
-        DISK,
-        "disks fail, also under a node whose power is gone",
+        &[expected(
+            "a journal flush has failed",
+            DISK,
+            "disks fail, also under a node whose power is gone",
+        )],
     ),
-    expected("waymark_node::storage::segment_writer", "segments cannot be", DISK, "disks fail"),
-    expected(
+    (
+        "waymark_node::storage::segment_writer",
+        &[expected("segments cannot be", DISK, "disks fail")],
+    ),
+    (
         "waymark_node::consensus::replica::checkpointer",
-        "checkpoint failed",
-        DISK,
-        "disks fail",
+        &[expected("checkpoint failed", DISK, "disks fail")],
     ),
-    expected(
+    (
         "waymark_node::consensus::node::shutdown",
-        "this node must stop",
-        DISK,
-        "a node whose disk fails stops (S4)",
+        &[expected("this node must stop", DISK, "a node whose disk fails stops (S4)")],
     ),
-    expected(
+    (
         "waymark_node::consensus::supervisor::replica_task",
-        "replica failed",
-        ENDS,
-        "its disk failed, or its node stops",
+        &[
+            expected("replica failed", ENDS, "its disk failed, or its node stops"),
+            expected("replica replaced", LOST, "disks are lost"),
+        ],
     ),
-    expected(
+    (
         "waymark_node::consensus::supervisor::leader_balancer",
-        "the journal stalls",
-        SLOW,
-        "disks are slow",
+        &[expected("the journal stalls", SLOW, "disks are slow")],
     ),
-    expected(
+    (
         "waymark_node::consensus::supervisor::peer_handler",
-        "has lost entries that it acknowledged",
-        LOST,
-        "disks lie, and the alarm of S10 says so",
+        &[expected(
+            "has lost entries that it acknowledged",
+            LOST,
+            "disks lie, and the alarm of S10 says so",
+        )],
     ),
-    expected("waymark_node::consensus::raft::log", "log read failed", READS, "disks fail"),
-    expected(
+    ("waymark_node::consensus::raft::log", &[expected("log read failed", READS, "disks fail")]),
+    (
         "waymark_node::consensus::network::pull",
-        "snapshot not installed",
-        ALWAYS,
-        "its source, or this disk, failed meanwhile",
+        &[expected("snapshot not installed", ALWAYS, "its source, or this disk, failed meanwhile")],
     ),
-    expected(
+    (
         "waymark_node::consensus::bootstrap::catalog_bootstrap",
-        "the catalog is not complete yet",
-        ALWAYS,
-        "there is no quorum yet",
+        &[expected("the catalog is not complete yet", ALWAYS, "there is no quorum yet")],
     ),
-    expected(
+    (
         "waymark_node::consensus::bootstrap::shard_init",
-        "shard not initialized",
-        ALWAYS,
-        "a node that died while it initialized a shard does it again",
+        &[expected(
+            "shard not initialized",
+            ALWAYS,
+            "a node that died while it initialized a shard does it again",
+        )],
     ),
-    expected(
+    (
         "waymark_node::broker::groups::expulsion",
-        "member expelled",
-        &[FaultKind::Members, FaultKind::Down, FaultKind::Cut],
-        "members die and are cut off",
+        &[
+            expected(
+                "member expelled",
+                &[FaultKind::Members, FaultKind::Down, FaultKind::Cut],
+                "members die and are cut off",
+            ),
+            expected("partitions not given up in time", ALWAYS, "members are cut off"),
+        ],
     ),
-    expected(
-        "waymark_node::broker::groups::expulsion",
-        "partitions not given up in time",
-        ALWAYS,
-        "members are cut off",
-    ),
-    expected(
+    (
         "waymark_node::broker::groups::offset_expiration",
-        "expiring the offsets of a group without members",
-        SHORT,
-        "its offsets expire",
+        &[expected("expiring the offsets of a group without members", SHORT, "its offsets expire")],
     ),
-    expected("waymark_node::storage::segment", "could not be removed", DISK, "disks fail"),
-    expected("waymark_node::storage::journal::files", "could not be removed", DISK, "disks fail"),
-    expected(
+    ("waymark_node::storage::segment", &[expected("could not be removed", DISK, "disks fail")]),
+    (
+        "waymark_node::storage::journal::files",
+        &[expected("could not be removed", DISK, "disks fail")],
+    ),
+    (
         "waymark_node::node::running_node",
-        "stopping without the last checkpoints",
-        DISK,
-        "disks fail",
+        &[
+            expected("stopping without the last checkpoints", DISK, "disks fail"),
+            expected("the disk does not answer", DISK, "disks hang"),
+            expected(
+                "have no other leader yet",
+                ALWAYS,
+                "a node stops while there is no quorum without it",
+            ),
+        ],
     ),
-    expected("waymark_node::node::running_node", "the disk does not answer", DISK, "disks hang"),
-    expected(
-        "waymark_node::node::running_node",
-        "have no other leader yet",
-        ALWAYS,
-        "a node stops while there is no quorum without it",
-    ),
-    expected(
+    (
         "waymark_node::broker::old_timestamps",
-        "their own timestamps are older",
-        SHORT,
-        "records bring any timestamps",
+        &[expected("their own timestamps are older", SHORT, "records bring any timestamps")],
     ),
-    expected(
+    (
         "waymark_node::consensus::replica::open_retry",
-        "a replica cannot be opened",
-        DISK,
-        "disks fail reads",
+        &[expected("a replica cannot be opened", DISK, "disks fail reads")],
     ),
-    expected(
+    (
         "waymark_node::consensus::repair::segment_repair",
-        "damaged records cannot be repaired yet",
-        RECORDS,
-        "no peer that has it can be reached",
+        &[expected(
+            "damaged records cannot be repaired yet",
+            RECORDS,
+            "no peer that has it can be reached",
+        )],
     ),
-    expected(
+    (
         "waymark_node::consensus::repair::checkpoint_restore",
-        "fetching one from a peer",
-        CHECKPOINT,
-        "checkpoints rot",
+        &[
+            expected("fetching one from a peer", CHECKPOINT, "checkpoints rot"),
+            expected("no peer has sent a checkpoint yet", CHECKPOINT, "nobody can be reached"),
+            expected("a fetched checkpoint cannot be written", DISK, "disks fail"),
+        ],
     ),
-    expected(
-        "waymark_node::consensus::repair::checkpoint_restore",
-        "no peer has sent a checkpoint yet",
-        CHECKPOINT,
-        "nobody can be reached",
-    ),
-    expected(
-        "waymark_node::consensus::repair::checkpoint_restore",
-        "a fetched checkpoint cannot be written",
-        DISK,
-        "disks fail",
-    ),
-    expected(
+    (
         "waymark_node::consensus::repair::log_repair",
-        "journal entries are damaged",
-        JOURNAL,
-        "journals rot",
+        &[
+            expected("journal entries are damaged", JOURNAL, "journals rot"),
+            expected("must not run again under its id", JOURNAL, "journals rot"),
+            expected("no node has the damaged entries", JOURNAL, "peers have purged what rot took"),
+            expected(
+                "unreadable",
+                &[FaultKind::JournalRots, FaultKind::DiskLies, FaultKind::ReadsFail],
+                "journals rot, and disks fail reads",
+            ),
+            expected("fetched entries could not be written", DISK, "disks fail"),
+        ],
     ),
-    expected(
-        "waymark_node::consensus::repair::log_repair",
-        "must not run again under its id",
-        JOURNAL,
-        "journals rot",
-    ),
-    expected(
-        "waymark_node::consensus::repair::log_repair",
-        "no node has the damaged entries",
-        JOURNAL,
-        "peers have purged what rot took",
-    ),
-    expected(
-        "waymark_node::consensus::repair::log_repair",
-        "unreadable",
-        &[FaultKind::JournalRots, FaultKind::DiskLies, FaultKind::ReadsFail],
-        "journals rot, and disks fail reads",
-    ),
-    expected(
-        "waymark_node::consensus::repair::log_repair",
-        "fetched entries could not be written",
-        DISK,
-        "disks fail",
-    ),
-    expected(
-        "waymark_node::consensus::supervisor::replica_task",
-        "replica replaced",
-        LOST,
-        "disks are lost",
-    ),
-    expected(
+    (
         "waymark_node::consensus::repair::lost_disk",
-        "this disk is empty",
-        LOST,
-        "disks are lost",
+        &[
+            expected("this disk is empty", LOST, "disks are lost"),
+            expected("takes the place of the lost one", LOST, "disks are lost"),
+            expected("so it is to be replaced", LOST, "journals rot"),
+            expected("the catalog does not answer yet", ALWAYS, "there is no quorum yet"),
+            expected("cannot remove the files of a replaced replica", DISK, "disks fail"),
+        ],
     ),
-    expected(
-        "waymark_node::consensus::repair::lost_disk",
-        "takes the place of the lost one",
-        LOST,
-        "disks are lost",
-    ),
-    expected(
-        "waymark_node::consensus::repair::lost_disk",
-        "so it is to be replaced",
-        LOST,
-        "journals rot",
-    ),
-    expected(
-        "waymark_node::consensus::repair::lost_disk",
-        "the catalog does not answer yet",
-        ALWAYS,
-        "there is no quorum yet",
-    ),
-    expected(
-        "waymark_node::consensus::repair::lost_disk",
-        "cannot remove the files of a replaced replica",
-        DISK,
-        "disks fail",
-    ),
-    expected(
+    (
         "waymark_node::consensus::supervisor::disk_monitor",
-        "the disk space of this node has changed",
-        FULL,
-        "disks run full",
+        &[
+            expected("the disk space of this node has changed", FULL, "disks run full"),
+            expected("cannot read how full the disk is", DISK, "disks fail"),
+        ],
     ),
-    expected(
-        "waymark_node::consensus::supervisor::disk_monitor",
-        "cannot read how full the disk is",
-        DISK,
-        "disks fail",
-    ),
-    expected(
+    (
         "waymark_node::storage::journal::damage",
-        "the journal is damaged",
-        JOURNAL,
-        "journals rot",
+        &[expected("the journal is damaged", JOURNAL, "journals rot")],
     ),
-    expected(
+    (
         "waymark_node::storage::journal::recycle",
-        "cannot be read, keeping its file",
-        &[FaultKind::JournalRots, FaultKind::ReadsFail],
-        "journals rot, and disks fail reads",
+        &[expected(
+            "cannot be read, keeping its file",
+            &[FaultKind::JournalRots, FaultKind::ReadsFail],
+            "journals rot, and disks fail reads",
+        )],
     ),
-    expected(
+    (
         "waymark_node::storage::journal::flusher",
-        "the journal waits for room",
-        FULL,
-        "disks run full",
+        &[
+            expected("the journal waits for room", FULL, "disks run full"),
+            expected("the journal has room again", FULL, "disks run full"),
+        ],
     ),
-    expected(
-        "waymark_node::storage::journal::flusher",
-        "the journal has room again",
-        FULL,
-        "disks run full",
-    ),
-    expected(
+    (
         "waymark_client::producer::delays",
-        "records wait to be written",
-        ALWAYS,
-        "partitions lose their leaders",
+        &[expected("records wait to be written", ALWAYS, "partitions lose their leaders")],
     ),
-    expected(
+    (
         "waymark_node::storage::segment::reclaim",
-        "cannot free the unneeded bytes of a journal file",
-        DISK,
-        "disks fail",
+        &[expected("cannot free the unneeded bytes of a journal file", DISK, "disks fail")],
     ),
-    expected(
+    (
         "waymark_node::storage::segment::repair",
-        "cannot keep a copy of damaged bytes",
-        DISK,
-        "disks fail",
+        &[expected("cannot keep a copy of damaged bytes", DISK, "disks fail")],
     ),
-    expected(
+    (
         "waymark_node::storage::segment::scrub",
-        "a checkpoint cannot be verified",
-        READS,
-        "disks fail reads",
+        &[
+            expected("a checkpoint cannot be verified", READS, "disks fail reads"),
+            expected("writing it again from memory", CHECKPOINT, "checkpoints rot"),
+        ],
     ),
-    expected(
-        "waymark_node::storage::segment::scrub",
-        "writing it again from memory",
-        CHECKPOINT,
-        "checkpoints rot",
-    ),
-    expected(
+    (
         "waymark_node::storage::segment::damage",
-        "not serving them until a peer has sent them again",
-        RECORDS,
-        "records rot",
+        &[expected("not serving them until a peer has sent them again", RECORDS, "records rot")],
     ),
-    expected(
+    (
         "waymark_node::broker::groups::lag",
-        "about to remove records that the group has not read",
-        SHORT,
-        "retention is made tiny",
+        &[expected(
+            "about to remove records that the group has not read",
+            SHORT,
+            "retention is made tiny",
+        )],
     ),
-    expected(
+    (
         "waymark_node::broker::retention",
-        "removing unread records",
-        SHORT,
-        "retention is made tiny",
+        &[expected("removing unread records", SHORT, "retention is made tiny")],
     ),
-    expected("openraft", "Input/output error", DISK, "disks fail"),
-    expected("openraft", "No space left", FULL, "disks run full"),
-    expected("openraft", "an earlier sync failed", DISK, "disks fail, and their nodes stop"),
-    expected("openraft", "the journal has failed", DISK, "disks fail, and replicas stop with them"),
-    expected(
+    (
         "openraft",
-        "this replica has ended",
-        ENDS,
-        "replicas end in the middle of their work",
+        &[
+            expected("Input/output error", DISK, "disks fail"),
+            expected("No space left", FULL, "disks run full"),
+            expected("an earlier sync failed", DISK, "disks fail, and their nodes stop"),
+            expected("the journal has failed", DISK, "disks fail, and replicas stop with them"),
+            expected("this replica has ended", ENDS, "replicas end in the middle of their work"),
+            expected("RaftCore", ENDS, "replicas stop with their disk"),
+            expected("raft stopped", ENDS, "calls wait when a replica stops with its disk"),
+            expected("failed to send HeartbeatProgress", ENDS, "replicas stop with their disk"),
+            expected(
+                "has to forward request to",
+                &[FaultKind::Moves, FaultKind::Down, FaultKind::Cut, FaultKind::DiskSlow],
+                "leaders change while a replica is swapped",
+            ),
+        ],
     ),
-    expected("openraft", "RaftCore", ENDS, "replicas stop with their disk"),
-    expected("openraft", "raft stopped", ENDS, "calls wait when a replica stops with its disk"),
-    expected("openraft", "failed to send HeartbeatProgress", ENDS, "replicas stop with their disk"),
-    expected(
-        "openraft",
-        "has to forward request to",
-        &[FaultKind::Moves, FaultKind::Down, FaultKind::Cut, FaultKind::DiskSlow],
-        "leaders change while a replica is swapped",
-    ),
-    expected("waymark_client", "metadata could not be read", ALWAYS, "nobody can be reached"),
-    expected("waymark_client", "stream broke", ALWAYS, "nodes die"),
-    expected("waymark_client", "offsets not committed", ALWAYS, "nobody can be reached"),
-    expected("waymark_client", "no new producer id yet", ALWAYS, "nobody can be reached"),
-    expected("waymark_client", "the coordinator does not answer", ALWAYS, "nodes die"),
-    expected("waymark_client", "expelled", ALWAYS, "members are cut off"),
-    expected(
+    (
         "waymark_client",
-        "partitions were not given up in time",
-        ALWAYS,
-        "members are cut off",
-    ),
-    expected("waymark_client", "given up too late", ALWAYS, "members are cut off"),
-    expected(
-        "waymark_client",
-        "the cluster had already done this",
-        ALWAYS,
-        "a repeated call finds its effect",
-    ),
-    expected("waymark_client", "were removed before they were read", SHORT, "retention took them"),
-    expected("waymark_client", "waits to join group", ALWAYS, "its instance id is still taken"),
-    expected(
-        "waymark_client",
-        "reading goes on with the other topics",
-        ALWAYS,
-        "topics are deleted",
+        &[
+            expected("metadata could not be read", ALWAYS, "nobody can be reached"),
+            expected("stream broke", ALWAYS, "nodes die"),
+            expected("offsets not committed", ALWAYS, "nobody can be reached"),
+            expected("no new producer id yet", ALWAYS, "nobody can be reached"),
+            expected("the coordinator does not answer", ALWAYS, "nodes die"),
+            expected("expelled", ALWAYS, "members are cut off"),
+            expected("partitions were not given up in time", ALWAYS, "members are cut off"),
+            expected("given up too late", ALWAYS, "members are cut off"),
+            expected(
+                "the cluster had already done this",
+                ALWAYS,
+                "a repeated call finds its effect",
+            ),
+            expected("were removed before they were read", SHORT, "retention took them"),
+            expected("waits to join group", ALWAYS, "its instance id is still taken"),
+            expected("reading goes on with the other topics", ALWAYS, "topics are deleted"),
+        ],
     ),
 ];

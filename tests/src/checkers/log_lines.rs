@@ -9,14 +9,18 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tracing::{Level, Metadata};
 
-use super::expected_log_lines::EXPECTED;
+use super::expected_log_lines::{EXPECTED, Expected};
 use crate::fault_kinds::{self, FaultKind};
 use crate::plain_words::inside_of;
 use crate::plan::Plan;
 
 /// Returns the target, message and reason of every allowed line.
 pub fn reasons() -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
-    EXPECTED.iter().map(|line| (line.target, line.says, line.why))
+    expected_lines().map(|(target, line)| (target, line.says, line.why))
+}
+
+fn expected_lines() -> impl Iterator<Item = (&'static str, &'static Expected)> {
+    EXPECTED.iter().flat_map(|&(target, lines)| lines.iter().map(move |line| (target, line)))
 }
 
 /// Crates whose warnings are checked. Errors are checked for every crate.
@@ -78,10 +82,10 @@ fn is_own(target: &str) -> bool {
 }
 
 fn is_expected(target: &str, text: &str, fault_kinds: &BTreeSet<FaultKind>) -> bool {
-    EXPECTED.iter().any(|line| {
+    expected_lines().any(|(prefix, line)| {
         let can_be =
             line.causes.is_empty() || line.causes.iter().any(|cause| fault_kinds.contains(cause));
-        can_be && target.starts_with(line.target) && text.contains(line.says)
+        can_be && target.starts_with(prefix) && text.contains(line.says)
     })
 }
 
@@ -100,7 +104,7 @@ mod tests {
         assert!(is_expected(target, "a journal flush has failed error=EIO", &fails));
         assert!(!is_expected(target, "a flush was forgotten", &fails));
         assert!(!is_expected("waymark_client::producer", "a journal flush has failed", &fails));
-        assert!(EXPECTED.iter().all(|line| !line.why.is_empty()));
+        assert!(expected_lines().all(|(_, line)| !line.why.is_empty()));
     }
 
     #[test]
