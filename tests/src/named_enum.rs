@@ -1,7 +1,7 @@
-//! Enums with command-line names. Each variant is declared with its name, so that none can lack a
+//! Enums with named variants. Each variant is declared with its name, so that none can lack a
 //! name or be missing from `ALL`.
 
-/// An enum with `ALL` and `name`, from variants that are written as `Variant = "name"`.
+/// An enum with `ALL`, `NAMES`, `name` and `Display`, from variants written as `Variant = "name"`.
 macro_rules! named_enum {
     (
         $(#[$about:meta])*
@@ -16,12 +16,19 @@ macro_rules! named_enum {
             /// All variants.
             pub const ALL: [Self; [$($name),*].len()] = [$(Self::$variant),*];
 
-            /// Returns the name used on the command line.
+            /// The names of all variants.
+            pub const NAMES: [&'static str; [$($name),*].len()] = [$($name),*];
+
+            /// Returns the variant's name.
             #[must_use]
             pub fn name(self) -> &'static str {
-                match self {
-                    $(Self::$variant => $name,)*
-                }
+                Self::NAMES[self as usize]
+            }
+        }
+
+        impl ::std::fmt::Display for $kind {
+            fn fmt(&self, f: &mut ::std::fmt::Formatter<'_>) -> ::std::fmt::Result {
+                f.write_str(self.name())
             }
         }
     };

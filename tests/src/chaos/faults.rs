@@ -77,7 +77,7 @@ impl FromStr for ChaosFault {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        let all = Self::ALL.map(Self::name).join(", ");
+        let all = Self::NAMES.join(", ");
         let found = Self::ALL.into_iter().find(|harm| harm.name() == name);
         found.ok_or_else(|| format!("no harm {name:?}; there are {all}"))
     }

@@ -3,10 +3,10 @@
 //! Never decides which node crashes, or when.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::io;
 
 use super::os_error;
+use crate::named_enum::named_enum;
 
 /// Size of a journal frame without payload, such as a vote. The frame starts with its checksum.
 const FRAME: usize = 44;
@@ -53,71 +53,36 @@ pub(super) struct Moment<'a> {
     pub(super) pulling: bool,
 }
 
-/// A crash point.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Point {
-    /// A flush of the journal is written and not synced.
-    JournalWritten,
-    /// A journal flush is synced, but the sync has not returned.
-    JournalSynced,
-    /// A new vote is synced and not sent.
-    VoteSaved,
-    /// A new journal file is full of zeros, and its name is not durable.
-    JournalFileMade,
-    /// A segment file is created and still empty.
-    SegmentMade,
-    /// A segment is about to be synced.
-    SegmentUnsynced,
-    /// A segment is synced, and the checkpoint that waits for it is not written.
-    SegmentSynced,
-    /// A checkpoint is written and synced, and still has its temporary name.
-    CheckpointWritten,
-    /// A checkpoint is renamed, but its folder is not synced.
-    CheckpointRenamed,
-    /// The first of the files that no checkpoint references is removed.
-    SegmentRemoved,
-    /// One chunk of a pull is written but not synced, and others are still missing.
-    PulledInPart,
+named_enum! {
+    /// A crash point, named after its counter in the coverage table.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+    pub enum Point {
+        /// A flush of the journal is written and not synced.
+        JournalWritten = "point-journal-written",
+        /// A journal flush is synced, but the sync has not returned.
+        JournalSynced = "point-journal-synced",
+        /// A new vote is synced and not sent.
+        VoteSaved = "point-vote-saved",
+        /// A new journal file is full of zeros, and its name is not durable.
+        JournalFileMade = "point-journal-file",
+        /// A segment file is created and still empty.
+        SegmentMade = "point-segment-made",
+        /// A segment is about to be synced.
+        SegmentUnsynced = "point-segment-unsynced",
+        /// A segment is synced, and the checkpoint that waits for it is not written.
+        SegmentSynced = "point-segment-synced",
+        /// A checkpoint is written and synced, and still has its temporary name.
+        CheckpointWritten = "point-checkpoint-new",
+        /// A checkpoint is renamed, but its folder is not synced.
+        CheckpointRenamed = "point-checkpoint-named",
+        /// The first of the files that no checkpoint references is removed.
+        SegmentRemoved = "point-segment-removed",
+        /// One chunk of a pull is written but not synced, and others are still missing.
+        PulledInPart = "point-pulled-in-part",
+    }
 }
 
 impl Point {
-    /// All crash points.
-    pub const ALL: [Self; 11] = [
-        Self::JournalWritten,
-        Self::JournalSynced,
-        Self::VoteSaved,
-        Self::JournalFileMade,
-        Self::SegmentMade,
-        Self::SegmentUnsynced,
-        Self::SegmentSynced,
-        Self::CheckpointWritten,
-        Self::CheckpointRenamed,
-        Self::SegmentRemoved,
-        Self::PulledInPart,
-    ];
-
-    /// Counter names of all points, for the coverage table.
-    pub const NAMES: [&str; 11] = [
-        "point-journal-written",
-        "point-journal-synced",
-        "point-vote-saved",
-        "point-journal-file",
-        "point-segment-made",
-        "point-segment-unsynced",
-        "point-segment-synced",
-        "point-checkpoint-new",
-        "point-checkpoint-named",
-        "point-segment-removed",
-        "point-pulled-in-part",
-    ];
-
-    /// Returns the point's counter name.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        // The names are in variant order; a test checks this.
-        Self::NAMES[self as usize]
-    }
-
     fn is_at(self, moment: Moment<'_>, votes: &BTreeSet<String>) -> bool {
         let Moment { call, path, stage, pulling } = moment;
         let journal = path.starts_with("journal/");
@@ -140,12 +105,6 @@ impl Point {
             (Self::PulledInPart, DiskCall::Write(_)) => after && segment && pulling,
             _ => false,
         }
-    }
-}
-
-impl fmt::Display for Point {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }
 

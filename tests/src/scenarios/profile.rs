@@ -1,7 +1,6 @@
 //! The names of scenarios, by which a plan chooses one. To add one: a variant, its name, and what
 //! happens in it (`scenarios::run`).
 
-use std::fmt;
 use std::str::FromStr;
 
 use crate::named_enum::named_enum;
@@ -80,17 +79,11 @@ named_enum! {
     }
 }
 
-impl fmt::Display for Profile {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
-
 impl FromStr for Profile {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        let all = Self::ALL.map(Self::name).join(", ");
+        let all = Self::NAMES.join(", ");
         let found = Self::ALL.into_iter().find(|profile| profile.name() == name);
         found.ok_or_else(|| format!("no profile {name:?}; there are {all}"))
     }
