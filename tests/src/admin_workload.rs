@@ -40,7 +40,7 @@ pub(crate) fn start(sim: &mut SimRun) -> Arc<AtomicBool> {
             let moves = random.random_bool(0.6);
             let done = if moves {
                 let partition = random.random_range(0..partitions);
-                admin.client.move_leader(partition, random.random_range(nodes.clone())).await
+                admin.client.grpc().move_leader(partition, random.random_range(nodes.clone())).await
             } else {
                 let sizes = random.random_range(1..MOST_PARTITIONS);
                 let grown = random.random_range(sizes + 1..=MOST_PARTITIONS);
@@ -75,37 +75,36 @@ impl AdminWorkload {
         let topic = self.names.next();
         self.make(topic, partitions).await?;
         self.grow(topic, grown).await?;
-        self.client.write_to_topic(topic, grown - 1).await?;
+        self.client.grpc().write_to_topic(topic, grown - 1).await?;
         self.delete(topic).await
     }
 
     pub(crate) async fn make(&mut self, topic: u32, partitions: u32) -> io::Result<()> {
-        let made = self.begin(Call::CreateTopic { topic, partitions });
-        let done = self.client.create_topic(topic, partitions).await;
-        self.end(made, done)
+        let change = self.client.grpc().create_topic(topic, partitions);
+        record(&self.history, Call::CreateTopic { topic, partitions }, change).await
     }
 
     pub(crate) async fn grow(&mut self, topic: u32, partitions: u32) -> io::Result<()> {
-        let raised = self.begin(Call::GrowTopic { topic, partitions });
-        let done = self.client.grow_topic(topic, partitions).await;
-        self.end(raised, done)
+        let change = self.client.grpc().grow_topic(topic, partitions);
+        record(&self.history, Call::GrowTopic { topic, partitions }, change).await
     }
 
     pub(crate) async fn delete(&mut self, topic: u32) -> io::Result<()> {
-        let gone = self.begin(Call::DeleteTopic { topic });
-        let done = self.client.delete_topic(topic).await;
-        self.end(gone, done)
+        let change = self.client.grpc().delete_topic(topic);
+        record(&self.history, Call::DeleteTopic { topic }, change).await
     }
+}
 
-    fn begin(&self, what: Call) -> u64 {
-        self.history.invoke(ADMIN, what)
-    }
-
-    fn end(&self, call: u64, done: io::Result<()>) -> io::Result<()> {
-        // Any error is an unknown outcome: an earlier attempt may have taken effect.
-        let outcome =
-            if done.is_ok() { CallOutcome::Ok(Answer::Done) } else { CallOutcome::Unknown };
-        self.history.end(call, outcome);
-        done
-    }
+/// Makes a change, and records its call and its outcome.
+async fn record(
+    history: &History,
+    what: Call,
+    change: impl Future<Output = io::Result<()>>,
+) -> io::Result<()> {
+    let call = history.invoke(ADMIN, what);
+    let done = change.await;
+    // Any error is an unknown outcome: an earlier attempt may have taken effect.
+    let outcome = if done.is_ok() { CallOutcome::Ok(Answer::Done) } else { CallOutcome::Unknown };
+    history.end(call, outcome);
+    done
 }

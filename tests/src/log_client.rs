@@ -48,16 +48,9 @@ pub const OFFSET_RETENTION: Duration = Duration::from_secs(10 * 3600);
 /// A client of the cluster under test. Connects on first use, from the calling host.
 #[async_trait]
 pub trait LogClient: Send + Debug {
-    /// Creates the partitions unless they exist. Returns once all of them are usable.
-    ///
-    /// # Errors
-    /// If they cannot be created now; the caller retries.
-    async fn prepare(&mut self) -> io::Result<()>;
     /// Sends each value once, pipelined and in order. The client retries only if that cannot create
     /// a duplicate. Returns one outcome per value.
     async fn append(&mut self, partition: u32, values: &[u64]) -> Vec<AppendResult>;
-    /// As [`Self::append`], with a key that decides the partition.
-    async fn append_keyed(&mut self, key: &[u8], values: &[u64]) -> Vec<AppendResult>;
     /// Returns the next records from all partitions, or none after a timeout.
     ///
     /// # Errors
@@ -88,13 +81,27 @@ pub trait LogClient: Send + Debug {
     /// # Errors
     /// If the lookup fails; the caller retries.
     async fn end_offset(&mut self, partition: u32) -> io::Result<u64>;
-    /// Commits a group's offset. Returns `true` if acknowledged; otherwise the outcome is unknown.
-    async fn commit(&mut self, group: u32, partition: u32, offset: u64) -> bool;
     /// Returns a group's committed offset, or 0 if there is none.
     ///
     /// # Errors
     /// When it cannot be read now; the caller tries again.
     async fn committed(&mut self, group: u32, partition: u32) -> io::Result<u64>;
+    /// Returns the client for the operations that always use gRPC.
+    fn grpc(&mut self) -> &mut dyn GrpcClient;
+}
+
+/// The operations that use gRPC even if the client otherwise speaks Kafka's protocol.
+#[async_trait]
+pub trait GrpcClient: Send {
+    /// Creates the partitions unless they exist. Returns once all of them are usable.
+    ///
+    /// # Errors
+    /// If they cannot be created now; the caller retries.
+    async fn prepare(&mut self) -> io::Result<()>;
+    /// As [`LogClient::append`], with a key that decides the partition.
+    async fn append_keyed(&mut self, key: &[u8], values: &[u64]) -> Vec<AppendResult>;
+    /// Commits a group's offset. Returns `true` if acknowledged; otherwise the outcome is unknown.
+    async fn commit(&mut self, group: u32, partition: u32, offset: u64) -> bool;
     /// Commits `to` if the committed offset is `from`, or unconditionally if `from` is `None`.
     /// Never retries.
     async fn commit_if(
@@ -139,8 +146,6 @@ pub trait LogClient: Send + Debug {
     /// # Errors
     /// If the lookup fails.
     async fn look_up_topic(&mut self, topic: u32) -> io::Result<Option<u32>>;
-    /// Returns an upper bound on the stored size of a record with this value.
-    fn stored_at_most(&self, value: u64) -> u64;
     /// Returns each replica's digest of a partition from its start to `end`, by node.
     ///
     /// # Errors

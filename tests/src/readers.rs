@@ -86,7 +86,7 @@ impl RecordedClient {
 
     async fn commit(&mut self, group: u32, partition: u32, offset: u64) {
         let call = self.history.invoke(self.number, Call::Commit { group, partition, offset });
-        let done = self.client.commit(group, partition, offset).await;
+        let done = self.client.grpc().commit(group, partition, offset).await;
         let outcome = if done { CallOutcome::Ok(Answer::Done) } else { CallOutcome::Unknown };
         self.history.end(call, outcome);
     }
@@ -99,7 +99,7 @@ impl RecordedClient {
             _ => (Call::CommitIf { group, partition, from, to }, Some(from)),
         };
         let call = self.history.invoke(self.number, what);
-        let outcome = self.client.commit_if(group, partition, condition, to).await;
+        let outcome = self.client.grpc().commit_if(group, partition, condition, to).await;
         if condition.is_some() && outcome == CallOutcome::Ok(Answer::Done) {
             reached(CHANGED);
         }
@@ -118,7 +118,7 @@ impl RecordedClient {
     }
 
     async fn look_up(&mut self, topic: u32) {
-        let (what, asking) = (Call::LookUpTopic { topic }, self.client.look_up_topic(topic));
+        let (what, asking) = (Call::LookUpTopic { topic }, self.client.grpc().look_up_topic(topic));
         drop(self.history.ask(self.number, what, asking, Answer::Partitions).await);
     }
 

@@ -79,7 +79,7 @@ impl Preparation {
 
 /// Creates the partitions, retrying until that succeeds.
 pub(crate) async fn prepare(client: &mut Box<dyn LogClient>, trouble: &LastError) {
-    until_ok(client, trouble, async |client| client.prepare().await).await;
+    until_ok(client, trouble, async |client| client.grpc().prepare().await).await;
 }
 
 /// Retries a request until it succeeds.
@@ -287,7 +287,7 @@ impl Burster {
         let last_words = Duration::from_millis(self.random.random_range(1..LAST_WORDS_MS));
         let sends = async {
             match key {
-                Some(key) => self.client.append_keyed(&key, &values).await,
+                Some(key) => self.client.grpc().append_keyed(&key, &values).await,
                 None => self.client.append(partition, &values).await,
             }
         };

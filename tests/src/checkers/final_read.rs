@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use crate::history::{Event, History};
 use crate::log_client::{Clients as _, LogClient};
 use crate::readers::audit;
+use crate::sim_cluster::client::stored_at_most;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::workload::{LastError, SETTLE, until_ok};
@@ -54,7 +55,8 @@ pub(crate) async fn read_back(
             seen.note(Event::ReadGone { partition, records });
         }
         audit(&mut client, &seen, partition).await;
-        let ask = async |client: &mut Box<dyn LogClient>| client.digests(partition, end).await;
+        let ask =
+            async |client: &mut Box<dyn LogClient>| client.grpc().digests(partition, end).await;
         let replicas = until_ok(&mut client, &trouble, ask).await;
         seen.note(Event::Compared { partition, replicas, of: copies });
         done.fetch_add(1, Ordering::SeqCst);
@@ -72,7 +74,7 @@ async fn note_log_start(
     let ask = async |client: &mut Box<dyn LogClient>| client.log_start(partition).await;
     let offset = until_ok(client, trouble, ask).await;
     let stored = records.iter().filter(|(at, _)| *at >= offset);
-    let kept = stored.map(|(_, value)| client.stored_at_most(*value)).sum();
+    let kept = stored.map(|(_, value)| stored_at_most(*value)).sum();
     seen.note(Event::LogStart { partition, offset, kept });
     offset
 }

@@ -192,7 +192,7 @@ impl Members {
             tracing::info!(member, "a member is joined to everyone again");
             sim.history.note(GroupEvent::Healed { member });
         }
-        sim.hosts.heal_member(&host(location));
+        sim.hosts.heal_host(&host(location));
     }
 
     /// Returns the offset after the last processed record of each partition.

@@ -138,7 +138,7 @@ fn commit(sim: &mut SimRun, offset: u64) -> Result<(), Broken> {
             while !done {
                 let what = Call::Commit { group: QUIET, partition, offset };
                 let call = seen.invoke(QUIET, what);
-                done = client.commit(QUIET, partition, offset).await;
+                done = client.grpc().commit(QUIET, partition, offset).await;
                 seen.end(
                     call,
                     if done { CallOutcome::Ok(Answer::Done) } else { CallOutcome::Unknown },
@@ -172,7 +172,7 @@ fn trim(sim: &mut SimRun, batches: &[Sending], reported: &[AppendAnswer]) -> Res
     let locations: Vec<(u32, u64)> = locations.collect();
     sim.history.note(Event::LogsLimited { bytes: 1 });
     in_time(sim, "retention does not take old records", async move |client, trouble| {
-        until_ok(client, trouble, async |client| client.limit_logs(Some(1)).await).await;
+        until_ok(client, trouble, async |client| client.grpc().limit_logs(Some(1)).await).await;
         for (partition, offset) in locations {
             let log_start =
                 async |client: &mut Box<dyn LogClient>| client.log_start(partition).await;
@@ -180,7 +180,7 @@ fn trim(sim: &mut SimRun, batches: &[Sending], reported: &[AppendAnswer]) -> Res
                 sleep(ASK_AGAIN).await;
             }
         }
-        until_ok(client, trouble, async |client| client.limit_logs(None).await).await;
+        until_ok(client, trouble, async |client| client.grpc().limit_logs(None).await).await;
     })
 }
 
@@ -202,7 +202,7 @@ fn interfere(sim: &mut SimRun, change: Interference) -> Result<(), Broken> {
             in_time(sim, "a new replica does not lead", async move |client, trouble| {
                 for partition in 0..partitions {
                     let lead = async |client: &mut Box<dyn LogClient>| {
-                        client.move_leader(partition, node).await
+                        client.grpc().move_leader(partition, node).await
                     };
                     until_ok(client, trouble, lead).await;
                 }

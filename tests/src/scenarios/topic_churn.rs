@@ -67,7 +67,7 @@ async fn make_write_and_delete(admin: &mut AdminWorkload) -> io::Result<()> {
     let topic = admin.names.next();
     admin.make(topic, PARTITIONS).await?;
     for partition in 0..PARTITIONS {
-        admin.client.write_to_topic(topic, partition).await?;
+        admin.client.grpc().write_to_topic(topic, partition).await?;
     }
     admin.delete(topic).await
 }

@@ -23,7 +23,7 @@ use super::translation::{
 };
 use super::{CLIENT_PORT, PARTITIONS, TOPIC};
 use crate::calls::CallOutcome;
-use crate::log_client::{AppendResult, LogClient, Read, SEGMENT_BYTES};
+use crate::log_client::{AppendResult, GrpcClient, LogClient, Read, SEGMENT_BYTES};
 use crate::net::{SimClock, SimDial};
 use crate::node_start::host;
 
@@ -190,35 +190,20 @@ pub(super) fn group_name(group: u32) -> String {
     format!("group-{group}")
 }
 
+/// Returns an upper bound on the stored size of a record with this value.
+pub(crate) fn stored_at_most(value: u64) -> u64 {
+    (padding(value) + MOST_BESIDE) as u64
+}
+
 fn side_topic(topic: u32) -> String {
     format!("side-{topic}")
 }
 
 #[async_trait]
 impl LogClient for WaymarkClient {
-    async fn prepare(&mut self) -> io::Result<()> {
-        let admin = self.admin().await?;
-        // Use the minimum segment size, so that even a short run rolls segments.
-        let topic = NewTopic::new(TOPIC).config("segment.bytes", SEGMENT_BYTES.to_string());
-        let topic = self.topic.iter().fold(topic, |topic, (key, value)| topic.config(*key, *value));
-        let topic = topic.partitions(number(PARTITIONS));
-        match admin.create_topic(topic).await {
-            Ok(_) => {}
-            Err(error) if error.is(ErrorCode::TopicExists) => {}
-            Err(error) => return Err(failed(error)),
-        }
-        let all = (0..PARTITIONS).map(|partition| (TOPIC, number(partition)));
-        admin.list_offsets(all, OffsetSpec::Latest).await.map_err(failed)?;
-        Ok(())
-    }
-
     async fn append(&mut self, partition: u32, values: &[u64]) -> Vec<AppendResult> {
         let at = number(partition);
         self.append_all(values.iter().map(|value| record(*value).partition(at)).collect()).await
-    }
-
-    async fn append_keyed(&mut self, key: &[u8], values: &[u64]) -> Vec<AppendResult> {
-        self.append_all(values.iter().map(|value| record(*value).key(key.to_vec())).collect()).await
     }
 
     async fn follow(&mut self) -> io::Result<Vec<Read>> {
@@ -281,6 +266,40 @@ impl LogClient for WaymarkClient {
         offset.map(unsigned).ok_or_else(|| failed("an end without an offset"))
     }
 
+    async fn committed(&mut self, group: u32, partition: u32) -> io::Result<u64> {
+        let at = (TOPIC, number(partition));
+        let committer = self.committer(group).await.map_err(failed)?;
+        let committed = committer.committed([at]).await.map_err(failed)?;
+        Ok(committed.values().next().map_or(0, |position| unsigned(position.offset)))
+    }
+
+    fn grpc(&mut self) -> &mut dyn GrpcClient {
+        self
+    }
+}
+
+#[async_trait]
+impl GrpcClient for WaymarkClient {
+    async fn prepare(&mut self) -> io::Result<()> {
+        let admin = self.admin().await?;
+        // Use the minimum segment size, so that even a short run rolls segments.
+        let topic = NewTopic::new(TOPIC).config("segment.bytes", SEGMENT_BYTES.to_string());
+        let topic = self.topic.iter().fold(topic, |topic, (key, value)| topic.config(*key, *value));
+        let topic = topic.partitions(number(PARTITIONS));
+        match admin.create_topic(topic).await {
+            Ok(_) => {}
+            Err(error) if error.is(ErrorCode::TopicExists) => {}
+            Err(error) => return Err(failed(error)),
+        }
+        let all = (0..PARTITIONS).map(|partition| (TOPIC, number(partition)));
+        admin.list_offsets(all, OffsetSpec::Latest).await.map_err(failed)?;
+        Ok(())
+    }
+
+    async fn append_keyed(&mut self, key: &[u8], values: &[u64]) -> Vec<AppendResult> {
+        self.append_all(values.iter().map(|value| record(*value).key(key.to_vec())).collect()).await
+    }
+
     async fn commit(&mut self, group: u32, partition: u32, offset: u64) -> bool {
         let Ok(committer) = self.committer(group).await else { return false };
         let offset = i64::try_from(offset).unwrap_or(i64::MAX);
@@ -296,13 +315,6 @@ impl LogClient for WaymarkClient {
     ) -> CallOutcome {
         let change = OffsetUpdate { group: group_name(group), partition, from, to };
         self.listener.commit(self.dial.clone(), &self.bootstrap, change).await
-    }
-
-    async fn committed(&mut self, group: u32, partition: u32) -> io::Result<u64> {
-        let at = (TOPIC, number(partition));
-        let committer = self.committer(group).await.map_err(failed)?;
-        let committed = committer.committed([at]).await.map_err(failed)?;
-        Ok(committed.values().next().map_or(0, |position| unsigned(position.offset)))
     }
 
     async fn move_leader(&mut self, partition: u32, to: u32) -> io::Result<()> {
@@ -351,10 +363,6 @@ impl LogClient for WaymarkClient {
         let admin = self.admin().await?;
         let partitions = admin.count_partitions(&side_topic(topic)).await.map_err(failed)?;
         Ok(partitions.map(|count| u32::try_from(count).unwrap_or(u32::MAX)))
-    }
-
-    fn stored_at_most(&self, value: u64) -> u64 {
-        (padding(value) + MOST_BESIDE) as u64
     }
 
     async fn digests(&mut self, partition: u32, end: u64) -> io::Result<Vec<(u32, String)>> {

@@ -17,11 +17,6 @@ impl SimHosts {
         }
     }
 
-    /// Reconnects a client to all nodes.
-    pub fn heal_member(&mut self, name: &str) {
-        self.heal_host(name);
-    }
-
     /// Cuts a node off from all hosts. Open connections go silent without notifying either side.
     pub fn isolate(&mut self, node: u32) {
         let cause = self.cause_of(&host(node));
@@ -93,7 +88,8 @@ impl SimHosts {
         cause
     }
 
-    fn heal_host(&mut self, host: &str) {
+    /// Ends the isolation of a node or a client.
+    pub fn heal_host(&mut self, host: &str) {
         for cause in self.broken.remove(host).unwrap_or_default() {
             self.mend(cause);
         }

@@ -41,8 +41,8 @@ impl AdminOp {
 
     async fn run(self, client: &mut dyn LogClient) -> io::Result<()> {
         match self {
-            Self::MoveLeader { partition, to } => client.move_leader(partition, to).await,
-            Self::LimitLogs { bytes } => client.limit_logs(bytes).await,
+            Self::MoveLeader { partition, to } => client.grpc().move_leader(partition, to).await,
+            Self::LimitLogs { bytes } => client.grpc().limit_logs(bytes).await,
         }
     }
 }

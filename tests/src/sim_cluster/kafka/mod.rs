@@ -22,8 +22,7 @@ use self::reader::{END, Positions, START, follow, list_offset, read_from};
 use super::PARTITIONS;
 use super::client::{WaymarkClient, group_name};
 use super::translation::failed;
-use crate::calls::CallOutcome;
-use crate::log_client::{AppendResult, LogClient, Read};
+use crate::log_client::{AppendResult, GrpcClient, LogClient, Read};
 use crate::net::SimDial;
 use async_trait::async_trait;
 
@@ -101,61 +100,7 @@ impl LogClient for KafkaClient {
         Ok(told.get(&partition).copied().unwrap_or(0))
     }
 
-    async fn prepare(&mut self) -> io::Result<()> {
-        self.others.prepare().await
-    }
-
-    async fn append_keyed(&mut self, key: &[u8], values: &[u64]) -> Vec<AppendResult> {
-        self.others.append_keyed(key, values).await
-    }
-
-    async fn commit(&mut self, group: u32, partition: u32, offset: u64) -> bool {
-        self.others.commit(group, partition, offset).await
-    }
-
-    async fn commit_if(
-        &mut self,
-        group: u32,
-        partition: u32,
-        from: Option<u64>,
-        to: u64,
-    ) -> CallOutcome {
-        self.others.commit_if(group, partition, from, to).await
-    }
-
-    async fn move_leader(&mut self, partition: u32, to: u32) -> io::Result<()> {
-        self.others.move_leader(partition, to).await
-    }
-
-    async fn limit_logs(&mut self, bytes: Option<u32>) -> io::Result<()> {
-        self.others.limit_logs(bytes).await
-    }
-
-    async fn create_topic(&mut self, topic: u32, partitions: u32) -> io::Result<()> {
-        self.others.create_topic(topic, partitions).await
-    }
-
-    async fn grow_topic(&mut self, topic: u32, partitions: u32) -> io::Result<()> {
-        self.others.grow_topic(topic, partitions).await
-    }
-
-    async fn write_to_topic(&mut self, topic: u32, partition: u32) -> io::Result<()> {
-        self.others.write_to_topic(topic, partition).await
-    }
-
-    async fn delete_topic(&mut self, topic: u32) -> io::Result<()> {
-        self.others.delete_topic(topic).await
-    }
-
-    async fn look_up_topic(&mut self, topic: u32) -> io::Result<Option<u32>> {
-        self.others.look_up_topic(topic).await
-    }
-
-    fn stored_at_most(&self, value: u64) -> u64 {
-        self.others.stored_at_most(value)
-    }
-
-    async fn digests(&mut self, partition: u32, end: u64) -> io::Result<Vec<(u32, String)>> {
-        self.others.digests(partition, end).await
+    fn grpc(&mut self) -> &mut dyn GrpcClient {
+        &mut self.others
     }
 }
