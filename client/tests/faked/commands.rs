@@ -211,3 +211,21 @@ async fn a_setting_that_does_not_exist_is_named_but_its_value_is_not() {
     assert_eq!(exit, Exit::Unusable);
     assert!(error.contains("sasl.pasword") && !error.contains("hunter2"), "{error}");
 }
+
+#[tokio::test]
+async fn a_member_with_a_pattern_reads_on_after_a_commit_for_a_deleted_topic() {
+    let fake = Fake::start(1);
+    let lines = Lines::new(b"a\n");
+    let produce = ["produce", TOPIC, lines.path()];
+    waymark(&fake, &produce).await;
+    // With an offset in place, the first commit is that of the printed record.
+    fake.lock().committed.insert(("g".to_owned(), 0), 0);
+    fake.lock().commit_faults.push_back(crate::fake_node::failure(Code::TopicNotFound, Class::Fix));
+    let consume = ["consume", "--pattern", ".*", "--group", "g", "-n", "2"];
+    let producing = async {
+        fake.until(|inner| inner.commit_faults.is_empty()).await;
+        waymark(&fake, &produce).await;
+    };
+    let (outcome, ()) = tokio::join!(waymark(&fake, &consume), producing);
+    assert_eq!(outcome, (Exit::Done, "a\na\n".to_owned(), String::new()));
+}
