@@ -230,15 +230,14 @@ async fn describe(
     let outcomes = admin.describe_topics(arguments.topics.iter().cloned()).await?;
     let mut first_failure = None;
     for (name, outcome) in arguments.topics.iter().zip(outcomes) {
-        let described = match outcome {
-            Ok(topic) => match admin.describe_configs(name).await {
-                Ok(configs) => Ok(described(&topic, configs, arguments.all)),
-                Err(error) => Err(error),
-            },
+        let found = match outcome {
+            Ok(topic) => admin.describe_configs(name).await.map(|configs| (topic, configs)),
             Err(error) => Err(error),
         };
-        match described {
-            Ok(reported) => context.out.either(&reported, described_text)?,
+        match found {
+            Ok((topic, configs)) => {
+                context.out.either(&described(&topic, configs, arguments.all), described_text)?;
+            }
             Err(error) => {
                 first_failure.get_or_insert_with(|| Failure::about_topic(name, &error));
             }

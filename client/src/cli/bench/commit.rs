@@ -115,8 +115,7 @@ impl Commits {
             }
             if sent > self.warm {
                 self.counted.fetch_add(1, Ordering::Relaxed);
-                let mut latencies = self.latencies.lock();
-                latencies.add(sent.elapsed());
+                self.latencies.lock().add(sent.elapsed());
             }
         }
     }

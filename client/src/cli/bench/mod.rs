@@ -92,7 +92,7 @@ fn size(text: &str) -> Result<usize, String> {
 }
 
 pub(super) async fn run(command: BenchCommand, context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let (mode, result) = match command {
+    let (mode, mut line) = match command {
         BenchCommand::Throughput(arguments) => ("max", throughput::run(arguments, context).await?),
         BenchCommand::Latency(arguments) => ("one", latency::run(arguments, context).await?),
         BenchCommand::Rate(arguments) => ("rate", rate::run(arguments, context).await?),
@@ -104,7 +104,6 @@ pub(super) async fn run(command: BenchCommand, context: &mut Context<'_>) -> Res
         BenchCommand::Failover(arguments) => ("gap", failover::run(arguments, context).await?),
         BenchCommand::Disk(arguments) => ("disk", disk::run(arguments).await?),
     };
-    let mut line = result;
     line.insert("system".to_owned(), json!("waymark"));
     line.insert("mode".to_owned(), json!(mode));
     context.out.json(&line)?;

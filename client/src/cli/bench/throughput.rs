@@ -73,8 +73,7 @@ impl Account {
         let now = Instant::now();
         if now > self.from && now < self.until {
             self.counted.fetch_add(1, Ordering::Relaxed);
-            let mut latencies = self.latencies.lock();
-            latencies.add(now.saturating_duration_since(due));
+            self.latencies.lock().add(now.saturating_duration_since(due));
         }
     }
 

@@ -13,7 +13,7 @@ pub(super) struct PartitionRow {
     pub(super) partition: i32,
     member: Option<String>,
     client_id: Option<String>,
-    /// Absent if nothing is committed.
+    /// Null if nothing is committed; never omitted, because `--from-file` requires the field.
     committed: Option<i64>,
     log_start: Option<i64>,
     log_end: Option<i64>,

@@ -44,8 +44,7 @@ pub(super) async fn run(
     let admin = client.admin();
     let mut looks = 0_u64;
     loop {
-        let shown = fetch_lag(&admin, arguments.group.as_deref()).await;
-        match shown {
+        match fetch_lag(&admin, arguments.group.as_deref()).await {
             // A failure of the first poll is fatal: a wrong name, or no cluster.
             Err(failure) if looks == 0 => return Err(failure),
             shown => show(&shown, looks == 0, client.config().clock.now_ms(), context)?,
