@@ -237,11 +237,10 @@ impl Api {
         let good: Vec<_> = checked.iter().flatten().map(|(_, at)| *at).collect();
         let stored = self.admin().fetch_offsets(group, Some(&good), call.deadline).await;
         let stored = stored.map_err(self.refused(call))?;
-        let mut stored: BTreeMap<_, _> =
-            stored.into_iter().map(|stored| (stored.at, stored)).collect();
+        let stored: BTreeMap<_, _> = stored.into_iter().map(|stored| (stored.at, stored)).collect();
         let answers = given.into_iter().zip(checked).map(|(given, outcome)| match outcome {
-            Ok((topic, at)) => match stored.remove(&at) {
-                Some(stored) => committed(topic.name, stored),
+            Ok((topic, at)) => match stored.get(&at) {
+                Some(stored) => committed(topic.name, stored.clone()),
                 None => v1::CommittedOffset {
                     topic: Some(topic_ref(&topic)),
                     partition: given.partition,

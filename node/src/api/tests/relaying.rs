@@ -190,3 +190,16 @@ async fn a_leader_that_is_cut_off_catches_who_waits_for_it() {
     let (after, _) = answer_of_a_leader_that_is_cut_off().await;
     assert!(after > Duration::from_secs(20), "{after:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_partition_that_is_named_twice_has_its_committed_offset_both_times() {
+    let one = TestNetwork::default().serve(1, &[0]);
+    let mut client = OffsetServiceClient::new(one.channel);
+    client.commit_offsets(commit()).await.expect("an answer");
+    let item = commit().offsets.remove(0);
+    let partitions = vec![v1::PartitionRef { topic: item.topic, partition: item.partition }; 2];
+    let request =
+        v1::FetchOffsetsRequest { group_id: commit().group_id, partitions, ..Default::default() };
+    let offsets = client.fetch_offsets(request).await.expect("an answer").into_inner().offsets;
+    assert_eq!([offsets[0].offset, offsets[1].offset], [item.offset; 2]);
+}
