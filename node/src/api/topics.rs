@@ -16,7 +16,7 @@ use super::admin::{ConfigOperation, NewConfigs, PartitionLocation, PartitionStat
 use super::call::CallContext;
 use super::convert::fields::{count, known, optional, topic};
 use super::convert::topics::{
-    config_entries, config_op, cut_page, new_topic, page_after, page_size, partition_description,
+    config_entries, config_ops, cut_page, new_topic, page_after, page_size, partition_description,
     topic_ref, topic_result, total,
 };
 use super::fan_out::ask_leaders;
@@ -232,8 +232,7 @@ impl Api {
         let topic = self.named(given.topic.as_ref()).await?;
         let words = [v1::ConfigOp::Append, v1::ConfigOp::Subtract];
         let relative = given.changes.iter().any(|change| words.contains(&change.op()));
-        let ops = given.changes.iter().map(|change| config_op(change, &topic));
-        let ops = ops.collect::<Result<Vec<_>, _>>()?;
+        let ops = config_ops(&given.changes, topic.clone())?;
         let expected_version = expected.or(relative.then_some(topic.version));
         let configs = NewConfigs { topic: topic.id, ops, expected_version };
         self.admin().alter_configs(configs, change).await

@@ -1,5 +1,6 @@
 //! Topic conversions: parses new topics, settings and page tokens, and builds topic responses.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,6 +18,9 @@ use crate::state::topic_config::{TOPIC_KEYS, TopicKey, ValueKind};
 pub(in crate::api) const MAX_TIMEOUT: Duration = Duration::from_secs(300);
 const PAGE: usize = 1_000;
 const MAX_PAGE: usize = 10_000;
+/// Limits on a list between the edits of one request, each of which parses it again.
+const MAX_LIST_WORDS: usize = 128;
+const MAX_LIST_BYTES: usize = 128 << 10;
 /// The version prefix of a page token. The last key of the previous page follows it.
 const TOKEN: &str = "1:";
 
@@ -55,6 +59,39 @@ fn at_least_1(field: &str, value: Option<i32>, code: FailureCode) -> Result<Opti
 pub(in crate::api) fn total(value: Option<i32>) -> Result<i32, Failure> {
     let total = at_least_1("total", Some(count("total", value)?), FailureCode::InvalidPartitions)?;
     total.ok_or_else(|| missing("total"))
+}
+
+/// Returns the keys and new values of a request's changes. Each builds on those before it.
+pub(in crate::api) fn config_ops(
+    changes: &[v1::ConfigChange],
+    mut topic: Topic,
+) -> Result<Vec<(String, Option<String>)>, Failure> {
+    let mut ops = BTreeMap::new();
+    for change in changes {
+        let (key, value) = config_op(change, &topic)?;
+        stage_config(&mut topic, &mut ops, key, value)?;
+    }
+    Ok(ops.into_iter().collect())
+}
+
+/// Adds a change to `ops` and applies it to `topic`, the request's working copy.
+pub(in crate::api) fn stage_config(
+    topic: &mut Topic,
+    ops: &mut BTreeMap<String, Option<String>>,
+    key: String,
+    value: Option<String>,
+) -> Result<(), Failure> {
+    let is_long =
+        |list: &str| list.len() > MAX_LIST_BYTES || list.split(',').count() > MAX_LIST_WORDS;
+    if ops.contains_key(&key) && value.as_deref().is_some_and(is_long) {
+        return Err(refuse(FailureCode::InvalidConfig, format!("topic config {key} is too long")));
+    }
+    match &value {
+        Some(value) => topic.configs.insert(key.clone(), value.clone()),
+        None => topic.configs.remove(&key),
+    };
+    ops.insert(key, value);
+    Ok(())
 }
 
 /// Returns the key and new value that a config change produces. Lists keep their order.
@@ -281,5 +318,14 @@ mod tests {
         let none = v1::NewTopic { partitions: Some(0), ..named("orders") };
         assert_eq!(code(none), Some(FailureCode::InvalidPartitions));
         assert_eq!(code(named("orders")), None);
+    }
+
+    #[test]
+    fn edits_of_one_list_in_one_request_build_on_each_other() {
+        let key = "retention.hold.groups";
+        let changes =
+            [change(v1::ConfigOp::Append, key, "b"), change(v1::ConfigOp::Subtract, key, "a")];
+        let ops = config_ops(&changes, topic(&[(key, "a")])).expect("a list");
+        assert_eq!(ops, [(key.to_owned(), Some("b".to_owned()))]);
     }
 }

@@ -1,6 +1,6 @@
 //! Settings of topics and nodes, shown and changed by Kafka's admin clients and tools.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -20,6 +20,7 @@ use super::KafkaService;
 use super::error_codes::{Family, NONE, code_of, message_of};
 use super::topic_names::look_up;
 use crate::api::admin::{ConfigOperation, NewConfigs, Topic};
+use crate::api::convert::topics::stage_config;
 use crate::api::refusal::refuse;
 use crate::state::topic_config::{TOPIC_KEYS, TopicKey, ValueKind};
 
@@ -225,11 +226,8 @@ impl KafkaService {
         let depends =
             |wanted: &ConfigChange| matches!(wanted.change, Change::Append | Change::Subtract);
         let expected_version = changes.iter().any(depends).then_some(topic.version);
-        let ops = changes.into_iter().filter_map(|change| {
-            let value = changed_value(topic, &change);
-            (!is_always_so(&change.name, value.as_deref())).then_some((change.name, value))
-        });
-        let configs = NewConfigs { topic: topic.id, ops: ops.collect(), expected_version };
+        let ops = changed_values(topic.clone(), changes)?;
+        let configs = NewConfigs { topic: topic.id, ops, expected_version };
         if configs.ops.is_empty() {
             return Ok(());
         }
@@ -243,6 +241,21 @@ fn outcome(done: Result<(), Failure>) -> (i16, Option<StrBytes>) {
         Ok(()) => (NONE, None),
         Err(failure) => (code_of(&failure, Family::Topics), message_of(&failure)),
     }
+}
+
+/// Returns the names and new values of a request's changes. Each builds on those before it.
+fn changed_values(
+    mut topic: Topic,
+    changes: Vec<ConfigChange>,
+) -> Result<Vec<(String, Option<String>)>, Failure> {
+    let mut ops = BTreeMap::new();
+    for change in changes {
+        let value = changed_value(&topic, &change);
+        if !is_always_so(&change.name, value.as_deref()) {
+            stage_config(&mut topic, &mut ops, change.name, value)?;
+        }
+    }
+    Ok(ops.into_iter().collect())
 }
 
 /// Returns the new value of a setting, or `None` for the default.
@@ -266,11 +279,13 @@ fn changed_value(topic: &Topic, wanted: &ConfigChange) -> Option<String> {
         Change::ToDefault => None,
         Change::Append => {
             let (mut words, new) = (now(), listed(&wanted.value));
-            words.extend(new.into_iter().filter(|word| !now().contains(word)));
+            let present: BTreeSet<String> = words.iter().cloned().collect();
+            words.extend(new.into_iter().filter(|word| !present.contains(word)));
             Some(words.join(","))
         }
         Change::Subtract => {
-            let (mut words, gone) = (now(), listed(&wanted.value));
+            let gone: BTreeSet<String> = listed(&wanted.value).into_iter().collect();
+            let mut words = now();
             words.retain(|word| !gone.contains(word));
             Some(words.join(","))
         }
@@ -319,5 +334,19 @@ mod tests {
         assert_eq!(changed(groups, Change::Subtract, "a").as_deref(), Some("b"));
         assert_eq!(changed(groups, Change::ToDefault, ""), None);
         assert_eq!(changed("cleanup.policy", Change::Append, "x").as_deref(), Some("delete,x"));
+    }
+
+    #[test]
+    fn two_appends_to_one_list_in_one_request_both_apply() {
+        let key = "retention.hold.groups";
+        let append = |value: &str| ConfigChange {
+            name: key.to_owned(),
+            change: Change::Append,
+            value: value.to_owned(),
+        };
+        let ops = changed_values(orders(), vec![append("a"), append("b")]).expect("a list");
+        assert_eq!(ops, [(key.to_owned(), Some("a,b".to_owned()))]);
+        let many = (0..200).map(|number| append(&number.to_string())).collect();
+        assert!(changed_values(orders(), many).is_err());
     }
 }
