@@ -130,7 +130,7 @@ fn part(
         topic: Some(topic_ref(topic)),
         partition: Some(partition),
         records: records.iter().filter_map(|at| request.records.get(*at).cloned()).collect(),
-        ..request.clone()
+        ..*request
     }
 }
 
