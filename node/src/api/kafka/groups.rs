@@ -295,12 +295,13 @@ impl KafkaService {
         let mut id = member.member_id.to_string();
         if id.is_empty() {
             // An operator gives the instance id instead of the member id.
-            let described = self.parts.groups.describe(group, deadline).await;
+            let members = match self.parts.groups.describe(group, deadline).await {
+                Ok(described) => described.members,
+                Err(failure) if failure.code == FailureCode::GroupNotFound => Vec::new(),
+                Err(failure) => return code_of(&failure, Family::Groups),
+            };
             let seat = member.group_instance_id.as_deref();
-            let found = described.ok().and_then(|group| {
-                group.members.into_iter().find(|state| Some(state.instance.as_str()) == seat)
-            });
-            match found {
+            match members.into_iter().find(|state| Some(state.instance.as_str()) == seat) {
                 Some(found) => id = found.member,
                 None => return UNKNOWN_MEMBER_ID,
             }

@@ -25,6 +25,7 @@ struct Contents {
     moves: Vec<PartitionReset>,
     /// The `seen` generation of the last reset request.
     seen: Option<i32>,
+    describe_refusal: Option<FailureCode>,
 }
 
 #[derive(Debug)]
@@ -52,6 +53,10 @@ impl FakeGroups {
     pub(super) fn expel(&self, member: &str) {
         self.contents.lock().held.remove(member);
         self.changes.send_modify(|count| *count += 1);
+    }
+
+    pub(super) fn refuse_describe(&self, code: FailureCode) {
+        self.contents.lock().describe_refusal = Some(code);
     }
 
     pub(super) fn seen(&self) -> Option<i32> {
@@ -130,6 +135,9 @@ impl GroupCoordinator for FakeGroups {
     }
 
     async fn describe(&self, group: &str, _: Instant) -> Result<GroupDescription, Failure> {
+        if let Some(code) = self.contents.lock().describe_refusal {
+            return Err(Failure::new(code, "not described"));
+        }
         let summary = self.summary(group);
         Ok(GroupDescription {
             summary,

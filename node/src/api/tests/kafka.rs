@@ -10,6 +10,7 @@ use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::describe_topic_partitions_request::Cursor;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
+use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -20,8 +21,8 @@ use kafka_protocol::messages::produce_response::PartitionProduceResponse;
 use kafka_protocol::messages::{
     ApiVersionsRequest, ApiVersionsResponse, BrokerId, ConsumerGroupHeartbeatRequest,
     CreateTopicsRequest, DescribeTopicPartitionsRequest, FetchRequest, GroupId,
-    InitProducerIdRequest, MetadataRequest, OffsetCommitRequest, OffsetFetchRequest,
-    ProduceRequest, RequestHeader, TopicName,
+    InitProducerIdRequest, LeaveGroupRequest, MetadataRequest, OffsetCommitRequest,
+    OffsetFetchRequest, ProduceRequest, RequestHeader, TopicName,
 };
 use kafka_protocol::protocol::{
     Decodable, HeaderVersion as _, Request, StrBytes, encode_request_header_into_buffer,
@@ -664,4 +665,17 @@ async fn a_commit_by_a_former_owner_is_refused_and_a_planted_success_is_caught()
     }
     let _planted = crate::mutants::plant("kafka-not-owner-is-success");
     assert_eq!(code_of_a_commit_by_a_former_owner().await, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leave_by_instance_id_tells_a_wrong_coordinator_from_an_unknown_member() {
+    let mut client = Client::of_node_leading(&[0]);
+    for (refusal, code) in [(FailureCode::NotCoordinator, 16), (FailureCode::GroupNotFound, 25)] {
+        client.groups.refuse_describe(refusal);
+        let instance = Some(StrBytes::from_static_str("i"));
+        let request = LeaveGroupRequest::default()
+            .with_group_id(GroupId(StrBytes::from_static_str("billing")))
+            .with_members(vec![MemberIdentity::default().with_group_instance_id(instance)]);
+        assert_eq!(client.call(request, 3).await.members[0].error_code, code);
+    }
 }
