@@ -119,7 +119,15 @@ impl KafkaService {
     ) -> OffsetDeleteResponse {
         let (mut partitions, mut ids) = (Vec::new(), BTreeMap::new());
         for topic in &asked.topics {
-            let Ok(id) = self.names.id(&self.parts, &topic.name).await else { continue };
+            let id = match self.names.id(&self.parts, &topic.name).await {
+                Ok(id) => id,
+                Err(failure) if failure.code == FailureCode::TopicNotFound => continue,
+                // Clients retry only on an error of the whole request.
+                Err(failure) => {
+                    let code = code_of(&failure, Family::GroupAdmin);
+                    return OffsetDeleteResponse::default().with_error_code(code);
+                }
+            };
             let numbers = topic.partitions.iter().map(|named| PartitionId(named.partition_index));
             partitions.extend(numbers.map(|partition| TopicPartition { topic: id, partition }));
             ids.insert(topic.name.clone(), id);

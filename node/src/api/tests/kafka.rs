@@ -15,6 +15,7 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
+use kafka_protocol::messages::offset_delete_request::OffsetDeleteRequestTopic;
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::produce_response::PartitionProduceResponse;
@@ -22,7 +23,7 @@ use kafka_protocol::messages::{
     ApiVersionsRequest, ApiVersionsResponse, BrokerId, ConsumerGroupHeartbeatRequest,
     CreateTopicsRequest, DescribeTopicPartitionsRequest, FetchRequest, GroupId,
     InitProducerIdRequest, LeaveGroupRequest, MetadataRequest, OffsetCommitRequest,
-    OffsetFetchRequest, ProduceRequest, RequestHeader, TopicName,
+    OffsetDeleteRequest, OffsetFetchRequest, ProduceRequest, RequestHeader, TopicName,
 };
 use kafka_protocol::protocol::{
     Decodable, HeaderVersion as _, Request, StrBytes, encode_request_header_into_buffer,
@@ -678,4 +679,16 @@ async fn a_leave_by_instance_id_tells_a_wrong_coordinator_from_an_unknown_member
             .with_members(vec![MemberIdentity::default().with_group_instance_id(instance)]);
         assert_eq!(client.call(request, 3).await.members[0].error_code, code);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn deleting_offsets_can_be_retried_if_a_topic_cannot_be_looked_up() {
+    let mut client = Client::of_node_leading(&[0]);
+    let name = TopicName(StrBytes::from_static_str("returns"));
+    let request = OffsetDeleteRequest::default()
+        .with_group_id(GroupId(StrBytes::from_static_str("billing")))
+        .with_topics(vec![OffsetDeleteRequestTopic::default().with_name(name)]);
+    assert_eq!(client.call(request.clone(), 0).await.error_code, 0);
+    client.fake.isolate();
+    assert_eq!(client.call(request, 0).await.error_code, 15);
 }
