@@ -145,11 +145,12 @@ impl Api {
             return Ok((0..topic.partitions).map(|number| (topic.clone(), at(number))).collect());
         }
         let mut all: Vec<TopicPartition> = committed.keys().copied().collect();
-        if let Ok(described) = self.groups().describe(group, call.deadline).await {
-            let held =
-                described.members.iter().flat_map(|member| &member.assigned).map(|held| held.at);
-            all.extend(held);
-        }
+        let members = match self.groups().describe(group, call.deadline).await {
+            Ok(described) => described.members,
+            Err(failure) if failure.code == FailureCode::GroupNotFound => Vec::new(),
+            Err(failure) => return Err(failure),
+        };
+        all.extend(members.iter().flat_map(|member| &member.assigned).map(|held| held.at));
         all.sort_unstable();
         all.dedup();
         let mut named = Vec::with_capacity(all.len());

@@ -150,3 +150,20 @@ async fn a_reset_lands_inside_of_the_log_and_a_dry_run_changes_nothing() {
     assert_eq!(node.groups.moves()[0].to, done.moves[0].after);
     assert_eq!(node.groups.seen(), Some(6), "a late copy of the call is told from a new one by it");
 }
+
+#[tokio::test]
+async fn a_reset_of_all_partitions_fails_if_the_assignment_cannot_be_read() {
+    let node = TestNetwork::default().serve(1, &[0]);
+    let all = v1::ResetTarget { to: v1::ResetTo::Earliest.into(), ..Default::default() };
+    let request = v1::ResetOffsetsRequest {
+        group_id: "g".to_owned(),
+        targets: vec![all],
+        ..Default::default()
+    };
+    let mut client = GroupServiceClient::new(node.channel.clone());
+    node.groups.refuse_describe(FailureCode::GroupNotFound);
+    client.reset_offsets(request.clone()).await.expect("no group, so nothing is assigned");
+    node.groups.refuse_describe(FailureCode::NoQuorum);
+    let status = client.reset_offsets(request).await.expect_err("refused");
+    assert_eq!(super::code_of(&status), Some(FailureCode::NoQuorum.into()));
+}
