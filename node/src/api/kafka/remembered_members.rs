@@ -34,13 +34,32 @@ impl<T: Clone> RememberedMembers<T> {
     pub(super) fn note(&self, group: &str, member: &str, it: T) {
         let now = Instant::now();
         let mut known = self.0.lock();
-        if known.len() >= MANY && known.len().is_power_of_two() {
+        let is_new = known.insert((group.to_owned(), member.to_owned()), (it, now)).is_none();
+        if is_new && known.len() >= MANY && known.len().is_power_of_two() {
             known.retain(|_, (_, heard)| now.saturating_duration_since(*heard) < SILENT);
         }
-        known.insert((group.to_owned(), member.to_owned()), (it, now));
     }
 
     pub(super) fn forget(&self, group: &str, member: &str) {
         self.0.lock().remove(&(group.to_owned(), member.to_owned()));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_new_member_starts_a_scan_for_inactive_ones() {
+        let members = RememberedMembers::<i32>::default();
+        for number in 0..MANY.next_power_of_two() {
+            members.note("g", &number.to_string(), 1);
+        }
+        tokio::time::advance(SILENT).await;
+        members.note("g", "0", 1);
+        assert!(members.knows("g", "1"));
+        members.forget("g", "2");
+        members.note("g", "new", 1);
+        assert!(members.knows("g", "0") && !members.knows("g", "1"));
     }
 }
