@@ -87,7 +87,7 @@ where
     {
         return Err(whole_call(refuse(FailureCode::NotLeader, "another node leads all of these")));
     }
-    ask_nodes(api, call, queries, nodes, answers, ask).await;
+    ask_other_leaders(api, call, queries, answers, ask).await;
     Ok(())
 }
 
@@ -105,7 +105,27 @@ pub(super) async fn ask_other_leaders<Q, A, F>(
     F: Future<Output = Result<Vec<A>, Status>>,
 {
     let nodes = misplaced(answers, node_number(api.parts.node));
-    ask_nodes(api, call, queries, nodes, answers, ask).await;
+    let asked = nodes.into_iter().map(|(address, items)| {
+        let part = items.iter().filter_map(|item| queries.get(*item).cloned()).collect();
+        let sent = api.peers.channel(&address).map(|channel| ask(channel, request(call, part)));
+        async move {
+            match sent {
+                Some(sent) => (items, Some(answer(api, &address, sent).await)),
+                None => (items, None),
+            }
+        }
+    });
+    for (items, answered) in join_all(asked).await {
+        match answered {
+            Some(Ok(given)) if given.len() == items.len() => {
+                for (item, answer) in items.into_iter().zip(given) {
+                    answers[item] = answer;
+                }
+            }
+            Some(outcome) => unanswered(call, outcome.as_ref().err(), &items, answers),
+            None => {}
+        }
+    }
 }
 
 /// Sends the same request to every other node, each of which responds from its local state only. A
@@ -133,41 +153,6 @@ where
         }
     });
     join_all(asked).await
-}
-
-async fn ask_nodes<Q, A, F>(
-    api: &Api,
-    call: &CallContext,
-    queries: &[Q],
-    nodes: BTreeMap<String, Vec<usize>>,
-    answers: &mut [A],
-    ask: impl Fn(Channel, Request<Vec<Q>>) -> F,
-) where
-    Q: Clone,
-    A: ItemAnswer,
-    F: Future<Output = Result<Vec<A>, Status>>,
-{
-    let asked = nodes.into_iter().map(|(address, items)| {
-        let part = items.iter().filter_map(|item| queries.get(*item).cloned()).collect();
-        let sent = api.peers.channel(&address).map(|channel| ask(channel, request(call, part)));
-        async move {
-            match sent {
-                Some(sent) => (items, Some(answer(api, &address, sent).await)),
-                None => (items, None),
-            }
-        }
-    });
-    for (items, answered) in join_all(asked).await {
-        match answered {
-            Some(Ok(given)) if given.len() == items.len() => {
-                for (item, answer) in items.into_iter().zip(given) {
-                    answers[item] = answer;
-                }
-            }
-            Some(outcome) => unanswered(call, outcome.as_ref().err(), &items, answers),
-            None => {}
-        }
-    }
 }
 
 /// Awaits a node's response, failing early if the node is considered down.

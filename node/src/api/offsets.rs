@@ -33,12 +33,7 @@ impl OffsetService for Api {
         let queries = request.into_inner().queries;
         bounded(queries.len())?;
         let mut answers = join_all(queries.iter().map(|query| self.found(query))).await;
-        ask_leaders(self, &call, &queries, &mut answers, |channel, part| async move {
-            let part = part.map(|queries| v1::ListOffsetsRequest { queries });
-            let answer = OffsetServiceClient::new(channel).list_offsets(part).await?;
-            Ok(answer.into_inner().answers)
-        })
-        .await?;
+        ask_leaders(self, &call, &queries, &mut answers, list_offsets_elsewhere).await?;
         Ok(Response::new(v1::ListOffsetsResponse { answers, ..Default::default() }))
     }
 
@@ -133,6 +128,15 @@ impl OffsetService for Api {
     }
 }
 
+/// Asks another node for the offsets of partitions that it leads.
+pub(super) async fn list_offsets_elsewhere(
+    channel: tonic::transport::Channel,
+    part: Request<Vec<v1::OffsetQuery>>,
+) -> Result<Vec<v1::OffsetAnswer>, Status> {
+    let part = part.map(|queries| v1::ListOffsetsRequest { queries });
+    Ok(OffsetServiceClient::new(channel).list_offsets(part).await?.into_inner().answers)
+}
+
 /// The topics that a call names, each looked up once.
 pub(super) struct Topics(BTreeMap<(String, Bytes), Result<Topic, Failure>>);
 
@@ -140,11 +144,7 @@ impl Topics {
     fn get(&self, given: Option<&v1::TopicRef>) -> Result<&Topic, Failure> {
         let given = given.ok_or_else(|| missing("topic"))?;
         let key = (given.name.clone(), given.topic_id.clone());
-        match self.0.get(&key) {
-            Some(Ok(topic)) => Ok(topic),
-            Some(Err(failure)) => Err(failure.clone()),
-            None => Err(missing("topic")),
-        }
+        self.0.get(&key).ok_or_else(|| missing("topic"))?.as_ref().map_err(Failure::clone)
     }
 
     pub(super) fn partition(
@@ -162,10 +162,7 @@ impl Topics {
     }
 
     fn both_names(&self, given: Option<v1::TopicRef>) -> Option<v1::TopicRef> {
-        match self.get(given.as_ref()) {
-            Ok(topic) => Some(topic_ref(topic)),
-            Err(_) => given,
-        }
+        self.get(given.as_ref()).ok().map(topic_ref).or(given)
     }
 }
 

@@ -8,7 +8,6 @@ use futures::future::join_all;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{PartitionId, TopicPartition};
 use waymark_proto::v1;
-use waymark_proto::v1::offset_service_client::OffsetServiceClient;
 
 use super::super::Api;
 use super::super::admin::{NamedTopic, Topic};
@@ -18,6 +17,7 @@ use super::super::convert::groups::{inside, offset_move};
 use super::super::convert::offsets::MAX_NOTE;
 use super::super::convert::topics::topic_ref;
 use super::super::fan_out::ask_other_leaders;
+use super::super::offsets::list_offsets_elsewhere;
 use super::super::refusal::{invalid, missing, refuse, too_large};
 use crate::broker::groups::coordinator::{ChangeKind, PartitionReset, PastOffset, ResetRequest};
 
@@ -233,12 +233,7 @@ impl Api {
             }
         }
         let mut answers = join_all(queries.iter().map(|query| self.found(query))).await;
-        ask_other_leaders(self, call, &queries, &mut answers, |channel, part| async move {
-            let part = part.map(|queries| v1::ListOffsetsRequest { queries });
-            let answer = OffsetServiceClient::new(channel).list_offsets(part).await?;
-            Ok(answer.into_inner().answers)
-        })
-        .await;
+        ask_other_leaders(self, call, &queries, &mut answers, list_offsets_elsewhere).await;
         let mut answers = answers.into_iter().map(offset_of);
         let mut next = || answers.next().unwrap_or(Ok(None));
         let logs = targets.iter().map(|target| {

@@ -277,9 +277,7 @@ impl KafkaService {
             }
         }
     }
-}
 
-impl KafkaService {
     /// Fetches the offsets from the coordinator on another node. If they were redirected instead,
     /// some libraries would not read the offsets until their next assignment.
     async fn stored_elsewhere(

@@ -156,14 +156,10 @@ impl KafkaService {
             });
             let changes = changes.collect::<Result<Vec<_>, _>>();
             let done = async {
-                let (topic, changes) = (
-                    self.topic_of(resource.resource_type, &resource.resource_name).await?,
-                    changes?,
-                );
-                self.change_topic(&topic, changes, asked.validate_only).await
+                let topic = self.topic_of(resource.resource_type, &resource.resource_name).await?;
+                self.change_topic(&topic, changes?, asked.validate_only).await
             };
-            let done = done.await;
-            let (code, message) = outcome(done);
+            let (code, message) = outcome(done.await);
             incremental_alter_configs_response::AlterConfigsResourceResponse::default()
                 .with_error_code(code)
                 .with_error_message(message)
@@ -197,8 +193,7 @@ impl KafkaService {
                 });
                 self.change_topic(&topic, others.chain(set).collect(), asked.validate_only).await
             };
-            let done = done.await;
-            let (code, message) = outcome(done);
+            let (code, message) = outcome(done.await);
             alter_configs_response::AlterConfigsResourceResponse::default()
                 .with_error_code(code)
                 .with_error_message(message)
@@ -264,16 +259,9 @@ fn changed_value(topic: &Topic, wanted: &ConfigChange) -> Option<String> {
         let words = text.split(',').map(|word| word.trim().to_owned());
         words.filter(|word| !word.is_empty()).collect::<Vec<_>>()
     };
-    let of_default =
-        || TOPIC_KEYS.iter().find(|key| key.name == wanted.name).map(|key| key.default);
-    let now = || {
-        listed(
-            topic
-                .configs
-                .get(&wanted.name)
-                .map_or_else(|| of_default().unwrap_or(""), String::as_str),
-        )
-    };
+    let default =
+        TOPIC_KEYS.iter().find(|key| key.name == wanted.name).map_or("", |key| key.default);
+    let now = || listed(topic.configs.get(&wanted.name).map_or(default, String::as_str));
     match wanted.change {
         Change::Set => Some(wanted.value.clone()),
         Change::ToDefault => None,
