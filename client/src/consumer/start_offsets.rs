@@ -202,6 +202,8 @@ pub(super) async fn list(
         }
     }
     if !none.is_empty() {
+        none.sort();
+        none.dedup();
         let ends = client.admin().list_offsets(none, OffsetSpec::Latest).await?;
         found.extend(ends.into_iter().map(|end| (end.at, end.offset.unwrap_or(0))));
     }
