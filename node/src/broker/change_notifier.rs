@@ -24,7 +24,7 @@ struct PartitionWaiters {
 }
 
 /// The registry of waiters. Consensus reports changes to it, and the broker waits on it.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct ChangeNotifier {
     /// Partition waiters, grouped by shard because a leadership change wakes a whole shard.
     /// Partitions without waiters have no entry.
@@ -68,19 +68,6 @@ impl WaitedFor {
         let (changes, changed) = watch::channel(0);
         self.by_name.insert(group.to_owned(), changes);
         changed
-    }
-}
-
-impl Default for ChangeNotifier {
-    fn default() -> Self {
-        Self {
-            waiting: Mutex::default(),
-            groups: Mutex::default(),
-            catalog: watch::channel(0).0,
-            terms: Mutex::default(),
-            metadata: watch::channel(0).0,
-            due: Notify::new(),
-        }
     }
 }
 
