@@ -8,6 +8,7 @@ mod session;
 
 use futures::future::join_all;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::v1;
@@ -21,7 +22,7 @@ use super::convert::fields::group;
 use super::convert::group_history::{description, group_lag, undescribed};
 use super::convert::groups::{refused, reported, update};
 use super::convert::offsets::{MAX_NOTE, commit_item};
-use super::fan_out::ask_leaders;
+use super::fan_out::{ask_leaders, ask_other_leaders};
 use super::refusal::{invalid, refuse};
 use super::topic_refs::bounded;
 use crate::broker::groups::coordinator::{GroupSummary, MemberId, SharedGroups};
@@ -151,7 +152,8 @@ impl GroupService for Api {
         request: Request<v1::GetLagRequest>,
     ) -> Result<Response<v1::GetLagResponse>, Status> {
         let (call, request) = CallContext::split(request);
-        let (names, next_page_token) = if request.group_ids.is_empty() {
+        let is_paged = request.group_ids.is_empty();
+        let (names, next_page_token) = if is_paged {
             let (page_size, page_token) = (request.page_size, request.page_token);
             let page = v1::ListGroupsRequest { page_size, page_token, ..Default::default() };
             let listed = self.listed(&call, page).await.map_err(self.refused(&call))?;
@@ -164,12 +166,17 @@ impl GroupService for Api {
         let name_of = |at| self.topic_name_of(at);
         let reported = names.iter().zip(measured).map(|(name, lag)| group_lag(name, lag, &name_of));
         let mut groups: Vec<v1::GroupLag> = reported.collect();
-        ask_leaders(self, &call, &names, &mut groups, |channel, part| async move {
+        let ask = |channel: Channel, part: Request<Vec<String>>| async move {
             let part = part.map(|group_ids| v1::GetLagRequest { group_ids, ..Default::default() });
             let answer = GroupServiceClient::new(channel).get_lag(part).await?;
-            Ok(answer.into_inner().groups)
-        })
-        .await?;
+            Ok::<_, Status>(answer.into_inner().groups)
+        };
+        if is_paged && call.may_hop() {
+            // A node that got the whole call would list only its own groups, and end the pages.
+            ask_other_leaders(self, &call, &names, &mut groups, ask).await;
+        } else {
+            ask_leaders(self, &call, &names, &mut groups, ask).await?;
+        }
         Ok(Response::new(v1::GetLagResponse { groups, next_page_token, ..Default::default() }))
     }
 }
