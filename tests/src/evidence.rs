@@ -47,6 +47,7 @@ const WEAKNESSES: &str = "\
 - Simulated nodes run on one thread. Races between threads are left to the chaos run, which has real processes and no seed.
 - A machine that stands still (F15) stands still for all others, its messages and timers with it; what its process had in hand
   then goes on. The chaos run stops real processes.
+- A disk stall (F13b) hangs only a sync that begins within 2 ms, so the table counts attempts, and fewer syncs hang.
 - Calls that arrive twice (F5) are those between nodes; a client's own are repeated only as its retries do it.
 - Retention by age is not drawn together with jumps of clocks; retention by size is.
 - In storms any member may lose its group: whom a group expels, and why (G5d), is judged in the stories of groups alone.
@@ -75,7 +76,7 @@ checkout was at {checkout}.\n\n",
         let _ = writeln!(text, "| {id} | {sentence} |");
     }
     text.push_str("\nBeside these: no node panics, no node ends that need not, no error and no warning is logged without a reason
-(`tests/src/checkers/log_lines.rs`), no client waits without a deadline, and every partition takes and gives records within ten seconds
+(`tests/src/checkers/expected_log_lines.rs`), no client waits without a deadline, and every partition takes and gives records within ten seconds
 after a storm although a minority stays frozen. (Where disks rotted, it is frozen once all replicas have what their leaders have.)\n");
     text.push_str("\n## Log lines that may appear\n\n| target | says | because |\n|---|---|---|\n");
     for (target, says, why) in log_lines::reasons() {
