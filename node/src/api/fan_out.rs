@@ -14,6 +14,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Status};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::v1;
+use waymark_proto::v1::offset_service_client::OffsetServiceClient;
 
 use super::Api;
 use super::call::{CLIENT_ADDRESS, CLIENT_ID, CallContext, HOP, REQUEST_ID, REQUIRE};
@@ -201,6 +202,15 @@ fn request<Q>(call: &CallContext, part: Q) -> Request<Q> {
         }
     }
     request
+}
+
+/// Asks another node for the offsets of partitions that it leads.
+pub(super) async fn list_offsets_elsewhere(
+    channel: Channel,
+    part: Request<Vec<v1::OffsetQuery>>,
+) -> Result<Vec<v1::OffsetAnswer>, Status> {
+    let part = part.map(|queries| v1::ListOffsetsRequest { queries });
+    Ok(OffsetServiceClient::new(channel).list_offsets(part).await?.into_inner().answers)
 }
 
 #[cfg(test)]

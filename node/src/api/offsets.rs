@@ -18,7 +18,7 @@ use super::call::CallContext;
 use super::convert::fields::{count, group, optional};
 use super::convert::offsets::{commit, commit_head, commit_item, committed, offset_spec};
 use super::convert::topics::topic_ref;
-use super::fan_out::ask_leaders;
+use super::fan_out::{ask_leaders, list_offsets_elsewhere};
 use super::refusal::{missing, refuse};
 use super::status::whole_call;
 use super::topic_refs::bounded;
@@ -126,15 +126,6 @@ impl OffsetService for Api {
         let results = results.collect();
         Ok(Response::new(v1::DeleteOffsetsResponse { results, ..Default::default() }))
     }
-}
-
-/// Asks another node for the offsets of partitions that it leads.
-pub(super) async fn list_offsets_elsewhere(
-    channel: tonic::transport::Channel,
-    part: Request<Vec<v1::OffsetQuery>>,
-) -> Result<Vec<v1::OffsetAnswer>, Status> {
-    let part = part.map(|queries| v1::ListOffsetsRequest { queries });
-    Ok(OffsetServiceClient::new(channel).list_offsets(part).await?.into_inner().answers)
 }
 
 /// The topics that a call names, each looked up once.

@@ -16,8 +16,7 @@ use super::super::convert::fields::{count, group, known, optional};
 use super::super::convert::groups::{inside, offset_move};
 use super::super::convert::offsets::MAX_NOTE;
 use super::super::convert::topics::topic_ref;
-use super::super::fan_out::ask_other_leaders;
-use super::super::offsets::list_offsets_elsewhere;
+use super::super::fan_out::{ask_other_leaders, list_offsets_elsewhere};
 use super::super::refusal::{invalid, missing, refuse, too_large};
 use crate::broker::groups::coordinator::{ChangeKind, PartitionReset, PastOffset, ResetRequest};
 

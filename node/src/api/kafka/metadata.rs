@@ -96,7 +96,8 @@ impl KafkaService {
     /// often notices a dead leader before this node does. Given the old leader again, some clients
     /// wait five seconds before they retry.
     async fn until_led(&self, topics: &[MetadataResponseTopic], mut next: watch::Receiver<()>) {
-        let ids: Vec<TopicId> = topics.iter().filter_map(|topic| from_uuid(topic.topic_id)).collect();
+        let ids: Vec<TopicId> =
+            topics.iter().filter_map(|topic| from_uuid(topic.topic_id)).collect();
         if ids.is_empty() || ids.len() > MOST_WAITED_FOR {
             return;
         }
