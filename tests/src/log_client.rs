@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use crate::calls::CallOutcome;
+use crate::sim_cluster::client::WaymarkClient;
 use crate::sim_cluster::single_calls::SingleCalls;
 
 /// The outcome of an append.
@@ -87,70 +87,7 @@ pub trait LogClient: Send + Debug {
     /// When it cannot be read now; the caller tries again.
     async fn committed(&mut self, group: u32, partition: u32) -> io::Result<u64>;
     /// Returns the client for the operations that always use gRPC.
-    fn grpc(&mut self) -> &mut dyn GrpcClient;
-}
-
-/// The operations that use gRPC even if the client otherwise speaks Kafka's protocol.
-#[async_trait]
-pub trait GrpcClient: Send {
-    /// Creates the partitions unless they exist. Returns once all of them are usable.
-    ///
-    /// # Errors
-    /// If they cannot be created now; the caller retries.
-    async fn prepare(&mut self) -> io::Result<()>;
-    /// As [`LogClient::append`], with a key that decides the partition.
-    async fn append_keyed(&mut self, key: &[u8], values: &[u64]) -> Vec<AppendResult>;
-    /// Commits a group's offset. Returns `true` if acknowledged; otherwise the outcome is unknown.
-    async fn commit(&mut self, group: u32, partition: u32, offset: u64) -> bool;
-    /// Commits `to` if the committed offset is `from`, or unconditionally if `from` is `None`.
-    /// Never retries.
-    async fn commit_if(
-        &mut self,
-        group: u32,
-        partition: u32,
-        from: Option<u64>,
-        to: u64,
-    ) -> CallOutcome;
-    /// Transfers a partition's leadership to a node.
-    ///
-    /// # Errors
-    /// When that cannot be done now.
-    async fn move_leader(&mut self, partition: u32, to: u32) -> io::Result<()>;
-    /// Sets the retention size of the workload's logs. `None` removes the limit.
-    ///
-    /// # Errors
-    /// If the request is rejected or its outcome is unknown.
-    async fn limit_logs(&mut self, bytes: Option<u32>) -> io::Result<()>;
-    /// Creates a side topic that nothing else uses, named after its number.
-    ///
-    /// # Errors
-    /// If the outcome is unknown.
-    async fn create_topic(&mut self, topic: u32, partitions: u32) -> io::Result<()>;
-    /// Grows a side topic to a total of `partitions`.
-    ///
-    /// # Errors
-    /// As [`Self::create_topic`].
-    async fn grow_topic(&mut self, topic: u32, partitions: u32) -> io::Result<()>;
-    /// Writes a record to a partition of a side topic.
-    ///
-    /// # Errors
-    /// As [`Self::create_topic`].
-    async fn write_to_topic(&mut self, topic: u32, partition: u32) -> io::Result<()>;
-    /// Deletes a side topic.
-    ///
-    /// # Errors
-    /// As [`Self::create_topic`].
-    async fn delete_topic(&mut self, topic: u32) -> io::Result<()>;
-    /// Returns a side topic's current partition count, or `None` if it does not exist.
-    ///
-    /// # Errors
-    /// If the lookup fails.
-    async fn look_up_topic(&mut self, topic: u32) -> io::Result<Option<u32>>;
-    /// Returns each replica's digest of a partition from its start to `end`, by node.
-    ///
-    /// # Errors
-    /// If a replica is lagging or unreachable; the caller retries.
-    async fn digests(&mut self, partition: u32, end: u64) -> io::Result<Vec<(u32, String)>>;
+    fn grpc(&mut self) -> &mut WaymarkClient;
 }
 
 /// A factory for the clients of a workload.

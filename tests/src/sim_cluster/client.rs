@@ -23,7 +23,7 @@ use super::translation::{
 };
 use super::{CLIENT_PORT, PARTITIONS, TOPIC};
 use crate::calls::CallOutcome;
-use crate::log_client::{AppendResult, GrpcClient, LogClient, Read, SEGMENT_BYTES};
+use crate::log_client::{AppendResult, LogClient, Read, SEGMENT_BYTES};
 use crate::net::{SimClock, SimDial};
 use crate::node_start::host;
 
@@ -42,7 +42,7 @@ pub(super) const POLL: Duration = Duration::from_millis(200);
 
 /// A client, connected when first used.
 #[derive(Debug, Default)]
-pub(super) struct WaymarkClient {
+pub struct WaymarkClient {
     seed: u64,
     bootstrap: Vec<String>,
     /// The simulated dialer, or `None` for the real network.
@@ -273,14 +273,15 @@ impl LogClient for WaymarkClient {
         Ok(committed.values().next().map_or(0, |position| unsigned(position.offset)))
     }
 
-    fn grpc(&mut self) -> &mut dyn GrpcClient {
+    fn grpc(&mut self) -> &mut WaymarkClient {
         self
     }
 }
 
-#[async_trait]
-impl GrpcClient for WaymarkClient {
-    async fn prepare(&mut self) -> io::Result<()> {
+/// The operations that use gRPC even if the client otherwise speaks Kafka's protocol.
+impl WaymarkClient {
+    /// Creates the partitions unless they exist. Returns once all of them are usable.
+    pub(crate) async fn prepare(&mut self) -> io::Result<()> {
         let admin = self.admin().await?;
         // Use the minimum segment size, so that even a short run rolls segments.
         let topic = NewTopic::new(TOPIC).config("segment.bytes", SEGMENT_BYTES.to_string());
@@ -296,17 +297,19 @@ impl GrpcClient for WaymarkClient {
         Ok(())
     }
 
-    async fn append_keyed(&mut self, key: &[u8], values: &[u64]) -> Vec<AppendResult> {
+    pub(crate) async fn append_keyed(&mut self, key: &[u8], values: &[u64]) -> Vec<AppendResult> {
         self.append_all(values.iter().map(|value| record(*value).key(key.to_vec())).collect()).await
     }
 
-    async fn commit(&mut self, group: u32, partition: u32, offset: u64) -> bool {
+    /// Returns `true` if the commit was acknowledged; otherwise its outcome is unknown.
+    pub(crate) async fn commit(&mut self, group: u32, partition: u32, offset: u64) -> bool {
         let Ok(committer) = self.committer(group).await else { return false };
         let offset = i64::try_from(offset).unwrap_or(i64::MAX);
         committer.commit_offsets([((TOPIC, number(partition)), offset)]).await.is_ok()
     }
 
-    async fn commit_if(
+    /// Commits `to` if `from` is the committed offset or `None`. Never retries.
+    pub(crate) async fn commit_if(
         &mut self,
         group: u32,
         partition: u32,
@@ -317,7 +320,7 @@ impl GrpcClient for WaymarkClient {
         self.listener.commit(self.dial.clone(), &self.bootstrap, change).await
     }
 
-    async fn move_leader(&mut self, partition: u32, to: u32) -> io::Result<()> {
+    pub(crate) async fn move_leader(&mut self, partition: u32, to: u32) -> io::Result<()> {
         let admin = self.admin().await?;
         let at = TopicPartition::new(TOPIC, number(partition));
         let moves = [LeaderTransfer { at, to_node: Some(number(to)) }];
@@ -325,7 +328,7 @@ impl GrpcClient for WaymarkClient {
         moved.into_iter().collect::<Result<Vec<()>, Error>>().map(drop).map_err(failed)
     }
 
-    async fn limit_logs(&mut self, bytes: Option<u32>) -> io::Result<()> {
+    pub(crate) async fn limit_logs(&mut self, bytes: Option<u32>) -> io::Result<()> {
         let admin = self.admin().await?;
         let key = "retention.bytes".to_owned();
         let change = match bytes {
@@ -335,37 +338,42 @@ impl GrpcClient for WaymarkClient {
         admin.alter_configs(TOPIC, [change], None).await.map_err(failed)
     }
 
-    async fn create_topic(&mut self, topic: u32, partitions: u32) -> io::Result<()> {
+    pub(crate) async fn create_topic(&mut self, topic: u32, partitions: u32) -> io::Result<()> {
         let admin = self.admin().await?;
         let topic = NewTopic::new(side_topic(topic)).partitions(number(partitions));
         admin.create_topic(topic).await.map(drop).map_err(failed)
     }
 
-    async fn grow_topic(&mut self, topic: u32, partitions: u32) -> io::Result<()> {
+    pub(crate) async fn grow_topic(&mut self, topic: u32, partitions: u32) -> io::Result<()> {
         let admin = self.admin().await?;
         admin.add_partitions(&side_topic(topic), number(partitions)).await.map_err(failed)
     }
 
-    async fn write_to_topic(&mut self, topic: u32, partition: u32) -> io::Result<()> {
+    pub(crate) async fn write_to_topic(&mut self, topic: u32, partition: u32) -> io::Result<()> {
         let record = ProducerRecord::new(side_topic(topic)).partition(number(partition));
         let producer = self.producer().await.map_err(failed)?;
         let sent = producer.send(record.value(b"side".to_vec())).await.map_err(failed)?;
         sent.await.map(drop).map_err(failed)
     }
 
-    async fn delete_topic(&mut self, topic: u32) -> io::Result<()> {
+    pub(crate) async fn delete_topic(&mut self, topic: u32) -> io::Result<()> {
         let admin = self.admin().await?;
         let gone = admin.delete_topics([side_topic(topic)]).await.map_err(failed)?;
         gone.into_iter().collect::<Result<Vec<()>, Error>>().map(drop).map_err(failed)
     }
 
-    async fn look_up_topic(&mut self, topic: u32) -> io::Result<Option<u32>> {
+    pub(crate) async fn look_up_topic(&mut self, topic: u32) -> io::Result<Option<u32>> {
         let admin = self.admin().await?;
         let partitions = admin.count_partitions(&side_topic(topic)).await.map_err(failed)?;
         Ok(partitions.map(|count| u32::try_from(count).unwrap_or(u32::MAX)))
     }
 
-    async fn digests(&mut self, partition: u32, end: u64) -> io::Result<Vec<(u32, String)>> {
+    /// Returns each node's digest up to `end`. Fails if a replica lags or is unreachable.
+    pub(crate) async fn digests(
+        &mut self,
+        partition: u32,
+        end: u64,
+    ) -> io::Result<Vec<(u32, String)>> {
         let admin = self.admin().await?;
         let verdicts = admin.verify_replicas([TOPIC]).await.map_err(failed)?;
         let verdict = verdicts.iter().find(|verdict| verdict.at.partition == number(partition));

@@ -22,7 +22,7 @@ use self::reader::{END, Positions, START, follow, list_offset, read_from};
 use super::PARTITIONS;
 use super::client::{WaymarkClient, group_name};
 use super::translation::failed;
-use crate::log_client::{AppendResult, GrpcClient, LogClient, Read};
+use crate::log_client::{AppendResult, LogClient, Read};
 use crate::net::SimDial;
 use async_trait::async_trait;
 
@@ -100,7 +100,7 @@ impl LogClient for KafkaClient {
         Ok(told.get(&partition).copied().unwrap_or(0))
     }
 
-    fn grpc(&mut self) -> &mut dyn GrpcClient {
+    fn grpc(&mut self) -> &mut WaymarkClient {
         &mut self.others
     }
 }
