@@ -84,6 +84,23 @@ pub use waymark_proto::environment::{Clock, Random, SystemClock};
 pub use waymark_proto::ids::{ClusterId, TopicId};
 pub use waymark_proto::transport::Dial;
 
+/// Adds a descriptive accessor to the types whose public field is named `at`.
+macro_rules! topic_partition_accessor {
+    ($($name:ident),*) => {$(
+        impl $name {
+            /// Returns the topic and partition: the field `at`.
+            #[must_use]
+            pub fn topic_partition(&self) -> &TopicPartition {
+                &self.at
+            }
+        }
+    )*};
+}
+
+topic_partition_accessor!(RecordReceipt, ListedOffset, GroupOffset, OwnedPartition);
+topic_partition_accessor!(OffsetChange, PartitionLag, MemberPartition, Revocation);
+topic_partition_accessor!(OffsetResetResult, ReplicaComparison, LeaderTransfer);
+
 // Names from earlier releases, kept for compatibility.
 #[doc(hidden)]
 pub use admin::{

@@ -49,7 +49,7 @@ pub(super) fn warn_delays(producer: &Producer) -> AbortOnDropHandle<()> {
 
 /// Describes which partition accepts no records, and why.
 pub(super) fn reason(delay: &Delay) -> String {
-    let Delay { at, last, .. } = delay;
+    let Delay { topic_partition: at, last, .. } = delay;
     match last {
         Some(error) => format!("{at} takes no records: {error}"),
         None => format!("{at} takes no records: no node leads it, see waymark cluster health"),

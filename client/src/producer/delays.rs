@@ -14,7 +14,7 @@ pub(super) const LASTING: Duration = Duration::from_secs(3);
 #[derive(Debug, Clone)]
 pub struct Delay {
     /// The partition.
-    pub at: TopicPartition,
+    pub topic_partition: TopicPartition,
     /// The duration of the delay so far.
     pub lasts: Duration,
     /// The error of the last attempt; `None` while the partition has no leader.
@@ -33,9 +33,10 @@ impl Delays {
     /// Replaces the current delays. Logs one warning when delays begin, however many partitions are
     /// affected.
     pub(super) fn replace(&mut self, delays: Vec<Delay>) {
-        if let Some(Delay { at, last, .. }) = delays.first().filter(|_| self.0.is_empty()) {
-            let error = last.as_ref().map(tracing::field::display);
-            let (topic, partition) = (&at.topic, at.partition);
+        if let Some(delay) = delays.first().filter(|_| self.0.is_empty()) {
+            let error = delay.last.as_ref().map(tracing::field::display);
+            let (topic, partition) =
+                (&delay.topic_partition.topic, delay.topic_partition.partition);
             tracing::warn!(%topic, partition, partitions = delays.len(), error, "records wait to be written");
         }
         self.0 = delays;

@@ -352,7 +352,7 @@ impl Driver {
             let since = *partition.delayed_since.get_or_insert(now);
             let lasts = now.saturating_duration_since(since);
             if lasts >= LASTING {
-                delays.push(Delay { at: at.clone(), lasts, last: last.cloned() });
+                delays.push(Delay { topic_partition: at.clone(), lasts, last: last.cloned() });
             }
         }
         self.shared.delays.lock().replace(delays);

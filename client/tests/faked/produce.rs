@@ -285,7 +285,7 @@ async fn a_partition_that_takes_no_records_for_seconds_is_told_with_the_reason()
             None => tokio::time::sleep(Duration::from_millis(50)).await,
         }
     };
-    assert_eq!(delay.at, *ack.topic_partition());
+    assert_eq!(delay.topic_partition, *ack.topic_partition());
     assert!(delay.last.unwrap().is(Code::StorageFull));
     fake.lock().faults.clear();
     ack.await.unwrap();

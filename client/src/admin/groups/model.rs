@@ -27,6 +27,12 @@ pub enum GroupState {
 }
 
 impl GroupState {
+    /// Returns whether the state is [`Self::Moving`], which Kafka calls reconciling.
+    #[must_use]
+    pub fn is_reconciling(self) -> bool {
+        self == Self::Moving
+    }
+
     /// Returns the name used in the protocol.
     #[must_use]
     pub fn as_str(self) -> &'static str {

@@ -28,7 +28,8 @@ enum StateArg {
     /// Every partition is with the member that should have it
     Stable,
     /// Some partitions are moving to another member
-    Moving,
+    #[value(alias = "moving")]
+    Reconciling,
 }
 
 impl From<StateArg> for GroupState {
@@ -36,7 +37,7 @@ impl From<StateArg> for GroupState {
         match state {
             StateArg::Empty => Self::Empty,
             StateArg::Stable => Self::Stable,
-            StateArg::Moving => Self::Moving,
+            StateArg::Reconciling => Self::Moving,
         }
     }
 }
