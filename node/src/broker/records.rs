@@ -361,17 +361,17 @@ impl RecordLogs for Broker {
 mod tests {
     use super::*;
 
-    fn code(epoch: i32, offset: i64, end: Option<(i32, i64)>) -> Option<FailureCode> {
-        let end = end.map(|(leader_epoch, end_offset)| EpochEnd { leader_epoch, end_offset });
+    fn code(epoch: i32, offset: i64, end: Option<EpochEnd>) -> Option<FailureCode> {
         diverged(epoch, offset, end).map(|failure| failure.code)
     }
 
     #[test]
     fn a_reader_learns_when_what_it_read_is_not_in_this_log() {
-        assert_eq!(code(3, 10, Some((3, 10))), None);
-        assert_eq!(code(3, 9, Some((3, 10))), None);
-        assert_eq!(code(3, 11, Some((3, 10))), Some(FailureCode::LogDiverged), "it read on");
-        assert_eq!(code(3, 9, Some((2, 10))), Some(FailureCode::LogDiverged), "never led here");
+        let end = |leader_epoch, end_offset| Some(EpochEnd { leader_epoch, end_offset });
+        assert_eq!(code(3, 10, end(3, 10)), None);
+        assert_eq!(code(3, 9, end(3, 10)), None);
+        assert_eq!(code(3, 11, end(3, 10)), Some(FailureCode::LogDiverged), "it read on");
+        assert_eq!(code(3, 9, end(2, 10)), Some(FailureCode::LogDiverged), "never led here");
         assert_eq!(code(3, 9, None), Some(FailureCode::LeaderEpochAhead));
     }
 }

@@ -97,15 +97,23 @@ pub(in crate::state) mod tests {
 
     use super::*;
 
+    #[derive(Debug, Clone, Copy)]
+    pub(in crate::state) struct SequenceStart {
+        pub(in crate::state) producer: i64,
+        pub(in crate::state) epoch: i16,
+        pub(in crate::state) first: i32,
+    }
+
     /// A batch whose header is right and whose records are zeros.
     pub(in crate::state) fn batch(
-        sequence: Option<(i64, i16, i32)>,
+        sequence: Option<SequenceStart>,
         count: i32,
         size: usize,
     ) -> Bytes {
         let mut bytes = vec![0; size.max(HEADER_LEN)];
         let length = i32::try_from(bytes.len() - LENGTH_EXCLUDES).unwrap();
-        let (producer, epoch, first) = sequence.unwrap_or((-1, -1, -1));
+        let absent = SequenceStart { producer: -1, epoch: -1, first: -1 };
+        let SequenceStart { producer, epoch, first } = sequence.unwrap_or(absent);
         bytes[..8].copy_from_slice(&77_i64.to_be_bytes());
         bytes[8..12].copy_from_slice(&length.to_be_bytes());
         bytes[16] = MAGIC;
@@ -121,7 +129,8 @@ pub(in crate::state) mod tests {
 
     #[test]
     fn a_header_reads_back_what_was_written() {
-        let header = BatchHeader::read(&batch(Some((4, 1, 30)), 3, 80)).unwrap();
+        let start = SequenceStart { producer: 4, epoch: 1, first: 30 };
+        let header = BatchHeader::read(&batch(Some(start), 3, 80)).unwrap();
         let sequence = BatchSequence { producer_id: 4, epoch: 1, first: 30, count: 3 };
         assert_eq!(
             header,

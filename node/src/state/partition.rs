@@ -305,7 +305,7 @@ impl Partition {
 
 #[cfg(test)]
 mod tests {
-    use super::super::batch::tests::batch;
+    use super::super::batch::tests::{SequenceStart, batch};
     use super::super::tests::arbitrary::without_bugs;
     use super::*;
 
@@ -371,7 +371,7 @@ mod tests {
     fn a_repeat_of_a_conditional_append_gets_the_original_receipt() {
         let _alone = without_bugs();
         let mut partition = Partition::new(settings(), 0);
-        let sent = batch(Some((7, 0, 0)), 2, 90);
+        let sent = batch(Some(SequenceStart { producer: 7, epoch: 0, first: 0 }), 2, 90);
         let conditional = ProduceItem { expected_base_offset: Some(0), ..item(sent) };
         let first = partition.append(&conditional, &at(50, 0)).unwrap().receipt;
         let again = partition.append(&conditional, &at(60, 1)).unwrap();

@@ -122,24 +122,32 @@ fn holds_vote(bytes: &[u8]) -> bool {
     })
 }
 
+/// A crash point at which the power will be cut.
+#[derive(Debug, Clone, Copy)]
+pub struct ArmedPoint {
+    /// The crash point.
+    pub point: Point,
+    /// The number of hits still to skip.
+    pub skips: u32,
+}
+
 /// The armed crash point, and the one that triggered.
 #[derive(Debug, Default)]
 pub(super) struct Trap {
-    /// The armed point, and the number of hits still to skip.
-    set: Option<(Point, u32)>,
+    set: Option<ArmedPoint>,
     sprung: Option<Point>,
     /// Journal files with an unsynced vote. Tracked only while `VoteSaved` is armed.
     votes: BTreeSet<String>,
 }
 
 impl Trap {
-    pub(super) fn set(&mut self, at: Option<(Point, u32)>) {
+    pub(super) fn set(&mut self, at: Option<ArmedPoint>) {
         *self = Self { set: at, ..Self::default() };
     }
 
     /// Returns whether the armed point depends on `Moment::pulling`.
     pub(super) fn is_about_pulls(&self) -> bool {
-        self.set.is_some_and(|(point, _)| point == Point::PulledInPart)
+        self.set.is_some_and(|armed| armed.point == Point::PulledInPart)
     }
 
     pub(super) fn sprung(&self) -> Option<Point> {
@@ -148,7 +156,7 @@ impl Trap {
 
     /// Returns an error if the trap triggers. The caller must then cut the power.
     pub(super) fn pass(&mut self, moment: Moment<'_>) -> io::Result<()> {
-        let Some((point, passes)) = &mut self.set else { return Ok(()) };
+        let Some(ArmedPoint { point, skips }) = &mut self.set else { return Ok(()) };
         if *point == Point::VoteSaved
             && let DiskCall::Write(bytes) = moment.call
             && moment.path.starts_with("journal/")
@@ -160,8 +168,8 @@ impl Trap {
             return Ok(());
         }
         self.votes.clear();
-        if *passes > 0 {
-            *passes -= 1;
+        if *skips > 0 {
+            *skips -= 1;
             return Ok(());
         }
         let point = *point;
@@ -191,7 +199,7 @@ mod tests {
     #[test]
     fn a_point_lets_its_moment_pass_as_often_as_it_was_told() {
         let mut trap = Trap::default();
-        trap.set(Some((Point::CheckpointRenamed, 1)));
+        trap.set(Some(ArmedPoint { point: Point::CheckpointRenamed, skips: 1 }));
         let path = "shards/1-0/checkpoint.new";
         assert!(passes(&mut trap, DiskCall::Rename, path, Stage::Before));
         assert!(passes(&mut trap, DiskCall::Rename, path, Stage::After));
@@ -204,7 +212,7 @@ mod tests {
     #[test]
     fn a_piece_of_a_pull_is_told_from_a_piece_of_the_log() {
         let mut trap = Trap::default();
-        trap.set(Some((Point::PulledInPart, 0)));
+        trap.set(Some(ArmedPoint { point: Point::PulledInPart, skips: 0 }));
         let path = "shards/1-0/AQEBAQEBAQEBAQEBAQEBAQ.1/00000000000000000000.log";
         assert!(passes(&mut trap, DiskCall::Write(&[1]), path, Stage::After));
         let (call, stage) = (DiskCall::Write(&[1]), Stage::After);
@@ -225,7 +233,7 @@ mod tests {
         };
         assert!(holds_vote(&sealed(frame)));
         let mut trap = Trap::default();
-        trap.set(Some((Point::VoteSaved, 0)));
+        trap.set(Some(ArmedPoint { point: Point::VoteSaved, skips: 0 }));
         let path = "journal/00000001.wal";
         assert!(passes(&mut trap, DiskCall::Sync, path, Stage::After));
         assert!(passes(&mut trap, DiskCall::Write(&sealed(frame)), path, Stage::After));

@@ -25,7 +25,7 @@ use parking_lot::{Mutex, MutexGuard};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-pub use self::crash_points::Point;
+pub use self::crash_points::{ArmedPoint, Point};
 
 use self::content::{ContentChange, Inode, SECTOR, keep_prefix, keep_some};
 use self::crash_points::{DiskCall, Stage, Trap};
@@ -146,9 +146,8 @@ impl SimDisk {
         state.calls_left = None;
     }
 
-    /// Arms a power cut at a crash point, after skipping the given number of hits. `None` disarms
-    /// it.
-    pub fn set_trap(&self, at: Option<(Point, u32)>) {
+    /// Arms a power cut at a crash point. `None` disarms it.
+    pub fn set_trap(&self, at: Option<ArmedPoint>) {
         self.lock().trap.set(at);
     }
 
@@ -519,7 +518,7 @@ mod tests {
         disk.create_dir("journal").await.unwrap();
         let file = disk.open("journal/00000000.wal", OpenMode::Write).await.unwrap();
         disk.sync_all().await.unwrap();
-        disk.set_trap(Some((Point::JournalWritten, 0)));
+        disk.set_trap(Some(ArmedPoint { point: Point::JournalWritten, skips: 0 }));
         file.write_at(0, vec![Bytes::from_static(&[0; 8])]).await.unwrap();
         file.write_at(0, vec![Bytes::from_static(b"a flush")]).await.unwrap_err();
         assert!(disk.is_off());

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use waymark_proto::ids::ShardId;
 
-use crate::disk::Point;
+use crate::disk::{ArmedPoint, Point};
 use crate::group_history::GroupEvent;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
@@ -65,7 +65,7 @@ fn restart_interrupted(sim: &mut SimRun, node: u32) -> Result<(), Broken> {
         // Only the first chunk is certain to arrive.
         let most = if turn == 0 { 1 } else { MOST_PIECES };
         let pieces = u32::try_from(sim.hosts.draw(0, most)).unwrap_or(0);
-        sim.cluster.set_trap(node, Some((Point::PulledInPart, pieces)));
+        sim.cluster.set_trap(node, Some(ArmedPoint { point: Point::PulledInPart, skips: pieces }));
         sim.hosts.restart(&[node]);
         let ends = || sim.cluster.ended(node).is_some() || sim.cluster.is_whole();
         let why = format!("within {SETTLE:?} node {node} did not catch up");

@@ -26,7 +26,7 @@ use super::{
 };
 use crate::checkers::ack_checker::Ack;
 use crate::checkers::repeated_calls::RepeatedAnswer;
-use crate::disk::Point;
+use crate::disk::ArmedPoint;
 use crate::disk_condition::{Corruption, DiskCondition, Rot};
 use crate::drawn_settings;
 use crate::group::interfaces::{GroupMember, Manner, OwnershipEvent};
@@ -266,9 +266,8 @@ impl SimCluster {
         machine.disk.sprung().map(NodeEnd::Trapped).or_else(stopped)
     }
 
-    /// Arms a power cut at a crash point, after skipping the given number of hits. `None` disarms
-    /// it.
-    pub fn set_trap(&self, node: u32, at: Option<(Point, u32)>) {
+    /// Arms a power cut at a crash point. `None` disarms it.
+    pub fn set_trap(&self, node: u32, at: Option<ArmedPoint>) {
         self.machine(node).disk.set_trap(at);
     }
 

@@ -13,7 +13,7 @@ use super::admin_ops::{AdminOp, AdminQueue};
 use super::disk_faults::condition;
 use super::link_faults::on_links;
 use super::overload::Flood;
-use crate::disk::Point;
+use crate::disk::{ArmedPoint, Point};
 use crate::disk_condition::DiskCondition;
 use crate::group_history::GroupEvent;
 use crate::history::Event;
@@ -252,7 +252,8 @@ impl FaultState {
             return None;
         }
         let point = Point::ALL[random.random_range(0..Point::ALL.len())];
-        sim.cluster.set_trap(node, Some((point, random.random_range(0..=MOST_PASSES))));
+        let skips = random.random_range(0..=MOST_PASSES);
+        sim.cluster.set_trap(node, Some(ArmedPoint { point, skips }));
         Some(ActiveFault::Trap(node))
     }
 

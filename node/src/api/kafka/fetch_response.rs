@@ -134,7 +134,7 @@ struct PieceWriter {
 }
 
 impl PieceWriter {
-    fn partition(&mut self, partition: FetchedPartition, version: i16) {
+    fn partition(&mut self, mut partition: FetchedPartition, version: i16) {
         self.open.put_i32(partition.index);
         self.open.put_i16(partition.error_code);
         self.open.put_i64(partition.high_watermark);
@@ -150,13 +150,14 @@ impl PieceWriter {
         // librdkafka treats a length of -1 as an error, so empty records have length 0.
         self.length(partition.records.len());
         self.pieces.push(self.open.split().freeze());
-        self.pieces.push(partition.records);
+        self.pieces.push(std::mem::take(&mut partition.records));
         if self.flexible {
-            self.tags(partition.diverging, partition.leader);
+            self.tags(&partition);
         }
     }
 
-    fn tags(&mut self, diverging: Option<(i32, i64)>, leader: Option<(NodeId, i32)>) {
+    fn tags(&mut self, partition: &FetchedPartition) {
+        let FetchedPartition { diverging, leader, .. } = *partition;
         self.varint(u32::from(diverging.is_some()) + u32::from(leader.is_some()));
         if let Some((epoch, end_offset)) = diverging {
             self.tag(DIVERGING_EPOCH, size_of::<i32>() + size_of::<i64>());

@@ -24,7 +24,7 @@ pub(super) fn to_stored(command: &CatalogCommand) -> Option<Kind> {
         CatalogCommand::CreatePool { replication, shards } => {
             Kind::CreatePool(stored::CreatePool {
                 replication: *replication,
-                shards: shards.iter().map(stored_new_shard).collect(),
+                shards: shards.iter().map(|(ids, node)| stored_new_shard(ids, *node)).collect(),
             })
         }
         CatalogCommand::ShardInitialized { shard } => {
@@ -66,7 +66,7 @@ pub(super) fn to_stored(command: &CatalogCommand) -> Option<Kind> {
     })
 }
 
-fn stored_new_shard((replicas, initializer): &(Vec<ReplicaId>, NodeId)) -> stored::StoredShard {
+fn stored_new_shard(replicas: &[ReplicaId], initializer: NodeId) -> stored::StoredShard {
     stored::StoredShard {
         replicas: replicas.iter().copied().map(stored_replica).collect(),
         initializer: initializer.0,

@@ -120,6 +120,6 @@ pub(in crate::state) fn stored_shard(shard: &ShardEntry) -> stored::StoredShard 
     }
 }
 
-pub(in crate::state) fn stored_config((key, value): (&String, &String)) -> stored::StoredConfig {
-    stored::StoredConfig { key: key.clone(), value: value.clone() }
+pub(in crate::state) fn stored_config(key: &str, value: &str) -> stored::StoredConfig {
+    stored::StoredConfig { key: key.to_owned(), value: value.to_owned() }
 }

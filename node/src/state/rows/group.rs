@@ -54,9 +54,9 @@ fn to_stored(group: &Group) -> GroupRow {
         reason: number_in(&REASONS, group.reason),
         moved: group.moved,
         assignor: group.assignor.name().to_owned(),
-        members: group.members.iter().map(stored_member).collect(),
+        members: group.members.iter().map(|(id, member)| stored_member(id, member)).collect(),
         topics: stored_topics(&group.topics),
-        holdings: group.holdings.iter().map(stored_holding).collect(),
+        holdings: group.holdings.iter().map(|(at, held)| stored_holding(*at, held)).collect(),
         created_ms: group.created_ms,
         empty_since_ms: group.empty_since_ms,
         expires_ms: group.expires_ms,
@@ -66,7 +66,7 @@ fn to_stored(group: &Group) -> GroupRow {
     }
 }
 
-fn stored_member((id, member): (&MemberId, &Member)) -> stored::group_row::Member {
+fn stored_member(id: &MemberId, member: &Member) -> stored::group_row::Member {
     stored::group_row::Member {
         member_id: id.to_string(),
         instance_id: member.instance.clone(),
@@ -81,7 +81,8 @@ fn stored_member((id, member): (&MemberId, &Member)) -> stored::group_row::Membe
 }
 
 fn stored_holding(
-    (at, holding): (&waymark_proto::ids::TopicPartition, &Holding),
+    at: waymark_proto::ids::TopicPartition,
+    holding: &Holding,
 ) -> stored::group_row::Holding {
     let revoke = holding.revoke.as_ref();
     stored::group_row::Holding {

@@ -23,7 +23,7 @@ fn to_stored(topic: &TopicEntry) -> TopicRow {
     TopicRow {
         name: topic.name.clone(),
         replication: topic.replication,
-        configs: topic.configs.iter().map(stored_config).collect(),
+        configs: topic.configs.iter().map(|(key, value)| stored_config(key, value)).collect(),
         partition_shards: topic.partition_shards.iter().map(|shard| shard.0).collect(),
         phase: match topic.phase {
             TopicPhase::Creating => 1,

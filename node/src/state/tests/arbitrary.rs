@@ -12,7 +12,7 @@ use waymark_proto::ids::{
     ClusterId, NodeId, PartitionId, ReplicaId, ShardId, TopicId, TopicPartition,
 };
 
-use crate::state::batch::tests::batch;
+use crate::state::batch::tests::{SequenceStart, batch};
 use crate::state::command::{
     CatalogCommand, Command, CommitOffsets, Committer, LogStartRise, NodeEntry, OffsetCommit,
     PartitionSettings, Produce, ProduceItem,
@@ -80,7 +80,9 @@ fn settings() -> impl Strategy<Value = PartitionSettings> {
 }
 
 fn any_batch() -> impl Strategy<Value = Bytes> {
-    let sequence = option::weighted(0.8, (1_i64..3, 0_i16..3, 0_i32..12));
+    let start = (1_i64..3, 0_i16..3, 0_i32..12)
+        .prop_map(|(producer, epoch, first)| SequenceStart { producer, epoch, first });
+    let sequence = option::weighted(0.8, start);
     let good = (sequence, 1_i32..4, 61_usize..450);
     prop_oneof![
         20 => good.prop_map(|(sequence, count, size)| batch(sequence, count, size)),

@@ -143,7 +143,7 @@ impl Replay {
             for (index, offset_spec) in spots {
                 match offset_spec {
                     LogSlot::Found(entry) => {
-                        logs.restore(key, entry.id, entry.kind, (entry.location, entry.len));
+                        logs.restore(key, entry.id, entry.kind, entry.location, entry.len);
                     }
                     LogSlot::Missing => {
                         missing = true;

@@ -239,9 +239,9 @@ impl ReplicaLogs {
         key: ReplicaKey,
         id: LogId,
         kind: EntryKind,
-        on_disk: (FrameLocation, u32),
+        location: FrameLocation,
+        len: u32,
     ) {
-        let (location, len) = on_disk;
         let payload = (len == 0).then(Bytes::new);
         let (term, leader) = (id.term, id.leader);
         let row = LogRow { term, leader, kind, len, location: Some(location), payload, ticket: 0 };

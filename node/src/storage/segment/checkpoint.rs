@@ -202,7 +202,8 @@ impl ReplicaStore {
         self.write_waiting(WritePass::ALL).await?;
         let lost = usize::from(mutants::planted!("table-row-lost") && cut.rows.len() > 1);
         let rows = self.changed_rows(&cut.rows[lost..])?;
-        let extents: Extents = rows.iter().filter_map(extent_of).collect();
+        let extents: Extents =
+            rows.iter().filter_map(|(key, value)| extent_of(key, value)).collect();
         let files = self.files_of(&extents);
         if !mutants::planted!("checkpoint-without-sync") {
             self.sync().await?;
@@ -266,7 +267,7 @@ impl ReplicaStore {
     }
 }
 
-fn extent_of((key, value): &(Vec<u8>, Vec<u8>)) -> Option<(TopicPartition, PartitionExtent)> {
+fn extent_of(key: &[u8], value: &[u8]) -> Option<(TopicPartition, PartitionExtent)> {
     PartitionExtent::of(key, value).map(|row| (row.at, row))
 }
 

@@ -248,7 +248,7 @@ impl GroupModel {
                 let owners =
                     |life: &Self| life.ownerships().into_values().map(|held| held.0).collect();
                 let before: Vec<MemberId> = owners(self);
-                self.change(reset_of((at, Some(to)), in_place));
+                self.change(reset_of(at, to, in_place));
                 self.model.insert(at, to);
                 let now: Vec<MemberId> = owners(self);
                 prop_assert!(!in_place || now == before, "who gives it up has not done so yet");
@@ -462,9 +462,9 @@ fn settle(life: &mut GroupModel) -> TestCaseResult {
     Ok(())
 }
 
-fn reset_of(item: (TopicPartition, Option<i64>), in_place: bool) -> GroupChange {
+fn reset_of(at: TopicPartition, offset: i64, in_place: bool) -> GroupChange {
     let (kind, note) = (ChangeKind::Reset, String::new());
-    let reset = GroupReset { items: vec![item], kind, note, seen: None };
+    let reset = GroupReset { items: vec![(at, Some(offset))], kind, note, seen: None };
     if in_place { GroupChange::ResetInPlace(reset) } else { GroupChange::Reset(reset) }
 }
 

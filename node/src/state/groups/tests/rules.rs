@@ -94,7 +94,7 @@ fn of_a_topic_that_is_gone_or_moved_back_nothing_is_left_to_finish() {
     let held = |life: &GroupModel| life.group().unwrap().held_by("b").count();
     assert_eq!(held(&life), 6);
     let at = TopicPartition { topic: topic(2), partition: PartitionId(0) };
-    life.change(reset_of((at, Some(0)), false));
+    life.change(reset_of(at, 0, false));
     assert_eq!(held(&life), 5, "what its owner has in hand counts no more");
     let group = life.group().unwrap();
     let members =
@@ -113,7 +113,7 @@ fn a_reset_of_an_old_log_hands_over_at_once_and_one_in_place_leaves_an_owner_its
         let holdings = &life.group().unwrap().holdings;
         let moves = holdings.iter().find(|(_, held)| held.revoke.is_some()).map(|(at, _)| *at);
         let at = moves.expect("one is asked back");
-        life.change(reset_of((at, Some(0)), in_place));
+        life.change(reset_of(at, 0, in_place));
         let group = life.group().unwrap();
         let holding = group.holdings.get(&at).unwrap();
         assert_eq!((&*holding.owner, holding.revoke.is_some()), (owner, in_place));

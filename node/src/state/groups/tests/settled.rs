@@ -51,7 +51,7 @@ fn a_release_is_known_whatever_its_next_owner_and_operators_did_since() {
     assert!(is_known_after(|life, _| go_on(life, 4)));
     assert!(is_known_after(|life, at| {
         go_on(life, 4);
-        life.change(reset_of((at, Some(0)), true));
+        life.change(reset_of(at, 0, true));
         life.model.insert(at, 0);
         go_on(life, 1);
     }));
@@ -93,7 +93,7 @@ fn what_the_ledger_has_dropped_is_not_known() {
     let _alone = without_bugs();
     let many = |life: &mut GroupModel, at: TopicPartition| {
         for turn in 0..ledger::MOST + 2 {
-            life.change(reset_of((at, Some(i64::from(turn % 2 == 0))), true));
+            life.change(reset_of(at, i64::from(turn % 2 == 0), true));
         }
     };
     assert!(!is_known_after(many));
