@@ -11,6 +11,7 @@ use prost::Message;
 use waymark_proto::ids::{ClusterId, NodeId, ShardId};
 use waymark_proto::stored::{StoredFloor, StoredIdentity};
 
+use crate::consensus::raft::types::BoxError;
 use crate::state::Features;
 use crate::storage::disk::{Disk, OpenMode};
 use crate::storage::journal::Expected;
@@ -118,23 +119,31 @@ impl Identity {
     }
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{path} is damaged: {cause}. Nothing was changed: move the data directory away and start on an empty one, \
+     and the node comes back from its peers, as after the loss of its disk",
+    path = PATH
+)]
+struct DamagedIdentity {
+    cause: BoxError,
+}
+
+fn damaged(cause: impl Into<BoxError>) -> io::Error {
+    refused(DamagedIdentity { cause: cause.into() })
+}
+
 /// Builds a permanent error: a restart cannot read the file either.
-fn refused(why: String) -> io::Error {
+fn refused(why: impl Into<BoxError>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
 fn decode(bytes: &[u8]) -> io::Result<Identity> {
-    let damaged = |what: &str| {
-        refused(format!(
-            "{PATH} is damaged: {what}. Nothing was changed: move the data directory away and start on an empty one, \
-             and the node comes back from its peers, as after the loss of its disk"
-        ))
-    };
     let (crc, body) = bytes.split_first_chunk::<4>().ok_or_else(|| damaged("cut short"))?;
     if u32::from_le_bytes(*crc) != crc32c::crc32c(body) {
         return Err(damaged("its checksum does not match"));
     }
-    let stored = StoredIdentity::decode(body).map_err(|error| damaged(&error.to_string()))?;
+    let stored = StoredIdentity::decode(body).map_err(damaged)?;
     let version = stored.format_version;
     let newer = |what: String| {
         refused(format!(
@@ -150,7 +159,7 @@ fn decode(bytes: &[u8]) -> io::Result<Identity> {
         return Err(damaged("it names no format"));
     }
     let cluster = ClusterId::from_slice(&stored.cluster_id);
-    let cluster = cluster.map_err(|error| damaged(&error.to_string()))?;
+    let cluster = cluster.map_err(damaged)?;
     let features = Features::from_names(&stored.features);
     let features = features.map_err(|unknown| newer(format!("{PATH}: {unknown}")))?;
     let journal = (version > OLDEST_VERSION).then_some(stored.journal);

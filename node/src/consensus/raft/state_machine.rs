@@ -23,7 +23,7 @@ use super::observer::ApplyObserver;
 use super::snapshot::{Builder, SnapshotMeta, snapshot_of};
 use super::state_digest::AwaitedState;
 use super::types::{
-    C, Entry, LogId, Manifest, Membership, Snapshot, from_raft_log_id, to_raft_log_id,
+    BoxError, C, Entry, LogId, Manifest, Membership, Snapshot, from_raft_log_id, to_raft_log_id,
 };
 use crate::state::{Effect, EntryAt, Feature, LaterEntry, Reply, Row, ShardState};
 use crate::storage::journal::Journal;
@@ -77,7 +77,7 @@ pub(crate) struct ReplicaState {
 #[error("shard {shard}: the checkpoint cannot be read: {reason}")]
 pub struct Unreadable {
     shard: ShardId,
-    reason: String,
+    reason: BoxError,
 }
 
 /// The dependencies of one replica's state machine.
@@ -236,13 +236,13 @@ pub(crate) fn load(shard: ShardId, store: &ShardStore) -> Result<Live, Unreadabl
         let membership = Membership::default();
         return Ok(Live { state: ShardState::new(shard), applied: None, membership });
     };
-    let fail = |reason: String| Unreadable { shard, reason };
+    let fail = |reason: BoxError| Unreadable { shard, reason };
     let state = ShardState::from_rows(shard, &store.checkpoint_rows());
     let membership = decode_stored_membership(&checkpoint.membership);
     Ok(Live {
-        state: state.map_err(|error| fail(error.to_string()))?,
+        state: state.map_err(|error| fail(error.into()))?,
         applied: Some(checkpoint.applied),
-        membership: membership.map_err(|error| fail(error.to_string()))?,
+        membership: membership.map_err(|error| fail(error.into()))?,
     })
 }
 

@@ -112,6 +112,9 @@ pub type Manifest = Bytes;
 /// Position, membership and manifest of a checkpoint.
 pub type Snapshot = openraft::alias::SnapshotOf<C, Manifest>;
 
+/// The cause of an error that has several kinds of causes. Callers can downcast it.
+pub(crate) type BoxError = Box<dyn std::error::Error + Send + Sync>;
+
 /// Formats a fatal openraft error for operators. openraft's message names its internal types, so
 /// this extracts our wrapped error and strips the type name in front of it.
 pub(crate) fn in_plain_words(error: &dyn std::error::Error) -> String {

@@ -13,7 +13,7 @@ use crate::consensus::node::context::NodeContext;
 use crate::consensus::node::replicas::{Replicas, StartedReplica};
 use crate::consensus::raft::log::RaftLog;
 use crate::consensus::raft::state_machine::{StateMachine, StateMachineParts, Unreadable};
-use crate::consensus::raft::types::{Raft, RaftNode, in_plain_words};
+use crate::consensus::raft::types::{C, Raft, RaftNode, in_plain_words};
 use crate::consensus::repair::checkpoint_restore::{self, RestoreError};
 use crate::consensus::repair::log_repair::LogRepairer;
 use crate::consensus::replica::checkpointer::Checkpointer;
@@ -49,8 +49,8 @@ enum OpenFailure {
     CutAboveCheckpoint,
     #[error(transparent)]
     State(#[from] Unreadable),
-    #[error("{0}")]
-    Raft(String),
+    #[error("{}", in_plain_words(.0))]
+    Raft(Box<Fatal<C>>),
 }
 
 /// Opens a replica and keeps it alive in the background.
@@ -113,7 +113,7 @@ async fn open_parts(
     let network = network.factory(shard, replica);
     let config = Arc::clone(&context.raft_config);
     let raft = Raft::new(RaftNode(replica), config, network, log, machine).await;
-    let raft = raft.map_err(|error| OpenFailure::Raft(in_plain_words(&error)))?;
+    let raft = raft.map_err(|error| OpenFailure::Raft(Box::new(error)))?;
     let shard = Shard::new(applied, raft, context.options.election_max * 2);
     context.replicas.publish(shard.clone());
     Ok(shard)

@@ -22,7 +22,7 @@ use self::voter_state::voter_state;
 use crate::consensus::network::{ConfiguredNode, Network, NetworkOptions};
 use crate::consensus::node::identity::Identity;
 use crate::consensus::raft::membership::{RaftMembership, encode_membership};
-use crate::consensus::raft::types::RaftNode;
+use crate::consensus::raft::types::{BoxError, RaftNode};
 use crate::mutants;
 use crate::state::{ShardState, majority};
 use crate::storage::journal::{Journal, JournalError, ShardLog};
@@ -88,7 +88,8 @@ pub enum RecoveryError {
         /// The node.
         node: NodeId,
         /// The cause.
-        why: String,
+        #[source]
+        why: BoxError,
     },
     /// A node that was declared gone has responded.
     #[error("node {0} was said to be gone, and it answers: leave out --gone {0}")]
@@ -105,7 +106,8 @@ pub enum RecoveryError {
         /// The shard.
         shard: ShardId,
         /// The cause.
-        why: String,
+        #[source]
+        why: BoxError,
     },
     /// A log entry cannot be decoded.
     #[error("the log of shard {shard} cannot be read: {why}")]
@@ -113,7 +115,8 @@ pub enum RecoveryError {
         /// The shard.
         shard: ShardId,
         /// The cause.
-        why: String,
+        #[source]
+        why: BoxError,
     },
 }
 
@@ -270,9 +273,9 @@ impl Recovery {
         let (done, written) = tokio::sync::oneshot::channel();
         let tell = move |outcome| drop(done.send(outcome));
         self.log.append(vec![entry], Box::new(tell))?;
-        let unwritten = |why: String| RecoveryError::Unwritten { shard: self.shard, why };
-        let outcome = written.await.map_err(|error| unwritten(error.to_string()))?;
-        outcome.map_err(|error| unwritten(error.to_string()))
+        let unwritten = |why| RecoveryError::Unwritten { shard: self.shard, why };
+        let outcome = written.await.map_err(|error| unwritten(error.into()))?;
+        outcome.map_err(|error| unwritten(error.into()))
     }
 }
 

@@ -56,14 +56,14 @@ pub(super) async fn replay(
     key: ReplicaKey,
 ) -> Result<(ShardState, RaftMembership), RecoveryError> {
     let (shard, log) = (key.shard, parts.journal.shard(key));
-    let unreadable = |why: String| RecoveryError::Unreadable { shard, why };
+    let unreadable = |why| RecoveryError::Unreadable { shard, why };
     let store = parts.store.open_shard(key).await.map_err(|error| match error {
         StoreError::Damaged { path, what, .. } => {
             not_sound(shard, &format!("{path} is damaged: {what}"))
         }
         error => error.into(),
     })?;
-    let live = load(shard, &store).map_err(|error| unreadable(error.to_string()))?;
+    let live = load(shard, &store).map_err(|error| unreadable(error.into()))?;
     make_whole(&store, &log, shard).await?;
     let (mut state, mut membership) = (live.state, live.membership.membership().clone());
     let mut next = live.applied.map_or(0, |applied| applied.index + 1);
@@ -71,23 +71,22 @@ pub(super) async fn replay(
     while next < end {
         let page = log.read(next, end, PAGE).await?;
         if page.is_empty() {
-            return Err(unreadable(format!("it has no entry at index {next}")));
+            return Err(unreadable(format!("it has no entry at index {next}").into()));
         }
         for LogEntry { id, kind, payload } in page {
             if id.index != next {
-                return Err(unreadable(format!("it has a hole at index {next}")));
+                return Err(unreadable(format!("it has a hole at index {next}").into()));
             }
             let at = EntryAt { index: id.index, term: id.term, leader: id.leader };
             match kind {
                 EntryKind::Command => {
                     let applied = state.apply_encoded(at, payload, Features::all());
-                    drop(applied.map_err(|later| unreadable(later.to_string()))?);
+                    drop(applied.map_err(|later| unreadable(later.into()))?);
                 }
                 EntryKind::Blank => drop(state.observe(at)),
                 EntryKind::Membership => {
                     let newer = decode_membership(&payload);
-                    membership =
-                        newer.map_err(|error: BadMembership| unreadable(error.to_string()))?;
+                    membership = newer.map_err(|error: BadMembership| unreadable(error.into()))?;
                     drop(state.observe(at));
                 }
             }

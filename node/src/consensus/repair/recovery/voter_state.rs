@@ -43,12 +43,12 @@ pub(super) async fn voter_state(
     gone: &BTreeSet<NodeId>,
 ) -> Result<VoterState, RecoveryError> {
     let node = replica.node;
-    let unasked = |why: String| RecoveryError::Unasked { node, why };
+    let unasked = |why| RecoveryError::Unasked { node, why };
     match network.hello(node).await {
         Err(_) if gone.contains(&node) => {
             return Ok(VoterState::Lost { why: "its node is gone", last: None, lost_to: None });
         }
-        Err(error) => return Err(unasked(error.to_string())),
+        Err(error) => return Err(unasked(error.into())),
         Ok(_) if gone.contains(&node) => return Err(RecoveryError::NotGone(node)),
         Ok(answer) if answer.empty => {
             return Ok(VoterState::Lost { why: "its disk is lost", last: None, lost_to: None });
@@ -58,9 +58,9 @@ pub(super) async fn voter_state(
     let key = ReplicaKey { shard, incarnation: replica.incarnation };
     let asked = StatusRequest { replica: Some(key), ..StatusRequest::default() };
     let reported = network.node_report(node, &asked, Instant::now() + ANSWER_TIME).await;
-    let reported = reported.map_err(|error| unasked(error.to_string()))?;
+    let reported = reported.map_err(|error| unasked(error.into()))?;
     let why = "it has not looked at that replica yet, or its version does not tell";
-    reported.fate.map(state_of).ok_or_else(|| unasked(why.to_owned()))
+    reported.fate.map(state_of).ok_or_else(|| unasked(why.into()))
 }
 
 fn state_of(
