@@ -105,18 +105,18 @@ pub fn decode(batches: Bytes) -> Result<Vec<PlainRecord>, BadBatch> {
 
 fn decode_within(mut batches: Bytes, most: usize) -> Result<Vec<PlainRecord>, BadBatch> {
     let mut records = Vec::new();
-    let mut room = Room(most);
+    let mut budget = MemoryBudget(most);
     while !batches.is_empty() {
         let batch = ReceivedBatch::split_from(&mut batches, true)?;
-        decode_one(&batch, &mut room, &mut records)?;
+        decode_one(&batch, &mut budget, &mut records)?;
     }
     Ok(records)
 }
 
 /// The remaining memory budget, in bytes.
-struct Room(usize);
+struct MemoryBudget(usize);
 
-impl Room {
+impl MemoryBudget {
     /// Charges `count` values of `T` plus `bytes` to the budget, before they are allocated.
     fn take<T>(&mut self, count: usize, bytes: usize) -> Result<(), BadBatch> {
         let size = count.checked_mul(size_of::<T>()).and_then(|size| size.checked_add(bytes));
@@ -137,7 +137,7 @@ fn counted(count: i32, least: usize, bytes: &Bytes) -> Result<usize, BadBatch> {
 
 fn decode_one(
     batch: &ReceivedBatch,
-    room: &mut Room,
+    budget: &mut MemoryBudget,
     records: &mut Vec<PlainRecord>,
 ) -> Result<(), BadBatch> {
     if batch.is_control() {
@@ -145,13 +145,13 @@ fn decode_one(
     }
     let codec = Compression::from_bits(batch.header.attributes & CODEC_BITS)
         .ok_or(BadBatch("an unknown compression"))?;
-    let mut body = codec.decompress(batch.payload.clone(), MAX_DECOMPRESSED.min(room.0))?;
+    let mut body = codec.decompress(batch.payload.clone(), MAX_DECOMPRESSED.min(budget.0))?;
     let count = counted(batch.header.count, LEAST_RECORD, &body)?;
-    room.take::<PlainRecord>(count, body.len())?;
+    budget.take::<PlainRecord>(count, body.len())?;
     records.reserve(count);
     for _ in 0..count {
         let mut record =
-            get_record(&mut body, batch.base_offset, batch.header.base_timestamp, room)?;
+            get_record(&mut body, batch.base_offset, batch.header.base_timestamp, budget)?;
         record.timestamp_ms = batch.append_time().unwrap_or(record.timestamp_ms);
         records.push(record);
     }
@@ -184,7 +184,7 @@ fn get_record(
     body: &mut Bytes,
     base_offset: i64,
     base_timestamp: i64,
-    room: &mut Room,
+    budget: &mut MemoryBudget,
 ) -> Result<PlainRecord, BadBatch> {
     let length =
         usize::try_from(get_varint(body)?).map_err(|_| BadBatch("a record of negative length"))?;
@@ -198,7 +198,7 @@ fn get_record(
     let key = get_bytes(&mut record)?;
     let value = get_bytes(&mut record)?;
     let count = counted(get_varint(&mut record)?, LEAST_HEADER, &record)?;
-    room.take::<(Bytes, Option<Bytes>)>(count, 0)?;
+    budget.take::<(Bytes, Option<Bytes>)>(count, 0)?;
     let mut headers = Vec::with_capacity(count);
     for _ in 0..count {
         let key = get_bytes(&mut record)?.ok_or(BadBatch("a header without a key"))?;

@@ -32,7 +32,7 @@ pub(crate) fn start(sim: &mut SimRun) -> Arc<AtomicBool> {
     let seed = sim.hosts.draw(0, u64::MAX);
     let mut random = SmallRng::seed_from_u64(seed);
     let (nodes, partitions) = (sim.hosts.nodes(), sim.cluster.partitions());
-    let (mut admin, tally) = (AdminWorkload::new(sim, seed), sim.tally.clone());
+    let (mut admin, counters) = (AdminWorkload::new(sim, seed), sim.counters.clone());
     let stop = Arc::new(AtomicBool::new(false));
     let stopped = Arc::clone(&stop);
     sim.hosts.client(async move {
@@ -48,7 +48,7 @@ pub(crate) fn start(sim: &mut SimRun) -> Arc<AtomicBool> {
             };
             let chore = CHORES[usize::from(!moves)];
             match done {
-                Ok(()) => tally.count(chore),
+                Ok(()) => counters.count(chore),
                 Err(error) => tracing::debug!(chore, %error, "a chore is left undone"),
             }
             sleep(Duration::from_millis(random.random_range(1..LONGEST_PAUSE_MS))).await;

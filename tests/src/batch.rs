@@ -69,7 +69,7 @@ impl RunBatch {
             }
             let ended = Simulation::new(plan.clone()).run();
             if let Some(done) = &done {
-                done.note(plan, &ended.outcome);
+                done.record(plan, &ended.outcome);
             }
             let mut sum = sum.lock();
             sum.add(plan, &ended.outcome, false);

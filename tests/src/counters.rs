@@ -8,9 +8,9 @@ use parking_lot::Mutex;
 
 /// Named counters. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct Tally(Arc<Mutex<BTreeMap<String, u64>>>);
+pub struct Counters(Arc<Mutex<BTreeMap<String, u64>>>);
 
-impl Tally {
+impl Counters {
     /// Increments a counter.
     pub fn count(&self, name: &str) {
         let mut counts = self.0.lock();

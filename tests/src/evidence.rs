@@ -217,13 +217,16 @@ mod tests {
             ..Outcome::default()
         };
         let failed = Outcome { broken: Some("a panic".to_owned()), ..Outcome::default() };
-        done.note(&Plan::new(Profile::Swarm, 1), &held);
-        done.note(&Plan::new(Profile::Swarm, 2), &failed);
-        done.note(&Plan { seconds: 20, ..Plan::new(Profile::Swarm, 1) }, &held);
-        done.note(&Plan { plant: Some("vote-not-synced"), ..Plan::new(Profile::Swarm, 3) }, &held);
+        done.record(&Plan::new(Profile::Swarm, 1), &held);
+        done.record(&Plan::new(Profile::Swarm, 2), &failed);
+        done.record(&Plan { seconds: 20, ..Plan::new(Profile::Swarm, 1) }, &held);
+        done.record(
+            &Plan { plant: Some("vote-not-synced"), ..Plan::new(Profile::Swarm, 3) },
+            &held,
+        );
         let only = [FaultClass::Rot].into();
-        done.note(&Plan { only, ..Plan::new(Profile::Swarm, 4) }, &held);
-        done.note(&Plan::new(Profile::Calm, 1), &held);
+        done.record(&Plan { only, ..Plan::new(Profile::Swarm, 4) }, &held);
+        done.record(&Plan::new(Profile::Calm, 1), &held);
         let checkout = Checkout { commit: Some("0a1b".to_owned()), is_changed: true };
         let text = of(&RunCache::at(&path), &checkout);
         assert!(text.contains("| swarm | 60 | 1 to 2 | 2 | 1 | 0.50 | 12 | 70 | 210 |"), "{text}");

@@ -49,9 +49,10 @@ pub(crate) fn of(plan: &Plan) -> BTreeSet<FaultKind> {
     let of_story: &[FaultKind] = match plan.profile {
         Profile::Calm => &[],
         Profile::LeaderPartition | Profile::CatalogCut | Profile::LeaderReplaced => &[Cut],
-        Profile::PowerLossAll | Profile::Birth | Profile::PullInterrupted | Profile::Upgrade => {
-            &[Down]
-        }
+        Profile::PowerLossAll
+        | Profile::Bootstrap
+        | Profile::PullInterrupted
+        | Profile::Upgrade => &[Down],
         Profile::Chaos | Profile::KafkaClients => &[Down, Cut, DiskFails, DiskSlow],
         Profile::JournalRot | Profile::JournalDoubt => &[Down, JournalRots],
         Profile::GroupCoordinatorCut => &[Members, Cut],

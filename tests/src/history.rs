@@ -94,7 +94,7 @@ impl History {
     }
 
     /// Appends an event.
-    pub fn note(&self, event: impl Into<Event>) {
+    pub fn record(&self, event: impl Into<Event>) {
         let event = event.into();
         if let Event::AppendOk { partition, offset, value } = event {
             self.acknowledged.fetch_add(1, Ordering::SeqCst);
@@ -111,7 +111,7 @@ impl History {
     /// Records that a producer sends these values to a partition.
     pub(crate) fn note_sent(&self, partition: u32, producer: u32, values: &[u64]) {
         for value in values.iter().copied() {
-            self.note(Event::AppendInvoked { partition, producer, value });
+            self.record(Event::AppendInvoked { partition, producer, value });
         }
     }
 
@@ -123,7 +123,7 @@ impl History {
         results: impl IntoIterator<Item = AppendResult>,
     ) {
         for (value, result) in values.iter().copied().zip(results) {
-            self.note(match result {
+            self.record(match result {
                 AppendResult::At(offset) => Event::AppendOk { partition, offset, value },
                 AppendResult::Refused => Event::AppendFailed { partition, value },
                 AppendResult::Unknown => Event::AppendUnknown { partition, value },
@@ -136,7 +136,7 @@ impl History {
     pub(crate) fn note_damage<T>(&self, read: io::Result<T>) -> io::Result<T> {
         read.inspect_err(|error| {
             if error.kind() == io::ErrorKind::InvalidData {
-                self.note(Event::DamageGiven { what: error.to_string() });
+                self.record(Event::DamageGiven { what: error.to_string() });
             }
         })
     }
@@ -145,13 +145,13 @@ impl History {
     #[must_use]
     pub fn invoke(&self, client: u32, what: Call) -> u64 {
         let call = self.calls.fetch_add(1, Ordering::SeqCst);
-        self.note(Event::Invoked { call, client, what });
+        self.record(Event::Invoked { call, client, what });
         call
     }
 
     /// Records the end of a call.
     pub fn end(&self, call: u64, outcome: CallOutcome) {
-        self.note(Event::Ended { call, outcome });
+        self.record(Event::Ended { call, outcome });
     }
 
     /// Runs a read-only call and records its request and response. An error counts as having no

@@ -266,7 +266,7 @@ fn holds_without(planted: &Plan, done: &RunCache) -> bool {
         return true;
     }
     let outcome = Simulation::once(&plan).outcome;
-    done.note(&plan, &outcome);
+    done.record(&plan, &outcome);
     if !outcome.held() {
         println!("fails without any planted bug: {plan}");
     }

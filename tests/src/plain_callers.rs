@@ -132,10 +132,10 @@ impl PlainCaller {
         };
         let producer = self.number + (self.unknown << 8);
         for (value, location) in batch.values.iter().copied().zip(0..) {
-            self.history.note(Event::AppendInvoked { partition, producer, value });
+            self.history.record(Event::AppendInvoked { partition, producer, value });
             if let Some(offset) = only_at {
                 let offset = offset + location;
-                self.history.note(Event::OnlyAt { partition, value, offset });
+                self.history.record(Event::OnlyAt { partition, value, offset });
             }
         }
         // A failed condition reports the current end offset, so record this as a lookup too.
@@ -161,7 +161,7 @@ impl PlainCaller {
 pub(crate) fn note_append(history: &History, batch: &Sending, reported: &AppendAnswer) {
     let partition = batch.partition;
     for (value, location) in batch.values.iter().copied().zip(0..) {
-        history.note(match reported {
+        history.record(match reported {
             AppendAnswer::Appended { at: Some(at), .. } => {
                 Event::AppendOk { partition, offset: at + location, value }
             }

@@ -126,8 +126,8 @@ impl TokenCarrier {
         let CarrierRoute { partition, producer, .. } = self.route;
         let value = (u64::from(producer) << 32) | self.sent;
         self.sent += 1;
-        self.history.note(Event::AppendInvoked { partition, producer, value });
-        self.history.note(match self.client.write(node, partition, value).await {
+        self.history.record(Event::AppendInvoked { partition, producer, value });
+        self.history.record(match self.client.write(node, partition, value).await {
             Ok(written) => {
                 let offset = written.offset;
                 self.written = Some(written);
@@ -158,7 +158,7 @@ impl TokenCarrier {
         if let Some((end, _)) = self.read_at(node, self.began, &ReadConsistency::Since(token)).await
         {
             let partition = self.route.partition;
-            self.history.note(Event::ShownSince { partition, offset, end, node });
+            self.history.record(Event::ShownSince { partition, offset, end, node });
         }
     }
 
@@ -179,7 +179,7 @@ impl TokenCarrier {
             Ok(ReadAnswer::GoOn { end, next }) => Some((end, next)),
             Ok(ReadAnswer::Denied) => {
                 let ReaderPosition { partition, offset, .. } = at;
-                self.history.note(Event::Denied { partition, offset, node });
+                self.history.record(Event::Denied { partition, offset, node });
                 None
             }
             Err(_) => None,

@@ -78,7 +78,7 @@ impl RecordedClient {
     fn note_reads(&self, records: &[Read], ends: &mut BTreeMap<u32, u64>) {
         let reader = Some(self.number);
         for Read { partition, offset, value } in records.iter().copied() {
-            self.history.note(Event::Read { reader, partition, offset, value });
+            self.history.record(Event::Read { reader, partition, offset, value });
             let end = ends.entry(partition).or_default();
             *end = (*end).max(offset + 1);
         }
@@ -125,7 +125,7 @@ impl RecordedClient {
     /// Seeks, and returns whether that succeeded.
     async fn seek(&mut self, partition: u32, offset: u64) -> bool {
         let went = self.client.seek(partition, offset).await.is_ok();
-        self.history.note(Event::Sought { reader: self.number, partition, offset });
+        self.history.record(Event::Sought { reader: self.number, partition, offset });
         went
     }
 
@@ -145,7 +145,7 @@ pub(crate) async fn follow(
     let mut recorded = RecordedClient { client, number: FOLLOWER, history: history.clone() };
     let mut ends: BTreeMap<u32, u64> = BTreeMap::new();
     for partition in 0..partitions {
-        history.note(Event::Sought { reader: FOLLOWER, partition, offset: 0 });
+        history.record(Event::Sought { reader: FOLLOWER, partition, offset: 0 });
     }
     let mut turn = 0;
     while !stop.load(Ordering::SeqCst) {
@@ -200,7 +200,7 @@ pub(crate) async fn sample(
             }
             sleep(ASK_AGAIN).await;
         }
-        history.note(Event::Sought { reader: SAMPLER, partition, offset });
+        history.record(Event::Sought { reader: SAMPLER, partition, offset });
     }
     let mut recorded = RecordedClient { client, number: SAMPLER, history };
     let mut ends: BTreeMap<u32, u64> = BTreeMap::new();

@@ -74,7 +74,7 @@ impl RunCache {
     }
 
     /// Records a finished run.
-    pub fn note(&self, plan: &Plan, outcome: &Outcome) {
+    pub fn record(&self, plan: &Plan, outcome: &Outcome) {
         self.write(&json!({ "plan": plan.arguments().join(" "), "outcome": outcome.to_json() }));
     }
 
@@ -123,8 +123,8 @@ mod tests {
         let outcome = Outcome { acknowledged: 9, ..Outcome::default() };
         let broken = Outcome { broken: Some("a panic".to_owned()), ..Outcome::default() };
         let done = RunCache::at(&path);
-        done.note(&held, &outcome);
-        done.note(&failed, &broken);
+        done.record(&held, &outcome);
+        done.record(&failed, &broken);
         let bug = &crate::mutants::TABLE[0];
         let found = Detection { seed: 3, seeds: 2 };
         done.note_found(bug, &found);

@@ -8,7 +8,7 @@ use crate::checkers::final_read::read_everything;
 use crate::checkers::lateness;
 use crate::checkers::state_checker::compare_all;
 use crate::context::around;
-use crate::counters::Tally;
+use crate::counters::Counters;
 use crate::history::{Event, History};
 use crate::log_client::Clients;
 use crate::oracle::{Violation, judge, judge_unfinished};
@@ -46,18 +46,22 @@ pub struct RunVerdict {
 ///
 /// # Errors
 /// If a node failed, or the cluster did not recover after the faults.
-pub fn run(plan: &Plan, cluster: &Arc<SimCluster>, tally: &Tally) -> Result<RunVerdict, Broken> {
+pub fn run(
+    plan: &Plan,
+    cluster: &Arc<SimCluster>,
+    counters: &Counters,
+) -> Result<RunVerdict, Broken> {
     let mut sim = SimRun {
         hosts: SimHosts::start(Arc::clone(cluster), plan.nodes(), plan.seed),
         cluster: Arc::clone(cluster),
         history: History::default(),
         names: Names::default(),
-        tally: tally.clone(),
+        counters: counters.clone(),
     };
-    cluster.drawn().iter().for_each(|value| tally.count(value));
+    cluster.drawn().iter().for_each(|value| counters.count(value));
     let played = play(plan, &mut sim);
     let repeated = cluster.repeated_answers().into_iter();
-    repeated.for_each(|answer| sim.history.note(Event::ToldAgain(answer)));
+    repeated.for_each(|answer| sim.history.record(Event::ToldAgain(answer)));
     let mut broken = None;
     let mut violations = match played {
         Ok(reached) => {

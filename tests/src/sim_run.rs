@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::counters::Tally;
+use crate::counters::Counters;
 use crate::history::History;
 use crate::log_client::{Clients, LogClient};
 use crate::readers::{Names, SampledPartitions, sample};
@@ -26,7 +26,7 @@ pub(crate) struct SimRun {
     pub(crate) history: History,
     /// Allocates numbers for temporary topics.
     pub(crate) names: Names,
-    pub(crate) tally: Tally,
+    pub(crate) counters: Counters,
 }
 
 impl SimRun {

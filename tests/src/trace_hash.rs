@@ -16,7 +16,7 @@ use waymark_node::coverage_marks;
 
 use crate::checkers::ack_checker::DurabilityClaims;
 use crate::checkers::log_lines::Unexpected;
-use crate::counters::Tally;
+use crate::counters::Counters;
 
 const FNV_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
 const FNV_PRIME: u64 = 0x0000_0100_0000_01b3;
@@ -48,7 +48,7 @@ struct HashState {
 pub struct TraceHash {
     state: Arc<Mutex<HashState>>,
     level: Level,
-    reached: Tally,
+    reached: Counters,
     acks: DurabilityClaims,
     unexpected: Unexpected,
 }
@@ -62,7 +62,7 @@ impl TraceHash {
     pub fn new(
         level: Level,
         dump: Option<&Path>,
-        reached: &Tally,
+        reached: &Counters,
         unexpected: Unexpected,
     ) -> io::Result<Self> {
         let dump = dump.map(File::create).transpose()?.map(BufWriter::new);
@@ -106,7 +106,7 @@ impl Visit for Fields<'_> {
     }
 }
 
-struct Counted<'a>(&'a Tally);
+struct Counted<'a>(&'a Counters);
 
 impl Visit for Counted<'_> {
     fn record_str(&mut self, _: &Field, state: &str) {
@@ -145,7 +145,7 @@ impl Subscriber for TraceHash {
             event.record(&mut Counted(&self.reached));
         }
         if metadata.target() == ack_trace::TARGET {
-            self.acks.note(event);
+            self.acks.record(event);
         }
         if *metadata.level() > self.level {
             return;
@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     fn hash_of(offset: u64) -> Fingerprint {
-        let hash = TraceHash::new(Level::TRACE, None, &Tally::default(), Unexpected::default());
+        let hash = TraceHash::new(Level::TRACE, None, &Counters::default(), Unexpected::default());
         let hash = hash.unwrap();
         tracing::subscriber::with_default(hash.clone(), || tracing::info!(offset, "appended"));
         hash.fingerprint()

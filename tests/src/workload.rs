@@ -44,7 +44,7 @@ pub(crate) struct Preparation {
 pub(crate) struct LastError(Arc<Mutex<String>>);
 
 impl LastError {
-    fn note(&self, error: &io::Error) {
+    fn record(&self, error: &io::Error) {
         tracing::debug!(%error, "asked in vain");
         *self.0.lock() = error.to_string();
     }
@@ -92,7 +92,7 @@ pub(crate) async fn until_ok<T>(
         match ask(client).await {
             Ok(answer) => return answer,
             Err(error) => {
-                trouble.note(&error);
+                trouble.record(&error);
                 sleep(ASK_AGAIN).await;
             }
         }

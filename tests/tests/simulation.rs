@@ -77,7 +77,7 @@ promises_hold! {
     promises_hold_without_faults: Calm,
     promises_hold_while_leaders_are_cut_off: LeaderPartition,
     promises_hold_when_all_nodes_lose_power_at_once: PowerLossAll,
-    promises_hold_after_a_birth_under_faults: Birth,
+    promises_hold_after_a_bootstrap_under_faults: Bootstrap,
     promises_hold_through_any_faults_in_a_row: Chaos,
     promises_hold_for_clients_of_kafkas_protocol_too: KafkaClients,
     promises_hold_while_disks_are_full_and_service_comes_back_with_their_room: DiskFull,

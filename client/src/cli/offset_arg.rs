@@ -8,7 +8,7 @@ use crate::consumer::StartAt;
 use crate::record::OffsetSpec;
 
 /// The help text for a position.
-pub(super) const SPOTS: &str = "beginning, end, committed, N or offset:N, time:T where T is RFC 3339, local time without a zone, Unix seconds or ms, or a duration ago such as 90m";
+pub(super) const OFFSET_FORMS: &str = "beginning, end, committed, N or offset:N, time:T where T is RFC 3339, local time without a zone, Unix seconds or ms, or a duration ago such as 90m";
 
 /// A position in a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,7 +26,7 @@ impl FromStr for OffsetArg {
     fn from_str(text: &str) -> Result<Self, String> {
         let offset = |text: &str| match text.parse::<i64>() {
             Ok(offset) if offset >= 0 => Ok(Self::Offset(offset)),
-            _ => Err(format!("{text:?} is no offset: write {SPOTS}")),
+            _ => Err(format!("{text:?} is no offset: write {OFFSET_FORMS}")),
         };
         match text {
             "beginning" | "start" | "earliest" => Ok(Self::Beginning),
@@ -71,14 +71,14 @@ mod tests {
 
     #[test]
     fn every_way_to_write_a_place_is_understood() {
-        let spot = |text: &str| text.parse::<OffsetArg>();
-        assert_eq!(spot("beginning"), Ok(OffsetArg::Beginning));
-        assert_eq!(spot("end"), Ok(OffsetArg::End));
-        assert_eq!(spot("committed"), Ok(OffsetArg::Committed));
-        assert_eq!(spot("17"), Ok(OffsetArg::Offset(17)));
-        assert_eq!(spot("offset:17"), Ok(OffsetArg::Offset(17)));
-        assert_eq!(spot("time:5"), Ok(OffsetArg::Time(Moment::At(5000))));
-        assert_eq!(spot("time:1970-01-01T00:00:01Z"), Ok(OffsetArg::Time(Moment::At(1000))));
+        let parsed = |text: &str| text.parse::<OffsetArg>();
+        assert_eq!(parsed("beginning"), Ok(OffsetArg::Beginning));
+        assert_eq!(parsed("end"), Ok(OffsetArg::End));
+        assert_eq!(parsed("committed"), Ok(OffsetArg::Committed));
+        assert_eq!(parsed("17"), Ok(OffsetArg::Offset(17)));
+        assert_eq!(parsed("offset:17"), Ok(OffsetArg::Offset(17)));
+        assert_eq!(parsed("time:5"), Ok(OffsetArg::Time(Moment::At(5000))));
+        assert_eq!(parsed("time:1970-01-01T00:00:01Z"), Ok(OffsetArg::Time(Moment::At(1000))));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use super::Context;
 use super::consume::partition_count;
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::moment::{MOMENTS, Moment};
-use super::offset_arg::{OffsetArg, SPOTS};
+use super::offset_arg::{OFFSET_FORMS, OffsetArg};
 use super::output::{or_dash, rendered, table};
 use crate::admin::words::rfc3339;
 use crate::admin::{Admin, PartitionLag};
@@ -50,7 +50,7 @@ pub struct ShowArguments {
 pub struct CommitArguments {
     group: String,
     topic: String,
-    #[arg(long, value_name = "WHERE", help = format!("The next offset to read: {SPOTS} (not committed)"))]
+    #[arg(long, value_name = "WHERE", help = format!("The next offset to read: {OFFSET_FORMS} (not committed)"))]
     to: OffsetArg,
     /// Only these partitions
     #[arg(short, long, value_name = "N,…", value_delimiter = ',', value_parser = clap::value_parser!(i32).range(0..))]

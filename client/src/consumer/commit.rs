@@ -81,7 +81,7 @@ pub(super) struct Committer {
     /// The member id used with manual assignment, because the cluster orders each member's commits
     /// by `commit_seq`. Such a consumer is not a group member and has no epoch.
     own_id: String,
-    standing: Arc<MembershipStatus>,
+    member_status: Arc<MembershipStatus>,
     shared: Arc<SharedState>,
     /// The sequence number of the latest commit, or of a hand-off's final offsets.
     sequence: AtomicI64,
@@ -98,14 +98,14 @@ impl Committer {
         client: &Client,
         config: &ConsumerConfig,
         shared: Arc<SharedState>,
-        standing: Arc<MembershipStatus>,
+        member_status: Arc<MembershipStatus>,
         stop: CancellationToken,
     ) -> Arc<Self> {
         let first = first_sequence(client);
         let committer = Arc::new(Self {
             group: config.group_id.as_deref().map(Into::into),
             own_id: member_id(client.config().random.next_id()),
-            standing,
+            member_status,
             shared,
             sequence: AtomicI64::new(first),
             waiting: Mutex::default(),
@@ -143,7 +143,7 @@ impl Committer {
 
     /// Fills in missing fencing epochs with those under which the caller received its records.
     pub(super) fn owned(&self, mut offsets: OffsetsToCommit) -> Result<OffsetsToCommit> {
-        if self.standing.is_subscribed() {
+        if self.member_status.is_subscribed() {
             let mut state = self.shared.lock();
             for (at, offset) in offsets.iter_mut().filter(|(_, o)| o.fencing_epoch.is_none()) {
                 offset.fencing_epoch = state.epoch_in_hand(at)?;
@@ -240,7 +240,7 @@ impl Committer {
             return Ok(());
         }
         if let (Some(epoch), true) = (epoch, now.is_some()) {
-            self.standing.disown(at.clone(), epoch);
+            self.member_status.disown(at.clone(), epoch);
             self.shared.returned.notify_one();
         }
         Err(Error::PartitionLost { at: at.clone() })
@@ -249,7 +249,7 @@ impl Committer {
     /// Converts a refusal of the whole member into an error that says what to do.
     fn as_member(&self, error: Error) -> Error {
         let group = || self.group.clone().unwrap_or_default();
-        if !self.standing.is_subscribed() {
+        if !self.member_status.is_subscribed() {
             return error;
         }
         match error.code() {
@@ -257,7 +257,7 @@ impl Committer {
                 Error::MemberFenced { group: group() }
             }
             Some(ErrorCode::InstanceFenced) => {
-                let metadata = self.standing.metadata();
+                let metadata = self.member_status.metadata();
                 let instance = metadata.and_then(|known| known.instance_id).unwrap_or_default();
                 Error::InstanceFenced { group: group(), instance }
             }
@@ -266,11 +266,11 @@ impl Committer {
     }
 
     fn member(&self) -> Result<wire::MemberRef> {
-        if !self.standing.is_subscribed() {
+        if !self.member_status.is_subscribed() {
             let member_id = self.own_id.clone();
             return Ok(wire::MemberRef { member_id, ..wire::MemberRef::default() });
         }
-        let known = self.standing.metadata().filter(|known| known.generation.is_some());
+        let known = self.member_status.metadata().filter(|known| known.generation.is_some());
         let fenced = || Error::MemberFenced { group: self.group.clone().unwrap_or_default() };
         let known = known.ok_or_else(fenced)?;
         Ok(wire::MemberRef {
@@ -292,7 +292,7 @@ impl Committer {
             offsets: offsets.iter().map(|(at, offset)| rpc::offset_commit(at, offset)).collect(),
             all_or_nothing: Some(true),
             commit_seq: sequence,
-            commit_seq_in_line: !self.standing.is_subscribed(),
+            commit_seq_in_line: !self.member_status.is_subscribed(),
             cause: match cause {
                 CommitCause::Auto => wire::CommitCause::Auto,
                 CommitCause::Async => wire::CommitCause::Async,

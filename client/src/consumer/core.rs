@@ -19,7 +19,7 @@ pub(super) struct ConsumerCore {
     pub(super) client: Client,
     pub(super) config: Arc<ConsumerConfig>,
     pub(super) shared: Arc<SharedState>,
-    pub(super) standing: Arc<MembershipStatus>,
+    pub(super) member_status: Arc<MembershipStatus>,
     pub(super) committer: Arc<Committer>,
 }
 

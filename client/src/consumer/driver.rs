@@ -47,7 +47,7 @@ pub(super) struct Driver {
     pub(super) client: Client,
     pub(super) config: ConsumerConfig,
     pub(super) shared: Arc<SharedState>,
-    standing: Arc<MembershipStatus>,
+    member_status: Arc<MembershipStatus>,
     /// Topics that were deleted while being read, each with the id last deleted under that name.
     deleted: BTreeMap<Arc<str>, [u8; 16]>,
     pub(super) stop: CancellationToken,
@@ -75,7 +75,7 @@ impl Driver {
         client: Client,
         config: ConsumerConfig,
         shared: Arc<SharedState>,
-        standing: Arc<MembershipStatus>,
+        member_status: Arc<MembershipStatus>,
         stop: CancellationToken,
         events: mpsc::Sender<DriverEvent>,
     ) -> Self {
@@ -84,7 +84,7 @@ impl Driver {
             client,
             config,
             shared,
-            standing,
+            member_status,
             deleted: BTreeMap::new(),
             stop,
             events,

@@ -120,19 +120,20 @@ impl Consumer {
         let shared = SharedState::new(config.check_crcs);
         let stop = CancellationToken::new();
         let (events, receiver) = mpsc::channel(EVENTS);
-        let standing = Arc::new(MembershipStatus::default());
+        let member_status = Arc::new(MembershipStatus::default());
         let driver = Driver::new(
             client.clone(),
             config.clone(),
             Arc::clone(&shared),
-            Arc::clone(&standing),
+            Arc::clone(&member_status),
             stop.clone(),
             events,
         );
         tokio::spawn(driver.run(receiver));
-        let (state, status) = (Arc::clone(&shared), Arc::clone(&standing));
+        let (state, status) = (Arc::clone(&shared), Arc::clone(&member_status));
         let committer = Committer::start(&client, &config, state, status, stop.clone());
-        let core = ConsumerCore { client, config: Arc::new(config), shared, standing, committer };
+        let core =
+            ConsumerCore { client, config: Arc::new(config), shared, member_status, committer };
         let (membership, uncommitted) = (tokio::sync::Mutex::default(), AtomicU64::new(0));
         let guard = stop.clone().drop_guard();
         Ok(Self { core, membership, uncommitted, stop, _stop: guard })
@@ -216,7 +217,7 @@ impl Consumer {
 
     fn assigned_by_hand(&self) -> Result<()> {
         let words = "the group assigns partitions to this consumer: unsubscribe before assigning";
-        let subscribed = self.core.standing.is_subscribed();
+        let subscribed = self.core.member_status.is_subscribed();
         if subscribed { Err(Error::SubscriptionConflict(words)) } else { Ok(()) }
     }
 

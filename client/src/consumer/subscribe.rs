@@ -61,7 +61,7 @@ impl Consumer {
         }
         core.shared.lock().end(None);
         if let Some(member) = &*membership {
-            core.standing.subscribed(Some(subscription.clone()));
+            core.member_status.subscribed(Some(subscription.clone()));
             if member.subscribe(subscription.clone(), listener.clone()).await {
                 return Ok(());
             }
@@ -69,7 +69,7 @@ impl Consumer {
             let words = "partitions are assigned by hand: assign none before subscribing";
             return Err(Error::SubscriptionConflict(words));
         }
-        core.standing.subscribed(Some(subscription.clone()));
+        core.member_status.subscribed(Some(subscription.clone()));
         let stop = self.stop.clone();
         *membership = Some(membership::start(core.clone(), subscription, listener, stop));
         Ok(())
@@ -91,7 +91,7 @@ impl Consumer {
         let Some(member) = &*membership else { return Ok(()) };
         let outcome = member.leave(deadline).await;
         *membership = None;
-        self.core.standing.subscribed(None);
+        self.core.member_status.subscribed(None);
         self.core.shared.lock().end(None);
         outcome
     }
@@ -99,7 +99,7 @@ impl Consumer {
     /// Returns the current subscription, if any.
     #[must_use]
     pub fn subscription(&self) -> Option<Subscription> {
-        self.core.standing.subscription()
+        self.core.member_status.subscription()
     }
 
     /// Returns whether start offsets of some assigned partitions are still being looked up. Those
@@ -107,14 +107,14 @@ impl Consumer {
     /// for them.
     #[must_use]
     pub fn is_starting(&self) -> bool {
-        self.core.standing.is_starting()
+        self.core.member_status.is_starting()
     }
 
     /// Takes the notices since the last call, at most 100, of a consumer without a subscription. A
     /// subscribed consumer returns none: it passes them to [`RebalanceListener::noticed`].
     #[must_use]
     pub fn take_notices(&self) -> Vec<Notice> {
-        if self.core.standing.is_subscribed() {
+        if self.core.member_status.is_subscribed() {
             return Vec::new();
         }
         self.core.shared.lock().take_notices()
@@ -123,6 +123,6 @@ impl Consumer {
     /// Returns this consumer's identity in its group, or `None` without a subscription.
     #[must_use]
     pub fn group_metadata(&self) -> Option<GroupMetadata> {
-        self.core.standing.metadata()
+        self.core.member_status.metadata()
     }
 }

@@ -56,15 +56,15 @@ pub(super) fn open(
 }
 
 /// The stream has ended: the client disconnected or was sent the reason.
-struct Over;
+struct StreamEnded;
 
 async fn serve(
     logs: SharedLogs,
     mut controls: Streaming<v1::FetchControl>,
     out: Frames,
     draining: CancellationToken,
-) -> Result<(), Over> {
-    let Ok(Some(first)) = controls.message().await else { return Err(Over) };
+) -> Result<(), StreamEnded> {
+    let Ok(Some(first)) = controls.message().await else { return Err(StreamEnded) };
     let asked = freshness(first.consistency.as_ref());
     let (limits, asked) = match stream_limits(&first).and_then(|limits| Ok((limits, asked?))) {
         Ok(given) => given,
@@ -95,7 +95,7 @@ async fn serve(
                 session.release().await?;
             }
             () = tokio::time::sleep_until(idle_at) => session.idle_frame().await?,
-            () = session.out.closed() => return Err(Over),
+            () = session.out.closed() => return Err(StreamEnded),
         }
         // The client has closed its side, so no more credit can arrive.
         if !open && session.cursors.is_spent() {
@@ -104,17 +104,17 @@ async fn serve(
     }
 }
 
-async fn refuse(out: &Frames, failure: Failure) -> Result<(), Over> {
+async fn refuse(out: &Frames, failure: Failure) -> Result<(), StreamEnded> {
     let _ = out.send(Err(whole_call(failure))).await;
-    Err(Over)
+    Err(StreamEnded)
 }
 
 /// Reports an invalid message to the client. Connection errors are not reported.
-async fn broken(out: &Frames, status: &Status) -> Result<(), Over> {
+async fn broken(out: &Frames, status: &Status) -> Result<(), StreamEnded> {
     if let Some(status) = translated(status) {
         let _ = out.send(Err(status)).await;
     }
-    Err(Over)
+    Err(StreamEnded)
 }
 
 /// A frame that waits for more bytes.
@@ -160,7 +160,7 @@ impl FetchSession {
 
     /// Applies a control message. A message that adds or removes cursors is acknowledged at once,
     /// even if there is no data to send.
-    async fn control(&mut self, given: v1::FetchControl) -> Result<(), Over> {
+    async fn control(&mut self, given: v1::FetchControl) -> Result<(), StreamEnded> {
         let mut given = match control(given) {
             Ok(given) => given,
             Err(failure) => return refuse(&self.out, failure).await,
@@ -194,7 +194,7 @@ impl FetchSession {
 
     /// Reads cursors in turn until the frame is full, the credit is used up or all cursors have
     /// caught up.
-    async fn frame(&mut self) -> Result<(), Over> {
+    async fn frame(&mut self) -> Result<(), StreamEnded> {
         let (mut frame, until) = match self.held.take() {
             Some(held) => (held.frame, held.until),
             None => (self.empty_frame(), Instant::now() + self.limits.max_wait),
@@ -242,7 +242,7 @@ impl FetchSession {
     }
 
     /// Sends the held frame, if any.
-    async fn release(&mut self) -> Result<(), Over> {
+    async fn release(&mut self) -> Result<(), StreamEnded> {
         let Some(held) = self.held.take() else { return Ok(()) };
         self.send(v1::FetchFrame { data: held.frame.data, ..Default::default() }).await
     }
@@ -286,7 +286,7 @@ impl FetchSession {
         self.waiting.push(Abortable::new(woken, registration));
     }
 
-    async fn idle_frame(&mut self) -> Result<(), Over> {
+    async fn idle_frame(&mut self) -> Result<(), StreamEnded> {
         if self.held.is_some() {
             return self.release().await;
         }
@@ -307,9 +307,9 @@ impl FetchSession {
         self.send(v1::FetchFrame { data: frame.data, ..Default::default() }).await
     }
 
-    async fn send(&mut self, mut frame: v1::FetchFrame) -> Result<(), Over> {
+    async fn send(&mut self, mut frame: v1::FetchFrame) -> Result<(), StreamEnded> {
         frame.applied_control_seq = self.cursors.applied();
         self.last_frame = Instant::now();
-        self.out.send(Ok(frame)).await.map_err(|_| Over)
+        self.out.send(Ok(frame)).await.map_err(|_| StreamEnded)
     }
 }

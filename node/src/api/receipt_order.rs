@@ -30,16 +30,16 @@ struct PartitionReceipts {
 #[derive(Debug, Default)]
 pub(super) struct Receipts {
     /// Only partitions with batches in flight.
-    lanes: BTreeMap<TopicPartition, PartitionReceipts>,
+    partitions: BTreeMap<TopicPartition, PartitionReceipts>,
 }
 
 impl Receipts {
     /// Reserves the receipt slot for a partition's next batch.
     pub(super) fn expect(&mut self, partition: Option<TopicPartition>, tag: i64) -> DueReceipt {
         let Some(at) = partition else { return DueReceipt { partition, number: 0, tag } };
-        let lane_of = self.lanes.entry(at).or_default();
-        let number = lane_of.first + lane_of.due.len() as u64;
-        lane_of.due.push_back(None);
+        let of_partition = self.partitions.entry(at).or_default();
+        let number = of_partition.first + of_partition.due.len() as u64;
+        of_partition.due.push_back(None);
         DueReceipt { partition, number, tag }
     }
 
@@ -61,7 +61,7 @@ impl Receipts {
             out.push(receipt);
             return;
         };
-        let Some(partition) = self.lanes.get_mut(&at) else { return };
+        let Some(partition) = self.partitions.get_mut(&at) else { return };
         let location = usize::try_from(ticket.number - partition.first).ok();
         if let Some(location) = location.and_then(|location| partition.due.get_mut(location)) {
             *location = Some(receipt);
@@ -71,7 +71,7 @@ impl Receipts {
             out.extend(partition.due.pop_front().flatten());
         }
         if partition.due.is_empty() {
-            self.lanes.remove(&at);
+            self.partitions.remove(&at);
         }
     }
 }
@@ -108,7 +108,7 @@ mod tests {
             receipts.settle(ticket, receipt, &mut out);
         }
         prop_assert_eq!(out.len(), batches.len());
-        prop_assert!(receipts.lanes.is_empty());
+        prop_assert!(receipts.partitions.is_empty());
         for receipt in &out {
             prop_assert_eq!(
                 Some(receipt.tag),

@@ -269,7 +269,7 @@ async fn send(
     let done = Box::new(move |outcome| {
         // Free the slot first, so that the next entry can be built while callers are notified.
         batcher.landed(&owner.options);
-        tell(&owner, shard, owed, outcome);
+        complete_batches(&owner, shard, owed, outcome);
     });
     replica.submit(command, done).await;
 }
@@ -312,7 +312,7 @@ fn refuse_all(core: &BrokerCore, shard: ShardId, owed: Vec<InFlightBatch>, failu
     }
 }
 
-fn tell(
+fn complete_batches(
     core: &BrokerCore,
     shard: ShardId,
     owed: Vec<InFlightBatch>,

@@ -31,7 +31,7 @@ pub struct ChangeNotifier {
     waiting: Mutex<BTreeMap<ShardId, BTreeMap<TopicPartition, PartitionWaiters>>>,
     /// Groups with sessions waiting on this node. A group's counter increases with each change of
     /// the group or of its shard's leadership.
-    groups: Mutex<WaitedFor>,
+    groups: Mutex<GroupWaiters>,
     /// Increases with each entry and each leader change of the catalog, both of which are rare.
     catalog: watch::Sender<u64>,
     /// The latest known term of each shard.
@@ -45,13 +45,13 @@ pub struct ChangeNotifier {
 
 /// Changes of groups that sessions wait for.
 #[derive(Debug, Default)]
-struct WaitedFor {
+struct GroupWaiters {
     by_name: BTreeMap<String, watch::Sender<u64>>,
     /// The size of `by_name` at which entries without receivers are evicted.
     room: usize,
 }
 
-impl WaitedFor {
+impl GroupWaiters {
     /// The number of unused entries that are always tolerated.
     const SPARE: usize = 64;
 
@@ -285,7 +285,7 @@ mod tests {
         for number in 0..10_000 {
             drop(notifier.group(&format!("g{number}")));
             let kept = notifier.groups.lock().by_name.len();
-            assert!(kept <= 2 * staying.len() + WaitedFor::SPARE, "{kept}");
+            assert!(kept <= 2 * staying.len() + GroupWaiters::SPARE, "{kept}");
         }
         let again = notifier.group("s7");
         notifier.applied(SHARD, 1, &[Effect::GroupChanged("s7".to_owned())]);

@@ -67,7 +67,7 @@ use cluster::LastReport;
 pub use cluster::{HostedPartition, LedPartition, PartitionStats};
 use read_barrier::Barriers;
 use retention_holds::RetentionHolds;
-pub use stats::{BrokerStats, Failures, Room, TopicStats};
+pub use stats::{BrokerStats, Failures, QueueUsage, TopicStats};
 use topics::Barrier;
 
 /// Limits of the broker.

@@ -20,7 +20,7 @@ pub(super) struct OldTimestamps {
 
 impl OldTimestamps {
     /// Records a removal, and logs a warning if the topic is not listed yet.
-    pub(super) fn note(&mut self, core: &BrokerCore, topic: TopicId) {
+    pub(super) fn record(&mut self, core: &BrokerCore, topic: TopicId) {
         let is_new = self.topics.insert(topic, Instant::now()).is_none();
         if let Some(topic) = core.topic_name(topic).filter(|_| is_new) {
             tracing::warn!(
@@ -34,11 +34,11 @@ impl OldTimestamps {
     pub(super) fn publish(&mut self, core: &BrokerCore) {
         self.topics.retain(|_, last| last.elapsed() < NOTED_FOR);
         let names = self.topics.keys().filter_map(|topic| core.topic_name(*topic));
-        core.consensus.set_notes(names.map(|name| note(&name)).collect());
+        core.consensus.set_notes(names.map(|name| health_note(&name)).collect());
     }
 }
 
-fn note(topic: &str) -> Note {
+fn health_note(topic: &str) -> Note {
     let message = "retention removed records that were appended within retention.ms, because their own timestamps are older. \
                    With message.timestamp.type=LogAppendTime the time of the append counts";
     Note { subject: format!("topic {topic}"), message: message.to_owned() }

@@ -96,7 +96,7 @@ async fn retain(core: &BrokerCore, shard: &Shard, clock: Option<i64>, reported: 
         Ok(_) => {
             mark!("log-trimmed");
             tracing::info!(shard = %shard.id(), partitions, "removed old segments");
-            early.into_iter().for_each(|topic| reported.old_timestamps.note(core, topic));
+            early.into_iter().for_each(|topic| reported.old_timestamps.record(core, topic));
         }
         Err(error) => {
             tracing::debug!(shard = %shard.id(), %error, "cannot remove old segments yet")

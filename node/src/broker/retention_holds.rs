@@ -84,7 +84,7 @@ impl RetentionHolds {
         changes
     }
 
-    fn note(&self, hold: &Hold, floor: Option<i64>) {
+    fn record(&self, hold: &Hold, floor: Option<i64>) {
         let mut reported = self.reported.lock();
         reported.entry(hold.group.clone()).or_default().entry(hold.at).or_default().floor = floor;
     }
@@ -233,7 +233,7 @@ impl BrokerCore {
         deadline: Instant,
     ) -> Vec<(TopicPartition, i64)> {
         // These floors are unknown until the shard responds.
-        holds.iter().for_each(|hold| self.holds.note(hold, None));
+        holds.iter().for_each(|hold| self.holds.record(hold, None));
         let command = Command::SetHolds { items: holds.to_vec(), lower };
         let starts = match self.consensus.propose_anywhere(shard, command, deadline).await {
             Ok(done) => match done.reply {
@@ -249,7 +249,7 @@ impl BrokerCore {
         for (hold, start) in holds.iter().zip(starts) {
             // A refusal means that the shard does not yet know the partition or the group's hold.
             if let Ok(start) = start {
-                self.holds.note(hold, Some(hold.floor));
+                self.holds.record(hold, Some(hold.floor));
                 reported.push((hold.at, start));
             }
         }
@@ -298,11 +298,11 @@ mod tests {
             |floors: [(TopicPartition, i64); 2]| holds.changes("g", &floors_of(floors), now);
         let all = [hold(0, 5), hold(1, 0)];
         assert_eq!(changes([(at(0), 5), (at(1), 0)]), only(&all, &all));
-        all.iter().for_each(|sent| holds.note(sent, Some(sent.floor)));
+        all.iter().for_each(|sent| holds.record(sent, Some(sent.floor)));
         assert_eq!(changes([(at(0), 5), (at(1), 0)]), only(&[], &[]));
         assert_eq!(changes([(at(0), 7), (at(1), 0)]), only(&[], &[hold(0, 7)]));
         assert_eq!(changes([(at(0), 2), (at(1), 0)]), only(&[hold(0, 2)], &[]));
-        holds.note(&hold(0, 2), None);
+        holds.record(&hold(0, 2), None);
         assert_eq!(changes([(at(0), 2), (at(1), 0)]), only(&[hold(0, 2)], &[hold(0, 2)]));
         holds.retain_groups(&BTreeSet::new());
         assert_eq!(
@@ -316,9 +316,9 @@ mod tests {
     async fn a_floor_lowered_for_a_reset_is_not_raised_by_the_commits_before_it() {
         let (holds, now) = (RetentionHolds::default(), Instant::now());
         let committed = |offset| floors_of([(at(0), offset)]);
-        holds.note(&hold(0, 9), Some(9));
+        holds.record(&hold(0, 9), Some(9));
         holds.pin("g", &[(at(0), 4)], now + LOWERED_FOR);
-        holds.note(&hold(0, 4), Some(4));
+        holds.record(&hold(0, 4), Some(4));
         assert_eq!(holds.changes("g", &committed(9), now), only(&[], &[]));
         assert_eq!(holds.changes("g", &committed(2), now), only(&[hold(0, 2)], &[]));
         let later = now + LOWERED_FOR;

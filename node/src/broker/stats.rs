@@ -81,7 +81,7 @@ impl Failures {
 
 /// The bytes queued for the disks, and their limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Room {
+pub struct QueueUsage {
     /// The bytes currently queued.
     pub waiting: usize,
     /// The admission limit.
@@ -130,10 +130,10 @@ impl Broker {
 
     /// Returns the queued bytes and the admission limit.
     #[must_use]
-    pub fn room(&self) -> Room {
+    pub fn room(&self) -> QueueUsage {
         let core = &self.core;
         let waiting = core.waiting_bytes(core.pending.load(Ordering::Relaxed));
-        Room { waiting, limit: core.options.pending_bytes }
+        QueueUsage { waiting, limit: core.options.pending_bytes }
     }
 }
 

@@ -155,8 +155,8 @@ fn verdict(shards: usize, done: bool) -> String {
 
 fn show(recovery: &Recovery, names: &BTreeMap<TopicId, String>) {
     print_line!("shard {}: kept up to {}", recovery.shard, entry(&recovery.last));
-    for (replica, fate) in &recovery.voters {
-        print_line!("  replica {replica:<8} {}", reported(fate));
+    for (replica, condition) in &recovery.voters {
+        print_line!("  replica {replica:<8} {}", reported(condition));
     }
     for kept in &recovery.kept {
         let topic = names.get(&kept.at.topic).cloned();
@@ -177,8 +177,8 @@ fn entry(LogId { term, index, .. }: &LogId) -> String {
     format!("entry {index} of term {term}")
 }
 
-fn reported(fate: &VoterState) -> String {
-    match fate {
+fn reported(condition: &VoterState) -> String {
+    match condition {
         VoterState::Here => "here, goes on".to_owned(),
         VoterState::Sound { last: None } => "sound, stays; its log is empty".to_owned(),
         VoterState::Sound { last: Some(last) } => {
@@ -194,14 +194,14 @@ fn reported(fate: &VoterState) -> String {
 }
 
 fn as_json(recovery: &Recovery, names: &BTreeMap<TopicId, String>) -> Value {
-    let replica = |(id, fate): (&waymark_proto::ids::ReplicaId, &VoterState)| {
-        let (fate, why, last, lost_to) = match fate {
+    let replica = |(id, condition): (&waymark_proto::ids::ReplicaId, &VoterState)| {
+        let (condition, why, last, lost_to) = match condition {
             VoterState::Here => ("here", None, Some(recovery.last), None),
             VoterState::Sound { last } => ("sound", None, *last, None),
             VoterState::Lost { why, last, lost_to } => ("lost", Some(*why), *last, *lost_to),
         };
         json!({
-            "replica": id.to_string(), "node": id.node.0, "fate": fate, "why": why,
+            "replica": id.to_string(), "node": id.node.0, "fate": condition, "why": why,
             "last_entry": last.map(|id| id.index), "last_term": last.map(|id| id.term), "had_entries_to": lost_to,
         })
     };

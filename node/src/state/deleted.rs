@@ -26,7 +26,7 @@ impl Deleted {
     }
 
     /// Records a deletion. A repeated deletion keeps its original index.
-    pub(super) fn note(&mut self, topic: TopicId, index: u64) {
+    pub(super) fn record(&mut self, topic: TopicId, index: u64) {
         if self.contains(topic) {
             return;
         }
@@ -60,7 +60,7 @@ mod tests {
         let mut deleted = Deleted::default();
         let most = u64::try_from(MOST).unwrap();
         for number in 0..most + 5 {
-            deleted.note(topic(number), number);
+            deleted.record(topic(number), number);
         }
         assert_eq!(deleted.topics.len(), MOST);
         assert!(!deleted.contains(topic(4)) && deleted.contains(topic(5)));
@@ -70,9 +70,9 @@ mod tests {
     #[test]
     fn a_repeated_deletion_keeps_its_place() {
         let mut deleted = Deleted::default();
-        deleted.note(topic(1), 10);
+        deleted.record(topic(1), 10);
         let once = deleted.clone();
-        deleted.note(topic(1), 20);
+        deleted.record(topic(1), 20);
         assert_eq!(deleted, once);
     }
 }

@@ -165,7 +165,7 @@ impl ShardState {
                 Reply::Done
             }
             Command::ClosePartitions { topic } => {
-                self.deleted.note(topic, at.index);
+                self.deleted.record(topic, at.index);
                 self.partitions.close(topic, effects);
                 Reply::Done
             }
@@ -192,7 +192,7 @@ impl ShardState {
             }
             Command::Group(entry) => self.change_group(at, entry, effects),
             Command::ForgetTopic { topic } => {
-                self.deleted.note(topic, at.index);
+                self.deleted.record(topic, at.index);
                 self.groups.forget_topic(topic);
                 Reply::Done
             }
@@ -255,7 +255,7 @@ impl ShardState {
         };
         let reply = catalog.apply(command).unwrap_or_else(Reply::Refused);
         if let (Some(topic), Reply::Topic { .. }) = (goes, &reply) {
-            self.deleted.note(topic, at.index);
+            self.deleted.record(topic, at.index);
         }
         if catalog.metadata_version() != before {
             effects.push(Effect::CatalogChanged);

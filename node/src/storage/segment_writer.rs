@@ -101,7 +101,7 @@ pub(super) async fn reclaim_all(
         waited += pause;
         if is_low || waited >= options.reclaim_interval {
             waited = Duration::ZERO;
-            reclaimer.look(&replicas.alive()).await;
+            reclaimer.run_pass(&replicas.alive()).await;
         }
     }
 }

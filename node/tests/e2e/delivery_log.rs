@@ -68,7 +68,7 @@ impl Ledger {
 
     async fn send_one(&self, producer: &Producer, number: u32) {
         let ledger = self.clone();
-        let note = move |verdict| ledger.note(number, verdict);
+        let note = move |verdict| ledger.record(number, verdict);
         producer.send_with_callback(record(number), note).await.unwrap();
     }
 
@@ -92,7 +92,7 @@ impl Ledger {
         sent
     }
 
-    fn note(&self, number: u32, verdict: waymark_client::Result<RecordReceipt>) {
+    fn record(&self, number: u32, verdict: waymark_client::Result<RecordReceipt>) {
         match verdict {
             Ok(receipt) => {
                 let offset = receipt.offset.expect("no receipt of this test is that old");

@@ -18,8 +18,8 @@ fn led_at_the_end(log: &str, node: u32) -> Vec<String> {
     let (before, _) = log.rsplit_once("readiness changed ready=false").unwrap();
     let mut led = BTreeMap::new();
     for line in before.lines().filter_map(|line| line.split_once("leadership shard=")) {
-        let (shard, standing) = line.1.split_once(' ').unwrap();
-        led.insert(shard.to_owned(), standing.contains(&format!("leader={node} ")));
+        let (shard, leadership) = line.1.split_once(' ').unwrap();
+        led.insert(shard.to_owned(), leadership.contains(&format!("leader={node} ")));
     }
     led.into_iter().filter_map(|(shard, leads)| leads.then_some(shard)).collect()
 }

@@ -51,7 +51,7 @@ fn main() -> ExitCode {
     let ChaosArguments { minutes, away, only, seed, waymark, shared } = ChaosArguments::parse();
     let story = match away {
         Some(Size(bytes)) => ChaosScenario::Away(bytes),
-        None => ChaosScenario::Harm { only, time: Duration::from_secs(60 * minutes) },
+        None => ChaosScenario::Faults { only, time: Duration::from_secs(60 * minutes) },
     };
     Chaos { program: waymark, seed, story, shared }.run()
 }

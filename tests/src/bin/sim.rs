@@ -17,7 +17,7 @@ use waymark_node::mutants;
 use waymark_tests::batch::RunBatch;
 use waymark_tests::checkers::log_lines::Unexpected;
 use waymark_tests::checkout::Checkout;
-use waymark_tests::counters::Tally;
+use waymark_tests::counters::Counters;
 use waymark_tests::history::History;
 use waymark_tests::node_start::ProgramVersion;
 use waymark_tests::outcome::Outcome;
@@ -211,11 +211,11 @@ fn run_here(arguments: &SimArguments, plan: Plan) -> ExitCode {
     deterministic_libc::count_panics();
     watch(PATIENCE + PATIENCE_PER_SECOND * u32::try_from(plan.seconds).unwrap_or(u32::MAX));
     let _planted = plan.plant.map(mutants::plant);
-    let (level, trace, tally) = (arguments.level, arguments.trace.clone(), Tally::default());
-    let (seed, counted) = (plan.seed, tally.clone());
+    let (level, trace, counters) = (arguments.level, arguments.trace.clone(), Counters::default());
+    let (seed, counted) = (plan.seed, counters.clone());
     let simulated =
         deterministic_libc::run(seed, move || simulate(&plan, level, trace.as_deref(), &counted));
-    let mut outcome = Outcome { counts: tally.counts(), ..Outcome::default() };
+    let mut outcome = Outcome { counts: counters.counts(), ..Outcome::default() };
     let code = match simulated {
         Err(broken) => {
             println!("broken: {broken}");
@@ -258,9 +258,9 @@ fn simulate(
     plan: &Plan,
     level: Level,
     trace: Option<&Path>,
-    tally: &Tally,
+    counters: &Counters,
 ) -> Result<(RunVerdict, Fingerprint), Broken> {
-    let hash = TraceHash::new(level, trace, tally, Unexpected::of(plan));
+    let hash = TraceHash::new(level, trace, counters, Unexpected::of(plan));
     let hash = hash.map_err(|error| Broken(format!("the trace cannot be written: {error}")))?;
     let nodes = SimCluster::new(plan.nodes(), plan.seed).reporting_acks_to(hash.acks());
     let calls_fail = plan.classes().contains(&FaultClass::CallFaults)
@@ -275,7 +275,7 @@ fn simulate(
     if plan.profile == Profile::Upgrade {
         (1..=plan.nodes()).for_each(|node| cluster.set_program(node, ProgramVersion::Older));
     }
-    let verdict = tracing::subscriber::with_default(hash.clone(), || run(plan, &cluster, tally));
+    let verdict = tracing::subscriber::with_default(hash.clone(), || run(plan, &cluster, counters));
     // This flushes the trace, so do it for a failed run too.
     let fingerprint = hash.fingerprint();
     let verdict = verdict?;

@@ -57,10 +57,10 @@ impl DetectionStats {
             let before = before.0.get(node).copied().unwrap_or(0);
             now.checked_sub(before).unwrap_or(*now)
         };
-        self.note(rotten, now.iter().map(more).sum());
+        self.record(rotten, now.iter().map(more).sum());
     }
 
-    fn note(&mut self, rotten: &Rotten, found: u64) {
+    fn record(&mut self, rotten: &Rotten, found: u64) {
         self.found += found;
         let mut segments = 0;
         for (kind, files) in rotten.0.values().flatten() {
@@ -105,12 +105,12 @@ mod tests {
     fn damage_to_segments_that_nobody_ever_found_is_told() {
         let mut stats = DetectionStats::default();
         assert_eq!(stats.unseen_damage(), None);
-        stats.note(&rotten(Kind::Checkpoints), 0);
+        stats.record(&rotten(Kind::Checkpoints), 0);
         assert_eq!(stats.unseen_damage(), None);
-        stats.note(&rotten(Kind::Segments), 0);
+        stats.record(&rotten(Kind::Segments), 0);
         let reported = stats.unseen_damage().unwrap();
         assert!(reported.contains("2 segments, 2 checkpoints, 0 damaged places"), "{reported}");
-        stats.note(&rotten(Kind::Segments), 3);
+        stats.record(&rotten(Kind::Segments), 3);
         assert_eq!(stats.unseen_damage(), None);
         assert!(
             stats.to_string().ends_with("3 damaged places found; after 1 of 2 strikes at segments")

@@ -78,8 +78,8 @@ impl FromStr for ChaosFault {
 
     fn from_str(name: &str) -> Result<Self, String> {
         let all = Self::NAMES.join(", ");
-        let found = Self::ALL.into_iter().find(|harm| harm.name() == name);
-        found.ok_or_else(|| format!("no harm {name:?}; there are {all}"))
+        let found = Self::ALL.into_iter().find(|fault| fault.name() == name);
+        found.ok_or_else(|| format!("no fault {name:?}; there are {all}"))
     }
 }
 

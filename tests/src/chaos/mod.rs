@@ -45,7 +45,7 @@ const NODES: u32 = 3;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ChaosScenario {
     /// One fault after another.
-    Harm {
+    Faults {
         /// The faults to inject; empty means all.
         only: Vec<ChaosFault>,
         /// The duration of the fault phase.
@@ -107,7 +107,7 @@ impl Chaos {
             }
             Namespaces::Own => true,
             Namespaces::Shared(reason) => {
-                if let ChaosScenario::Harm { .. } = self.story {
+                if let ChaosScenario::Faults { .. } = self.story {
                     println!(
                         "no namespaces of its own ({reason}): no link is cut or slowed, no disk filled; the rest is done"
                     );
@@ -122,7 +122,7 @@ impl Chaos {
         let folder = tempfile::tempdir()?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let make = match self.story {
-            ChaosScenario::Harm { .. } => runner::make(),
+            ChaosScenario::Faults { .. } => runner::make(),
             ChaosScenario::Away(bytes) => {
                 runtime.block_on(catch_up::has_room(folder.path(), bytes))?;
                 catch_up::make(bytes)
@@ -158,7 +158,7 @@ impl Chaos {
 
     async fn run_scenario(&self, cluster: &mut ChaosCluster) -> io::Result<ChaosEnded> {
         match &self.story {
-            ChaosScenario::Harm { only, time } => {
+            ChaosScenario::Faults { only, time } => {
                 runner::run(cluster, self.seed, only, *time).await
             }
             ChaosScenario::Away(bytes) => catch_up::run(cluster, self.seed, *bytes).await,

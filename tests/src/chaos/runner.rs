@@ -88,12 +88,13 @@ pub(super) async fn run(
     let clients: Arc<dyn Clients> = Arc::new(RealClients { bootstrap: cluster.bootstrap() });
     cluster.nodes().try_for_each(|node| cluster.start(node))?;
     let mut operator = clients.client(random.random());
-    in_time("the cluster is not born", prepare(&mut operator, &LastError::default())).await?;
+    in_time("the cluster did not bootstrap", prepare(&mut operator, &LastError::default())).await?;
     let history = History::real();
     let mut tasks = Tasks(SmallRng::seed_from_u64(random.random()));
     let load = Load::start(&mut tasks, &clients, &history, &Names::default(), Pace::BUSY);
-    let (harms, stats) = harm_for(cluster, time, &possible, &history, &mut random).await?;
-    println!("all harm is over");
+    let (fault_counts, stats) =
+        inject_faults(cluster, time, &possible, &history, &mut random).await?;
+    println!("all faults have ended");
     sleep(Duration::from_secs(2)).await;
     load.end();
     in_time("a client still waits, without a deadline", async {
@@ -107,20 +108,21 @@ pub(super) async fn run(
     let reading = read_back(client, partitions, copies, seen, Arc::default(), LastError::default());
     in_time("not every partition can be read on all replicas", reading).await?;
     who_ended(cluster)?;
-    Ok(ended(&history, &harms, &stats))
+    Ok(ended(&history, &fault_counts, &stats))
 }
 
 fn ended(
     history: &History,
-    harms: &BTreeMap<&'static str, u32>,
+    fault_counts: &BTreeMap<&'static str, u32>,
     stats: &DetectionStats,
 ) -> ChaosEnded {
     let (violations, events) = (judge(&history.snapshot()), history.stamped());
-    let harms: Vec<String> = harms.iter().map(|(harm, times)| format!("{harm} {times}")).collect();
+    let fault_counts: Vec<String> =
+        fault_counts.iter().map(|(fault, times)| format!("{fault} {times}")).collect();
     let (acknowledged, unseen) = (history.acknowledged(), stats.unseen_damage());
     let broken = violations.len() + usize::from(unseen.is_some());
     let mut summary = vec![
-        format!("done: {}", harms.join(", ")),
+        format!("done: {}", fault_counts.join(", ")),
         stats.to_string(),
         format!("{acknowledged} records acknowledged, {broken} promises broken"),
     ];
@@ -138,13 +140,13 @@ fn possible(cluster: &ChaosCluster, only: &[ChaosFault]) -> io::Result<Vec<Chaos
         ChaosFault::ALL.into_iter().filter(|fault| wanted(fault) && fault.can_be_done(cluster));
     let possible: Vec<ChaosFault> = all.collect();
     match possible.is_empty() {
-        true => Err(io::Error::other("none of these harms can be done here")),
+        true => Err(io::Error::other("none of these faults can be injected here")),
         false => Ok(possible),
     }
 }
 
 /// Injects faults for the given time, undoing each before the next.
-async fn harm_for(
+async fn inject_faults(
     cluster: &mut ChaosCluster,
     time: Duration,
     possible: &[ChaosFault],
@@ -152,27 +154,27 @@ async fn harm_for(
     random: &mut SmallRng,
 ) -> io::Result<(BTreeMap<&'static str, u32>, DetectionStats)> {
     let begun = Instant::now();
-    let (mut harms, mut stats) = (BTreeMap::new(), DetectionStats::default());
+    let (mut fault_counts, mut stats) = (BTreeMap::new(), DetectionStats::default());
     // Inject each fault once, in an order that the seed determines, then choose at random.
     let mut first = possible.to_vec();
     while begun.elapsed() < time {
         sleep(Duration::from_millis(random.random_range(CALM_MS.0..CALM_MS.1))).await;
-        let harm = match first.len() {
+        let fault = match first.len() {
             0 => possible[random.random_range(0..possible.len())],
             left => first.swap_remove(random.random_range(0..left)),
         };
         who_ended(cluster)?;
         let before = Before::scrape(cluster).await;
-        let done = harm.strike(cluster, random).await?;
-        *harms.entry(harm.name()).or_default() += 1;
+        let done = fault.strike(cluster, random).await?;
+        *fault_counts.entry(fault.name()).or_default() += 1;
         println!("{:>6.1} s  {done}", begun.elapsed().as_secs_f64());
-        if harm == ChaosFault::FullMajority {
+        if fault == ChaosFault::FullMajority {
             refuses_records(cluster, history).await?;
             println!("{:>6.1} s  no record is taken, offsets are", begun.elapsed().as_secs_f64());
         }
-        sleep(harm.lasts(random)).await;
+        sleep(fault.lasts(random)).await;
         done.undo(cluster)?;
-        if harm.takes_a_copy() {
+        if fault.takes_a_copy() {
             wait_until_whole(cluster, PATIENCE).await?;
             println!("{:>6.1} s  everything is whole again", begun.elapsed().as_secs_f64());
         }
@@ -180,7 +182,7 @@ async fn harm_for(
             stats.note_damage(cluster, &before, rotten).await;
         }
     }
-    Ok((harms, stats))
+    Ok((fault_counts, stats))
 }
 
 /// Checks that, with two of three disks full, records are rejected, offset commits succeed, and the

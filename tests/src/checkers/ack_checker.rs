@@ -34,7 +34,7 @@ impl DurabilityClaims {
     ///
     /// # Panics
     /// If a field of the event is missing or out of range.
-    pub fn note(&self, event: &Event<'_>) {
+    pub fn record(&self, event: &Event<'_>) {
         let mut read = Fields::default();
         event.record(&mut read);
         let ack = read.ack().expect("an ack is told with all its numbers, each of its own size");
@@ -125,7 +125,7 @@ mod tests {
 
     use super::*;
     use crate::checkers::log_lines::Unexpected;
-    use crate::counters::Tally;
+    use crate::counters::Counters;
     use crate::replica_fixtures::{SHARD, entry, log, snapshot};
     use crate::trace_hash::TraceHash;
 
@@ -171,7 +171,7 @@ mod tests {
 
     #[test]
     fn an_ack_is_heard_as_the_node_tells_it_and_is_no_part_of_the_hash() {
-        let hash = TraceHash::new(Level::INFO, None, &Tally::default(), Unexpected::default());
+        let hash = TraceHash::new(Level::INFO, None, &Counters::default(), Unexpected::default());
         let hash = hash.unwrap();
         tracing::subscriber::with_default(hash.clone(), || acked(SHARD, entry(4, 2, 7), 3));
         let expected = Ack { shard: SHARD, at: entry(4, 2, 7), replicas: 3 };

@@ -44,7 +44,7 @@ pub(crate) async fn read_back(
             seen.note_damage(client.read_all(partition).await)
         };
         let records = until_ok(&mut client, &trouble, ask).await;
-        seen.note(Event::Settled { partition, records: records.clone() });
+        seen.record(Event::Settled { partition, records: records.clone() });
         let offset = note_log_start(&mut client, partition, &records, &seen, &trouble).await;
         let end = records.last().map_or(offset, |(offset, _)| offset + 1);
         if let Some(gone) = offset.checked_sub(1) {
@@ -52,13 +52,13 @@ pub(crate) async fn read_back(
                 seen.note_damage(client.read_gone(partition, gone).await)
             };
             let records = until_ok(&mut client, &trouble, ask).await;
-            seen.note(Event::ReadGone { partition, records });
+            seen.record(Event::ReadGone { partition, records });
         }
         audit(&mut client, &seen, partition).await;
         let ask =
             async |client: &mut Box<dyn LogClient>| client.grpc().digests(partition, end).await;
         let replicas = until_ok(&mut client, &trouble, ask).await;
-        seen.note(Event::Compared { partition, replicas, of: copies });
+        seen.record(Event::Compared { partition, replicas, of: copies });
         done.fetch_add(1, Ordering::SeqCst);
     }
 }
@@ -75,7 +75,7 @@ async fn note_log_start(
     let offset = until_ok(client, trouble, ask).await;
     let stored = records.iter().filter(|(at, _)| *at >= offset);
     let kept = stored.map(|(_, value)| stored_at_most(*value)).sum();
-    seen.note(Event::LogStart { partition, offset, kept });
+    seen.record(Event::LogStart { partition, offset, kept });
     offset
 }
 

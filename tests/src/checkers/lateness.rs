@@ -59,7 +59,7 @@ impl FreeTime {
         now.saturating_sub(self.busy + open)
     }
 
-    fn note(&mut self, now: Duration, event: &Event) {
+    fn record(&mut self, now: Duration, event: &Event) {
         match event {
             Event::Invoked { call, client: FOLLOWER, .. } => {
                 self.calls.insert(*call, now);
@@ -79,7 +79,7 @@ pub(crate) fn judge(events: &[(Duration, Event)], latest: Duration) -> Vec<Viola
     let (mut free, mut owed) = (FreeTime::default(), BTreeMap::<u32, UndeliveredRecords>::new());
     let mut late = Vec::new();
     for (now, event) in events {
-        free.note(*now, event);
+        free.record(*now, event);
         match event {
             Event::Sought { reader: FOLLOWER, partition, .. } => {
                 owed.insert(

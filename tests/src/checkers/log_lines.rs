@@ -47,15 +47,15 @@ impl Unexpected {
         // The library with planted bugs has a name of its own.
         let target = metadata.target().replacen("waymark_node_mutated", "waymark_node", 1);
         if is_judged(*metadata.level(), &target) && !is_expected(&target, text, &self.fault_kinds) {
-            self.note(text.to_owned());
+            self.record(text.to_owned());
         }
         let is_read = *metadata.level() <= Level::INFO && is_own(&target);
         if let Some(word) = inside_of(text).filter(|_| is_read) {
-            self.note(format!("{text} (it shows {word:?})"));
+            self.record(format!("{text} (it shows {word:?})"));
         }
     }
 
-    fn note(&self, line: String) {
+    fn record(&self, line: String) {
         let mut lines = self.lines.lock();
         if lines.len() < MOST {
             lines.push(line);

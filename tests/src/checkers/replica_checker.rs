@@ -12,7 +12,7 @@ use waymark_node::storage::raft_record::{LogId, Vote};
 use waymark_proto::ids::{ReplicaId, ShardId};
 
 use crate::checkers::ack_checker::{Ack, AckedDisks};
-use crate::checkers::state_checker::States;
+use crate::checkers::state_checker::StateChecker;
 use crate::oracle::Violation;
 use crate::replica_snapshot::ReplicaSnapshot;
 
@@ -73,7 +73,7 @@ struct AppliedEntry {
 
 /// Node-level violations.
 #[derive(Debug, Default)]
-pub struct Wrongs {
+pub struct NodeViolations {
     /// A node considers data durable that is not on its disk.
     pub durable: Option<String>,
     /// A resource exceeds its bound.
@@ -82,22 +82,22 @@ pub struct Wrongs {
 
 /// All observations of a run.
 #[derive(Debug, Default)]
-pub struct View {
+pub struct ReplicaChecker {
     replicas: BTreeMap<(ShardId, ReplicaId), ReplicaRecord>,
     applied: BTreeMap<ShardId, BTreeMap<u64, AppliedEntry>>,
     /// Each entry's predecessor, by shard.
     before: BTreeMap<(ShardId, LogId), LogId>,
     /// The life in which a replica led a term.
     leaders: BTreeMap<(ShardId, Leading), u32>,
-    states: States,
+    states: StateChecker,
     acked: AckedDisks,
     found: Vec<Violation>,
     diverged: Vec<Violation>,
 }
 
-impl View {
+impl ReplicaChecker {
     /// Checks one step: all running replicas, the latest acks, and node-level violations.
-    pub fn check(&mut self, snapshots: &[ReplicaSnapshot], acks: &[Ack], wrong: Wrongs) {
+    pub fn check(&mut self, snapshots: &[ReplicaSnapshot], acks: &[Ack], wrong: NodeViolations) {
         for snapshot in snapshots {
             self.observe(snapshot);
         }
@@ -349,8 +349,8 @@ mod tests {
     }
 
     fn found(looks: &[Vec<ReplicaSnapshot>]) -> Vec<&'static str> {
-        let mut view = View::default();
-        looks.iter().for_each(|snapshots| view.check(snapshots, &[], Wrongs::default()));
+        let mut view = ReplicaChecker::default();
+        looks.iter().for_each(|snapshots| view.check(snapshots, &[], NodeViolations::default()));
         view.found().iter().map(|violation| violation.id).collect()
     }
 
@@ -436,17 +436,17 @@ mod tests {
 
     #[test]
     fn what_outgrows_its_bound_is_found() {
-        let mut view = View::default();
+        let mut view = ReplicaChecker::default();
         let bound = Some("node 1: too much".to_owned());
-        view.check(&[], &[], Wrongs { bound, ..Wrongs::default() });
+        view.check(&[], &[], NodeViolations { bound, ..NodeViolations::default() });
         assert_eq!(view.found().iter().map(|violation| violation.id).collect::<Vec<_>>(), ["R7"]);
     }
 
     #[test]
     fn an_ack_that_says_too_much_is_found() {
-        let mut view = View::default();
+        let mut view = ReplicaChecker::default();
         let ack = Ack { shard: SHARD, at: entry(1, 1, 0), replicas: 2 };
-        view.check(&[snapshot(1, &log(&[1]), 1)], &[ack], Wrongs::default());
+        view.check(&[snapshot(1, &log(&[1]), 1)], &[ack], NodeViolations::default());
         assert_eq!(view.found().iter().map(|violation| violation.id).collect::<Vec<_>>(), ["R9"]);
     }
 }

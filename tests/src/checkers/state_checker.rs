@@ -25,13 +25,13 @@ const SHOWN_BEFORE: usize = 60;
 
 /// The progress of the periodic comparison.
 #[derive(Debug, Default)]
-pub(crate) struct States {
+pub(crate) struct StateChecker {
     looks: u64,
     /// The step and entry of each shard's last comparison.
     last: BTreeMap<ShardId, (u64, LogId)>,
 }
 
-impl States {
+impl StateChecker {
     /// For each shard that is due, compares the replicas that have the same last applied entry.
     pub(crate) fn compare(&mut self, snapshots: &[ReplicaSnapshot]) -> Vec<String> {
         self.looks += 1;
@@ -143,12 +143,12 @@ mod tests {
     #[test]
     fn a_state_that_differs_at_the_same_entry_is_found_now_and_at_the_end() {
         let good = [snapshot(1, 2, 7), snapshot(2, 2, 7), snapshot(3, 2, 7)];
-        assert_eq!(States::default().compare(&good), [""; 0]);
+        assert_eq!(StateChecker::default().compare(&good), [""; 0]);
         let mut last = Last::default();
         assert!(last.compare(&good, |_| 3));
         assert_eq!(last.evidence, [""; 0]);
         let bad = [snapshot(1, 2, 7), snapshot(2, 2, 7), snapshot(3, 1, 7)];
-        assert_eq!(States::default().compare(&bad).len(), 1);
+        assert_eq!(StateChecker::default().compare(&bad).len(), 1);
         let mut last = Last::default();
         assert!(last.compare(&bad, |_| 3));
         assert_eq!(last.evidence.len(), 1);
@@ -158,7 +158,7 @@ mod tests {
     #[test]
     fn states_at_different_entries_are_not_compared_and_a_run_does_not_end_with_them() {
         let apart = [snapshot(1, 2, 7), snapshot(2, 1, 6), snapshot(3, 1, 5)];
-        assert_eq!(States::default().compare(&apart), [""; 0]);
+        assert_eq!(StateChecker::default().compare(&apart), [""; 0]);
         assert!(!Last::default().compare(&apart, |_| 3));
         let two = [snapshot(1, 2, 7), snapshot(2, 2, 7)];
         assert!(!Last::default().compare(&two, |_| 3), "the third is not there");
@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn a_shard_is_compared_again_only_when_its_turn_comes() {
-        let mut states = States::default();
+        let mut states = StateChecker::default();
         states.compare(&[snapshot(1, 2, 7), snapshot(2, 2, 7)]);
         let later = || [snapshot(1, 2, 8), snapshot(2, 1, 8)];
         assert_eq!(states.compare(&later()), [""; 0]);

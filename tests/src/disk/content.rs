@@ -184,7 +184,7 @@ impl Inode {
             }
             ContentChange::Punch(range) => range.clone(),
         };
-        self.missing.note(range, generation);
+        self.missing.record(range, generation);
     }
 
     /// Returns whether the first `bytes` bytes are durable as written. Data that an earlier

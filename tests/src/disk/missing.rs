@@ -18,7 +18,7 @@ pub(super) struct Missing {
 
 impl Missing {
     /// Marks a range as missing.
-    pub(super) fn note(&mut self, range: Range<u64>, generation: u64) {
+    pub(super) fn record(&mut self, range: Range<u64>, generation: u64) {
         if self.generation != generation {
             (self.ranges, self.generation) = (Ranges::default(), generation);
         }
@@ -64,7 +64,7 @@ mod tests {
     #[test]
     fn what_arrives_is_missing_no_more_and_the_rest_is() {
         let mut missing = Missing::default();
-        missing.note(10..30, 1);
+        missing.record(10..30, 1);
         assert!(missing.is_below(11, 1) && !missing.is_below(10, 1));
         missing.arrived(&(0..15));
         assert!(missing.is_below(16, 1) && !missing.is_below(15, 1));
@@ -77,9 +77,9 @@ mod tests {
     #[test]
     fn the_next_life_misses_nothing_of_the_one_before() {
         let mut missing = Missing::default();
-        missing.note(10..30, 1);
+        missing.record(10..30, 1);
         assert!(!missing.is_below(30, 2));
-        missing.note(40..50, 2);
+        missing.record(40..50, 2);
         assert!(missing.is_below(41, 2) && !missing.is_below(40, 2));
     }
 }

@@ -63,12 +63,12 @@ pub(super) fn wait_until_stable(sim: &mut SimRun, members: usize) -> Result<(), 
         let seen = ask(sim, async |operator| operator.describe().await)?;
         if seen.stable && seen.members.len() == members {
             let Description { generation, members, .. } = seen;
-            sim.history.note(GroupEvent::Described { generation, members });
+            sim.history.record(GroupEvent::Described { generation, members });
             return Ok(());
         }
         sim.hosts.run_for(ASK_AGAIN)?;
     }
-    sim.history.note(GroupEvent::Unsettled { members });
+    sim.history.record(GroupEvent::Unsettled { members });
     Ok(())
 }
 
@@ -76,7 +76,7 @@ pub(super) fn wait_until_stable(sim: &mut SimRun, members: usize) -> Result<(), 
 pub(super) fn note_ledger(sim: &mut SimRun) -> Result<(), Broken> {
     for (partition, facts) in ask(sim, async |operator| operator.ledger().await)? {
         let whole = facts.len() < LEDGER;
-        sim.history.note(GroupEvent::Ledger { partition, facts, whole });
+        sim.history.record(GroupEvent::Ledger { partition, facts, whole });
     }
     Ok(())
 }
@@ -84,7 +84,7 @@ pub(super) fn note_ledger(sim: &mut SimRun) -> Result<(), Broken> {
 /// Records the committed offsets.
 pub(super) fn note_committed(sim: &mut SimRun) -> Result<(), Broken> {
     for (partition, offset) in ask(sim, async |operator| operator.committed().await)? {
-        sim.history.note(Event::CommittedSeen { group: GROUP, partition, offset });
+        sim.history.record(Event::CommittedSeen { group: GROUP, partition, offset });
     }
     Ok(())
 }
@@ -92,7 +92,7 @@ pub(super) fn note_committed(sim: &mut SimRun) -> Result<(), Broken> {
 /// Records the expelled members and the causes.
 pub(super) fn note_expelled(sim: &mut SimRun) -> Result<(), Broken> {
     for (id, cause) in ask(sim, async |operator| operator.expelled().await)? {
-        sim.history.note(GroupEvent::Expelled { id, cause });
+        sim.history.record(GroupEvent::Expelled { id, cause });
     }
     Ok(())
 }

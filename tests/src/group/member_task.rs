@@ -55,7 +55,7 @@ impl MemberTask {
         let seed = member_host.seeds.fetch_add(1, Ordering::SeqCst);
         let mut random = SmallRng::seed_from_u64(seed);
         let manner = Manner::ALL[random.random_range(0..Manner::ALL.len())];
-        history.note(GroupEvent::Started { member: number });
+        history.record(GroupEvent::Started { member: number });
         let differ = *member_host.differ.lock();
         let terms = Terms::of_member(differ, seed, &member_host.location);
         tracing::info!(number, ?manner, ?terms, "a member begins");
@@ -78,7 +78,7 @@ impl MemberTask {
                 }
             }
         }
-        self.history.note(GroupEvent::Leaving { member: self.number });
+        self.history.record(GroupEvent::Leaving { member: self.number });
         self.member.leave().await;
         sleep(FAREWELL).await;
         self.member_host.number.store(0, Ordering::SeqCst);
@@ -87,7 +87,7 @@ impl MemberTask {
     fn note_id(&mut self) {
         let name = self.member.id();
         if let Some(id) = name.clone().filter(|_| name != self.name) {
-            self.history.note(GroupEvent::Named { member: self.number, id });
+            self.history.record(GroupEvent::Named { member: self.number, id });
             self.name = name;
         }
     }
@@ -96,8 +96,8 @@ impl MemberTask {
         let mut locations: BTreeMap<u32, OwnedOffset> = BTreeMap::new();
         for Delivery { partition, offset, value, fence } in records.iter().copied() {
             let member = self.number;
-            self.history.note(GroupEvent::HandedOut { member, partition, offset, fence });
-            self.history.note(Event::Read { reader: None, partition, offset, value });
+            self.history.record(GroupEvent::HandedOut { member, partition, offset, fence });
+            self.history.record(Event::Read { reader: None, partition, offset, value });
             locations.insert(partition, OwnedOffset { partition, offset: offset + 1, fence });
         }
         if locations.is_empty() {
@@ -112,9 +112,9 @@ impl MemberTask {
         self.member_host.hangs.store(false, Ordering::SeqCst);
         let took_too_long = begun.elapsed() + UNNOTICED >= self.longest_work;
         let excused = took_too_long || self.member.id() != as_whom;
-        self.history.note(GroupEvent::WorkEnded { member: self.number, excused });
+        self.history.record(GroupEvent::WorkEnded { member: self.number, excused });
         for Delivery { partition, offset, .. } in records {
-            self.history.note(GroupEvent::Finished { partition, offset });
+            self.history.record(GroupEvent::Finished { partition, offset });
         }
         self.member_host.left_at(locations.values());
         if matches!(self.manner, Manner::Waiting | Manner::WithoutWaiting) {
@@ -131,13 +131,13 @@ impl MemberTask {
             locations.iter().copied().zip(&commits)
         {
             let commit = *commit;
-            self.history.note(GroupEvent::Commit { commit, partition, offset, fence });
+            self.history.record(GroupEvent::Commit { commit, partition, offset, fence });
         }
         let mut committing = self.member.commit(locations);
         let history = self.history.clone();
         let note = move |counts: bool| {
             for commit in commits.into_iter().filter(|_| counts) {
-                history.note(GroupEvent::Committed { commit });
+                history.record(GroupEvent::Committed { commit });
             }
         };
         if self.manner == Manner::Waiting {
@@ -154,8 +154,8 @@ impl MemberTask {
 
 fn ownership_events(member: u32, history: History) -> OwnershipEvent {
     Arc::new(move |change, partition, fence| match change {
-        AssignmentChange::Owned => history.note(GroupEvent::Owned { member, partition, fence }),
-        AssignmentChange::Lost => history.note(GroupEvent::Lost { member, partition, fence }),
+        AssignmentChange::Owned => history.record(GroupEvent::Owned { member, partition, fence }),
+        AssignmentChange::Lost => history.record(GroupEvent::Lost { member, partition, fence }),
         AssignmentChange::GivenUp => {}
     })
 }

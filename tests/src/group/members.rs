@@ -142,7 +142,7 @@ impl Members {
         let member_host = &self.hosts[location];
         if let Some(member) = member_host.member() {
             tracing::info!(member, "a member dies");
-            sim.history.note(GroupEvent::Crashed { member });
+            sim.history.record(GroupEvent::Crashed { member });
             sim.hosts.crash_member(&host(location));
             member_host.clear();
         }
@@ -151,7 +151,7 @@ impl Members {
     pub(super) fn cut_off(&self, sim: &mut SimRun, location: usize) {
         if let Some(member) = self.hosts[location].member() {
             tracing::info!(member, "a member is cut off");
-            sim.history.note(GroupEvent::CutOff { member });
+            sim.history.record(GroupEvent::CutOff { member });
             sim.hosts.isolate_member(&host(location));
         }
     }
@@ -160,7 +160,7 @@ impl Members {
     pub(super) fn hang(&self, sim: &SimRun, location: usize) {
         if let Some(member) = self.hosts[location].member() {
             tracing::info!(member, "a member hangs");
-            sim.history.note(GroupEvent::Stuck { member });
+            sim.history.record(GroupEvent::Stuck { member });
             self.hosts[location].stuck.store(true, Ordering::SeqCst);
         }
     }
@@ -176,21 +176,21 @@ impl Members {
         let hung = member_host.stuck.swap(false, Ordering::SeqCst);
         if let Some(member) = member_host.member().filter(|_| hung) {
             tracing::info!(member, "a member goes on");
-            sim.history.note(GroupEvent::WentOn { member });
+            sim.history.record(GroupEvent::WentOn { member });
         }
     }
 
     /// Records that the member's session must have expired.
     pub(super) fn note_overdue(&self, sim: &SimRun, location: usize) {
         if let Some(member) = self.hosts[location].member() {
-            sim.history.note(GroupEvent::Overdue { member });
+            sim.history.record(GroupEvent::Overdue { member });
         }
     }
 
     pub(super) fn heal(&self, sim: &mut SimRun, location: usize) {
         if let Some(member) = self.hosts[location].member() {
             tracing::info!(member, "a member is joined to everyone again");
-            sim.history.note(GroupEvent::Healed { member });
+            sim.history.record(GroupEvent::Healed { member });
         }
         sim.hosts.heal_host(&host(location));
     }

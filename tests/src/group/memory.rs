@@ -48,7 +48,7 @@ pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     ask_about(sim, &moves)?;
     let coordinator = sim.cluster.coordinator();
     let away = sim.hosts.nodes().find(|node| Some(*node) != coordinator).unwrap_or(1);
-    sim.history.note(GroupEvent::NodeFault);
+    sim.history.record(GroupEvent::NodeFault);
     crash_until_purged(sim, away)?;
     for row in ROWS..2 * ROWS {
         move_often(sim, row, &mut moves)?;
@@ -109,7 +109,7 @@ fn ask_about(sim: &mut SimRun, moves: &FactsByTime) -> Result<(), Broken> {
             reported.into_iter().filter(|past| past.partition == MOVED)
         {
             let (partition, stood) = (MOVED, stood_at(&facts, at_ms));
-            sim.history.note(GroupEvent::Remembered { partition, at_ms, reported, stood });
+            sim.history.record(GroupEvent::Remembered { partition, at_ms, reported, stood });
         }
     }
     Ok(())

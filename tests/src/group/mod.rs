@@ -297,7 +297,7 @@ impl GroupRun {
 
     /// Records that members may from now on be disconnected for longer than a session.
     pub(crate) fn expect_outages(&mut self, sim: &SimRun) {
-        sim.history.note(GroupEvent::Outages);
+        sim.history.record(GroupEvent::Outages);
         // New members may be expelled for many reasons anyway, so randomize all their settings.
         self.members.differ(Differing::InAll);
     }

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use super::group_admin::until_ok;
 use super::interfaces::ResetResult;
-use crate::counters::Tally;
+use crate::counters::Counters;
 use crate::group_history::{Fact, GroupEvent, stood_at};
 use crate::history::History;
 use crate::sim_cluster::operator::Operator;
@@ -53,7 +53,7 @@ impl ResetWorker {
         let mut reset_handle = ResetWorkerHandle {
             operator: sim.cluster.operator(sim.hosts.draw(0, u64::MAX)),
             history: sim.history.clone(),
-            tally: sim.tally.clone(),
+            counters: sim.counters.clone(),
             random: SmallRng::seed_from_u64(sim.hosts.draw(0, u64::MAX)),
         };
         sim.hosts.client(async move {
@@ -99,7 +99,7 @@ impl ResetWorker {
 struct ResetWorkerHandle {
     operator: Operator,
     history: History,
-    tally: Tally,
+    counters: Counters,
     random: SmallRng,
 }
 
@@ -112,7 +112,7 @@ impl ResetWorkerHandle {
                     until_ok(&mut self.operator, async |operator| operator.reset(&targets).await)
                         .await;
                 self.note_done(moved);
-                self.tally.count(MOVES[0]);
+                self.counters.count(MOVES[0]);
             }
             ResetOrder::Undo => {
                 let ledger =
@@ -122,7 +122,7 @@ impl ResetWorkerHandle {
                 let undo = async |operator: &mut Operator| operator.undo(at_ms, &targets).await;
                 let moved = until_ok(&mut self.operator, undo).await;
                 self.note_done(moved);
-                self.tally.count(MOVES[1]);
+                self.counters.count(MOVES[1]);
             }
         }
     }
@@ -144,13 +144,13 @@ impl ResetWorkerHandle {
 
     fn note_asked(&self, targets: &[(u32, u64)], undo: bool) {
         for (partition, to) in targets.iter().copied() {
-            self.history.note(GroupEvent::ResetAsked { partition, to, undo });
+            self.history.record(GroupEvent::ResetAsked { partition, to, undo });
         }
     }
 
     fn note_done(&self, ResetResult { generation, offsets }: ResetResult) {
         for (partition, to) in offsets {
-            self.history.note(GroupEvent::ResetDone { partition, to, generation });
+            self.history.record(GroupEvent::ResetDone { partition, to, generation });
         }
     }
 }

@@ -51,7 +51,7 @@ impl Upgrade<'_> {
     fn change_program(&mut self, node: u32, program: ProgramVersion) -> Result<(), Broken> {
         self.sim.pause(BETWEEN_MS)?;
         tracing::info!(node, ?program, "a node gets another program");
-        self.sim.history.note(GroupEvent::NodeFault);
+        self.sim.history.record(GroupEvent::NodeFault);
         self.sim.hosts.power_loss(&[node]);
         self.sim.cluster.set_program(node, program);
         self.move_offset()?;
@@ -80,7 +80,7 @@ impl Upgrade<'_> {
     /// Finishes the upgrade while a node loses power. A retry resumes an interrupted attempt.
     fn finish(&mut self) -> Result<(), Broken> {
         let node = self.sim.hosts.any_node();
-        self.sim.history.note(GroupEvent::NodeFault);
+        self.sim.history.record(GroupEvent::NodeFault);
         self.sim.hosts.power_loss(&[node]);
         self.sim.hosts.restart(&[node]);
         let finish = async |operator: &mut Operator| operator.finish_upgrade().await;

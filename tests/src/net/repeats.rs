@@ -93,7 +93,7 @@ impl ClientAnswers {
         std::mem::take(&mut self.0.lock().again)
     }
 
-    fn note(&self, ask: RepeatableRequest, failure: Option<&v1::Failure>) {
+    fn record(&self, ask: RepeatableRequest, failure: Option<&v1::Failure>) {
         let code = failure.map(v1::Failure::code);
         let undecided =
             [v1::RetryClass::Retry, v1::RetryClass::Reroute, v1::RetryClass::UnknownOutcome];
@@ -170,7 +170,7 @@ impl CallObserver {
                 let of_all = matches!(ask, RepeatableRequest::Leave(_));
                 let said = if of_all { Some(&refused) } else { items.next() };
                 said.into_iter()
-                    .for_each(|failure| self.answers.note(ask.clone(), failure.as_ref()));
+                    .for_each(|failure| self.answers.record(ask.clone(), failure.as_ref()));
             }
         }
     }

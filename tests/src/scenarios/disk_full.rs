@@ -24,12 +24,12 @@ const LASTS: Duration = Duration::from_secs(5);
 /// Fills the disk of one node, and then those of all others.
 pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     let drawn = sim.hosts.any_node();
-    let refused = sim.tally.of(REFUSED);
+    let refused = sim.counters.of(REFUSED);
     fill(&mut sim.hosts, &[drawn], HARDLY_ANY);
     sim.hosts.run_for(NOTICED)?;
     sim.wait_until_served(&format!("with the disk of node {drawn} full"))?;
     sim.pause(0..4_000)?;
-    let refused = sim.tally.of(REFUSED) - refused;
+    let refused = sim.counters.of(REFUSED) - refused;
     if refused > 0 {
         let why = format!("{refused} batches were refused for want of room, which most disks have");
         return Err(Broken(why));

@@ -32,7 +32,7 @@ pub(crate) fn damage_disk(
     node: u32,
     damage: impl FnOnce(&mut SimRun),
 ) -> Result<(), Broken> {
-    sim.history.note(GroupEvent::NodeFault);
+    sim.history.record(GroupEvent::NodeFault);
     let mut others: Vec<u32> = sim.hosts.nodes().filter(|other| *other != node).collect();
     if sim.hosts.draw(0, 2) == 1 {
         others.reverse();

@@ -86,7 +86,7 @@ impl Fault {
 
     /// Like [`Self::strike`], on the given node.
     pub(crate) fn strike_node(self, sim: &mut SimRun, node: u32) -> Result<(), Broken> {
-        sim.history.note(GroupEvent::NodeFault);
+        sim.history.record(GroupEvent::NodeFault);
         if self == Self::PowerLossAll {
             // A record that was just acknowledged is the likeliest to be unsynced.
             let before = sim.history.acknowledged();

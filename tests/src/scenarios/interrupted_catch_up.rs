@@ -26,12 +26,12 @@ const OFF_MS: Range<u64> = 10..1_000;
 pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     for node in sim.nodes_in_turn(ABSENCES) {
         sim.wait_until_whole()?;
-        sim.history.note(GroupEvent::NodeFault);
+        sim.history.record(GroupEvent::NodeFault);
         crash_until_purged(sim, node)?;
         restart_interrupted(sim, node)?;
     }
     sim.wait_until_whole()?;
-    match sim.tally.of(Point::PulledInPart.name()) {
+    match sim.counters.of(Point::PulledInPart.name()) {
         0 => Err(Broken(format!("nodes were away {ABSENCES} times, and no pull was interrupted"))),
         _ => Ok(()),
     }

@@ -29,7 +29,7 @@ pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     }
     sim.wait_until_whole()?;
     for state in [DOUBTFUL, REPLACED] {
-        if sim.tally.of(state) == 0 {
+        if sim.counters.of(state) == 0 {
             let why = format!("{DAMAGED} journals were damaged, and {state} was never reached");
             return Err(Broken(why));
         }
@@ -43,8 +43,8 @@ fn damage_journal(sim: &mut SimRun, node: u32) -> Result<(), Broken> {
         own.map(|snapshot| (snapshot.shard, snapshot.replica)).collect();
     let seed = sim.hosts.draw(0, u64::MAX);
     damage_disk(sim, node, |sim| match sim.cluster.doubt_journal(node, seed) {
-        Some(Corruption::Flipped) => sim.tally.count(JOURNAL_DOUBTED),
-        Some(Corruption::Cut) => sim.tally.count(JOURNAL_CUT),
+        Some(Corruption::Flipped) => sim.counters.count(JOURNAL_DOUBTED),
+        Some(Corruption::Cut) => sim.counters.count(JOURNAL_CUT),
         None => {}
     })?;
     sim.wait_until_served(&format!("with the journal of node {node} damaged"))?;

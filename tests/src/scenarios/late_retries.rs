@@ -170,7 +170,7 @@ fn trim(sim: &mut SimRun, batches: &[Sending], reported: &[AppendAnswer]) -> Res
         _ => None,
     });
     let locations: Vec<(u32, u64)> = locations.collect();
-    sim.history.note(Event::LogsLimited { bytes: 1 });
+    sim.history.record(Event::LogsLimited { bytes: 1 });
     in_time(sim, "retention does not take old records", async move |client, trouble| {
         until_ok(client, trouble, async |client| client.grpc().limit_logs(Some(1)).await).await;
         for (partition, offset) in locations {

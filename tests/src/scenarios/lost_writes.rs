@@ -32,28 +32,28 @@ const DOUBTFUL: &str = "replica-doubtful";
 /// Makes one disk lie at a time, waiting for all replicas to recover in between.
 pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     for (turn, node) in sim.nodes_in_turn(MOST_LOSSES).enumerate() {
-        if turn >= LOSSES && sim.tally.of(ALARM) > 0 {
+        if turn >= LOSSES && sim.counters.of(ALARM) > 0 {
             break;
         }
         sim.wait_until_whole()?;
-        sim.history.note(GroupEvent::NodeFault);
+        sim.history.record(GroupEvent::NodeFault);
         let before = replica_ids(&sim.cluster, node);
-        let (alarms, doubts) = (sim.tally.of(ALARM), sim.tally.of(DOUBTFUL));
+        let (alarms, doubts) = (sim.counters.of(ALARM), sim.counters.of(DOUBTFUL));
         lie(sim, node)?;
         sim.wait_until_whole()?;
-        if sim.tally.of(ALARM) == alarms {
+        if sim.counters.of(ALARM) == alarms {
             continue;
         }
         // Do not count replicas that were replaced because they detected the loss themselves.
         let others = || {
             let gone = before.difference(&replica_ids(&sim.cluster, node)).count() as u64;
-            gone > sim.tally.of(DOUBTFUL) - doubts
+            gone > sim.counters.of(DOUBTFUL) - doubts
         };
         let why = "has less than it acknowledged, and runs on under its id";
         sim.hosts.wait_until(SETTLE, &format!("a replica of node {node} {why}"), others)?;
     }
     sim.wait_until_whole()?;
-    if sim.tally.of(ALARM) == 0 {
+    if sim.counters.of(ALARM) == 0 {
         let why = "disks lost what they had acknowledged again and again, and no leader said so";
         return Err(Broken(why.to_owned()));
     }

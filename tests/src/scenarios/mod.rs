@@ -24,7 +24,7 @@ use profile::Profile;
 
 /// Injects faults during cluster bootstrap and the creation of the first topic.
 pub(crate) fn run_before_load(profile: Profile, sim: &mut SimRun) -> Result<(), Broken> {
-    if profile != Profile::Birth {
+    if profile != Profile::Bootstrap {
         return Ok(());
     }
     let faults = &[Fault::Crash, Fault::PowerLoss, Fault::PowerLossAll];
@@ -50,7 +50,7 @@ pub(crate) fn pace(profile: Profile) -> Pace {
 /// run ends.
 pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Broken> {
     let ended = match plan.profile {
-        Profile::Calm | Profile::Birth => Ok(()),
+        Profile::Calm | Profile::Bootstrap => Ok(()),
         Profile::LeaderPartition => {
             let faults = &[Fault::LeaderAlone, Fault::LeaderDeposed, Fault::LeaderMute];
             FaultSeries { count: 3, faults, longest_pause_ms: 3_000 }.strike(sim)

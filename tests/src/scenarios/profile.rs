@@ -17,7 +17,7 @@ named_enum! {
         /// times.
         PowerLossAll = "power-loss-all",
         /// Nodes crash and lose power during bootstrap and the creation of the first topic.
-        Birth = "birth",
+        Bootstrap = "birth",
         /// Random faults in sequence, without waiting for recovery in between.
         Chaos = "chaos",
         /// Under load, bits flip in the journal of one stopped node, or in different entries on

@@ -28,7 +28,7 @@ const BACK: Duration = Duration::from_secs(3);
 /// Deposes two leaders, one after the other.
 pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     for (producer, is_frozen) in (PRODUCER..).zip([false, true]) {
-        sim.history.note(GroupEvent::NodeFault);
+        sim.history.record(GroupEvent::NodeFault);
         let (partition, node) = leader(sim)?;
         let stop = Arc::new(AtomicBool::new(false));
         let (seed, last_node) = (sim.hosts.draw(0, u64::MAX), *sim.hosts.nodes().end());

@@ -30,7 +30,7 @@ const BELIEVED_MS: Range<u64> = 100..1_500;
 /// Cuts one node off after the other.
 pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     for node in sim.nodes_in_turn(CUTS) {
-        sim.history.note(GroupEvent::NodeFault);
+        sim.history.record(GroupEvent::NodeFault);
         cut_off(sim, node)?;
     }
     let calls = spans(&sim.history.snapshot());

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use crate::admin_workload::AdminWorkload;
-use crate::counters::Tally;
+use crate::counters::Counters;
 use crate::scenarios::disk_replacement::damage_disk;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
@@ -45,16 +45,16 @@ impl Churn {
         let stop = Arc::new(AtomicBool::new(false));
         for number in 0..CLIENTS {
             let admin = AdminWorkload::new(sim, seed.wrapping_add(number));
-            sim.hosts.client(churn(admin, Arc::clone(&stop), sim.tally.clone()));
+            sim.hosts.client(churn(admin, Arc::clone(&stop), sim.counters.clone()));
         }
         Self(stop)
     }
 }
 
-async fn churn(mut admin: AdminWorkload, stop: Arc<AtomicBool>, tally: Tally) {
+async fn churn(mut admin: AdminWorkload, stop: Arc<AtomicBool>, counters: Counters) {
     while !stop.load(Ordering::SeqCst) {
         match make_write_and_delete(&mut admin).await {
-            Ok(()) => tally.count(SHORT_LIVED),
+            Ok(()) => counters.count(SHORT_LIVED),
             Err(error) => {
                 tracing::debug!(%error, "a topic is left as it is");
                 sleep(PAUSE).await;
@@ -83,7 +83,7 @@ pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     sim.wait_until_whole()?;
     sim.hosts.run_for(QUIET)?;
     drop(churn);
-    let lived = sim.tally.of(SHORT_LIVED);
+    let lived = sim.counters.of(SHORT_LIVED);
     if lived < FEWEST {
         return Err(Broken(format!("{lived} topics came and went, which is too few")));
     }

@@ -72,12 +72,12 @@ pub(super) fn put_in_doubt(disks: &[SimDisk], victim: usize, seed: u64) -> Optio
         if random.random_bool(0.5) {
             kinds.reverse();
         }
-        for harm in kinds.into_iter().flat_map(|harm| [harm; TRIES_FOR_DOUBT]) {
+        for corruption in kinds.into_iter().flat_map(|corruption| [corruption; TRIES_FOR_DOUBT]) {
             let (path, len) = files.choose(&mut random)?;
             let from = random.random_range(0..*len);
             let to = (from + (1 << random.random_range(WIDTHS))).min(*len);
             let bits = usize::try_from((to - from) / BYTES_FOR_A_BIT + 1).unwrap_or(1);
-            let strike = |disk: &SimDisk| match harm {
+            let strike = |disk: &SimDisk| match corruption {
                 Corruption::Cut => disk.truncate(path, from),
                 Corruption::Flipped => disk.rot(path, from..to, bits),
             };
@@ -85,9 +85,9 @@ pub(super) fn put_in_doubt(disks: &[SimDisk], victim: usize, seed: u64) -> Optio
             strike(&copy);
             let Some(after) = open(copy).await else { continue };
             if !after.doubtful().is_empty() && is_known(before, &after, &others) {
-                tracing::info!(victim, path, from, to, ?harm, doubt = ?after.doubtful(), "doubt");
+                tracing::info!(victim, path, from, to, ?corruption, doubt = ?after.doubtful(), "doubt");
                 strike(disk);
-                return Some(harm);
+                return Some(corruption);
             }
         }
         None

@@ -19,7 +19,7 @@ use tokio::sync::mpsc::{Sender, channel};
 use tokio::task::spawn_local;
 use turmoil::Sim;
 
-use crate::checkers::replica_checker::{View, Wrongs};
+use crate::checkers::replica_checker::{NodeViolations, ReplicaChecker};
 use crate::deterministic_libc;
 use crate::links::{Cause, Links};
 use crate::log_client::Hosts;
@@ -78,7 +78,7 @@ pub struct SimHosts {
     /// restarts.
     broken: BTreeMap<String, Vec<Cause>>,
     without_power: BTreeMap<u32, Cause>,
-    view: View,
+    view: ReplicaChecker,
 }
 
 impl fmt::Debug for SimHosts {
@@ -140,7 +140,7 @@ impl SimHosts {
             causes: 0,
             broken: BTreeMap::new(),
             without_power: BTreeMap::new(),
-            view: View::default(),
+            view: ReplicaChecker::default(),
         }
     }
 
@@ -227,7 +227,7 @@ impl SimHosts {
             stepped.map_err(|error| Broken(format!("a host ended: {error}")))?;
             let it = &self.cluster;
             let (durable, bound) = (it.wrongly_held_for_durable(), it.beyond_bounds());
-            self.view.check(&it.snapshots(), &it.acks(), Wrongs { durable, bound });
+            self.view.check(&it.snapshots(), &it.acks(), NodeViolations { durable, bound });
             if let Some(found) = self.view.found().first() {
                 return Err(Broken(found.to_string()));
             }
@@ -259,7 +259,7 @@ impl SimHosts {
 
     /// Returns the replica checker, whose findings abort a run.
     #[must_use]
-    pub fn view(&self) -> &View {
+    pub fn view(&self) -> &ReplicaChecker {
         &self.view
     }
 

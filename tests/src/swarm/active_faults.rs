@@ -108,7 +108,7 @@ impl FaultState {
         sim: &mut SimRun,
         random: &mut SmallRng,
     ) -> Option<ActiveFault> {
-        sim.history.note(GroupEvent::NodeFault);
+        sim.history.record(GroupEvent::NodeFault);
         let node = victim(sim, random);
         if let Some(condition) = condition(class, random) {
             return self.spoil(node, sim, condition);
@@ -146,7 +146,7 @@ impl FaultState {
             }
             FaultClass::Retention => {
                 let bytes = random.random_range(LOG_BYTES.0..=LOG_BYTES.1);
-                sim.history.note(Event::LogsLimited { bytes: bytes.into() });
+                sim.history.record(Event::LogsLimited { bytes: bytes.into() });
                 self.admin.push(AdminOp::LimitLogs { bytes: Some(bytes) });
                 Some(ActiveFault::Limited)
             }

@@ -61,7 +61,7 @@ impl AdminQueue {
     pub(super) fn start(sim: &mut SimRun) -> Self {
         let mut client = sim.new_client();
         let queue = Self::default();
-        let (operations, tally) = (queue.clone(), sim.tally.clone());
+        let (operations, counters) = (queue.clone(), sim.counters.clone());
         sim.hosts.client(async move {
             while let Some(next) = operations.next() {
                 let Some(operation) = next else {
@@ -69,7 +69,7 @@ impl AdminQueue {
                     continue;
                 };
                 match operation.run(client.as_mut()).await {
-                    Ok(()) => tally.count(operation.name()),
+                    Ok(()) => counters.count(operation.name()),
                     Err(error) => {
                         tracing::debug!(?operation, %error, "admin operation failed")
                     }

@@ -46,7 +46,7 @@ impl FaultState {
         }
         self.take_down(&[node], sim, true);
         if sim.hosts.rot_journals(&[node]) > 0 {
-            sim.tally.count(JOURNAL_ROTTED);
+            sim.counters.count(JOURNAL_ROTTED);
             // The node's replicas may need replacing if peers have purged the lost entries.
             self.lost = Some(node);
         }
@@ -61,6 +61,6 @@ fn rot_file(sim: &SimRun, node: u32, what: Rot, seed: u64) -> Option<ActiveFault
         (Rot::Checkpoint, Corruption::Flipped) => ROTS[2],
         (Rot::Checkpoint, Corruption::Cut) => ROTS[3],
     };
-    sim.tally.count(name);
+    sim.counters.count(name);
     Some(ActiveFault::Done)
 }

@@ -80,7 +80,7 @@ impl FaultState {
             tracing::info!(node, "what its disk lied about is lost");
             self.take_down(&[node], sim, true);
             self.lost = Some(node);
-            sim.tally.count(LIES_LOST);
+            sim.counters.count(LIES_LOST);
         }
         sim.hosts.set_disk(node, DiskCondition::Healthy);
         loses.then_some((NEXT_RESTART, ActiveFault::Down(vec![node])))

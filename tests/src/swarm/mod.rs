@@ -58,7 +58,7 @@ impl FaultInjector {
         let schedules = plan.fault_schedule().into_iter().map(schedule).collect();
         let state = FaultState::new(sim);
         if sim.hosts.nodes().count() > FEW {
-            sim.tally.count(MANY_NODES);
+            sim.counters.count(MANY_NODES);
         }
         let random = SmallRng::seed_from_u64(plan.seed ^ ACTING);
         Self { schedules, active: Vec::new(), state, random }
@@ -92,7 +92,7 @@ impl FaultInjector {
             // A class without an eligible target retries later.
             if let Some(fault) = fault {
                 tracing::info!(class = %schedule.class, ?fault, "fault");
-                sim.tally.count(schedule.class.name());
+                sim.counters.count(schedule.class.name());
                 self.active.push(Active { until, fault });
             }
             schedule.rest();

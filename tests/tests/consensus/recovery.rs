@@ -140,7 +140,8 @@ fn a_shard_whose_other_replicas_are_both_in_doubt_goes_on_with_the_sound_one_onc
     cluster.kill(1);
     let looked = recover(&cluster, 1, &[], false);
     let of_shard = of_shard(&looked);
-    let lost = of_shard.voters.values().filter(|fate| matches!(fate, VoterState::Lost { .. }));
+    let lost =
+        of_shard.voters.values().filter(|condition| matches!(condition, VoterState::Lost { .. }));
     assert_eq!(lost.count(), 2, "{:?}", of_shard.voters);
     assert_eq!(of_shard.lost_up_to(), None);
     recover(&cluster, 1, &[], true);

@@ -186,9 +186,9 @@ fn sessions_have_a_shortest_and_a_longest_timeout() {
 fn a_member_that_the_group_does_not_know_is_told_and_so_is_one_that_was_replaced() {
     on_one_node_and_on_three(async |mut client| {
         client.create_topic("seats", 1, &[]).await;
-        let seated =
+        let static_member =
             || ClassicMember { instance: Some(text("seat")), ..ClassicMember::new("seats") };
-        let (mut old, mut new) = (seated(), seated());
+        let (mut old, mut new) = (static_member(), static_member());
         old.join(&mut client).await;
         let unknown =
             ClassicMember { id: text("nobody"), generation: 1, ..ClassicMember::new("seats") };

@@ -92,20 +92,20 @@ impl HeartbeatingMember {
 }
 
 #[test]
-fn partitions_of_a_member_that_leaves_move_at_once_and_those_of_a_seat_wait_for_it() {
+fn partitions_of_a_member_that_leaves_move_at_once_unless_it_is_static() {
     on_one_node_and_on_three(async |mut client| {
         client.create_topic("seat-848", 2, &[]).await;
         let mut stays = HeartbeatingMember::new("seat-848", "stays");
-        let mut seated = HeartbeatingMember::new("seat-848", "seated").with_instance();
+        let mut static_member = HeartbeatingMember::new("seat-848", "seated").with_instance();
         stays.owns(&mut client, 2).await;
-        seated.heartbeat(&mut client).await;
+        static_member.heartbeat(&mut client).await;
         stays.owns(&mut client, 1).await;
-        seated.owns(&mut client, 1).await;
-        let its_own = seated.owned.clone();
-        seated.leave(&mut client, LEAVES_TO_RETURN).await;
+        static_member.owns(&mut client, 1).await;
+        let its_own = static_member.owned.clone();
+        static_member.leave(&mut client, LEAVES_TO_RETURN).await;
         stays.heartbeat(&mut client).await;
         assert_eq!(stays.owned.len(), 1, "nobody else moves");
-        let mut again = HeartbeatingMember { id: "again", ..seated };
+        let mut again = HeartbeatingMember { id: "again", ..static_member };
         again.owns(&mut client, 1).await;
         assert_eq!(again.owned, its_own);
         again.leave(&mut client, LEAVES).await;
@@ -114,12 +114,12 @@ fn partitions_of_a_member_that_leaves_move_at_once_and_those_of_a_seat_wait_for_
 }
 
 #[test]
-fn a_seat_is_taken_by_one_member_at_a_time() {
+fn an_instance_id_is_held_by_one_member_at_a_time() {
     on_one_node_and_on_three(async |mut client| {
         client.create_topic("taken-848", 1, &[]).await;
-        let seated = |id| HeartbeatingMember::new("taken-848", id).with_instance();
-        seated("first").owns(&mut client, 1).await;
-        assert_eq!(seated("second").heartbeat(&mut client).await, 111);
+        let static_member = |id| HeartbeatingMember::new("taken-848", id).with_instance();
+        static_member("first").owns(&mut client, 1).await;
+        assert_eq!(static_member("second").heartbeat(&mut client).await, 111);
     });
 }
 

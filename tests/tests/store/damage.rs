@@ -86,7 +86,7 @@ pub(crate) async fn repair(shard: &ShardStore, source: &ShardStore) -> Result<u6
 /// A function that damages a file at rest.
 type FileDamage = fn(&SimDisk, &str);
 
-const HARMS: [(&str, FileDamage); 4] = [
+const CORRUPTIONS: [(&str, FileDamage); 4] = [
     ("rot in a body", |disk, path| disk.rot(path, FRAME + 100..2 * FRAME, 1)),
     ("rot in a length", |disk, path| disk.rot(path, FRAME..FRAME + 4, 1)),
     ("a lost end", |disk, path| disk.truncate(path, 2 * FRAME + 7)),
@@ -96,14 +96,14 @@ const HARMS: [(&str, FileDamage); 4] = [
 #[test]
 fn a_damaged_segment_is_known_at_start_refused_and_repaired_from_a_sound_replica() {
     let _sound = mutants::disabled();
-    for (name, harm) in HARMS {
+    for (name, corrupt) in CORRUPTIONS {
         for number in [0, 1] {
             simulated(async {
                 let (disk, other) = (SimDisk::new(1), SimDisk::new(2));
                 drop(stored(&disk).await);
                 let (_sound, source, logs) = stored(&other).await;
                 let path = segments(&disk)[number].clone();
-                harm(&disk, &path);
+                corrupt(&disk, &path);
                 let (_store, shard) = open(&disk).await.unwrap();
                 let known = shard.damaged();
                 assert_eq!((known.len(), known[0].path.clone()), (1, path.clone()), "{name}");

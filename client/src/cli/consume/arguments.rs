@@ -6,7 +6,7 @@ use clap::Args;
 
 use super::super::exit::EXIT_CODES;
 use super::super::format::{Format, TOKENS};
-use super::super::offset_arg::{OffsetArg, SPOTS};
+use super::super::offset_arg::{OFFSET_FORMS, OffsetArg};
 
 /// Prints records until it is stopped, until --count, or with --exit-at-end until the end as it was
 /// at the start.
@@ -22,7 +22,7 @@ pub struct ConsumeArguments {
     /// All topics whose whole name matches, also those created later (RE2 syntax)
     #[arg(long, value_name = "REGEX", requires = "group", conflicts_with_all = ["partition", "exit_at_end"])]
     pub(super) pattern: Option<String>,
-    #[arg(long, value_name = "WHERE", help = format!("Where to begin: {SPOTS} [default: beginning, with --group committed]"))]
+    #[arg(long, value_name = "WHERE", help = format!("Where to begin: {OFFSET_FORMS} [default: beginning, with --group committed]"))]
     pub(super) from: Option<OffsetArg>,
     /// Only these partitions
     #[arg(short, long, value_name = "N,…", value_delimiter = ',', value_parser = clap::value_parser!(i32).range(0..))]

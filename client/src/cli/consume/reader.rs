@@ -36,7 +36,7 @@ pub(super) type PrintedOffsets = BTreeMap<TopicPartition, OffsetAndMetadata>;
 pub(super) struct Printed(Arc<Mutex<PrintedOffsets>>);
 
 impl Printed {
-    fn note(&self, offsets: PrintedOffsets) {
+    fn record(&self, offsets: PrintedOffsets) {
         self.0.lock().extend(offsets);
     }
 
@@ -145,7 +145,7 @@ impl Reader {
             }
         }
         if self.arguments.commits() {
-            self.printed.note(std::mem::take(next));
+            self.printed.record(std::mem::take(next));
             if Instant::now() >= self.commit_at {
                 self.commit().await?;
             }

@@ -7,7 +7,9 @@ use super::super::Context;
 use super::super::moment::{MOMENTS, Moment};
 use super::super::output::{or_dash, rendered, table};
 use super::file::{self, FILES};
-use super::reset_target::{PLACES, ResetTarget, SeekTarget, Selection, partitions_of, scopes};
+use super::reset_target::{
+    ResetTarget, SeekTarget, Selection, TARGET_FORMS, partitions_of, scopes,
+};
 use super::{EXIT_CODES, Exit, Failure, about};
 use crate::admin::words::count;
 use crate::admin::{
@@ -25,7 +27,7 @@ pub struct ResetArguments {
     /// owns]
     #[arg(long, value_name = "TOPIC[:P,P]", conflicts_with = "from_file")]
     topic: Vec<Selection>,
-    #[arg(long, value_name = "WHERE", help = format!("The next offset to read: {PLACES}"))]
+    #[arg(long, value_name = "WHERE", help = format!("The next offset to read: {TARGET_FORMS}"))]
     to: Option<ResetTarget>,
     /// Move by this many records from the committed offset; a negative number goes back
     #[arg(long, value_name = "RECORDS", allow_negative_numbers = true)]

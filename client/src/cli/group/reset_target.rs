@@ -10,7 +10,7 @@ use crate::client::Client;
 use crate::record::TopicPartition;
 
 /// The help text for a reset target.
-pub(super) const PLACES: &str = "earliest, latest, an offset from 0, or a time: RFC 3339, local time without a zone, a duration ago such as 90m, or time:T with T in Unix seconds or ms";
+pub(super) const TARGET_FORMS: &str = "earliest, latest, an offset from 0, or a time: RFC 3339, local time without a zone, a duration ago such as 90m, or time:T with T in Unix seconds or ms";
 
 /// A topic, or some partitions of it: `orders`, `orders:0,2`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -101,7 +101,7 @@ impl FromStr for ResetTarget {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("{text:?} is neither an offset nor a time: write {PLACES}");
+        let wrong = || format!("{text:?} is neither an offset nor a time: write {TARGET_FORMS}");
         match text {
             "earliest" | "beginning" | "start" => return Ok(Self::Earliest),
             "latest" | "end" => return Ok(Self::Latest),

@@ -120,7 +120,7 @@ pub(super) fn text(rows: &[PartitionRow]) -> String {
             or_dash(row.lag_ms.map(span)),
             speed(row.catching_up_per_second),
             loss(row.loss_in_ms, row.lost_records),
-            note(row),
+            remark(row),
         ]);
     }
     rendered(&lines)
@@ -134,7 +134,7 @@ fn loss(left_ms: Option<i64>, lost: i64) -> String {
     if lost > 0 { format!("LOST {lost}") } else { or_dash(left_ms.map(span)) }
 }
 
-fn note(row: &PartitionRow) -> String {
+fn remark(row: &PartitionRow) -> String {
     if let Some(error) = &row.error {
         return error.clone();
     }

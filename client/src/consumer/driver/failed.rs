@@ -51,7 +51,7 @@ impl Driver {
         let made_anew =
             |name: &str, id| self.client.metadata().topic(name).is_some_and(|view| view.id != id);
         let is_read = |name: &str| self.deleted.get(name).is_none_or(|id| made_anew(name, *id));
-        let left = match self.standing.subscription() {
+        let left = match self.member_status.subscription() {
             // A pattern may match a topic that is created later.
             Some(subscription) => {
                 subscription.regex().is_some()
@@ -61,12 +61,12 @@ impl Driver {
         };
         self.shared.lock().topic_deleted(run, error, left);
         if left && first {
-            self.note(Notice::TopicDeleted { topic: Arc::clone(topic) });
+            self.notify(Notice::TopicDeleted { topic: Arc::clone(topic) });
         }
     }
 
     /// Logs and queues a notice about an event that does not stop reading.
-    fn note(&self, notice: Notice) {
+    fn notify(&self, notice: Notice) {
         tracing::warn!("{notice}");
         self.shared.lock().push_notice(notice);
         self.shared.returned.notify_one();
@@ -92,6 +92,6 @@ impl Driver {
         let _ = state.resume_at(&at, resumes_at);
         drop(state);
         let log_start = log_start.unwrap_or(0);
-        self.note(Notice::OutOfRange { at, offset, log_start, resumes_at });
+        self.notify(Notice::OutOfRange { at, offset, log_start, resumes_at });
     }
 }

@@ -73,14 +73,14 @@ impl Membership {
             news.push((key, holding.owned()));
         }
         self.note_starting();
-        self.hooks.push(Hook::Assigned, news);
+        self.listener_queue.push(Hook::Assigned, news);
         self.notify_fetcher();
     }
 
     fn note_starting(&self) {
         let mut holdings = self.member.holdings.values();
         let is_starting = holdings.any(|holding| holding.phase == HoldingPhase::Starting);
-        self.core.standing.note_starting(is_starting);
+        self.core.member_status.note_starting(is_starting);
     }
 
     /// Continues a hand-off after a listener call has finished.
@@ -164,7 +164,7 @@ impl Membership {
             }
         }
         drop(state);
-        self.hooks.push(Hook::Revoked, parting);
+        self.listener_queue.push(Hook::Revoked, parting);
         for key in untold {
             self.give_up_partition(&key, false);
         }
@@ -239,13 +239,13 @@ impl Membership {
                 news.push((holding.key, holding.owned()));
             }
         }
-        self.hooks.push(Hook::Lost, news);
+        self.listener_queue.push(Hook::Lost, news);
         self.notify_fetcher();
     }
 
     /// Treats partitions whose commit was refused as lost.
     pub(super) fn drop_disowned(&mut self) {
-        let refused = self.core.standing.take_disowned();
+        let refused = self.core.member_status.take_disowned();
         let matches = |holding: &Holding| {
             refused.iter().any(|(at, epoch)| *at == holding.at && *epoch == holding.fencing_epoch)
         };

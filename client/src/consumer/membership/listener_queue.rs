@@ -35,13 +35,13 @@ pub(super) struct ListenerCall {
 
 /// Queued listener calls: at most three per partition and ownership, plus some notices.
 #[derive(Default)]
-pub(super) struct Hooks {
+pub(super) struct ListenerQueue {
     listener: Option<Arc<dyn RebalanceListener>>,
     waiting: VecDeque<ListenerCall>,
     running: bool,
 }
 
-impl fmt::Debug for Hooks {
+impl fmt::Debug for ListenerQueue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Hooks")
             .field("waiting", &self.waiting)
@@ -54,12 +54,12 @@ impl fmt::Debug for Hooks {
 pub(super) enum NextCall {
     /// There is no listener, so the call is already complete.
     Done(ListenerCall),
-    /// The caller must poll this future to completion, then call [`Hooks::done`].
+    /// The caller must poll this future to completion, then call [`ListenerQueue::done`].
     Run(std::pin::Pin<Box<dyn Future<Output = ListenerCall> + Send>>),
     Nothing,
 }
 
-impl Hooks {
+impl ListenerQueue {
     pub(super) fn set_listener(&mut self, listener: Option<Arc<dyn RebalanceListener>>) {
         self.listener = listener;
     }

@@ -15,7 +15,7 @@ use waymark_proto::v1 as wire;
 use super::coordinator;
 use super::handle::{Handle, MembershipCommand};
 use super::listener::RebalanceListener;
-use super::listener_queue::{Hooks, NextCall};
+use super::listener_queue::{ListenerQueue, NextCall};
 use super::member::Member;
 use super::pending_work::{BackgroundWork, FinishedWork, Leaving};
 use super::session::{CoordinatorEvent, CoordinatorLink, SessionStream};
@@ -31,7 +31,7 @@ use crate::retry::{Backoff, LEADER_PAUSE};
 pub(super) struct Membership {
     pub(super) core: ConsumerCore,
     pub(super) member: Member,
-    pub(super) hooks: Hooks,
+    pub(super) listener_queue: ListenerQueue,
     pub(super) link: CoordinatorLink,
     pub(super) backoff: Backoff,
     pub(super) work: FuturesUnordered<BackgroundWork>,
@@ -74,12 +74,12 @@ pub(in crate::consumer) fn start(
     let (events, heard) = mpsc::channel(QUEUE);
     let rack = core.client.config().rack.clone();
     let id = new_id(&core);
-    let mut hooks = Hooks::default();
-    hooks.set_listener(listener);
+    let mut listener_queue = ListenerQueue::default();
+    listener_queue.set_listener(listener);
     let now = Instant::now();
     let membership = Membership {
         member: Member::new(&core.config, rack, id, subscription),
-        hooks,
+        listener_queue,
         link: CoordinatorLink::retry_at(now),
         backoff: Backoff::new(core.client.config()),
         work: FuturesUnordered::new(),
@@ -141,7 +141,7 @@ impl Membership {
         match command {
             MembershipCommand::Subscribe { subscription, listener } => {
                 self.member.subscription = subscription;
-                self.hooks.set_listener(listener);
+                self.listener_queue.set_listener(listener);
                 self.next_heartbeat = Instant::now();
                 if matches!(self.link, CoordinatorLink::Closed) {
                     self.core.shared.lock().end(None);
@@ -158,7 +158,7 @@ impl Membership {
             FinishedWork::Found(found) => self.handle_coordinator(found),
             FinishedWork::Located(starts) => self.start(starts),
             FinishedWork::Told(call) => {
-                self.hooks.done();
+                self.listener_queue.done();
                 self.reported(call);
             }
             FinishedWork::Flushed(partitions) => self.give_up(&partitions),
@@ -177,7 +177,7 @@ impl Membership {
         }
         self.drain(now);
         for notice in self.core.shared.lock().take_notices() {
-            self.hooks.push_notice(notice);
+            self.listener_queue.push_notice(notice);
         }
         self.call_listener();
         if self.leave(now) {
@@ -227,7 +227,7 @@ impl Membership {
     /// Starts the listener's next call, or skips the call if there is no listener.
     fn call_listener(&mut self) {
         loop {
-            match self.hooks.next(&self.core, self.core.config.max_poll_interval) {
+            match self.listener_queue.next(&self.core, self.core.config.max_poll_interval) {
                 NextCall::Nothing => return,
                 NextCall::Done(call) => self.reported(call),
                 NextCall::Run(running) => {
@@ -344,7 +344,7 @@ impl Membership {
     }
 
     pub(super) fn publish(&self) {
-        self.core.standing.is(GroupMetadata {
+        self.core.member_status.is(GroupMetadata {
             group_id: self.member.group(),
             member_id: Arc::clone(&self.member.id),
             generation: self.member.epoch,

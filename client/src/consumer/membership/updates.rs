@@ -67,7 +67,7 @@ impl Membership {
         if refusal.code == Code::InstanceInUse && !std::mem::replace(&mut self.warned_in_use, true)
         {
             let (group, by) = (Arc::clone(&group), refusal.message.as_str().into());
-            self.note(Notice::InstanceInUse { group, by });
+            self.notify(Notice::InstanceInUse { group, by });
         }
         match (refusal.code, refusal.retry) {
             (Code::UnknownMember | Code::MemberFenced, _) => {
@@ -115,7 +115,7 @@ impl Membership {
         let slow = self.at_work.is_some_and(|(_, since)| since.elapsed() + self.interval >= limit);
         let notice =
             if slow { Notice::TooSlow { group, limit } } else { Notice::Expelled { group } };
-        self.note(notice);
+        self.notify(notice);
         self.lose_everything();
         if let Some(leaving) = &mut self.leaving {
             leaving.expelled = true;
@@ -125,9 +125,9 @@ impl Membership {
     }
 
     /// Logs a notice and queues it for the listener, if there is one.
-    fn note(&mut self, notice: Notice) {
+    fn notify(&mut self, notice: Notice) {
         tracing::warn!(member = %self.member.id, "{notice}");
-        self.hooks.push_notice(notice);
+        self.listener_queue.push_notice(notice);
     }
 
     /// Ends the membership until the application acts. Every poll returns `error` meanwhile.

@@ -335,12 +335,12 @@ mod tests {
     }
 
     #[test]
-    fn only_who_has_a_seat_may_leave_to_return() {
+    fn only_a_static_member_may_leave_to_return() {
         let leave = v1::Leave::WillReturn.into();
         let away = v1::MemberUpdate { member_epoch: Some(1), leave, ..join() };
         assert_eq!(code(away.clone()), Some(FailureCode::InvalidArgument));
-        let seated = v1::MemberUpdate { instance_id: Some("seat".to_owned()), ..away };
-        assert_eq!(code(seated), None);
+        let static_member = v1::MemberUpdate { instance_id: Some("seat".to_owned()), ..away };
+        assert_eq!(code(static_member), None);
     }
 
     #[test]

@@ -25,7 +25,7 @@ const MAX_PARTITIONS: usize = 10_000;
 
 /// The requested position of one partition, before it is resolved with the leader.
 #[derive(Debug, Clone, Copy)]
-enum Aim {
+enum RequestedOffset {
     Earliest,
     Latest,
     Offset(i64),
@@ -39,7 +39,7 @@ enum Aim {
 struct Target {
     topic: Topic,
     at: TopicPartition,
-    aim: Aim,
+    requested: RequestedOffset,
 }
 
 /// The offsets that a partition's leader reports for its log.
@@ -62,9 +62,9 @@ impl Api {
         let committed = self.committed_by(group, call).await?;
         let mut targets: BTreeMap<TopicPartition, Target> = BTreeMap::new();
         for given in &request.targets {
-            let aim = aim(given)?;
+            let requested = requested(given)?;
             for (topic, at) in self.target_partitions(given, group, &committed, call).await? {
-                targets.insert(at, Target { topic, at, aim });
+                targets.insert(at, Target { topic, at, requested });
             }
         }
         let seen = optional("seen_generation", request.seen_generation)?;
@@ -92,14 +92,14 @@ impl Api {
             if !wanted.is_empty() && !wanted.contains(&at) {
                 continue;
             }
-            let aim = match stood {
-                PastOffset::Exact(offset) => Aim::Past(offset, true),
-                PastOffset::NotAfter(offset) => Aim::Past(offset, false),
+            let requested = match stood {
+                PastOffset::Exact(offset) => RequestedOffset::Past(offset, true),
+                PastOffset::NotAfter(offset) => RequestedOffset::Past(offset, false),
                 PastOffset::Unknown => continue,
             };
             let named = NamedTopic { name: None, id: Some(at.topic) };
             let topic = self.admin().topic(&named).await?;
-            targets.push(Target { topic, at, aim });
+            targets.push(Target { topic, at, requested });
         }
         if targets.is_empty() {
             let message = "the ledger does not reach back to that time: see the group's history";
@@ -183,7 +183,7 @@ impl Api {
             let before = committed.get(&target.at).copied();
             match log {
                 Ok(log) => {
-                    let (after, adjusted) = target_offset(target.aim, before, &log);
+                    let (after, adjusted) = target_offset(target.requested, before, &log);
                     let (topic, at) = (&target.topic, target.at);
                     moves.push(offset_move(topic, at, before, after, log.start, adjusted));
                     starts.push(log.start);
@@ -227,7 +227,7 @@ impl Api {
         for target in targets {
             queries.push(query(target, v1::OffsetSpec::Earliest, None));
             queries.push(query(target, v1::OffsetSpec::Latest, None));
-            if let Aim::Time(time_ms) = target.aim {
+            if let RequestedOffset::Time(time_ms) = target.requested {
                 queries.push(query(target, v1::OffsetSpec::AtTime, Some(time_ms)));
             }
         }
@@ -237,7 +237,7 @@ impl Api {
         let mut next = || answers.next().unwrap_or(Ok(None));
         let logs = targets.iter().map(|target| {
             let (start, end) = (next(), next());
-            let at_time = matches!(target.aim, Aim::Time(_)).then(&mut next);
+            let at_time = matches!(target.requested, RequestedOffset::Time(_)).then(&mut next);
             Ok(LogBounds {
                 start: start?.unwrap_or_default(),
                 end: end?.unwrap_or_default(),
@@ -273,16 +273,16 @@ fn offset_of(answer: v1::OffsetAnswer) -> Result<Option<i64>, Failure> {
     }
 }
 
-fn aim(given: &v1::ResetTarget) -> Result<Aim, Failure> {
+fn requested(given: &v1::ResetTarget) -> Result<RequestedOffset, Failure> {
     Ok(match known("targets.to", given.to)? {
         v1::ResetTo::Unspecified => return Err(missing("targets.to")),
-        v1::ResetTo::Earliest => Aim::Earliest,
-        v1::ResetTo::Latest => Aim::Latest,
-        v1::ResetTo::Offset => Aim::Offset(count("targets.offset", given.offset)?),
-        v1::ResetTo::Time => Aim::Time(count("targets.time_ms", given.time_ms)?),
+        v1::ResetTo::Earliest => RequestedOffset::Earliest,
+        v1::ResetTo::Latest => RequestedOffset::Latest,
+        v1::ResetTo::Offset => RequestedOffset::Offset(count("targets.offset", given.offset)?),
+        v1::ResetTo::Time => RequestedOffset::Time(count("targets.time_ms", given.time_ms)?),
         v1::ResetTo::Shift => {
             let _: Option<i64> = optional("targets.offset", given.offset)?;
-            Aim::Shift(given.shift.ok_or_else(|| missing("targets.shift"))?)
+            RequestedOffset::Shift(given.shift.ok_or_else(|| missing("targets.shift"))?)
         }
     })
 }
@@ -298,7 +298,8 @@ fn as_moved(
 ) -> v1::OffsetMove {
     let (log_start, adjusted) = match (planned.after, after) {
         (Some(planned), Some(after)) if planned < after => {
-            let asked = if let Aim::Offset(asked) = target.aim { asked } else { planned };
+            let asked =
+                if let RequestedOffset::Offset(asked) = target.requested { asked } else { planned };
             (after, inside(asked, after, after).1)
         }
         _ => (log_start, planned.adjusted),
@@ -307,18 +308,22 @@ fn as_moved(
 }
 
 /// Resolves a target to an offset within the log, with a note on any adjustment.
-fn target_offset(aim: Aim, before: Option<i64>, log: &LogBounds) -> (Option<i64>, String) {
-    let (offset, words) = match aim {
-        Aim::Earliest => (log.start, String::new()),
-        Aim::Latest => (log.end, String::new()),
-        Aim::Time(_) => (log.at_time.unwrap_or(log.end), String::new()),
-        Aim::Offset(offset) => inside(offset, log.start, log.end),
-        Aim::Shift(shift) => {
+fn target_offset(
+    requested: RequestedOffset,
+    before: Option<i64>,
+    log: &LogBounds,
+) -> (Option<i64>, String) {
+    let (offset, words) = match requested {
+        RequestedOffset::Earliest => (log.start, String::new()),
+        RequestedOffset::Latest => (log.end, String::new()),
+        RequestedOffset::Time(_) => (log.at_time.unwrap_or(log.end), String::new()),
+        RequestedOffset::Offset(offset) => inside(offset, log.start, log.end),
+        RequestedOffset::Shift(shift) => {
             inside(before.unwrap_or(log.start).saturating_add(shift), log.start, log.end)
         }
         // An undo restores the old offset exactly, even if it is now out of range.
-        Aim::Past(offset, true) => return (offset, String::new()),
-        Aim::Past(offset, false) => {
+        RequestedOffset::Past(offset, true) => return (offset, String::new()),
+        RequestedOffset::Past(offset, false) => {
             let words = "commits of that time are folded in the ledger: back to before them";
             return (offset, words.to_owned());
         }
@@ -334,7 +339,7 @@ mod tests {
     #[test]
     fn a_move_tells_where_the_log_began_when_it_happened() {
         let at = TopicPartition::default();
-        let target = Target { topic: orders(), at, aim: Aim::Offset(10) };
+        let target = Target { topic: orders(), at, requested: RequestedOffset::Offset(10) };
         let plan = || offset_move(&target.topic, at, Some(600), Some(10), 0, String::new());
         let reported = as_moved(plan(), &target, 0, Some(640), Some(500));
         assert_eq!(
@@ -342,7 +347,7 @@ mod tests {
             (Some(640), Some(500), 140)
         );
         assert!(reported.adjusted.contains("10 is before the log"), "{reported:?}");
-        let early = Target { topic: orders(), at, aim: Aim::Offset(5) };
+        let early = Target { topic: orders(), at, requested: RequestedOffset::Offset(5) };
         let reported = as_moved(plan(), &early, 0, Some(640), Some(500));
         assert!(reported.adjusted.contains("5 is before the log"), "{reported:?}");
         let reported = as_moved(plan(), &target, 0, Some(640), Some(10));
@@ -354,9 +359,9 @@ mod tests {
         let log = LogBounds { start: 3, end: i64::MAX, at_time: None };
         bolero::check!().for_each(|bytes: &[u8]| {
             if let Ok(target) = <v1::ResetTarget as prost::Message>::decode(bytes)
-                && let Ok(aim) = aim(&target)
+                && let Ok(requested) = requested(&target)
             {
-                let _ = target_offset(aim, Some(i64::MAX), &log);
+                let _ = target_offset(requested, Some(i64::MAX), &log);
             }
         });
     }

@@ -84,11 +84,11 @@ impl GroupSession {
                 break;
             }
         }
-        self.leave_seat();
+        self.detach_member();
     }
 
     async fn update(&mut self, message: v1::MemberUpdate) -> bool {
-        let seat = self.new_seat(&message);
+        let attached = self.new_member(&message);
         let (leaves, number) = (message.leave != 0, message.message_number);
         // A session outlives every deadline; each of its messages has one of its own.
         let call = self.call.again();
@@ -97,10 +97,10 @@ impl GroupSession {
             Err(failure) => return self.send_failure(failure, number).await,
         };
         // Only an accepted member is marked as connected.
-        if let Some(seat) = seat {
-            self.leave_seat();
-            self.api.groups().connected(&seat.group, &seat.member, true);
-            self.member = Some(seat);
+        if let Some(attached) = attached {
+            self.detach_member();
+            self.api.groups().connected(&attached.group, &attached.member, true);
+            self.member = Some(attached);
         }
         self.last = Some(KnownAssignment::of(&answer));
         self.out.send(Ok(answer)).await.is_ok() && !leaves
@@ -108,11 +108,11 @@ impl GroupSession {
 
     /// Pushes the member's assignment if a change in the group has affected it.
     async fn push_changes(&mut self) -> bool {
-        let Some(seat) = &self.member else { return true };
+        let Some(attached) = &self.member else { return true };
         if self.last.is_none() {
             return true;
         }
-        match self.api.groups().assignment(&seat.group, &seat.member).await {
+        match self.api.groups().assignment(&attached.group, &attached.member).await {
             Ok(now) => {
                 let answer = reported(&now, Vec::new(), PUSHED);
                 let known = Some(KnownAssignment::of(&answer));
@@ -141,11 +141,10 @@ impl GroupSession {
 
     /// Returns the sender if it is not yet the session's member. Subscribes to group changes before
     /// the message is handled, so that none is missed.
-    fn new_seat(&self, message: &v1::MemberUpdate) -> Option<SessionMember> {
-        let same = self
-            .member
-            .as_ref()
-            .is_some_and(|seat| seat.group == message.group_id && seat.member == message.member_id);
+    fn new_member(&self, message: &v1::MemberUpdate) -> Option<SessionMember> {
+        let same = self.member.as_ref().is_some_and(|attached| {
+            attached.group == message.group_id && attached.member == message.member_id
+        });
         if same {
             return None;
         }
@@ -154,17 +153,17 @@ impl GroupSession {
         Some(SessionMember { group, member, changes })
     }
 
-    fn leave_seat(&mut self) {
-        if let Some(seat) = self.member.take() {
-            self.api.groups().connected(&seat.group, &seat.member, false);
+    fn detach_member(&mut self) {
+        if let Some(attached) = self.member.take() {
+            self.api.groups().connected(&attached.group, &attached.member, false);
         }
     }
 }
 
-async fn changed(seat: Option<&mut SessionMember>) {
-    let Some(seat) = seat else { return std::future::pending().await };
+async fn changed(attached: Option<&mut SessionMember>) {
+    let Some(attached) = attached else { return std::future::pending().await };
     // The channel's sender lives as long as the node.
-    if seat.changes.changed().await.is_err() {
+    if attached.changes.changed().await.is_err() {
         std::future::pending().await
     }
 }

@@ -126,7 +126,11 @@ impl KafkaService {
             .with_assignment(is_news.then(|| by_topic(&told)));
         let may_own = view.may_own.union(&told).copied().collect();
         let unanswered = if waits { view.unanswered + 1 } else { 0 };
-        self.consumers.note(group, member, MemberView { epoch, may_own, told, unanswered, ..view });
+        self.consumers.record(
+            group,
+            member,
+            MemberView { epoch, may_own, told, unanswered, ..view },
+        );
         Ok(answer)
     }
 

@@ -202,7 +202,7 @@ impl KafkaService {
         let is_done = !after.assigned.iter().any(must_give_up)
             || mutants::planted!("kafka-hears-all-at-once");
         let generation = if is_done { after.generation } else { generation };
-        self.generations.note(&group, &member, generation);
+        self.generations.record(&group, &member, generation);
         Ok(generation)
     }
 
@@ -232,7 +232,7 @@ impl KafkaService {
             .with_protocol_name(asked.protocol_name);
         match self.parts.groups.assignment(&asked.group_id, &asked.member_id).await {
             Ok(reported) => {
-                self.generations.note(&asked.group_id, &asked.member_id, asked.generation_id);
+                self.generations.record(&asked.group_id, &asked.member_id, asked.generation_id);
                 answer.with_assignment(assignment(kept(&reported, asked.generation_id)))
             }
             Err(failure) => answer.with_error_code(code_of(&failure, Family::Groups)),
@@ -255,7 +255,7 @@ impl KafkaService {
         };
         let code = match self.parts.groups.update(update, Instant::now() + WITHIN).await {
             Ok(reported) => {
-                self.generations.note(&asked.group_id, &asked.member_id, asked.generation_id);
+                self.generations.record(&asked.group_id, &asked.member_id, asked.generation_id);
                 let again = must_join_again(&reported, asked.generation_id);
                 if again { REBALANCE_IN_PROGRESS } else { NONE }
             }
@@ -300,8 +300,8 @@ impl KafkaService {
                 Err(failure) if failure.code == FailureCode::GroupNotFound => Vec::new(),
                 Err(failure) => return code_of(&failure, Family::Groups),
             };
-            let seat = member.group_instance_id.as_deref();
-            match members.into_iter().find(|state| Some(state.instance.as_str()) == seat) {
+            let instance_id = member.group_instance_id.as_deref();
+            match members.into_iter().find(|state| Some(state.instance.as_str()) == instance_id) {
                 Some(found) => id = found.member,
                 None => return UNKNOWN_MEMBER_ID,
             }

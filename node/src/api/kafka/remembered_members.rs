@@ -31,7 +31,7 @@ impl<T: Clone> RememberedMembers<T> {
         known.get(&(group.to_owned(), member.to_owned())).map(|(it, _)| it.clone())
     }
 
-    pub(super) fn note(&self, group: &str, member: &str, it: T) {
+    pub(super) fn record(&self, group: &str, member: &str, it: T) {
         let now = Instant::now();
         let mut known = self.0.lock();
         let is_new = known.insert((group.to_owned(), member.to_owned()), (it, now)).is_none();
@@ -53,13 +53,13 @@ mod tests {
     async fn only_a_new_member_starts_a_scan_for_inactive_ones() {
         let members = RememberedMembers::<i32>::default();
         for number in 0..MANY.next_power_of_two() {
-            members.note("g", &number.to_string(), 1);
+            members.record("g", &number.to_string(), 1);
         }
         tokio::time::advance(SILENT).await;
-        members.note("g", "0", 1);
+        members.record("g", "0", 1);
         assert!(members.knows("g", "1"));
         members.forget("g", "2");
-        members.note("g", "new", 1);
+        members.record("g", "new", 1);
         assert!(members.knows("g", "0") && !members.knows("g", "1"));
     }
 }

@@ -67,14 +67,14 @@ impl PartitionStats {
 impl Broker {
     /// Collects the current partition statistics.
     #[must_use]
-    pub fn census(&self) -> PartitionStats {
+    pub fn partition_stats(&self) -> PartitionStats {
         let core = &self.core;
-        let mut census = PartitionStats::default();
+        let mut stats = PartitionStats::default();
         let mut by_shard: BTreeMap<ShardId, Vec<TopicPartition>> = BTreeMap::new();
         // Before the cluster is formed there is nothing to count.
         let _ = core.catalog(|catalog| {
             for topic in catalog.topics().filter(|topic| topic.phase != TopicPhase::Deleting) {
-                census.topics.insert(topic.id, topic.name.as_str().into());
+                stats.topics.insert(topic.id, topic.name.as_str().into());
                 for (number, shard) in (0..).zip(&topic.partition_shards) {
                     let at = TopicPartition { topic: topic.id, partition: PartitionId(number) };
                     by_shard.entry(*shard).or_default().push(at);
@@ -85,13 +85,13 @@ impl Broker {
         for (shard, partitions) in by_shard {
             let location = locations.get(&shard);
             if location.is_none_or(|location| location.leader.is_none()) {
-                census.offline += partitions.len();
+                stats.offline += partitions.len();
             }
             if let (Some(replica), Some(location)) = (core.consensus.shard(shard), location) {
-                count(&replica, location, &partitions, &mut census);
+                count(&replica, location, &partitions, &mut stats);
             }
         }
-        census
+        stats
     }
 }
 
@@ -99,7 +99,7 @@ fn count(
     shard: &Shard,
     location: &ShardLocation,
     partitions: &[TopicPartition],
-    census: &mut PartitionStats,
+    stats: &mut PartitionStats,
 ) {
     let leads = shard.leadership().ready;
     let (replicas, in_sync) = (location.voters.len(), location.in_sync.len());
@@ -109,10 +109,10 @@ fn count(
         });
         for (at, marks) in some.iter().zip(marks) {
             // Skip a partition that is not open yet, or whose topic was just deleted.
-            let (Some(marks), Some(topic)) = (marks, census.topics.get(&at.topic)) else {
+            let (Some(marks), Some(topic)) = (marks, stats.topics.get(&at.topic)) else {
                 continue;
             };
-            census.hosted.push(HostedPartition {
+            stats.hosted.push(HostedPartition {
                 topic: Arc::clone(topic),
                 partition: at.partition,
                 bytes: shard.store().stored_bytes(*at),

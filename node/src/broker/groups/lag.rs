@@ -44,7 +44,7 @@ impl Samples {
 
     /// Records a sample and returns the rate at which the lag shrank, in records per second.
     /// Returns `None` until the samples span enough time.
-    fn note(&mut self, now: Instant, records: i64) -> Option<f64> {
+    fn record(&mut self, now: Instant, records: i64) -> Option<f64> {
         if now.saturating_duration_since(self.newer.0) >= RATE_OVER {
             self.older = std::mem::replace(&mut self.newer, (now, records));
         }
@@ -171,7 +171,7 @@ impl BrokerCore {
                 let records = partition.records.unwrap_or_default();
                 let first = Samples::first(now, records);
                 let sample = samples.entry(partition.at).or_insert(first);
-                partition.catching_up = sample.note(now, records);
+                partition.catching_up = sample.record(now, records);
             }
             Ok(lag)
         };
@@ -315,8 +315,8 @@ mod tests {
     async fn a_rate_is_told_once_it_was_measured_for_long_enough() {
         let began = Instant::now();
         let mut samples = Samples::first(began, 1_000);
-        assert_eq!(samples.note(began + Duration::from_secs(1), 900), None);
-        let rate = samples.note(began + Duration::from_secs(10), 500).unwrap();
+        assert_eq!(samples.record(began + Duration::from_secs(1), 900), None);
+        let rate = samples.record(began + Duration::from_secs(10), 500).unwrap();
         assert!((rate - 50.0).abs() < 0.01, "{rate}");
     }
 }

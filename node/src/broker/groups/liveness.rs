@@ -158,7 +158,7 @@ impl GroupLiveness {
 
     /// Records a heartbeat.
     pub(super) fn heartbeat(&mut self, member: &str, working_on: Option<i64>, now: Instant) {
-        if self.note(member, now, |presence| presence.heartbeat(working_on, now)) {
+        if self.update_member(member, now, |presence| presence.heartbeat(working_on, now)) {
             self.calm = None;
         }
     }
@@ -179,12 +179,12 @@ impl GroupLiveness {
 
     /// Records an opened or closed session. Closing a session does not leave the group.
     pub(super) fn connected(&mut self, member: &str, begins: bool, now: Instant) {
-        if self.note(member, now, |presence| presence.connected(begins)) {
+        if self.update_member(member, now, |presence| presence.connected(begins)) {
             self.calm = None;
         }
     }
 
-    fn note<T>(
+    fn update_member<T>(
         &mut self,
         member: &str,
         now: Instant,
@@ -239,7 +239,7 @@ impl GroupLiveness {
         let (mut expelled, mut until) = (Vec::new(), None);
         for (id, member) in &group.members {
             let is_away = member.away_since_ms.is_some();
-            let (verdict, safe) = self.note(id, now, |presence| {
+            let (verdict, safe) = self.update_member(id, now, |presence| {
                 presence.away = is_away.then(|| presence.away.unwrap_or(now));
                 (presence.verdict(member.limits, now), presence.safe_until(member.limits, now))
             });

@@ -31,7 +31,7 @@ const LONGEST_HEARTBEAT_MS: i32 = 3_000;
 const LONGEST_SILENCE: Duration = Duration::from_secs(6);
 /// A new coordinator does not yet know which members are connected. For this long, it treats no
 /// instance id as abandoned.
-const SEATS_STAY: Duration = Duration::from_secs(6);
+const INSTANCE_GRACE: Duration = Duration::from_secs(6);
 
 impl BrokerCore {
     pub(super) async fn update_member(
@@ -78,7 +78,7 @@ impl BrokerCore {
         let mut join = Join {
             member: Arc::clone(&member),
             takes_over: update.replaces
-                || self.seat_is_free(shard, &update.group, update.instance.as_deref()),
+                || self.instance_is_free(shard, &update.group, update.instance.as_deref()),
             instance: update.instance,
             rack: update.rack,
             subscription,
@@ -99,15 +99,15 @@ impl BrokerCore {
         Ok(())
     }
 
-    fn seat_is_free(&self, shard: &Shard, group: &str, instance: Option<&str>) -> bool {
+    fn instance_is_free(&self, shard: &Shard, group: &str, instance: Option<&str>) -> bool {
         let Some(instance) = instance else { return false };
-        let seated = shard.read(|state| state.group(group)?.static_member(instance).cloned());
+        let holder_id = shard.read(|state| state.group(group)?.static_member(instance).cloned());
         let present = self.coordination.present.lock();
         let group = present.get(&shard.id()).and_then(|groups| groups.get(group));
-        let (Some(seated), Some(group)) = (seated, group) else { return false };
+        let (Some(holder_id), Some(group)) = (holder_id, group) else { return false };
         let now = Instant::now();
-        let gone = group.get(&seated).is_none_or(|holder| holder.is_gone(LONGEST_SILENCE, now));
-        gone && group.since.elapsed() > SEATS_STAY
+        let gone = group.get(&holder_id).is_none_or(|holder| holder.is_gone(LONGEST_SILENCE, now));
+        gone && group.since.elapsed() > INSTANCE_GRACE
     }
 
     /// Records a member's heartbeat and applies the changes that it requests.

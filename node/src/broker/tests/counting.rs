@@ -76,18 +76,18 @@ async fn a_reader_that_waits_is_counted_while_it_does_and_timed_when_it_ends() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_census_tells_how_led_partitions_stand() {
+async fn partition_stats_describe_the_led_partitions() {
     let _clean = clean();
     let fixture = BrokerFixture::start().await;
     assert_eq!(fixture.base_of(to(2, batch(3, None))).await, Ok(0));
-    let census = fixture.broker.census();
-    assert_eq!((census.hosted.len(), census.offline), (4, 0));
-    assert_eq!(census.under_replicated(), 0);
-    let ends: Vec<i64> = census.led().map(|(_, led)| led.marks.high_watermark).collect();
+    let stats = fixture.broker.partition_stats();
+    assert_eq!((stats.hosted.len(), stats.offline), (4, 0));
+    assert_eq!(stats.under_replicated(), 0);
+    let ends: Vec<i64> = stats.led().map(|(_, led)| led.marks.high_watermark).collect();
     assert_eq!(ends.iter().sum::<i64>(), 3);
-    let written = census.hosted.iter().find(|hosted| hosted.partition == at(2).partition);
+    let written = stats.hosted.iter().find(|hosted| hosted.partition == at(2).partition);
     let written = written.expect("it lives here");
     assert!(&*written.topic == "orders" && written.bytes > 0, "{written:?}");
     fixture.broker.delete_topic(&orders(), change()).await.expect("deleted");
-    assert_eq!(fixture.broker.census().hosted, []);
+    assert_eq!(fixture.broker.partition_stats().hosted, []);
 }

@@ -443,12 +443,12 @@ async fn each_of_twelve_causes_is_told_by_its_own_name() {
     let (actor, note) = (Actor::default(), "maintenance".to_owned());
     fixture.broker.remove(GROUP, vec!["f".into()], actor, note, deadline()).await.expect("removed");
     // 9: a static member leaves, 10: returns as another process, then leaves and never returns.
-    let seated =
+    let static_member =
         |id: &str, epoch| MemberUpdate { instance: Some("s".to_owned()), ..says(id, epoch) };
-    send(&fixture, seated("g1", None)).await.expect("joined");
-    leave(&fixture, seated("g1", Some(0)), true).await;
-    send(&fixture, seated("g2", None)).await.expect("returned");
-    leave(&fixture, seated("g2", Some(0)), true).await;
+    send(&fixture, static_member("g1", None)).await.expect("joined");
+    leave(&fixture, static_member("g1", Some(0)), true).await;
+    send(&fixture, static_member("g2", None)).await.expect("returned");
+    leave(&fixture, static_member("g2", Some(0)), true).await;
     live(&fixture, &["a"], SESSION + SOON).await;
     // 11: offsets are reset.
     let moves = vec![PartitionReset { at: at(0), to: Some(0) }];

@@ -22,11 +22,11 @@ const IN_FLIGHT: usize = 50_000;
 
 /// Acknowledgement times by partition.
 #[derive(Debug, Default)]
-pub(super) struct Pulse {
+pub(super) struct AckTimes {
     beats: BTreeMap<i32, Vec<Instant>>,
 }
 
-impl Pulse {
+impl AckTimes {
     fn beat(&mut self, partition: i32) {
         self.beats.entry(partition).or_default().push(Instant::now());
     }
@@ -62,8 +62,8 @@ pub(super) async fn send_rest(
     input: &DemoRecords,
     tally: &mut DemoTally,
     acknowledged: &watch::Sender<usize>,
-) -> Result<Pulse, CommandFailure> {
-    let mut pulse = Pulse::default();
+) -> Result<AckTimes, CommandFailure> {
+    let mut ack_times = AckTimes::default();
     let mut waiting = FuturesUnordered::new();
     let mut indexes = FIRST..input.len();
     let portions = DURATION.as_millis() / PORTION.as_millis();
@@ -76,7 +76,7 @@ pub(super) async fn send_rest(
                 match verdict {
                     Ok(receipt) => {
                         tally.acknowledge(index, record_position(&receipt));
-                        pulse.beat(partition);
+                        ack_times.beat(partition);
                         acknowledged.send_modify(|count| *count += 1);
                     }
                     Err(error) => {
@@ -96,5 +96,5 @@ pub(super) async fn send_rest(
             }
         }
     }
-    Ok(pulse)
+    Ok(ack_times)
 }

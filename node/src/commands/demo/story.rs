@@ -13,7 +13,7 @@ use super::super::CommandFailure;
 use super::super::local::LocalCluster;
 use super::group::share;
 use super::input::{DemoRecords, FIRST, TOPIC};
-use super::produce::{Pulse, producer, record_position, send_rest};
+use super::produce::{AckTimes, producer, record_position, send_rest};
 use super::read::{Values, consumer, ends, partitions, read_to};
 use super::screen::{Screen, grouped, lasted};
 use super::tally::{DemoTally, Report};
@@ -221,13 +221,15 @@ impl Scene<'_> {
             }
             Ok(killed)
         };
-        let (pulse, killed): (Result<Pulse, CommandFailure>, Result<Instant, CommandFailure>) =
-            tokio::join!(sending, killing);
-        let (pulse, killed) = (pulse?, killed?);
+        let (ack_times, killed): (
+            Result<AckTimes, CommandFailure>,
+            Result<Instant, CommandFailure>,
+        ) = tokio::join!(sending, killing);
+        let (ack_times, killed) = (ack_times?, killed?);
         let loss = LeaderLoss {
             node,
-            without_service: pulse.longest_pause(&lost, killed),
-            elsewhere: pulse.longest_pause(&kept, killed),
+            without_service: ack_times.longest_pause(&lost, killed),
+            elsewhere: ack_times.longest_pause(&kept, killed),
         };
         screen.line(&format!(
             "time without service: {} in what node {node} led, {} elsewhere",

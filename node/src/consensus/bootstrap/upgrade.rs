@@ -106,7 +106,10 @@ impl Consensus {
             return Ok(active);
         }
         if !mutants::planted!("activates-before-disks-know") {
-            let each = context.nodes.iter().map(|peer| note(context, peer.node, features).boxed());
+            let each = context
+                .nodes
+                .iter()
+                .map(|peer| require_features(context, peer.node, features).boxed());
             join_all(each).await.into_iter().collect::<Result<(), _>>()?;
         }
         let command = Command::Catalog(CatalogCommand::ActivateFeatures { features });
@@ -141,7 +144,11 @@ fn known_to_all(programs: &Programs) -> Result<Features, UpgradeError> {
 }
 
 /// Makes a node record on its disk that it requires `features`.
-async fn note(context: &NodeContext, node: NodeId, features: Features) -> Result<(), UpgradeError> {
+async fn require_features(
+    context: &NodeContext,
+    node: NodeId,
+    features: Features,
+) -> Result<(), UpgradeError> {
     let noted = match node == context.node {
         true => need(&context.identity, &context.features, features)
             .await
@@ -157,7 +164,7 @@ async fn note(context: &NodeContext, node: NodeId, features: Features) -> Result
     noted.map_err(|reason| UpgradeError::NotNoted { node, reason })
 }
 
-/// The local side of [`note`].
+/// The local side of [`require_features`].
 pub(crate) async fn need(
     identity: &DiskIdentity,
     gate: &FeatureGate,

@@ -50,7 +50,7 @@ fn no_answer_of_a_peer_makes_a_node_panic() {
         read(bytes, positions::response_from);
         read(bytes, entries::response_from);
         read(bytes, outcome::propose_from);
-        read(bytes, wire::vitals_from);
+        read(bytes, wire::heartbeat_info_from);
         read::<peer::PullChunk, _>(bytes, |chunk| part_of(&missing, &chunk));
     });
 }

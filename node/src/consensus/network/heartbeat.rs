@@ -73,15 +73,15 @@ async fn send(link: Arc<Link>, batch: Vec<Beat>) {
     let request = peer::HeartbeatsRequest {
         items,
         deadline_ms: wire::millis(within),
-        vitals: link.shared.heartbeat_info().map(wire::vitals_to),
+        vitals: link.shared.heartbeat_info().map(wire::heartbeat_info_to),
     };
     let exchange = async {
         let mut client = link.client(false)?;
         let answers = client.heartbeats(link.request(request, within)).await;
         let mut answers = answers?.into_inner();
         while let Some(part) = answers.message().await? {
-            if let (Some(vitals), Some(host)) = (part.vitals, link.shared.host()) {
-                host.update_peer(link.node(), wire::vitals_from(vitals));
+            if let (Some(info), Some(host)) = (part.vitals, link.shared.host()) {
+                host.update_peer(link.node(), wire::heartbeat_info_from(info));
             }
             for answer in part.answers {
                 deliver(answer, &mut waiting);
@@ -120,10 +120,10 @@ pub(super) fn serve(
 ) -> BoxStream<'static, Result<peer::HeartbeatsResponse, Status>> {
     let within = Duration::from_millis(u64::from(request.deadline_ms));
     let deadline = Instant::now() + within;
-    if let Some(vitals) = request.vitals {
-        host.update_peer(from, wire::vitals_from(vitals));
+    if let Some(info) = request.vitals {
+        host.update_peer(from, wire::heartbeat_info_from(info));
     }
-    let vitals = wire::vitals_to(host.heartbeat_info());
+    let info = wire::heartbeat_info_to(host.heartbeat_info());
     let answers: FuturesUnordered<_> = (0..)
         .zip(request.items)
         .map(|(item, heartbeat)| {
@@ -140,7 +140,7 @@ pub(super) fn serve(
     answers
         .ready_chunks(MOST_ITEMS)
         .take_until(sleep_until(deadline))
-        .map(move |answers| Ok(peer::HeartbeatsResponse { answers, vitals: Some(vitals.clone()) }))
+        .map(move |answers| Ok(peer::HeartbeatsResponse { answers, vitals: Some(info.clone()) }))
         .boxed()
 }
 

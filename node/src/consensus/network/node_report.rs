@@ -38,7 +38,7 @@ pub struct NodeReport {
     /// Progress of replacement replicas in the shards that it leads.
     pub catching: Vec<CatchUpProgress>,
     /// Condition of the requested replica, once the node has determined it.
-    pub fate: Option<ReplicaCondition>,
+    pub condition: Option<ReplicaCondition>,
     /// Features that it supports. Sent as names, because it may run a newer version.
     pub features: Vec<String>,
     /// Names of the features that its disk requires.
@@ -139,8 +139,8 @@ impl Network {
                 client.survey(request).await
             })
             .await?;
-        if let (Some(vitals), Some(host)) = (answer.vitals.take(), self.links.shared.host()) {
-            host.update_peer(node, wire::vitals_from(vitals));
+        if let (Some(info), Some(host)) = (answer.vitals.take(), self.links.shared.host()) {
+            host.update_peer(node, wire::heartbeat_info_from(info));
         }
         response_from(answer)
             .map_err(|error| PeerError::Unanswered { node, reason: error.to_string() })
@@ -211,7 +211,7 @@ pub(super) fn response_to(report: NodeReport, info: HeartbeatInfo) -> peer::Surv
         let CatchUpProgress { shard, node, matched, last } = progress;
         peer::Catching { shard: shard.0, node: node.0, matched, last }
     };
-    let fate = |condition: ReplicaCondition| {
+    let convert = |condition: ReplicaCondition| {
         let ReplicaCondition { replaced, doubtful, last, lost_to } = condition;
         let last = last.map(|id| wire::log_id_to(to_raft_log_id(id)));
         peer::ReplicaFate { replaced, doubtful, last, lost_to }
@@ -221,10 +221,10 @@ pub(super) fn response_to(report: NodeReport, info: HeartbeatInfo) -> peer::Surv
         version: report.version,
         led: report.led.into_iter().map(led).collect(),
         stands: report.statuses.into_iter().map(status).collect(),
-        vitals: Some(wire::vitals_to(info)),
+        vitals: Some(wire::heartbeat_info_to(info)),
         troubles: report.issues.into_iter().map(issue).collect(),
         catching: report.catching.into_iter().map(catching).collect(),
-        fate: report.fate.map(fate),
+        fate: report.condition.map(convert),
         features: report.features,
         needed_features: report.needed_features,
         notes: report.notes.into_iter().map(note).collect(),
@@ -255,7 +255,7 @@ pub(super) fn response_from(answer: peer::SurveyResponse) -> Result<NodeReport, 
         let peer::Catching { shard, node, matched, last } = progress;
         CatchUpProgress { shard: ShardId(shard), node: NodeId(node), matched, last }
     };
-    let fate = |condition: peer::ReplicaFate| {
+    let convert = |condition: peer::ReplicaFate| {
         let peer::ReplicaFate { replaced, doubtful, last, lost_to } = condition;
         let last = last.map(wire::log_id_from).transpose()?.map(from_raft_log_id);
         Ok(ReplicaCondition { replaced, doubtful, last, lost_to })
@@ -267,7 +267,7 @@ pub(super) fn response_from(answer: peer::SurveyResponse) -> Result<NodeReport, 
         statuses: answer.stands.into_iter().map(status).collect::<Result<_, _>>()?,
         issues: answer.troubles.into_iter().map(issue).collect(),
         catching: answer.catching.into_iter().map(catching).collect(),
-        fate: answer.fate.map(fate).transpose()?,
+        condition: answer.fate.map(convert).transpose()?,
         features: answer.features,
         needed_features: answer.needed_features,
         notes: answer.notes.into_iter().map(note).collect(),
@@ -315,7 +315,7 @@ mod tests {
             statuses: vec![status],
             catching: vec![catching],
             issues,
-            fate: Some(ReplicaCondition {
+            condition: Some(ReplicaCondition {
                 replaced: false,
                 doubtful: true,
                 last,

@@ -340,7 +340,7 @@ pub(super) fn hello_from(answer: &peer::HelloResponse) -> Result<HelloAnswer, Ma
     })
 }
 
-pub(super) fn vitals_to(info: HeartbeatInfo) -> peer::Vitals {
+pub(super) fn heartbeat_info_to(info: HeartbeatInfo) -> peer::Vitals {
     let has_room = info.level() == SpaceLevel::Records;
     let disk = info.disk.map(|disk| peer::DiskRoom {
         folder: disk.folder.clone(),
@@ -352,8 +352,8 @@ pub(super) fn vitals_to(info: HeartbeatInfo) -> peer::Vitals {
     peer::Vitals { clock_ms: info.clock_ms, has_room, disk }
 }
 
-pub(super) fn vitals_from(vitals: peer::Vitals) -> HeartbeatInfo {
-    let peer::Vitals { clock_ms, has_room, disk } = vitals;
+pub(super) fn heartbeat_info_from(info: peer::Vitals) -> HeartbeatInfo {
+    let peer::Vitals { clock_ms, has_room, disk } = info;
     let level = |takes_entries| match (has_room, takes_entries) {
         (true, _) => SpaceLevel::Records,
         (false, true) => SpaceLevel::Entries,

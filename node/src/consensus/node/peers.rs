@@ -23,7 +23,7 @@ pub struct PeerInfo {
 pub(crate) struct Peers(Mutex<BTreeMap<NodeId, PeerInfo>>);
 
 impl Peers {
-    pub(crate) fn note(&self, node: NodeId, heartbeat: HeartbeatInfo) {
+    pub(crate) fn record(&self, node: NodeId, heartbeat: HeartbeatInfo) {
         self.0.lock().insert(node, PeerInfo { heartbeat, at: Instant::now() });
     }
 

@@ -57,7 +57,7 @@ impl ReplicaState {
         let mut unwritten = self.writing.lock().await;
         let newest = self.store.checkpoint();
         if let Some(newest) = newest
-            && self.look().applied == Some(newest.applied)
+            && self.read().applied == Some(newest.applied)
         {
             return Ok(newest);
         }

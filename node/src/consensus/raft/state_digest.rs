@@ -57,7 +57,7 @@ impl ReplicaState {
     /// Returns the digest at `index`, or `None` if the replica is past it or reaches it too late.
     pub(crate) async fn state_digest(&self, index: u64, deadline: Instant) -> Option<[u8; 16]> {
         let (state, later) = {
-            let live = self.look();
+            let live = self.read();
             match live.applied.map_or(0, |id| id.index) {
                 now if now == index => (Some(live.state.clone()), None),
                 now if now < index => (None, Some(self.awaited_state.begin(index))),

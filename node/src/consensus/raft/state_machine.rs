@@ -131,7 +131,7 @@ impl ReplicaState {
         ReplicaKey { shard: self.shard, incarnation: self.replica.incarnation }
     }
 
-    pub(crate) fn look(&self) -> RwLockReadGuard<'_, Live> {
+    pub(crate) fn read(&self) -> RwLockReadGuard<'_, Live> {
         self.live.read()
     }
 
@@ -165,7 +165,7 @@ impl ReplicaState {
             (applied.reply, applied.effects)
         };
         self.count(bytes);
-        self.tell(id, &effects);
+        self.notify_applied(id, &effects);
         Ok(reply)
     }
 
@@ -191,7 +191,7 @@ impl ReplicaState {
         }
     }
 
-    fn tell(&self, id: record::LogId, effects: &[Effect]) {
+    fn notify_applied(&self, id: record::LogId, effects: &[Effect]) {
         self.observer.applied(self.shard, id.index, effects);
         let leading = Some((id.term, id.leader));
         self.leading.send_if_modified(|known| std::mem::replace(known, leading) != leading);
@@ -215,7 +215,7 @@ impl ReplicaState {
         follow_features(&self.features, &self.store, &fresh.state);
         self.awaited_state.reached(checkpoint.applied.index, &fresh.state);
         *self.change() = fresh;
-        self.tell(checkpoint.applied, &effects);
+        self.notify_applied(checkpoint.applied, &effects);
         Ok(())
     }
 
@@ -281,7 +281,7 @@ impl RaftStateMachine<C> for StateMachine {
     type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, Membership), io::Error> {
-        let live = self.applied.look();
+        let live = self.applied.read();
         Ok((live.applied.map(to_raft_log_id), live.membership.clone()))
     }
 
@@ -311,7 +311,7 @@ impl RaftStateMachine<C> for StateMachine {
     }
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
-        let something = self.applied.look().applied.is_some();
+        let something = self.applied.read().applied.is_some();
         (force || something).then(|| self.builder())
     }
 

@@ -278,7 +278,7 @@ impl Members {
             voters: configs.last()?.clone(),
             all: stored.membership().nodes().map(|(id, _)| *id).collect(),
             is_joint: configs.len() > 1,
-            is_settled: shard.core.applied.look().membership.log_id() == stored.log_id(),
+            is_settled: shard.core.applied.read().membership.log_id() == stored.log_id(),
             at: *stored.log_id(),
             last: metrics.last_log_index.unwrap_or(0),
             matched: matched.filter_map(|(id, at)| Some((*id, at.as_ref()?.index))).collect(),

@@ -113,7 +113,7 @@ impl Shard {
 
     /// Reads the applied state. `look` must be quick and must not block, because it holds up apply.
     pub fn read<T>(&self, look: impl FnOnce(&ShardState) -> T) -> T {
-        look(&self.core.applied.look().state)
+        look(&self.core.applied.read().state)
     }
 
     /// Returns the replica's segments and tables.
@@ -125,7 +125,7 @@ impl Shard {
     /// Raft index of the last applied entry.
     #[must_use]
     pub fn applied_index(&self) -> Option<u64> {
-        self.core.applied.look().applied.map(|id| id.index)
+        self.core.applied.read().applied.map(|id| id.index)
     }
 
     /// Raft index up to which the log was purged.
@@ -267,7 +267,7 @@ impl Shard {
 
     /// Returns whether the applied membership excludes `replica` and has a newer one on its node.
     pub(crate) fn is_replaced(&self, replica: ReplicaId) -> bool {
-        let live = self.core.applied.look();
+        let live = self.core.applied.read();
         let members = live.membership.membership();
         let newer =
             |id: &RaftNode| id.0.node == replica.node && id.0.incarnation > replica.incarnation;

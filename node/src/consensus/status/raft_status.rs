@@ -54,7 +54,7 @@ impl Shard {
         let held = metrics.replication.iter().flatten().filter(|_| is_of_now);
         let held = held.filter_map(|(id, matched)| Some((id.0, from_raft_log_id((*matched)?))));
         RaftStatus {
-            applied: self.core.applied.look().applied,
+            applied: self.core.applied.read().applied,
             last: log.last(),
             purged: log.last_purged(),
             vote,

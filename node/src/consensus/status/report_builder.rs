@@ -36,14 +36,15 @@ pub(crate) async fn answer(
     let statuses = question.topics.iter().flat_map(|topic| statuses(replicas, *topic)).collect();
     let version = env!("CARGO_PKG_VERSION").to_owned();
     let (issues, catching) = (health_issues(replicas, journal, network), catching(replicas));
-    let fate = question.replica.and_then(|key| fate(key, journal, identity, replicas));
+    let condition =
+        question.replica.and_then(|key| replica_condition(key, journal, identity, replicas));
     NodeReport {
         version,
         led: led(replicas),
         statuses,
         issues,
         catching,
-        fate,
+        condition,
         features: context.features.known().names(),
         needed_features: identity.needed_features().names(),
         notes: context.diagnostics.notes.lock().clone(),
@@ -62,7 +63,7 @@ async fn await_catalog(replicas: &Replicas, index: u64, deadline: Instant) {
 /// Returns whether a local replica may run, regardless of whether it is running. Returns `None` for
 /// a damaged replica that startup has not checked yet, because a checkpoint may cover the loss. No
 /// checkpoint covers a log that is entirely missing from the journal.
-fn fate(
+fn replica_condition(
     key: ReplicaKey,
     journal: &Journal,
     identity: &DiskIdentity,
@@ -73,8 +74,9 @@ fn fate(
     let in_doubt = log.doubt().is_some();
     let doubtful = replicas.is_barred(key) || (in_doubt && !journal.keys().contains(&key));
     let is_judged = replaced || doubtful || !in_doubt;
-    let fate = ReplicaCondition { replaced, doubtful, last: log.last(), lost_to: log.lost_end() };
-    is_judged.then_some(fate)
+    let condition =
+        ReplicaCondition { replaced, doubtful, last: log.last(), lost_to: log.lost_end() };
+    is_judged.then_some(condition)
 }
 
 /// Returns the shards that this node leads and serves.

@@ -28,7 +28,7 @@ pub(crate) async fn watch_disk_space(
         match disk.space().await {
             Ok(space) => {
                 answered = true;
-                note(space.free, options, free_space);
+                update_level(space.free, options, free_space);
             }
             // The last measurement remains in effect.
             Err(error) => {
@@ -40,7 +40,7 @@ pub(crate) async fn watch_disk_space(
     }
 }
 
-fn note(free_bytes: u64, options: &DiskSpaceOptions, free_space: &FreeSpace) {
+fn update_level(free_bytes: u64, options: &DiskSpaceOptions, free_space: &FreeSpace) {
     let before = free_space.own_level();
     let level = disk_space::level(before, free_bytes, options);
     let disk = Arc::new(DiskSpace {

@@ -160,7 +160,7 @@ impl PeerHandler for NodePeerHandler {
     }
 
     fn update_peer(&self, node: NodeId, info: HeartbeatInfo) {
-        self.0.peers.note(node, info);
+        self.0.peers.record(node, info);
     }
 }
 

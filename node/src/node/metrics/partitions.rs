@@ -43,19 +43,19 @@ const OF_LED: [OfLed; 5] = [
 ];
 
 pub(super) fn write(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result {
-    let census = &scrape.census;
-    page.gauge(&LED, wide(census.led().count()))?;
-    page.gauge(&HOSTED, wide(census.hosted.len()))?;
-    page.gauge(&UNDER_REPLICATED, wide(census.under_replicated()))?;
-    page.gauge(&OFFLINE, wide(census.offline))?;
+    let stats = &scrape.stats;
+    page.gauge(&LED, wide(stats.led().count()))?;
+    page.gauge(&HOSTED, wide(stats.hosted.len()))?;
+    page.gauge(&UNDER_REPLICATED, wide(stats.under_replicated()))?;
+    page.gauge(&OFFLINE, wide(stats.offline))?;
     for (family, of) in OF_LED {
         let mut series = page.family(family)?;
-        for (at, led) in census.led() {
+        for (at, led) in stats.led() {
             labelled(at, |labels| series.gauge(labels, of(&led)))?;
         }
     }
     let mut sizes = page.family(&SIZE)?;
-    census.hosted.iter().try_for_each(|at| labelled(at, |labels| sizes.gauge(labels, at.bytes)))
+    stats.hosted.iter().try_for_each(|at| labelled(at, |labels| sizes.gauge(labels, at.bytes)))
 }
 
 fn labelled(

@@ -64,7 +64,7 @@ pub(super) fn write(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result 
         let mut series = page.family(family)?;
         for (topic, stats) in &topics {
             // A topic that was deleted has no name any more.
-            if let Some(name) = scrape.census.topics.get(topic) {
+            if let Some(name) = scrape.stats.topics.get(topic) {
                 series.counter(&[("topic", name)], of(stats).get())?;
             }
         }

@@ -23,7 +23,7 @@ const DISK_PATIENCE: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct Scrape {
     pub(super) sources: Arc<Sources>,
-    pub(super) census: PartitionStats,
+    pub(super) stats: PartitionStats,
     pub(super) ready: bool,
     /// The size and free space of the data directory's file system.
     pub(super) space: Option<Space>,
@@ -48,8 +48,8 @@ pub(super) async fn page(sources: Arc<Sources>) -> Result<String, String> {
         reason = "a page of thousands of series is work for a thread of its own, and waits for no disk"
     )]
     let writing = tokio::task::spawn_blocking(move || {
-        let (census, ready) = (sources.broker.census(), sources.is_ready());
-        write(Scrape { sources, census, ready, space })
+        let (stats, ready) = (sources.broker.partition_stats(), sources.is_ready());
+        write(Scrape { sources, stats, ready, space })
     });
     match writing.await {
         Ok(written) => written.map_err(|error| error.to_string()),

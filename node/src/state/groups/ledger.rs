@@ -105,7 +105,7 @@ pub struct Ledger {
 
 impl Ledger {
     /// Records a change and assigns its sequence number.
-    pub(super) fn note(&mut self, at: TopicPartition, mut fact: LedgerFact) {
+    pub(super) fn record(&mut self, at: TopicPartition, mut fact: LedgerFact) {
         if crate::mutants::planted!("ledger-loses-a-fact") && self.next == 3 {
             self.next += 1;
             return;
@@ -334,7 +334,7 @@ mod tests {
         for number in 0..3_000_i64 {
             let partition = (number * number % 13).min(number % 7);
             let kind = if number % 5 == 0 { ChangeKind::Reset } else { ChangeKind::Commit };
-            ledger.note(at(i32::try_from(partition).unwrap()), commit(number * 700, kind));
+            ledger.record(at(i32::try_from(partition).unwrap()), commit(number * 700, kind));
         }
         assert!(!ledger.cut.is_empty() && ledger.iter().any(|(_, fact)| fact.count > 1));
         ledger
@@ -373,7 +373,7 @@ mod tests {
             // Clocks go back now and then, by a minute or by hours.
             let time = number * 900 - number % 3 * 20_000 - (number / 500 % 2) * 9_000_000;
             let kind = if number % 11 == 0 { ChangeKind::Reset } else { ChangeKind::Commit };
-            ledger.note(at(i32::from(number % 4 == 0)), commit(time, kind));
+            ledger.record(at(i32::from(number % 4 == 0)), commit(time, kind));
             assert_eq!(ledger.exact_since_ms(), exact_since(&ledger), "after {number}");
         }
         let mut loaded = Ledger::default();

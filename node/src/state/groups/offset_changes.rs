@@ -185,7 +185,7 @@ impl Group {
             generation: self.generation,
             note: (*note).to_owned(),
         };
-        self.ledger.note(at, fact);
+        self.ledger.record(at, fact);
     }
 
     /// Commits a member's final offsets for the partitions that it releases.

@@ -156,8 +156,8 @@ fn facts() -> impl Strategy<Value = BTreeMap<TopicId, TopicFacts>> {
 fn join() -> impl Strategy<Value = GroupChange> {
     let assignor =
         prop_oneof![Just(Assignor::Range), Just(Assignor::RoundRobin), Just(Assignor::Sticky)];
-    let seat = (option::weighted(0.3, word()), any::<bool>());
-    (member(), seat, facts(), option::weighted(0.2, assignor)).prop_map(
+    let static_membership = (option::weighted(0.3, word()), any::<bool>());
+    (member(), static_membership, facts(), option::weighted(0.2, assignor)).prop_map(
         |(member, (instance, takes_over), topics, assignor)| {
             let names = topics.values().map(|topic| topic.name.clone()).collect();
             GroupChange::Join(Join {

@@ -25,7 +25,7 @@ pub(super) struct Candidate {
 }
 
 impl Candidate {
-    pub(super) async fn look(file: JournalFile) -> Result<Self, JournalError> {
+    pub(super) async fn inspect(file: JournalFile) -> Result<Self, JournalError> {
         let mut walk = FlushReader::new(&file);
         walk.refuse_newer().await?;
         if let Some(first) = walk.whole_flush().await? {

@@ -48,7 +48,7 @@ pub struct Damage {
 
 impl Lost {
     /// Logs the loss and returns its public description.
-    pub(super) fn tell(&self) -> Damage {
+    pub(super) fn report(&self) -> Damage {
         let Self { path, offset, what, touched, single } = self;
         let shards = touched.as_ref().map_or_else(
             || "all".to_owned(),

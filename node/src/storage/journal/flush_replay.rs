@@ -135,13 +135,13 @@ impl Replay {
     pub(super) fn finish(self, cache_bytes: usize) -> Result<ReplicaLogs, String> {
         let mut logs = ReplicaLogs::new(cache_bytes);
         for (key, mut partial) in self.logs {
-            let spots = partial.spots().map_err(|what| {
+            let slots = partial.slots().map_err(|what| {
                 let ReplicaKey { shard, incarnation } = key;
                 format!("shard {shard} incarnation {incarnation} {what}")
             })?;
             let mut missing = false;
-            for (index, offset_spec) in spots {
-                match offset_spec {
+            for (index, slot) in slots {
+                match slot {
                     LogSlot::Found(entry) => {
                         logs.restore(key, entry.id, entry.kind, entry.location, entry.len);
                     }

@@ -247,7 +247,7 @@ impl Flusher {
         self.shared.stats.flushed(header.total_len, began.elapsed());
         let at = u32::try_from(self.at).expect("files are below 4 GiB");
         self.at += u64::from(header.total_len);
-        self.note(batch, &draft, FrameLocation { file: self.stamp.file, at }).await;
+        self.record_flush(batch, &draft, FrameLocation { file: self.stamp.file, at }).await;
         self.pool.filled(self.at);
         self.stamp.base = header.link();
         self.stamp.number += 1;
@@ -335,7 +335,12 @@ impl Flusher {
     }
 
     /// Updates locations and the cache after a sync, and releases files that are no longer needed.
-    async fn note(&mut self, batch: &mut FlushBatch, draft: &Draft, flush_at: FrameLocation) {
+    async fn record_flush(
+        &mut self,
+        batch: &mut FlushBatch,
+        draft: &Draft,
+        flush_at: FrameLocation,
+    ) {
         let released = {
             let mut state = self.shared.lock();
             settle(&mut state.logs, &batch.frames, batch.firsts, &draft.starts, flush_at);

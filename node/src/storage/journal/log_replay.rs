@@ -210,7 +210,7 @@ impl ReplayedLog {
     ///
     /// # Errors
     /// If entries are missing and no loss explains it.
-    pub(super) fn spots(&mut self) -> Result<Vec<(u64, LogSlot)>, String> {
+    pub(super) fn slots(&mut self) -> Result<Vec<(u64, LogSlot)>, String> {
         let entries = std::mem::take(&mut self.entries);
         let Some((&first, _)) = entries.first_key_value() else { return Ok(Vec::new()) };
         let first = match (self.purged, self.lost_at) {
@@ -220,33 +220,33 @@ impl ReplayedLog {
             (None, None) => first,
         };
         let mut next = first;
-        let mut spots = Vec::with_capacity(entries.len());
+        let mut slots = Vec::with_capacity(entries.len());
         for (index, found) in entries {
             if index != next {
                 if self.lost_at.is_none() {
                     return Err(format!("lacks entries before index {index}"));
                 }
-                if mutants::planted!("hole-skipped") && !spots.is_empty() {
-                    return Ok(spots);
+                if mutants::planted!("hole-skipped") && !slots.is_empty() {
+                    return Ok(slots);
                 }
-                self.gap(&mut spots, next..index);
+                self.gap(&mut slots, next..index);
             }
-            spots.push((index, LogSlot::Found(found)));
+            slots.push((index, LogSlot::Found(found)));
             next = index + 1;
         }
-        Ok(spots)
+        Ok(slots)
     }
 
-    fn gap(&mut self, spots: &mut Vec<(u64, LogSlot)>, missing: Range<u64>) {
+    fn gap(&mut self, slots: &mut Vec<(u64, LogSlot)>, missing: Range<u64>) {
         if missing.end - missing.start > MOST_MISSING {
             // Only a checkpoint can cover so many. Until one does, the replica has nothing before
             // the gap.
             let gap = IndexRange { first: missing.start, last: missing.end - 1 };
             self.end_lost = Some(self.end_lost.map_or(gap, |lost| lost.join(gap)));
-            spots.clear();
+            slots.clear();
             return;
         }
-        spots.extend(missing.map(|index| (index, LogSlot::Missing)));
+        slots.extend(missing.map(|index| (index, LogSlot::Missing)));
     }
 }
 

@@ -185,7 +185,7 @@ impl Journal {
         expected.check(&recovered)?;
         let id = recovered.journal.unwrap_or(options.new_journal_id);
         let entry_limit = usize::try_from(options.file_bytes / 4).unwrap_or(usize::MAX) - HEAD;
-        let damage: Vec<Damage> = recovered.lost.iter().map(Lost::tell).collect();
+        let damage: Vec<Damage> = recovered.lost.iter().map(Lost::report).collect();
         let flusher = Flusher::start(disk, options, recovered).await?;
         let shared = Arc::clone(&flusher.shared);
         shared.stats.damaged.add(damage.len() as u64);

@@ -82,7 +82,7 @@ pub(super) async fn recover(
     let next_slot = found.iter().max().map_or(0, |slot| slot + 1);
     let mut files = Vec::new();
     for slot in found {
-        files.push(Candidate::look(JournalFile::open(disk, slot).await?).await?);
+        files.push(Candidate::inspect(JournalFile::open(disk, slot).await?).await?);
     }
     let Some(newest) =
         files.iter().filter(|file| file.head.is_some()).max_by_key(|file| file.number())

@@ -53,32 +53,32 @@ impl ShardLog {
         Self { handle, key }
     }
 
-    fn look<T>(&self, at: impl FnOnce(&ReplicaLog) -> Option<T>) -> Option<T> {
+    fn with_log<T>(&self, at: impl FnOnce(&ReplicaLog) -> Option<T>) -> Option<T> {
         self.handle.shared.lock().logs.replicas.get(&self.key).and_then(at)
     }
 
     /// The last entry purged.
     #[must_use]
     pub fn last_purged(&self) -> Option<LogId> {
-        self.look(|log| log.purged)
+        self.with_log(|log| log.purged)
     }
 
     /// The last entry, or the purge mark when there is none after it.
     #[must_use]
     pub fn last(&self) -> Option<LogId> {
-        self.look(ReplicaLog::last)
+        self.with_log(ReplicaLog::last)
     }
 
     /// The greatest vote.
     #[must_use]
     pub fn vote(&self) -> Option<Vote> {
-        self.look(|log| log.vote)
+        self.with_log(|log| log.vote)
     }
 
     /// The greatest vote that the journal holds as durable.
     #[must_use]
     pub fn durable_vote(&self) -> Option<Vote> {
-        self.look(|log| log.durable_vote)
+        self.with_log(|log| log.durable_vote)
     }
 
     /// Whether the journal holds an entry as durable, or has purged it.
@@ -88,7 +88,7 @@ impl ShardLog {
             Some(row) => log.id_at(id.index) == Some(id) && row.location.is_some(),
             None => log.purged.is_some_and(|purged| purged.index >= id.index),
         };
-        self.look(|log| Some(held(log))).unwrap_or(false)
+        self.with_log(|log| Some(held(log))).unwrap_or(false)
     }
 
     /// Returns whether and where an applied entry's payload is stored in the journal's files.
@@ -117,7 +117,7 @@ impl ShardLog {
     /// An applied entry's payload, if it is in memory.
     #[must_use]
     pub fn cached_payload(&self, index: u64, term: u64) -> Option<Bytes> {
-        self.look(|log| log.row(index).filter(|row| row.term == term)?.payload.clone())
+        self.with_log(|log| log.row(index).filter(|row| row.term == term)?.payload.clone())
     }
 
     /// Returns the shard that owns this log.
@@ -129,20 +129,20 @@ impl ShardLog {
     /// The id of the entry at an index (the purge mark's own index included).
     #[must_use]
     pub fn id_at(&self, index: u64) -> Option<LogId> {
-        self.look(|log| log.id_at(index))
+        self.with_log(|log| log.id_at(index))
     }
 
     /// Returns the highest index that the log may have had before damage took its end, if known.
     #[must_use]
     pub fn lost_end(&self) -> Option<u64> {
         let anywhere = IndexRange::ANYTHING.last;
-        self.look(|log| log.doubt?.end.filter(|end| *end != anywhere))
+        self.with_log(|log| log.doubt?.end.filter(|end| *end != anywhere))
     }
 
     /// Journal bytes that this log keeps alive (entries not purged).
     #[must_use]
     pub fn kept_bytes(&self) -> u64 {
-        self.look(|log| Some(log.kept_bytes())).unwrap_or(0)
+        self.with_log(|log| Some(log.kept_bytes())).unwrap_or(0)
     }
 
     /// Appends entries. They are readable on return and durable when `done` is called. An empty log
@@ -263,7 +263,7 @@ impl ShardLog {
     /// until they are repaired.
     #[must_use]
     pub fn holes(&self) -> Vec<Hole> {
-        self.look(|log| Some(log.holes())).unwrap_or_default()
+        self.with_log(|log| Some(log.holes())).unwrap_or_default()
     }
 
     /// Reads the available entries for a peer (at most `max_bytes` of payload, or one entry) and

@@ -28,7 +28,7 @@ use flush_thread::FlushThread;
 /// Held while the process lives.
 const LOCK_FILE: &str = "LOCK";
 /// Longer reads are never tried inline: the copy would delay the thread's other tasks.
-const SPOT_READ: usize = 256 * 1024;
+const INLINE_READ: usize = 256 * 1024;
 /// Buffers of one vectored write; the system's limit is 1024.
 const MOST_SLICES: usize = 512;
 
@@ -250,8 +250,8 @@ impl RealFile {
     }
 
     /// Reads without blocking. Returns `None` if the read would block.
-    fn read_on_the_spot(&self, offset: u64, len: usize) -> Option<Bytes> {
-        if len > SPOT_READ || self.direct.is_some() {
+    fn read_inline(&self, offset: u64, len: usize) -> Option<Bytes> {
+        if len > INLINE_READ || self.direct.is_some() {
             return None;
         }
         let mut buffer = vec![0; len];
@@ -278,7 +278,7 @@ impl DiskFile for RealFile {
     }
 
     async fn read_at(&self, offset: u64, len: usize) -> io::Result<Bytes> {
-        if let Some(bytes) = self.read_on_the_spot(offset, len) {
+        if let Some(bytes) = self.read_inline(offset, len) {
             return Ok(bytes);
         }
         self.blocking(move |this| {

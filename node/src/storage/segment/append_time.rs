@@ -7,7 +7,7 @@ use std::sync::Arc;
 use waymark_proto::ids::TopicPartition;
 
 use super::frame::{HEAD, Head};
-use super::reader::{ReadPosition, Stretch, left, look};
+use super::reader::{ReadPosition, Stretch, left, read_chunk};
 use super::replica::ReplicaStore;
 use super::walk::{Flaw, astray};
 use crate::storage::disk::DiskFile;
@@ -29,7 +29,7 @@ impl ReplicaStore {
         at: TopicPartition,
         offset: i64,
     ) -> Result<Option<i64>, StoreError> {
-        let stretch = match self.offset_spec(at, offset)? {
+        let stretch = match self.locate(at, offset)? {
             None => return Ok(None),
             Some(ReadPosition::Waiting(frames)) => {
                 return Ok(frames.first().map(|frame| frame.0.append_time_ms));
@@ -39,7 +39,7 @@ impl ReplicaStore {
         let found = self.append_time_in_file(stretch, offset).await;
         if found.is_err() {
             // The log start may have passed the offset meanwhile, which removes the file.
-            self.offset_spec(at, offset)?;
+            self.locate(at, offset)?;
         }
         found.map_err(|error| match error {
             StoreError::Damaged { offset: position, what, .. } => {
@@ -99,7 +99,7 @@ impl LastRead {
             None => {
                 self.asked = (2 * self.asked).clamp(FIRST_LOOK, LONGEST_LOOK);
                 let asked = left(position, to).min(self.asked);
-                self.bytes = look(&self.file, &self.path, position, asked).await?;
+                self.bytes = read_chunk(&self.file, &self.path, position, asked).await?;
                 self.from = position;
                 Head::read(&self.bytes)
             }

@@ -101,7 +101,7 @@ impl ReplicaStore {
         let mut gathered = Gathered { pieces: Vec::new(), len: 0, next: offset, limit, most };
         let mut more = offset < limit;
         while more {
-            more = match self.offset_spec(at, gathered.next)? {
+            more = match self.locate(at, gathered.next)? {
                 None => false,
                 Some(ReadPosition::Waiting(frames)) => frames.iter().all(|frame| {
                     let location = BatchSpan {
@@ -117,7 +117,7 @@ impl ReplicaStore {
                     let outcome = self.read_file(stretch, &mut gathered).await;
                     if outcome.is_err() {
                         // The log start may have passed the offset meanwhile, removing the file.
-                        self.offset_spec(at, before)?;
+                        self.locate(at, before)?;
                     }
                     let goes_on = outcome?;
                     if goes_on && gathered.next == before {
@@ -134,7 +134,7 @@ impl ReplicaStore {
     }
 
     /// Locates an offset. Returns `None` at the end of the partition.
-    pub(super) fn offset_spec(
+    pub(super) fn locate(
         &self,
         at: TopicPartition,
         offset: i64,
@@ -253,7 +253,7 @@ impl ReplicaStore {
     ) -> Result<[u8; 16], StoreError> {
         // Never digest a partial range: a lagging replica would appear to have diverged.
         if from < to && !mutants::planted!("digest-of-less") {
-            self.offset_spec(at, to)?;
+            self.locate(at, to)?;
         }
         let (mut digest, mut offset, mut in_turn) = (Digest::default(), from, 0);
         while offset < to {
@@ -286,7 +286,7 @@ pub(super) fn left(position: u64, to: u64) -> usize {
     usize::try_from(to.saturating_sub(position)).unwrap_or(usize::MAX)
 }
 
-pub(super) async fn look(
+pub(super) async fn read_chunk(
     file: &Arc<dyn DiskFile>,
     path: &str,
     position: u64,

@@ -49,7 +49,7 @@ impl Punched {
 
 impl Reclaimer {
     /// Runs one reclaim pass. `replicas` must be all replicas of the node.
-    pub(in crate::storage) async fn look(&mut self, replicas: &[Arc<ReplicaStore>]) {
+    pub(in crate::storage) async fn run_pass(&mut self, replicas: &[Arc<ReplicaStore>]) {
         let mut held: BTreeMap<u64, Holders> = BTreeMap::new();
         for replica in replicas {
             for (key, links) in replica.links() {

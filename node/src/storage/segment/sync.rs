@@ -46,7 +46,7 @@ impl ReplicaStore {
     }
 
     /// Marks these segments as durable up to their recorded lengths.
-    fn note(&self, due: &[Unsynced]) {
+    fn mark_synced(&self, due: &[Unsynced]) {
         let mut complete = Vec::new();
         let mut known = self.known();
         for Unsynced { key, written } in due.iter().copied() {
@@ -73,7 +73,7 @@ impl ReplicaStore {
         written: u64,
     ) -> Result<(), StoreError> {
         self.alone(&self.path(key), async move { file.sync().await }).await?;
-        self.note(&[Unsynced { key, written }]);
+        self.mark_synced(&[Unsynced { key, written }]);
         Ok(())
     }
 
@@ -109,7 +109,7 @@ impl ReplicaStore {
             file => file?,
         };
         self.alone(&self.path(key), async move { file.sync().await }).await?;
-        self.note(&[due]);
+        self.mark_synced(&[due]);
         Ok(())
     }
 
@@ -139,7 +139,7 @@ impl ReplicaStore {
             || mutants::planted!("silent-syncfs-trusted");
         if due.len() > SINGLE_SYNCS && is_trusted {
             self.sync_everything().await?;
-            self.note(&due);
+            self.mark_synced(&due);
         } else {
             for due in due {
                 self.sync_segment(due).await?;

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use super::super::cluster::ChaosCluster;
 use super::super::runner::{ask, who_ended};
-use super::progress::{Gauge, SegmentTraffic, held};
+use super::progress::{PullProgress, SegmentTraffic, held};
 
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 /// The window over which the busiest source is determined.
@@ -80,7 +80,7 @@ pub(super) struct Watch<'a> {
     cluster: &'a mut ChaosCluster,
     node: u32,
     bar: ProgressBar,
-    gauge: Gauge,
+    pulls: PullProgress,
     begun: Instant,
     /// Segment bytes on the node's disk at the start, and at the last poll.
     first: u64,
@@ -101,8 +101,8 @@ impl<'a> Watch<'a> {
         let (first, _) = held(&cluster.machine(node).data())?;
         cluster.start(node)?;
         let begun = Instant::now();
-        let gauge = Gauge::default();
-        Ok(Self { cluster, node, bar, gauge, begun, first, now: first, moved: begun, killed: None })
+        let pulls = PullProgress::default();
+        Ok(Self { cluster, node, bar, pulls, begun, first, now: first, moved: begun, killed: None })
     }
 
     pub(super) async fn run(mut self) -> io::Result<CaughtUp> {
@@ -123,7 +123,7 @@ impl<'a> Watch<'a> {
         let took = self.begun.elapsed();
         self.poll().await?;
         let lacked = self.full()?.saturating_sub(self.first);
-        Ok(CaughtUp { lacked, pulled: self.gauge.moved(self.node).pulled, took, interruptions })
+        Ok(CaughtUp { lacked, pulled: self.pulls.moved(self.node).pulled, took, interruptions })
     }
 
     /// Applies an interruption and undoes it after `lasts`.
@@ -151,9 +151,9 @@ impl<'a> Watch<'a> {
     }
 
     async fn kill(&mut self, node: u32, lasts: Duration) -> io::Result<()> {
-        self.gauge.scrape(self.cluster).await;
+        self.pulls.scrape(self.cluster).await;
         self.cluster.machine(node).kill()?;
-        self.gauge.died(node);
+        self.pulls.died(node);
         self.watch_for(lasts).await?;
         self.cluster.start(node)
     }
@@ -161,10 +161,10 @@ impl<'a> Watch<'a> {
     /// Returns the busiest source that has not been killed yet, and its recent rate.
     async fn source(&mut self) -> io::Result<(u32, String)> {
         let before: Vec<(u32, SegmentTraffic)> =
-            self.others().map(|node| (node, self.gauge.moved(node))).collect();
+            self.others().map(|node| (node, self.pulls.moved(node))).collect();
         self.watch_for(RECENTLY).await?;
         let given = before.into_iter().map(|(node, before)| {
-            (self.gauge.moved(node).given.saturating_sub(before.given), node)
+            (self.pulls.moved(node).given.saturating_sub(before.given), node)
         });
         let most = given.filter(|(_, node)| Some(*node) != self.killed).max();
         let (given, node) = most.unwrap_or((0, 1));
@@ -186,7 +186,7 @@ impl<'a> Watch<'a> {
 
     async fn poll(&mut self) -> io::Result<()> {
         sleep(LOOK_AGAIN).await;
-        self.gauge.scrape(self.cluster).await;
+        self.pulls.scrape(self.cluster).await;
         who_ended(self.cluster)?;
         let (now, _) = held(&self.cluster.machine(self.node).data())?;
         if now > self.now {

@@ -25,7 +25,7 @@ use waymark_node::storage::disk::Disk as _;
 use waymark_node::storage::real_disk::RealDisk;
 
 use self::catching_up::{CaughtUp, Watch};
-use self::producer::{PARTITIONS, Post, Trickle};
+use self::producer::{CatchUpProducer, PARTITIONS, Trickle};
 use self::progress::held;
 use self::verification::Judge;
 use super::ChaosEnded;
@@ -83,10 +83,10 @@ pub(super) async fn run(
     bytes: u64,
 ) -> io::Result<ChaosEnded> {
     cluster.nodes().try_for_each(|node| cluster.start(node))?;
-    let mut post = Post::open(cluster.bootstrap(), seed, bytes).await?;
+    let mut producer = CatchUpProducer::open(cluster.bootstrap(), seed, bytes).await?;
     cluster.machine(AWAY).kill()?;
     println!("node {AWAY} is away");
-    let mut summary = vec![write(cluster, &mut post, bytes).await?];
+    let mut summary = vec![write(cluster, &mut producer, bytes).await?];
     println!("{}", summary[0]);
 
     let is_over = Cell::new(false);
@@ -95,15 +95,15 @@ pub(super) async fn run(
         is_over.set(true);
         caught_up
     };
-    let (caught_up, trickle) = tokio::join!(catching_up, post.trickle(&is_over));
+    let (caught_up, trickle) = tokio::join!(catching_up, producer.trickle(&is_over));
     let (caught_up, trickle) = (caught_up?, trickle?);
     summary.extend(reported(&caught_up, trickle));
     println!("comparing all replicas");
     wait_until_whole(cluster, WHOLE_WITHIN).await?;
     summary.push(format!("replicas of {PARTITIONS} partitions are identical"));
 
-    let bar = progress("read", post.given.iter().sum::<u64>() * producer::VALUE as u64);
-    let verdict = Judge::new(seed, post.given.clone()).read(&post.client, &bar).await?;
+    let bar = progress("read", producer.given.iter().sum::<u64>() * producer::VALUE as u64);
+    let verdict = Judge::new(seed, producer.given.clone()).read(&producer.client, &bar).await?;
     bar.finish_and_clear();
     who_ended(cluster)?;
     summary.push(verdict.to_string());
@@ -114,10 +114,14 @@ pub(super) async fn run(
     Ok(ChaosEnded { summary, is_broken: starts_over || !verdict.is_sound(), events: Vec::new() })
 }
 
-async fn write(cluster: &mut ChaosCluster, post: &mut Post, bytes: u64) -> io::Result<String> {
+async fn write(
+    cluster: &mut ChaosCluster,
+    producer: &mut CatchUpProducer,
+    bytes: u64,
+) -> io::Result<String> {
     let begun = Instant::now();
     let bar = progress("written", bytes);
-    post.write(bytes, &bar).await?;
+    producer.write(bytes, &bar).await?;
     bar.finish_and_clear();
     let took = begun.elapsed();
     sleep(SETTLED).await;

@@ -47,7 +47,7 @@ pub(super) fn value(seed: u64, partition: u32, number: u64) -> Vec<u8> {
 
 /// The scenario's producer.
 #[derive(Debug)]
-pub(super) struct Post {
+pub(super) struct CatchUpProducer {
     pub(super) client: Client,
     producer: Producer,
     seed: u64,
@@ -63,19 +63,19 @@ pub(super) struct Trickle {
     pub(super) longest: Duration,
 }
 
-impl Post {
+impl CatchUpProducer {
     /// Creates the topic, retrying until the cluster has bootstrapped.
     pub(super) async fn open(bootstrap: Vec<String>, seed: u64, bytes: u64) -> io::Result<Self> {
         let opened = async {
             loop {
                 match Self::try_open(bootstrap.clone(), seed, bytes).await {
-                    Ok(post) => return post,
+                    Ok(producer) => return producer,
                     Err(error) => tracing::debug!(%error, "asked in vain"),
                 }
                 sleep(ASK_AGAIN).await;
             }
         };
-        in_time("the cluster is not born", opened).await
+        in_time("the cluster did not bootstrap", opened).await
     }
 
     async fn try_open(bootstrap: Vec<String>, seed: u64, bytes: u64) -> io::Result<Self> {
@@ -95,7 +95,7 @@ impl Post {
     /// When a record is not acknowledged.
     pub(super) async fn write(&mut self, bytes: u64, bar: &ProgressBar) -> io::Result<()> {
         let each = bytes.div_ceil(u64::from(PARTITIONS) * VALUE as u64);
-        try_join_all(self.lanes().map(|lane| lane.write(each, bar))).await.map(drop)
+        try_join_all(self.writers().map(|writer| writer.write(each, bar))).await.map(drop)
     }
 
     /// Writes at a low rate until `is_over` is set.
@@ -103,13 +103,13 @@ impl Post {
     /// # Errors
     /// When a record is not acknowledged.
     pub(super) async fn trickle(&mut self, is_over: &Cell<bool>) -> io::Result<Trickle> {
-        let trickles = try_join_all(self.lanes().map(|lane| lane.trickle(is_over))).await?;
+        let trickles = try_join_all(self.writers().map(|writer| writer.trickle(is_over))).await?;
         let records = trickles.iter().map(|trickle| trickle.records).sum();
         let longest = trickles.iter().map(|trickle| trickle.longest).max().unwrap_or_default();
         Ok(Trickle { records, longest })
     }
 
-    fn lanes(&mut self) -> impl Iterator<Item = PartitionWriter<'_>> {
+    fn writers(&mut self) -> impl Iterator<Item = PartitionWriter<'_>> {
         let (producer, seed) = (&self.producer, self.seed);
         (0..).zip(&mut self.given).map(move |(partition, given)| PartitionWriter {
             producer,

@@ -35,12 +35,12 @@ impl SegmentTraffic {
 
 /// The segment traffic of all nodes, across restarts.
 #[derive(Debug, Default)]
-pub(super) struct Gauge {
+pub(super) struct PullProgress {
     /// Per node: the total of its earlier processes, and that of the current one.
     moved: BTreeMap<u32, (SegmentTraffic, SegmentTraffic)>,
 }
 
-impl Gauge {
+impl PullProgress {
     /// Scrapes every node. An unresponsive node keeps its previous values.
     pub(super) async fn scrape(&mut self, cluster: &ChaosCluster) {
         let ask = |node| async move { (node, page(cluster.metrics(node)).await) };
@@ -88,12 +88,14 @@ mod tests {
 
     #[test]
     fn what_was_moved_before_a_kill_still_counts() {
-        let mut gauge = Gauge::default();
-        gauge.moved.insert(3, (SegmentTraffic::default(), SegmentTraffic { pulled: 5, given: 1 }));
-        gauge.died(3);
-        assert_eq!(gauge.moved(3), SegmentTraffic { pulled: 5, given: 1 });
-        gauge.moved.entry(3).or_default().1.pulled = 2;
-        assert_eq!(gauge.moved(3).pulled, 7);
-        assert_eq!(gauge.moved(1), SegmentTraffic::default());
+        let mut progress = PullProgress::default();
+        progress
+            .moved
+            .insert(3, (SegmentTraffic::default(), SegmentTraffic { pulled: 5, given: 1 }));
+        progress.died(3);
+        assert_eq!(progress.moved(3), SegmentTraffic { pulled: 5, given: 1 });
+        progress.moved.entry(3).or_default().1.pulled = 2;
+        assert_eq!(progress.moved(3).pulled, 7);
+        assert_eq!(progress.moved(1), SegmentTraffic::default());
     }
 }

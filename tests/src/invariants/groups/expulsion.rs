@@ -12,7 +12,7 @@ use crate::history::Event;
 
 /// The faults injected into members, and their member ids.
 #[derive(Default)]
-struct Fates<'a> {
+struct MemberFaults<'a> {
     named: BTreeMap<&'a str, u32>,
     died: BTreeSet<u32>,
     cut_off: BTreeSet<u32>,
@@ -21,8 +21,8 @@ struct Fates<'a> {
     hung: BTreeSet<&'a str>,
 }
 
-impl<'a> Fates<'a> {
-    fn note(&mut self, event: &'a GroupEvent) {
+impl<'a> MemberFaults<'a> {
+    fn record(&mut self, event: &'a GroupEvent) {
         match event {
             GroupEvent::Named { member, id } => {
                 self.named.insert(id, *member);
@@ -53,11 +53,11 @@ impl<'a> Fates<'a> {
 }
 
 pub(in crate::invariants) fn check(events: &[Event]) -> Vec<String> {
-    let mut fates = Fates::default();
+    let mut faults = MemberFaults::default();
     let mut before: Option<(u32, &[String])> = None;
     let mut evidence = Vec::new();
     for (_, event) in of_group(events) {
-        fates.note(event);
+        faults.record(event);
         match event {
             GroupEvent::Outages => return Vec::new(),
             GroupEvent::Started { .. }
@@ -78,7 +78,7 @@ pub(in crate::invariants) fn check(events: &[Event]) -> Vec<String> {
             GroupEvent::Unsettled { members } => {
                 evidence.push(format!("the group never settled with {members} members"));
             }
-            GroupEvent::Expelled { id, cause } if !fates.may_be_expelled(id, *cause) => {
+            GroupEvent::Expelled { id, cause } if !faults.may_be_expelled(id, *cause) => {
                 evidence.push(format!("member {id} was expelled for {cause:?}"));
             }
             _ => {}

@@ -17,7 +17,7 @@ use super::super::operator::GROUP;
 use super::super::translation::{failed, unsigned};
 use super::connection::KafkaConnection;
 use super::coordinator::{committed, coordinator};
-use super::membership::{GroupProtocol, Heard, KafkaMembership, OFFSET_COMMIT};
+use super::membership::{GroupProtocol, HeartbeatOutcome, KafkaMembership, OFFSET_COMMIT};
 use super::nodes::{ATTEMPT, KafkaNodes};
 use super::reader::{Positions, START, follow, list_offset};
 use crate::group::interfaces::{
@@ -123,11 +123,11 @@ impl KafkaMember {
         let owned = self.owned.keys().copied().collect();
         let heard = self.membership.heartbeat(&mut self.nodes, node, &owned).await;
         match heard.inspect_err(|_| self.coordinator = None)? {
-            Heard::Gone => {
+            HeartbeatOutcome::Gone => {
                 self.lose_all();
                 return Err(failed("the group went on without the member"));
             }
-            Heard::Member(assigned) => {
+            HeartbeatOutcome::Member(assigned) => {
                 (self.heard, self.heartbeat_due) = (now, now + HEARTBEAT_INTERVAL);
                 self.assigned = assigned.unwrap_or_else(|| std::mem::take(&mut self.assigned));
             }

@@ -56,7 +56,7 @@ pub(super) enum GroupProtocol {
 
 /// The result of a heartbeat.
 #[derive(Debug)]
-pub(super) enum Heard {
+pub(super) enum HeartbeatOutcome {
     /// The client is a member with this assignment; `None` means unchanged.
     Member(Option<BTreeSet<u32>>),
     /// The member was removed from the group.
@@ -135,7 +135,7 @@ impl KafkaMembership {
         nodes: &mut KafkaNodes,
         coordinator: u32,
         owned: &BTreeSet<u32>,
-    ) -> io::Result<Heard> {
+    ) -> io::Result<HeartbeatOutcome> {
         match self.protocol {
             GroupProtocol::Newer => self.newer_heartbeat(nodes, coordinator, owned).await,
             GroupProtocol::Classic if self.must_join => self.join(nodes, coordinator, owned).await,
@@ -146,10 +146,10 @@ impl KafkaMembership {
                     .with_member_id(self.id.clone())
                     .with_group_instance_id(self.instance());
                 match nodes.call(coordinator, &request, HEARTBEAT).await?.error_code {
-                    0 => Ok(Heard::Member(None)),
+                    0 => Ok(HeartbeatOutcome::Member(None)),
                     REBALANCE_IN_PROGRESS => {
                         self.must_join = true;
-                        Ok(Heard::Member(None))
+                        Ok(HeartbeatOutcome::Member(None))
                     }
                     code => refused(code),
                 }
@@ -162,7 +162,7 @@ impl KafkaMembership {
         nodes: &mut KafkaNodes,
         coordinator: u32,
         owned: &BTreeSet<u32>,
-    ) -> io::Result<Heard> {
+    ) -> io::Result<HeartbeatOutcome> {
         let (assignor, metadata) = (self.assignor(), self.subscription(owned)?);
         let mut joined = None;
         while joined.is_none() {
@@ -202,7 +202,9 @@ impl KafkaMembership {
         bytes.advance(size_of::<i16>());
         let given = ConsumerProtocolAssignment::decode(&mut bytes, ASSIGNMENT).map_err(failed)?;
         let given = given.assigned_partitions.iter().flat_map(|topic| &topic.partitions);
-        Ok(Heard::Member(Some(given.filter_map(|index| u32::try_from(*index).ok()).collect())))
+        Ok(HeartbeatOutcome::Member(Some(
+            given.filter_map(|index| u32::try_from(*index).ok()).collect(),
+        )))
     }
 
     fn assignor(&self) -> &'static str {
@@ -233,7 +235,7 @@ impl KafkaMembership {
         nodes: &mut KafkaNodes,
         coordinator: u32,
         owned: &BTreeSet<u32>,
-    ) -> io::Result<Heard> {
+    ) -> io::Result<HeartbeatOutcome> {
         let said = self.said.take();
         let says_all = said.is_none();
         let named = TopicPartitions::default()
@@ -259,13 +261,13 @@ impl KafkaMembership {
         }
         self.generation = answer.member_epoch;
         self.said = Some(owned.clone());
-        let Some(assignment) = answer.assignment else { return Ok(Heard::Member(None)) };
+        let Some(assignment) = answer.assignment else { return Ok(HeartbeatOutcome::Member(None)) };
         let mut given = BTreeSet::new();
         for topic in assignment.topic_partitions {
             self.topic_id = topic.topic_id;
             given.extend(topic.partitions.iter().filter_map(|index| u32::try_from(*index).ok()));
         }
-        Ok(Heard::Member(Some(given)))
+        Ok(HeartbeatOutcome::Member(Some(given)))
     }
 
     pub(super) async fn leave(&self, nodes: &mut KafkaNodes, coordinator: u32) -> io::Result<()> {
@@ -313,9 +315,9 @@ fn group() -> GroupId {
     GroupId(StrBytes::from_static_str(GROUP))
 }
 
-fn refused(code: i16) -> io::Result<Heard> {
+fn refused(code: i16) -> io::Result<HeartbeatOutcome> {
     match GONE.contains(&code) {
-        true => Ok(Heard::Gone),
+        true => Ok(HeartbeatOutcome::Gone),
         false => Err(failed(format!("the group does not hear the member: error {code}"))),
     }
 }

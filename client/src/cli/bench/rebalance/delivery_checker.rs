@@ -67,10 +67,10 @@ pub(super) struct Gap {
 impl DeliveryChecker {
     pub(super) fn read(&mut self, record: &ConsumerRecord, now: Instant) {
         let fence = record.fencing_epoch.unwrap_or_default();
-        self.note(record.partition, record.offset, fence, now);
+        self.record(record.partition, record.offset, fence, now);
     }
 
-    pub(super) fn note(&mut self, partition: i32, offset: i64, fence: i64, now: Instant) {
+    pub(super) fn record(&mut self, partition: i32, offset: i64, fence: i64, now: Instant) {
         let start = self.start(partition);
         let page = self.partitions.entry(partition).or_insert_with(|| PartitionDeliveries {
             // The group may first read records that an earlier run left unread.
@@ -154,7 +154,7 @@ mod tests {
         let now = Instant::now();
         let mut book = DeliveryChecker::default();
         for (offset, fence) in [(0, 1), (1, 1), (1, 2), (2, 2), (5, 2), (6, 1)] {
-            book.note(0, offset, fence, now);
+            book.record(0, offset, fence, now);
         }
         let page = &book.partitions[&0];
         assert_eq!((page.repeated, page.missed, page.stale, page.next), (1, 2, 1, 6));
@@ -164,10 +164,10 @@ mod tests {
     fn a_member_that_goes_on_before_the_reset_is_answered_is_judged_all_the_same() {
         let now = Instant::now();
         let mut book = DeliveryChecker::default();
-        (0..3).for_each(|partition| book.note(partition, 9, 1, now));
+        (0..3).for_each(|partition| book.record(partition, 9, 1, now));
         book.reset = Some(LiveReset { asked: now, targets: None, went_on: BTreeMap::new() });
-        book.note(0, 4, 2, now);
-        book.note(1, 5, 2, now);
+        book.record(0, 4, 2, now);
+        book.record(1, 5, 2, now);
         if let Some(reset) = &mut book.reset {
             reset.targets = Some(BTreeMap::from([(0, 4), (1, 4), (2, 4)]));
             assert!(!reset.is_over(), "one has not gone on");
@@ -183,7 +183,7 @@ mod tests {
         let start = Instant::now();
         for (offset, (millis, fence)) in [(0, 1), (10, 1), (40, 2)].into_iter().enumerate() {
             let at = start + Duration::from_millis(millis);
-            book.note(0, i64::try_from(offset).unwrap(), fence, at);
+            book.record(0, i64::try_from(offset).unwrap(), fence, at);
         }
         assert!((book.gaps(|gap| gap.moved).max() - 30.0).abs() < 0.5);
         assert!((book.gaps(|gap| !gap.moved).max() - 10.0).abs() < 0.5);
@@ -195,10 +195,10 @@ mod tests {
         let starts = BTreeMap::from([(0, 50), (1, 50), (2, 50)]);
         let mut book = DeliveryChecker { starts, ..DeliveryChecker::default() };
         for (partition, offset) in [(0, 50), (1, 49), (1, 50)] {
-            book.note(partition, offset, 1, now);
+            book.record(partition, offset, 1, now);
         }
         assert_eq!((book.sum(|page| page.missed + page.repeated), book.records_read()), (0, 2));
-        book.note(2, 53, 1, now);
+        book.record(2, 53, 1, now);
         assert_eq!(book.sum(|page| page.missed), 3, "the first records of this run were skipped");
     }
 }

@@ -178,7 +178,7 @@ async fn a_repeated_revoke_does_not_move_the_deadline() {
 }
 
 #[tokio::test]
-async fn who_has_a_seat_keeps_its_partitions_when_it_leaves() {
+async fn a_static_member_keeps_its_partitions_when_it_leaves() {
     let config = ConsumerConfig::default().group_id("g").group_instance_id("instance");
     let mut member = Member::new(&config, None, "m".into(), Subscription::topics(["t"]));
     member.apply(&update(3, &[(0, 10)]), Instant::now());

@@ -190,12 +190,12 @@ impl Recovery {
         network.set_cluster(parts.identity.cluster);
         let (mut voters, mut unasked) = (BTreeMap::new(), None);
         for replica in all {
-            let fate = match replica == here {
+            let condition = match replica == here {
                 true => Ok(VoterState::Here),
                 false => voter_state(&network, shard, replica, gone).await,
             };
-            match fate {
-                Ok(fate) => drop(voters.insert(replica, fate)),
+            match condition {
+                Ok(condition) => drop(voters.insert(replica, condition)),
                 Err(error) => drop(unasked.get_or_insert(error)),
             }
         }
@@ -210,7 +210,7 @@ impl Recovery {
     }
 
     fn check_newest(&self) -> Result<(), RecoveryError> {
-        let sound = self.voters.iter().filter_map(|(id, fate)| match fate {
+        let sound = self.voters.iter().filter_map(|(id, condition)| match condition {
             VoterState::Sound { last } => Some((last.as_ref()?, id.node)),
             VoterState::Here | VoterState::Lost { .. } => None,
         });
@@ -238,7 +238,10 @@ impl Recovery {
 
     /// Returns the replicas that remain members.
     fn members(&self) -> BTreeSet<RaftNode> {
-        let left = self.voters.iter().filter(|(_, fate)| !matches!(fate, VoterState::Lost { .. }));
+        let left = self
+            .voters
+            .iter()
+            .filter(|(_, condition)| !matches!(condition, VoterState::Lost { .. }));
         left.map(|(id, _)| RaftNode(*id)).collect()
     }
 
@@ -247,7 +250,7 @@ impl Recovery {
     /// was never committed.
     #[must_use]
     pub fn lost_up_to(&self) -> Option<u64> {
-        let beyond = self.voters.values().filter_map(|fate| match fate {
+        let beyond = self.voters.values().filter_map(|condition| match condition {
             VoterState::Lost { last, lost_to, .. } => {
                 let last = last.filter(|last| *last > self.last).map(|last| last.index);
                 last.max(lost_to.filter(|index| *index > self.last.index))

@@ -60,7 +60,7 @@ pub(super) async fn voter_state(
     let reported = network.node_report(node, &asked, Instant::now() + ANSWER_TIME).await;
     let reported = reported.map_err(|error| unasked(error.into()))?;
     let why = "it has not looked at that replica yet, or its version does not tell";
-    reported.fate.map(state_of).ok_or_else(|| unasked(why.into()))
+    reported.condition.map(state_of).ok_or_else(|| unasked(why.into()))
 }
 
 fn state_of(

@@ -138,20 +138,20 @@ fn who_is_late_with_what_nobody_reads_loses_it() {
 }
 
 #[test]
-fn a_seat_outlives_its_process_and_moves_nobody_else() {
+fn an_instance_id_outlives_its_process_and_moves_nobody_else() {
     let _alone = without_bugs();
     let mut life = GroupModel::with_members(&[0, 1]);
     settle(&mut life).unwrap();
     let held = |life: &GroupModel, who: &str| -> Vec<TopicPartition> {
         life.group().unwrap().held_by(who).map(|(at, _)| at).collect()
     };
-    let (seat, other) = (held(&life, "a"), held(&life, "b"));
+    let (reserved, other) = (held(&life, "a"), held(&life, "b"));
     life.step(GroupStep::Leave { who: 0, to_return: true, processed: 1 }).unwrap();
-    assert_eq!(held(&life, "a"), seat, "its partitions wait");
+    assert_eq!(held(&life, "a"), reserved, "its partitions wait");
     let mut again = life.join_of("a2", false);
     again.instance = Some("seat".to_owned());
     life.change(GroupChange::Join(again));
-    assert_eq!((held(&life, "a2"), held(&life, "b")), (seat, other));
+    assert_eq!((held(&life, "a2"), held(&life, "b")), (reserved, other));
     assert!(kinds(&life).contains(&EventKind::Returned));
     assert!(!life.group().unwrap().is_moving());
     let stranger = life.group().unwrap().check_member("a", Some("seat"));
@@ -159,7 +159,7 @@ fn a_seat_outlives_its_process_and_moves_nobody_else() {
 }
 
 #[test]
-fn a_seat_in_use_is_refused_unless_it_may_be_taken_over() {
+fn an_instance_id_in_use_is_refused_unless_it_may_be_taken_over() {
     let _alone = without_bugs();
     let mut life = GroupModel::with_members(&[0]);
     let mut second = life.join_of("a2", false);
@@ -327,7 +327,7 @@ fn a_partition_that_a_commit_names_twice_has_moved_once() {
 }
 
 #[test]
-fn whose_seat_was_taken_is_told_so_when_it_commits() {
+fn a_replaced_static_member_is_fenced_when_it_commits() {
     let _alone = without_bugs();
     let mut life = GroupModel::with_members(&[0]);
     let mut second = life.join_of("a2", false);

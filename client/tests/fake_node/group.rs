@@ -13,8 +13,8 @@ use waymark_client::{
 };
 use waymark_proto::v1::{CommitCause, RetryClass};
 
-use crate::fake_node::groups::GROUP;
-use crate::fake_node::{Fake, TOPIC, failure};
+use crate::server::groups::GROUP;
+use crate::server::{Fake, TOPIC, failure};
 
 const SOON: Duration = Duration::from_secs(10);
 const BRIEF: Duration = Duration::from_millis(50);
@@ -245,7 +245,7 @@ async fn partitions_that_stay_go_on_while_another_one_is_drained() {
     next(&first).await;
     // While the listener is blocked in the revoke, the other partition keeps delivering on the same
     // cursor.
-    let cursors = |inner: &crate::fake_node::Inner| {
+    let cursors = |inner: &crate::server::Inner| {
         let removed: usize = inner.controls.iter().map(|control| control.remove.len()).sum();
         let added: usize = inner.controls.iter().map(|control| control.add.len()).sum();
         (added, removed)

@@ -1,6 +1,6 @@
 //! Measures the throughput of one producer and one consumer against a fake node. Not run by
 //! default, because it needs a quiet machine and a release build:
-//! `cargo test --release -p waymark-client --test faked throughput -- --ignored --nocapture`.
+//! `cargo test --release -p waymark-client --test fake_node throughput -- --ignored --nocapture`.
 
 #![allow(clippy::print_stdout, reason = "it prints what it measured")]
 
@@ -10,7 +10,7 @@ use bytes::Bytes;
 use tokio::time::Instant;
 use waymark_client::{ConsumerConfig, OffsetReset, ProducerConfig, ProducerRecord};
 
-use crate::fake_node::{Fake, TOPIC};
+use crate::server::{Fake, TOPIC};
 
 const RECORDS: usize = 300_000;
 

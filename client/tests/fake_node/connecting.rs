@@ -6,7 +6,7 @@ use std::time::Duration;
 use waymark_client::{Client, ClientConfig, ConsumerConfig, Error};
 use waymark_proto::transport::{Connecting, Dial};
 
-use crate::fake_node::{Fake, TOPIC};
+use crate::server::{Fake, TOPIC};
 
 /// Neither accepts nor refuses a connection.
 #[derive(Debug)]

@@ -12,7 +12,7 @@ use waymark_proto::v1 as wire;
 use wire::{FailureCode as Code, RetryClass as Class};
 
 use crate::commands::run;
-use crate::fake_node::{Fake, Wire, failure};
+use crate::server::{Fake, Wire, failure};
 
 /// The coordinator's canned responses, and the requests that it has received.
 #[derive(Debug, Clone, Default)]

@@ -8,7 +8,7 @@ use waymark_client::cli::{self, Call, Exit, Output};
 use waymark_client::{Dial, ErrorCode as Code};
 use waymark_proto::v1::RetryClass as Class;
 
-use crate::fake_node::{Fake, Fault, TOPIC};
+use crate::server::{Fake, Fault, TOPIC};
 
 #[derive(Debug, Parser)]
 struct CommandLine {
@@ -151,7 +151,7 @@ async fn what_a_member_cannot_do_says_what_to_do_instead() {
     let (exit, _, error) = waymark(&fake, &words).await;
     assert_eq!(exit, Exit::Unusable);
     assert!(error.contains("session.timeout.ms"), "{error}");
-    fake.lock().group.faults.push_back(crate::fake_node::failure(Code::InvalidPattern, Class::Fix));
+    fake.lock().group.faults.push_back(crate::server::failure(Code::InvalidPattern, Class::Fix));
     let words = ["consume", "--pattern", "((", "--group", "g"];
     assert_eq!(waymark(&fake, &words).await.0, Exit::Unusable);
     let words = ["consume", "nope", "--group", "g"];
@@ -220,7 +220,7 @@ async fn a_member_with_a_pattern_reads_on_after_a_commit_for_a_deleted_topic() {
     waymark(&fake, &produce).await;
     // With an offset in place, the first commit is that of the printed record.
     fake.lock().committed.insert(("g".to_owned(), 0), 0);
-    fake.lock().commit_faults.push_back(crate::fake_node::failure(Code::TopicNotFound, Class::Fix));
+    fake.lock().commit_faults.push_back(crate::server::failure(Code::TopicNotFound, Class::Fix));
     let consume = ["consume", "--pattern", ".*", "--group", "g", "-n", "2"];
     let producing = async {
         fake.until(|inner| inner.commit_faults.is_empty()).await;

@@ -10,7 +10,7 @@ use waymark_client::{
 };
 use waymark_proto::v1::{FailureCode as Code, RetryClass as Class};
 
-use crate::fake_node::{Fake, Fault, TOPIC, base_sequence, producer, record_count};
+use crate::server::{Fake, Fault, TOPIC, base_sequence, producer, record_count};
 
 fn at_once() -> ProducerConfig {
     ProducerConfig::default().linger(Duration::ZERO)

@@ -7,7 +7,7 @@ use waymark_client::{
     Compression, Consumer, ConsumerConfig, Error, OffsetReset, ProducerConfig, ProducerRecord,
 };
 
-use crate::fake_node::{Fake, TOPIC};
+use crate::server::{Fake, TOPIC};
 
 async fn filled(partitions: i32, records: i32) -> Fake {
     Fake::filled(partitions, records, Compression::Lz4).await

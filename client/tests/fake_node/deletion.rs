@@ -2,7 +2,7 @@
 
 use waymark_client::ErrorCode;
 
-use crate::fake_node::{Fake, TOPIC, TOPIC_ID};
+use crate::server::{Fake, TOPIC, TOPIC_ID};
 
 const ANEW: [u8; 16] = [9; 16];
 

@@ -27,9 +27,9 @@ mod commands;
 mod connecting;
 mod consume;
 mod deletion;
-mod fake_node;
 mod group;
 #[cfg(feature = "cli")]
 mod groups;
 mod produce;
+mod server;
 mod throughput;
