@@ -8,7 +8,7 @@
 //! planting tests.
 
 #[cfg(any(test, feature = "mutants"))]
-pub use switch::{Planted, disabled, plant};
+pub use switch::{Disabled, Planted, disabled, plant};
 
 /// Returns whether the named bug is planted. Always use this macro, so that a search for it lists
 /// all planted bugs.
@@ -57,8 +57,15 @@ mod switch {
 
     /// Keeps all bugs disabled until the guard is dropped, for tests that share a process with
     /// planting tests.
-    pub fn disabled() -> RwLockReadGuard<'static, ()> {
-        TURN.read()
+    pub fn disabled() -> Disabled {
+        Disabled { _turn: TURN.read() }
+    }
+
+    /// A guard that keeps all bugs disabled. Tests hold it across awaits on purpose.
+    #[derive(Debug)]
+    #[must_use = "bugs are disabled only while this lives"]
+    pub struct Disabled {
+        _turn: RwLockReadGuard<'static, ()>,
     }
 
     pub(super) fn is_planted(name: &str) -> bool {

@@ -143,7 +143,6 @@ mod tests {
 
     use waymark_proto::ids::{NodeId, ShardId, TopicId, TopicPartition};
 
-    use super::super::tests::clean;
     use super::*;
 
     /// Returns one refusal of each variant. The exhaustive match below flags a new variant.
@@ -235,7 +234,7 @@ mod tests {
         let reported = |leader| unproposed(&ProposeError::NotLeader { shard, leader });
         assert_eq!(reported(Some(NodeId(3))).message, "shard 7 is led by node 3");
         assert!(reported(None).message.contains("does not know yet who does"));
-        let _clean = clean();
+        let _clean = mutants::disabled();
         assert_eq!(message_of_another_offset(), "another offset was expected: it is 6 now");
     }
 

@@ -11,8 +11,9 @@ use waymark_proto::v1::topic_service_client::TopicServiceClient;
 use waymark_proto::{rpc_status, v1};
 
 use super::network::{CLUSTER, TestNetwork};
-use super::{clean, code_of, producing};
+use super::{code_of, producing};
 use crate::api::forwarding::Whole;
+use crate::mutants;
 
 #[tokio::test(start_paused = true)]
 async fn the_callers_id_is_echoed_and_one_is_made_where_there_is_none() {
@@ -83,7 +84,7 @@ async fn asks_a_node_without_a_quorum(level: Option<v1::ConsistencyLevel>) -> Op
 
 #[tokio::test(start_paused = true)]
 async fn metadata_of_a_topic_is_as_new_as_it_was_asked_for() {
-    let _clean = clean();
+    let _clean = mutants::disabled();
     assert!(asks_a_node_without_a_quorum(None).await.is_some());
     assert!(asks_a_node_without_a_quorum(Some(v1::ConsistencyLevel::Linearizable)).await.is_some());
     assert_eq!(asks_a_node_without_a_quorum(Some(v1::ConsistencyLevel::Any)).await, None);
@@ -91,7 +92,7 @@ async fn metadata_of_a_topic_is_as_new_as_it_was_asked_for() {
 
 #[tokio::test(start_paused = true)]
 async fn metadata_of_a_node_that_may_lag_is_caught() {
-    let _bug = crate::mutants::plant("catalog-as-it-is-here");
+    let _bug = mutants::plant("catalog-as-it-is-here");
     assert_eq!(asks_a_node_without_a_quorum(None).await, None);
 }
 

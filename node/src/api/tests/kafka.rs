@@ -43,6 +43,7 @@ use super::network::{CLUSTER, TestNetwork};
 use crate::api::admin::NodeView;
 use crate::api::kafka::{HostPort, KafkaListener, KafkaParts};
 use crate::broker::groups::coordinator::{Assigned, Reason, Revoked};
+use crate::mutants;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 /// A batch with a header in the current format. Its contents do not matter here.
@@ -661,10 +662,10 @@ async fn code_of_a_commit_by_a_former_owner() -> i16 {
 #[tokio::test(start_paused = true)]
 async fn a_commit_by_a_former_owner_is_refused_and_a_planted_success_is_caught() {
     {
-        let _clean = super::clean();
+        let _clean = mutants::disabled();
         assert_eq!(code_of_a_commit_by_a_former_owner().await, 27);
     }
-    let _planted = crate::mutants::plant("kafka-not-owner-is-success");
+    let _planted = mutants::plant("kafka-not-owner-is-success");
     assert_eq!(code_of_a_commit_by_a_former_owner().await, 0);
 }
 

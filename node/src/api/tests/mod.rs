@@ -10,8 +10,6 @@ mod network;
 mod producing;
 mod relaying;
 
-use crate::broker::tests::clean;
-
 fn code_of(status: &tonic::Status) -> Option<i32> {
     status.metadata().get("waymark-code")?.to_str().ok()?.parse().ok()
 }

@@ -11,8 +11,9 @@ use waymark_proto::v1::offset_service_client::OffsetServiceClient;
 use waymark_proto::v1::record_service_client::RecordServiceClient;
 use waymark_proto::{rpc_status, v1};
 
+use super::code_of;
 use super::network::{Served, TestNetwork};
-use super::{clean, code_of};
+use crate::mutants;
 
 /// Serves two nodes that lead these partitions. The first forwards everything else to the second.
 fn two_nodes(first: &[i32], second: &[i32]) -> (Served, Served) {
@@ -178,7 +179,7 @@ async fn answer_of_a_leader_that_is_cut_off() -> (Duration, Option<i32>) {
 
 #[tokio::test(start_paused = true)]
 async fn whoever_passes_a_call_on_does_not_wait_for_a_node_that_is_cut_off() {
-    let _clean = clean();
+    let _clean = mutants::disabled();
     let (after, code) = answer_of_a_leader_that_is_cut_off().await;
     assert_eq!(code, Some(v1::FailureCode::OutcomeUnknown.into()));
     assert!(after < Duration::from_secs(5), "{after:?}");
@@ -186,7 +187,7 @@ async fn whoever_passes_a_call_on_does_not_wait_for_a_node_that_is_cut_off() {
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_is_cut_off_catches_who_waits_for_it() {
-    let _planted = crate::mutants::plant("waits-for-the-silent");
+    let _planted = mutants::plant("waits-for-the-silent");
     let (after, _) = answer_of_a_leader_that_is_cut_off().await;
     assert!(after > Duration::from_secs(20), "{after:?}");
 }

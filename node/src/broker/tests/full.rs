@@ -6,13 +6,13 @@ use std::time::Duration;
 use tokio::time::sleep;
 use waymark_proto::failure::{FailureCode, RetryClass};
 
-use super::clean;
 use super::fixture::{
     BrokerFixture, at, batch, change, from, limits, orders, outside, position, sized, to,
 };
 use crate::broker::BrokerOptions;
 use crate::broker::admin::TopicAdmin as _;
 use crate::broker::logs::RecordLogs as _;
+use crate::mutants;
 
 /// The default free-space thresholds.
 const MARK: u64 = 1 << 30;
@@ -38,19 +38,19 @@ async fn refuses_records() -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn a_full_node_takes_no_records() {
-    let _clean = clean();
+    let _clean = mutants::disabled();
     assert!(refuses_records().await);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_full_node_that_takes_records_is_caught() {
-    let _planted = crate::mutants::plant("full-disk-accepted");
+    let _planted = mutants::plant("full-disk-accepted");
     assert!(!refuses_records().await);
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_refusal_names_node_folder_free_bytes_and_mark_and_may_be_repeated() {
-    let _clean = clean();
+    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     with_free(&fixture, 300 << 20).await;
     let before = fixture.shard().applied_index();
@@ -65,7 +65,7 @@ async fn the_refusal_names_node_folder_free_bytes_and_mark_and_may_be_repeated()
 
 #[tokio::test(start_paused = true)]
 async fn room_comes_back_by_itself_with_some_to_spare() {
-    let _clean = clean();
+    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     assert_eq!(code(&fixture).await, Ok(0));
     with_free(&fixture, LAST_MARK - 1).await;
@@ -78,7 +78,7 @@ async fn room_comes_back_by_itself_with_some_to_spare() {
 
 #[tokio::test(start_paused = true)]
 async fn reads_commits_and_changes_of_topics_go_on_without_room_for_records() {
-    let _clean = clean();
+    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     assert_eq!(code(&fixture).await, Ok(0));
     with_free(&fixture, LAST_MARK).await;
@@ -91,7 +91,7 @@ async fn reads_commits_and_changes_of_topics_go_on_without_room_for_records() {
 
 #[tokio::test(start_paused = true)]
 async fn retention_goes_on_without_room_for_records() {
-    let _clean = clean();
+    let _clean = mutants::disabled();
     let limits = BrokerOptions { retention_interval: Duration::from_secs(60), ..limits() };
     let configs = [("retention.bytes", "0"), ("segment.bytes", "65536")];
     let fixture = BrokerFixture::with(limits, &configs).await;
@@ -108,7 +108,7 @@ async fn retention_goes_on_without_room_for_records() {
 
 #[tokio::test(start_paused = true)]
 async fn the_full_node_is_a_problem_of_the_cluster() {
-    let _clean = clean();
+    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     with_free(&fixture, 300 << 20).await;
     let problems = fixture.broker.core.problems().await.expect("a catalog");

@@ -1,11 +1,11 @@
 //! Tests that the leader epoch increases by one per leadership and is reported consistently.
 
-use super::clean;
 use super::fixture::{BrokerFixture, TOPIC, at, batch, from, to};
 use crate::broker::admin::{ClusterAdmin as _, OffsetAdmin as _};
 use crate::broker::logs::{Append, ReadAt, RecordLogs as _};
 use crate::broker::routing::{LeaderAndEpoch, partition_leader};
 use crate::consensus::Leadership;
+use crate::mutants;
 use waymark_proto::failure::FailureCode;
 use waymark_proto::ids::NodeId;
 
@@ -31,7 +31,7 @@ async fn reported(fixture: &BrokerFixture) -> Vec<i32> {
 
 #[tokio::test(start_paused = true)]
 async fn every_leadership_raises_the_epoch_by_one_wherever_it_is_told() {
-    let _clean = clean();
+    let _clean = mutants::disabled();
     let mut fixture = BrokerFixture::start().await;
     for epoch in 0..3 {
         assert_eq!(reported(&fixture).await, [epoch; 6]);
@@ -51,7 +51,7 @@ async fn every_leadership_raises_the_epoch_by_one_wherever_it_is_told() {
 
 #[tokio::test(start_paused = true)]
 async fn a_caller_with_an_old_epoch_learns_the_new_one() {
-    let _clean = clean();
+    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     fixture.append(to(0, batch(2, None))).await.expect("appended");
     let fixture = fixture.restart().await;
@@ -66,7 +66,7 @@ async fn a_caller_with_an_old_epoch_learns_the_new_one() {
 
 #[tokio::test(start_paused = true)]
 async fn a_reader_whose_last_batch_is_not_in_this_log_is_told() {
-    let _clean = clean();
+    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     fixture.append(to(0, batch(2, None))).await.expect("appended");
     let fixture = fixture.restart().await;
@@ -80,7 +80,7 @@ async fn a_reader_whose_last_batch_is_not_in_this_log_is_told() {
 
 #[tokio::test(start_paused = true)]
 async fn an_old_leader_never_gets_a_newer_epoch_and_a_planted_mix_is_caught() {
-    let planted = crate::mutants::plant("epoch-of-another-leader");
+    let planted = mutants::plant("epoch-of-another-leader");
     planted.set_active(false);
     let fixture = BrokerFixture::start().await;
     let shard = fixture.shard();

@@ -15,12 +15,3 @@ mod reading;
 mod refusing;
 mod repeating;
 mod retaining;
-
-/// A guard that keeps planted bugs disabled during a test.
-pub(crate) struct Clean {
-    _turn: parking_lot::RwLockReadGuard<'static, ()>,
-}
-
-pub(crate) fn clean() -> Clean {
-    Clean { _turn: crate::mutants::disabled() }
-}

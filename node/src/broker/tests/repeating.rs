@@ -5,10 +5,10 @@ use tokio::time::Instant;
 use waymark_proto::batch::ProducerStamp;
 use waymark_proto::failure::FailureCode;
 
-use super::clean;
 use super::fixture::{BrokerFixture, MOMENT, PATIENCE, at, batch, to};
 use crate::broker::admin::OffsetAdmin as _;
 use crate::broker::logs::Append;
+use crate::mutants;
 
 /// Returns whether a batch that is reported as unsent is appended later.
 async fn is_appended_though_called_unsent() -> bool {
@@ -23,13 +23,13 @@ async fn is_appended_though_called_unsent() -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn a_batch_that_may_still_be_appended_is_never_called_unwritten() {
-    let _clean = clean();
+    let _clean = mutants::disabled();
     assert!(!is_appended_though_called_unsent().await);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_sent_batch_that_is_called_unsent_is_caught() {
-    let _planted = crate::mutants::plant("sent-is-expired");
+    let _planted = mutants::plant("sent-is-expired");
     assert!(is_appended_though_called_unsent().await);
 }
 
@@ -43,13 +43,13 @@ async fn is_appended_elsewhere() -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn a_batch_for_one_offset_is_appended_there_or_nowhere() {
-    let _clean = clean();
+    let _clean = mutants::disabled();
     assert!(!is_appended_elsewhere().await);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_condition_that_is_not_heeded_is_caught() {
-    let _planted = crate::mutants::plant("expected-offset-ignored");
+    let _planted = mutants::plant("expected-offset-ignored");
     assert!(is_appended_elsewhere().await);
 }
 
@@ -70,7 +70,7 @@ async fn is_appended_again_once_deleted(restarted: bool) -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn a_repeat_is_known_though_its_records_are_gone_and_the_node_began_anew() {
-    let _clean = clean();
+    let _clean = mutants::disabled();
     for restarted in [false, true] {
         assert!(!is_appended_again_once_deleted(restarted).await, "restarted: {restarted}");
     }
@@ -78,6 +78,6 @@ async fn a_repeat_is_known_though_its_records_are_gone_and_the_node_began_anew()
 
 #[tokio::test(start_paused = true)]
 async fn a_repeat_that_is_forgotten_with_its_records_is_caught() {
-    let _planted = crate::mutants::plant("trimmed-is-forgotten");
+    let _planted = mutants::plant("trimmed-is-forgotten");
     assert!(is_appended_again_once_deleted(false).await);
 }

@@ -7,9 +7,10 @@ use proptest::prelude::*;
 use waymark_proto::ids::ShardId;
 
 use super::*;
+use crate::mutants;
 use crate::state::command::{CommitOffsets, OffsetCommit};
 use crate::state::shard::EntryAt;
-use crate::state::tests::arbitrary::{self, without_bugs};
+use crate::state::tests::arbitrary;
 use crate::state::{Command, Features};
 
 type Table = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -40,7 +41,7 @@ proptest! {
         log in arbitrary::log(arbitrary::command()),
         drain_every in 1_usize..20,
     ) {
-        let _alone = without_bugs();
+        let _alone = mutants::disabled();
         let mut state = ShardState::new(ShardId::CATALOG);
         let mut table = Table::new();
         for (number, (at, command)) in log.into_iter().enumerate() {
@@ -64,7 +65,7 @@ proptest! {
         log in arbitrary::log(arbitrary::command()),
         cut in any::<prop::sample::Index>(),
     ) {
-        let _alone = without_bugs();
+        let _alone = mutants::disabled();
         let mut original = ShardState::new(ShardId::CATALOG);
         let mut table = Table::new();
         let cut = cut.index(log.len());
@@ -82,7 +83,7 @@ proptest! {
 
     #[test]
     fn drained_rows_are_sorted_and_each_key_comes_once(log in arbitrary::log(arbitrary::command())) {
-        let _alone = without_bugs();
+        let _alone = mutants::disabled();
         let mut state = ShardState::new(ShardId::CATALOG);
         for (at, command) in log {
             state.apply(at, command);
@@ -165,12 +166,12 @@ fn later_commits_are_kept() -> bool {
 
 #[test]
 fn each_commit_of_a_group_reaches_the_rows() {
-    let _alone = without_bugs();
+    let _alone = mutants::disabled();
     assert!(later_commits_are_kept());
 }
 
 #[test]
 fn a_commit_that_stays_out_of_the_rows_is_caught() {
-    let _planted = crate::mutants::plant("only-first-commit-is-kept");
+    let _planted = mutants::plant("only-first-commit-is-kept");
     assert!(!later_commits_are_kept());
 }

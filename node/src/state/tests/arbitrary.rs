@@ -25,11 +25,6 @@ use crate::state::groups::{
 use crate::state::retention_holds::Hold;
 use crate::state::shard::EntryAt;
 
-/// Keeps bugs that another test plants out of this one.
-pub(in crate::state) fn without_bugs() -> impl Drop {
-    crate::mutants::disabled()
-}
-
 pub(in crate::state) fn topic(number: u8) -> TopicId {
     TopicId([number; 16])
 }

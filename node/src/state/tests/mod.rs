@@ -10,7 +10,7 @@ use waymark_proto::ids::{ShardId, TopicPartition};
 pub(in crate::state) mod arbitrary;
 mod effects;
 
-use self::arbitrary::without_bugs;
+use crate::mutants;
 use crate::state::batch::BatchHeader;
 use crate::state::command::{CatalogCommand, Command, CommitOffsets, Committer, OffsetCommit};
 use crate::state::feature::Features;
@@ -80,14 +80,14 @@ fn runner() -> TestRunner {
 
 #[test]
 fn a_random_log_appends_once_and_in_order() {
-    let _alone = without_bugs();
+    let _alone = mutants::disabled();
     let logs = arbitrary::log(arbitrary::produce());
     runner().run(&logs, appends_are_once_and_in_order).unwrap();
 }
 
 #[test]
 fn random_commits_of_one_member_never_go_back() {
-    let _alone = without_bugs();
+    let _alone = mutants::disabled();
     let sequences = prop::collection::vec(1_i64..9, 0..20);
     runner().run(&sequences, commits_of_a_member_never_go_back).unwrap();
 }
@@ -136,13 +136,13 @@ fn what_is_held_stays(log: LogEntries) -> TestCaseResult {
 
 #[test]
 fn in_a_random_log_what_is_held_stays() {
-    let _alone = without_bugs();
+    let _alone = mutants::disabled();
     runner().run(&arbitrary::log(arbitrary::command()), what_is_held_stays).unwrap();
 }
 
 #[test]
 fn a_topic_that_was_deleted_is_neither_opened_late_nor_created_again() {
-    let _alone = without_bugs();
+    let _alone = mutants::disabled();
     let mut state = ShardState::new(ShardId::CATALOG);
     let at = |index| EntryAt { index, term: 1, leader: Default::default() };
     let create = || arbitrary::create(arbitrary::topic(1), "a", 1);
@@ -162,7 +162,7 @@ fn a_topic_that_was_deleted_is_neither_opened_late_nor_created_again() {
 proptest! {
     #[test]
     fn equal_logs_give_equal_states_effects_and_rows(log in arbitrary::log(arbitrary::command())) {
-        let _alone = without_bugs();
+        let _alone = mutants::disabled();
         let mut states = [ShardState::new(ShardId::CATALOG), ShardState::new(ShardId::CATALOG)];
         for (at, command) in log {
             // One replica has the command at hand, the other reads it from its log.
@@ -223,7 +223,7 @@ fn is_stopped_by_later_entries() -> bool {
 
 #[test]
 fn an_entry_of_a_later_program_changes_nothing_and_is_no_verdict() {
-    let _alone = without_bugs();
+    let _alone = mutants::disabled();
     assert!(is_stopped_by_later_entries());
 }
 
@@ -232,41 +232,41 @@ mod planted_bugs {
 
     #[test]
     fn counting_an_entry_of_a_later_program_as_applied_is_caught() {
-        let _bug = crate::mutants::plant("unknown-counts-as-applied");
+        let _bug = mutants::plant("unknown-counts-as-applied");
         assert!(!is_stopped_by_later_entries());
     }
 
     #[test]
     fn appending_a_repeat_again_is_caught() {
-        let _bug = crate::mutants::plant("dup-appends");
+        let _bug = mutants::plant("dup-appends");
         let logs = arbitrary::log(arbitrary::produce());
         assert!(runner().run(&logs, appends_are_once_and_in_order).is_err());
     }
 
     #[test]
     fn using_an_offset_twice_is_caught() {
-        let _bug = crate::mutants::plant("offset-reused");
+        let _bug = mutants::plant("offset-reused");
         let logs = arbitrary::log(arbitrary::produce());
         assert!(runner().run(&logs, appends_are_once_and_in_order).is_err());
     }
 
     #[test]
     fn letting_an_epoch_begin_anywhere_is_caught() {
-        let _bug = crate::mutants::plant("epoch-from-zero-skipped");
+        let _bug = mutants::plant("epoch-from-zero-skipped");
         let logs = arbitrary::log(arbitrary::produce());
         assert!(runner().run(&logs, appends_are_once_and_in_order).is_err());
     }
 
     #[test]
     fn opening_a_closed_topic_late_is_caught() {
-        let _bug = crate::mutants::plant("late-open-reopens");
+        let _bug = mutants::plant("late-open-reopens");
         let logs = arbitrary::log(arbitrary::command());
         assert!(runner().run(&logs, closed_topics_stay_closed).is_err());
     }
 
     #[test]
     fn letting_a_late_commit_win_is_caught() {
-        let _bug = crate::mutants::plant("superseded-ignored");
+        let _bug = mutants::plant("superseded-ignored");
         let sequences = prop::collection::vec(1_i64..9, 0..20);
         assert!(runner().run(&sequences, commits_of_a_member_never_go_back).is_err());
     }

@@ -9,6 +9,7 @@ use tokio::time::{sleep, timeout};
 
 use super::super::stream::Item;
 use super::*;
+use crate::mutants;
 
 const SOON: Duration = Duration::from_secs(1);
 
@@ -37,7 +38,7 @@ async fn answers(way: &mut ShardNetwork, requests: Vec<AppendEntriesRequest<C>>)
 
 #[tokio::test(start_paused = true)]
 async fn answers_keep_the_order_of_the_requests_and_end_with_them() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let (_nodes, target, mut way) = start(&NetworkOptions::default(), 5).await;
     let answers = answers(&mut way, (0..500).map(|index| append(index, 100)).collect()).await;
     let indexes = answers.into_iter().map(|answer| answer.unwrap().unwrap().unwrap().index);
@@ -62,19 +63,19 @@ async fn reversions_after_appends() -> Vec<(u64, u64)> {
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_that_lacks_what_it_acknowledged_is_told_of_once() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     assert_eq!(reversions_after_appends().await, [(9, 7)]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_that_loses_entries_unnoticed_is_caught() {
-    let _planted = crate::mutants::plant("reversion-unnoticed");
+    let _planted = mutants::plant("reversion-unnoticed");
     assert_eq!(reversions_after_appends().await, []);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_that_never_ends_is_noticed() {
-    let _planted = crate::mutants::plant("append-stream-never-ends");
+    let _planted = mutants::plant("append-stream-never-ends");
     let (_nodes, _, mut way) = start(&NetworkOptions::default(), 5).await;
     let input = stream::iter((0..5).map(|index| append(index, 100)));
     let output = way.stream_append(input, option()).await.unwrap();
@@ -83,7 +84,7 @@ async fn a_stream_that_never_ends_is_noticed() {
 
 #[tokio::test(start_paused = true)]
 async fn the_window_bounds_what_is_in_flight() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let (_nodes, target, mut way) = start(&NetworkOptions::default(), 5).await;
     target.open.send_replace(false);
     let input = stream::iter((0..500).map(|index| append(index, 100)));
@@ -96,7 +97,7 @@ async fn the_window_bounds_what_is_in_flight() {
 
 #[tokio::test(start_paused = true)]
 async fn the_window_counts_bytes_and_always_lets_one_request_through() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let options = NetworkOptions { append_window_bytes: 1000, ..NetworkOptions::default() };
     let (_nodes, target, mut way) = start(&options, 5).await;
     target.open.send_replace(false);
@@ -135,14 +136,14 @@ async fn reached_without_answers() -> usize {
 
 #[tokio::test(start_paused = true)]
 async fn all_shards_together_send_a_node_little_more_than_may_wait_there() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let reached = reached_without_answers().await;
     assert!((2..=4).contains(&reached), "{reached}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_window_of_a_node_that_is_ignored_is_caught() {
-    let _planted = crate::mutants::plant("node-window-ignored");
+    let _planted = mutants::plant("node-window-ignored");
     assert_eq!(reached_without_answers().await, 40);
 }
 
@@ -166,33 +167,33 @@ async fn reached(shard: u32, requests: Vec<AppendEntriesRequest<C>>) -> (usize, 
 
 #[tokio::test(start_paused = true)]
 async fn a_commit_without_entries_travels_with_the_next_entries() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let requests = vec![append(0, 10), heartbeat(0), heartbeat(0), append(1, 10)];
     assert_eq!(reached(5, requests).await, (2, 2));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_commit_without_entries_goes_alone_when_none_follow() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     assert_eq!(reached(5, vec![append(0, 10), heartbeat(0), heartbeat(0)]).await, (1, 2));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_commit_of_the_catalog_is_never_held() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let requests = vec![append(0, 10), heartbeat(0), heartbeat(0)];
     assert_eq!(reached(ShardId::CATALOG.0, requests).await, (3, 3));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_question_where_the_log_ends_is_never_held() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     assert_eq!(reached(5, vec![heartbeat(0)]).await, (1, 1));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_commit_that_is_held_leaves_before_the_stream_ends() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let (_nodes, target, mut way) = start(&NetworkOptions::default(), 5).await;
     assert_eq!(answers(&mut way, vec![append(0, 10), heartbeat(0)]).await.len(), 2);
     assert_eq!(target.taken.load(SeqCst), 2);
@@ -200,7 +201,7 @@ async fn a_commit_that_is_held_leaves_before_the_stream_ends() {
 
 #[tokio::test(start_paused = true)]
 async fn dropping_the_output_stops_the_reading_of_the_input() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let (_nodes, target, mut way) = start(&NetworkOptions::default(), 5).await;
     target.open.send_replace(false);
     let (sender, input) = mpsc::channel(1);
@@ -214,7 +215,7 @@ async fn dropping_the_output_stops_the_reading_of_the_input() {
 
 #[tokio::test(start_paused = true)]
 async fn a_blocked_shard_does_not_stop_another() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let (nodes, blocked, mut slow) = start(&NetworkOptions::default(), 5).await;
     nodes.node(2).replica(6);
     blocked.open.send_replace(false);
@@ -228,7 +229,7 @@ async fn a_blocked_shard_does_not_stop_another() {
 
 #[tokio::test(start_paused = true)]
 async fn a_silent_replica_is_unreachable_but_an_idle_stream_lives() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let (_nodes, target, mut way) = start(&NetworkOptions::default(), 5).await;
     let (sender, input) = mpsc::channel(1);
     let mut output = way.stream_append(ReceiverStream::new(input), option()).await.unwrap();
@@ -244,7 +245,7 @@ async fn a_silent_replica_is_unreachable_but_an_idle_stream_lives() {
 
 #[tokio::test(start_paused = true)]
 async fn a_broken_connection_ends_every_stream_and_the_next_one_reconnects() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     for shard in [5, 6] {
         nodes.node(2).replica(shard).open.send_replace(false);
@@ -274,7 +275,7 @@ async fn a_broken_connection_ends_every_stream_and_the_next_one_reconnects() {
 
 #[tokio::test(start_paused = true)]
 async fn a_replica_that_is_not_there_or_has_stopped_is_unreachable() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     nodes.node(2).replica(6).stopped.store(true, SeqCst);
     for shard in [5, 6] {
@@ -299,19 +300,19 @@ async fn taken_by_a_full_node() -> usize {
 
 #[tokio::test(start_paused = true)]
 async fn a_full_node_refuses_entries_before_raft_sees_them() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     assert_eq!(taken_by_a_full_node().await, 0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_full_node_that_takes_entries_is_noticed() {
-    let _planted = crate::mutants::plant("full-follower-appends");
+    let _planted = mutants::plant("full-follower-appends");
     assert_eq!(taken_by_a_full_node().await, 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_full_node_goes_on_answering_its_leader_and_takes_entries_once_it_has_room() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let (nodes, _, mut way) = start(&NetworkOptions::default(), 5).await;
     let full = &nodes.node(2).host.full;
     full.store(true, SeqCst);
@@ -326,7 +327,7 @@ async fn a_full_node_goes_on_answering_its_leader_and_takes_entries_once_it_has_
 
 #[tokio::test(start_paused = true)]
 async fn one_connection_carries_the_appends_of_all_shards() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     for shard in 0..50 {
         nodes.node(2).replica(shard);
@@ -338,7 +339,7 @@ async fn one_connection_carries_the_appends_of_all_shards() {
 
 #[tokio::test(start_paused = true)]
 async fn an_unreachable_peer_is_told_only_after_the_input_was_read() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     nodes.wires.listeners.lock().remove(&address(2));
     let mut way = nodes.node(1).towards(2, 5, false).await;

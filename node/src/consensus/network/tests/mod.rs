@@ -42,11 +42,6 @@ use replica::{FakeFiles, FakeReplica};
 
 const CLUSTER: ClusterId = ClusterId([7; 16]);
 
-/// Disables planted bugs, which other tests in the same process may enable.
-fn sound() -> impl Sized {
-    crate::mutants::disabled()
-}
-
 fn address(node: u32) -> String {
     format!("node{node}:1")
 }

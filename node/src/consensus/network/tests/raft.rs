@@ -18,6 +18,7 @@ use tokio::time::sleep;
 use super::super::raft_rpc::ReplicaStopped;
 use super::*;
 use crate::consensus::raft::types::{Manifest, Membership};
+use crate::mutants;
 
 type Raft = openraft::Raft<C, StateMachine>;
 type Snapshot = crate::consensus::raft::types::Snapshot;
@@ -203,7 +204,7 @@ async fn applied_everywhere(rafts: &[Raft]) {
 
 #[tokio::test(start_paused = true)]
 async fn three_replicas_replicate_and_an_idle_leader_keeps_its_lease() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     let rafts = three(&nodes).await;
     let written = future::join_all((0..500).map(|_| write(&rafts[0], 10_000))).await;
@@ -216,7 +217,7 @@ async fn three_replicas_replicate_and_an_idle_leader_keeps_its_lease() {
 
 #[tokio::test(start_paused = true)]
 async fn broken_connections_cost_neither_the_leader_nor_an_entry() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     let rafts = three(&nodes).await;
     for _ in 0..20 {
@@ -240,7 +241,7 @@ async fn broken_connections_cost_neither_the_leader_nor_an_entry() {
 
 #[tokio::test(start_paused = true)]
 async fn leadership_moves_by_a_transfer() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     let rafts = three(&nodes).await;
     rafts[0].trigger().transfer_leader(RaftNode(replica(2))).await.unwrap();
@@ -250,7 +251,7 @@ async fn leadership_moves_by_a_transfer() {
 
 #[tokio::test(start_paused = true)]
 async fn a_late_replica_pulls_a_manifest_and_goes_on_from_there() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     let files = nodes.node(1).give_files(FakeFiles::holding(&[(0, 600_000)]));
     let pulled = nodes.node(2).give_files(FakeFiles::default());
@@ -274,7 +275,7 @@ async fn a_late_replica_pulls_a_manifest_and_goes_on_from_there() {
 
 #[tokio::test(start_paused = true)]
 async fn an_idle_leader_without_heartbeats_that_end_loses_its_lease() {
-    let _planted = crate::mutants::plant("heartbeat-stream-never-ends");
+    let _planted = mutants::plant("heartbeat-stream-never-ends");
     let nodes = Nodes::start(&NetworkOptions::default());
     let rafts = three(&nodes).await;
     sleep(Duration::from_secs(60)).await;
@@ -303,12 +304,12 @@ async fn offered_what_its_log_has() -> Result<(), String> {
 
 #[tokio::test(start_paused = true)]
 async fn a_manifest_of_which_the_log_has_come_to_hold_all_is_not_installed() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     assert_eq!(offered_what_its_log_has().await, Ok(()));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_manifest_that_is_installed_below_the_end_of_the_log_is_caught() {
-    let _planted = crate::mutants::plant("installs-what-the-log-has");
+    let _planted = mutants::plant("installs-what-the-log-has");
     assert!(offered_what_its_log_has().await.is_err());
 }

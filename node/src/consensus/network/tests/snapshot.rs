@@ -8,6 +8,7 @@ use tokio::time::{sleep, timeout};
 
 use super::*;
 use crate::consensus::raft::types::Snapshot;
+use crate::mutants;
 
 const SEGMENTS: [(i64, usize); 3] = [(0, 700_000), (100, 300_000), (200, 5)];
 
@@ -43,7 +44,7 @@ fn slow_pull() -> (Nodes, Arc<FakeFiles>, Arc<FakeFiles>) {
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_pulls_what_it_lacks_and_then_installs() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     // The first segment is half there.
     let mut half = FakeFiles::holding(&SEGMENTS[..1]);
     half.segments.get_mut().get_mut(&0).unwrap().truncate(300_000);
@@ -71,19 +72,19 @@ async fn installs_without_its_disk() -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_is_installed_once_what_the_log_had_before_it_is_on_disk() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     assert!(!installs_without_its_disk().await);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_install_that_does_not_wait_for_the_disk_is_caught() {
-    let _planted = crate::mutants::plant("install-before-disk");
+    let _planted = mutants::plant("install-before-disk");
     assert!(installs_without_its_disk().await);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_full_node_pulls_nothing() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let (nodes, source, target) = pull_into(FakeFiles::default());
     nodes.node(2).host.full.store(true, SeqCst);
     send(&nodes, 1, source.manifest()).await.expect_err("there is no room for it");
@@ -95,7 +96,7 @@ async fn a_full_node_pulls_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_pull_survives_the_loss_of_its_source() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let (nodes, leader, target) = pull_into(FakeFiles::default());
     *leader.gives.lock() = Some(600_000);
     let other = nodes.node(3).give_files(FakeFiles::holding(&SEGMENTS));
@@ -106,7 +107,7 @@ async fn a_pull_survives_the_loss_of_its_source() {
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_whose_segment_is_rotten_does_not_hold_the_pull_for_ever() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let (nodes, leader, target) = pull_into(FakeFiles::default());
     leader.segments.lock().get_mut(&0).unwrap()[7] ^= 1;
     let other = nodes.node(3).give_files(FakeFiles::holding(&SEGMENTS));
@@ -116,7 +117,7 @@ async fn a_leader_whose_segment_is_rotten_does_not_hold_the_pull_for_ever() {
 
 #[tokio::test(start_paused = true)]
 async fn a_second_call_joins_the_pull_and_the_newest_vote_installs() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let (nodes, source, _) = slow_pull();
     let target = nodes.node(2).replica(0);
     let late = async {
@@ -132,7 +133,7 @@ async fn a_second_call_joins_the_pull_and_the_newest_vote_installs() {
 
 #[tokio::test(start_paused = true)]
 async fn a_pull_outlives_its_caller() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let (nodes, source, _) = slow_pull();
     let target = nodes.node(2).replica(0);
     let call = send(&nodes, 1, source.manifest());
@@ -145,7 +146,7 @@ async fn a_pull_outlives_its_caller() {
 
 #[tokio::test(start_paused = true)]
 async fn another_manifest_replaces_the_pull_and_keeps_what_was_pulled() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let (nodes, source, files) = slow_pull();
     let target = nodes.node(2).replica(0);
     let newer = FakeFiles::holding(&SEGMENTS[..2]).manifest();
@@ -177,7 +178,7 @@ async fn pulled_while_the_log_grows_by(bytes: u64) -> (bool, usize) {
 
 #[tokio::test(start_paused = true)]
 async fn what_a_pull_needs_is_kept_while_it_lasts_and_the_log_grows_no_more_than_it_may() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let most = NetworkOptions::default().pull_catchup_log_bytes;
     assert_eq!(pulled_while_the_log_grows_by(most).await, (true, 1));
     assert_eq!(pulled_while_the_log_grows_by(most + 1).await, (false, 1));
@@ -185,7 +186,7 @@ async fn what_a_pull_needs_is_kept_while_it_lasts_and_the_log_grows_no_more_than
 
 #[tokio::test(start_paused = true)]
 async fn a_pull_that_moves_nothing_is_given_up_as_unreachable() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     let manifest = FakeFiles::holding(&SEGMENTS).manifest();
     nodes.node(1).give_files(FakeFiles::default());
@@ -200,7 +201,7 @@ async fn a_pull_that_moves_nothing_is_given_up_as_unreachable() {
 
 #[tokio::test(start_paused = true)]
 async fn openraft_s_cancel_ends_the_call_at_once() {
-    let _sound = sound();
+    let _sound = mutants::disabled();
     let (nodes, source, _) = slow_pull();
     let mut way = nodes.node(1).towards(2, 0, false).await;
     let cancel = async {

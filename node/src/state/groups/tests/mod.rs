@@ -8,10 +8,11 @@ use proptest::test_runner::{Config, TestCaseResult, TestRunner};
 use waymark_proto::ids::{NodeId, PartitionId, ReplicaId, ShardId, TopicId, TopicPartition};
 
 use super::*;
+use crate::mutants;
 use crate::state::command::{Command, CommitOffsets, Committer, OffsetCommit};
 use crate::state::reply::Reply;
 use crate::state::shard::{EntryAt, ShardState};
-use crate::state::tests::arbitrary::{topic, without_bugs};
+use crate::state::tests::arbitrary::topic;
 
 const GROUP: &str = "g";
 const MEMBERS: [&str; 4] = ["a", "b", "c", "d"];
@@ -478,7 +479,7 @@ fn runner() -> TestRunner {
 
 #[test]
 fn random_lives_of_a_group_keep_every_promise() {
-    let _alone = without_bugs();
+    let _alone = mutants::disabled();
     runner().run(&lives(), a_life_keeps_every_promise).unwrap();
 }
 
@@ -489,7 +490,7 @@ mod planted_bugs {
     use super::*;
 
     fn is_caught(bug: &'static str) {
-        let _bug = crate::mutants::plant(bug);
+        let _bug = mutants::plant(bug);
         assert!(runner().run(&lives(), a_life_keeps_every_promise).is_err(), "{bug}");
     }
 
@@ -515,7 +516,7 @@ mod planted_bugs {
 
     #[test]
     fn giving_members_a_deleted_topic_is_caught() {
-        let _bug = crate::mutants::plant("deleted-topic-comes-back");
+        let _bug = mutants::plant("deleted-topic-comes-back");
         let mut life = GroupModel::new();
         life.apply(Command::ForgetTopic { topic: topic(1) });
         life.join(1, false);

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, TestCaseResult, TestRunner};
 
 use super::*;
-use crate::state::tests::arbitrary::without_bugs;
+use crate::mutants;
 
 /// Score of an assignment, lower is better: loads in descending order, then partitions moved.
 type Grade = (Vec<usize>, usize);
@@ -132,19 +132,19 @@ fn runner(cases: u32) -> TestRunner {
 
 #[test]
 fn no_assignment_is_more_balanced_or_moves_less() {
-    let _alone = without_bugs();
+    let _alone = mutants::disabled();
     runner(1_000).run(&small(), |group| nothing_is_better(&group)).unwrap();
 }
 
 #[test]
 fn in_larger_groups_no_chain_of_moves_balances_more_or_saves_a_move() {
-    let _alone = without_bugs();
+    let _alone = mutants::disabled();
     runner(300).run(&group(9, 8, 9), |group| no_chain_of_moves_is_better(&group)).unwrap();
 }
 
 #[test]
 fn kafkas_assignors_give_every_subscribed_partition_to_a_subscriber() {
-    let _alone = without_bugs();
+    let _alone = mutants::disabled();
     let legal = |group: GroupUnderTest| {
         prop_assert!(group.is_legal(&group.by(Assignor::Range)));
         prop_assert!(group.is_legal(&group.by(Assignor::RoundRobin)));
@@ -155,6 +155,6 @@ fn kafkas_assignors_give_every_subscribed_partition_to_a_subscriber() {
 
 #[test]
 fn forgetting_who_owns_what_is_caught() {
-    let _bug = crate::mutants::plant("sticky-forgets-owners");
+    let _bug = mutants::plant("sticky-forgets-owners");
     assert!(runner(1_000).run(&small(), |group| nothing_is_better(&group)).is_err());
 }
