@@ -92,7 +92,7 @@ pub const TABLE: &[Regression] = &[
         showed_as: "a node stopped whose disk could not be read for a moment while its replicas were opening",
         cause: "the first error of a read ended the replica, and the node with it",
         fix: "opening is tried again for 30 s",
-        kept_by: "open-without-patience",
+        kept_by: "open-not-retried",
     },
     Regression {
         found_by: "storms in which reads of disks fail",
@@ -106,7 +106,7 @@ pub const TABLE: &[Regression] = &[
         showed_as: "consumers ended at a read that their node's disk had refused once",
         cause: "it was answered with INTERNAL, which nobody asks again after",
         fix: "it is answered with RANGE_DAMAGED, and asked again",
-        kept_by: "unread-is-a-bug",
+        kept_by: "read-error-as-internal",
     },
     Regression {
         found_by: "a storm, seed 322",
@@ -162,7 +162,7 @@ pub const TABLE: &[Regression] = &[
         cause: "while a replica pulled a manifest, the next leader found that its log went on from there; the manifest was \
                 installed nevertheless, below the end of the log",
         fix: "before it installs, a replica is asked whether its log follows the manifest; where it does, nothing is installed",
-        kept_by: "installs-what-the-log-has",
+        kept_by: "installs-stale-snapshot",
     },
     Regression {
         found_by: "a storm, seed 627 of another build",
@@ -170,7 +170,7 @@ pub const TABLE: &[Regression] = &[
         cause: "a replica that had just started gave a digest of the part that it had; who compared had no time left to ask \
                 again, and took it for one of the whole",
         fix: "a replica gives no digest of a range that it does not have whole, and says what it has; a lag is no damage",
-        kept_by: "digest-of-less",
+        kept_by: "partial-range-digest",
     },
     Regression {
         found_by: "two chaos runs of real processes, seeds 31 and 32, `rot`",
@@ -216,7 +216,7 @@ pub const TABLE: &[Regression] = &[
         cause: "the coordinator that was cut off named itself when members asked for the coordinator, so they stayed with it until \
                 their sessions had ended at the next one",
         fix: "a leader that nobody follows names no coordinator",
-        kept_by: "coordinates-unfollowed",
+        kept_by: "coordinates-without-quorum",
     },
     Regression {
         found_by: "a storm, seed 40584",
@@ -232,7 +232,7 @@ pub const TABLE: &[Regression] = &[
         cause: "each member names its assignor with every heartbeat, and the group took the last one named: two members that differ \
                 had it share out anew for ever",
         fix: "a repetition is no wish: the newest member decides, and others only when they name another assignor than before",
-        kept_by: "each-heartbeat-shares-out",
+        kept_by: "each-heartbeat-reassigns",
     },
 ];
 

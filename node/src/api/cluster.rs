@@ -64,7 +64,7 @@ impl ClusterService for Api {
     ) -> Result<Response<v1::GetMetadataResponse>, Status> {
         let (call, request) = CallContext::split(request);
         let level = consistency(request.consistency.as_ref()).map_err(whole_call)?;
-        if is_linearizable(level, &request) && !mutants::planted!("catalog-as-it-is-here") {
+        if is_linearizable(level, &request) && !mutants::planted!("stale-catalog-read") {
             self.admin().newest_catalog(call.deadline).await.map_err(self.refused(&call))?;
         } else if request.all_topics || !request.topics.is_empty() {
             self.until_followed(&call).await.map_err(self.refused(&call))?;

@@ -145,7 +145,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 pub(super) async fn silenced(admin: &SharedAdmin, address: &str) {
     loop {
         sleep(POLL_INTERVAL).await;
-        if !admin.may_be_alive_at(address) && !mutants::planted!("waits-for-the-silent") {
+        if !admin.may_be_alive_at(address) && !mutants::planted!("waits-for-dead-node") {
             return;
         }
     }

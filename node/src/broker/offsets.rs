@@ -30,7 +30,9 @@ impl OffsetAdmin for Broker {
         leader_epoch: Option<i32>,
     ) -> Result<FoundOffset, Failure> {
         let shard = self.core.serving_known(at).await?;
-        if !matches!(offset_spec, OffsetSpec::Earliest) && !mutants::planted!("end-as-it-is-here") {
+        if !matches!(offset_spec, OffsetSpec::Earliest)
+            && !mutants::planted!("stale-end-offset-read")
+        {
             self.core.confirm_leader(&shard).await?;
         }
         let view = shard.read(|state| {
@@ -121,7 +123,7 @@ impl OffsetAdmin for Broker {
         deadline: Instant,
     ) -> Result<Vec<GroupCommit>, Failure> {
         let shard = self.core.coordinating(group)?;
-        if !mutants::planted!("offsets-as-they-are-here") {
+        if !mutants::planted!("stale-offsets-read") {
             self.core.confirm_coordinator(&shard, deadline).await?;
         }
         Ok(shard.read(|state| {

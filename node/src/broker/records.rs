@@ -123,7 +123,7 @@ impl Broker {
             Ok(marks) => at.offset <= marks.high_watermark,
             Err(failure) => failure.code != FailureCode::LogDiverged,
         };
-        let marks = if is_final || mutants::planted!("denies-what-it-lacks") {
+        let marks = if is_final || mutants::planted!("stale-out-of-range") {
             seen?
         } else {
             core.confirm_leader(&shard).await?;

@@ -251,6 +251,6 @@ fn a_shard_that_can_elect_a_leader_is_never_recovered() {
 
 #[test]
 fn a_recovery_of_what_is_well_is_caught() {
-    let _planted = mutants::plant("recovers-what-is-well");
+    let _planted = mutants::plant("recovers-healthy-shard");
     assert!(well_shards_are_recovered());
 }

@@ -134,7 +134,7 @@ fn a_leader_that_nobody_follows_does_not_keep_its_callers_until_their_time_is_ov
         let reported = told_alone();
         assert!(reported.contains("no quorum has answered"), "{reported}");
     }
-    let _planted = mutants::plant("waits-for-nobody");
+    let _planted = mutants::plant("waits-without-quorum");
     let reported = told_alone();
     assert!(reported.contains("the deadline passed"), "{reported}");
 }

@@ -306,7 +306,7 @@ fn damage_that_is_not_climbed_is_found() {
     for (bug, kind) in [
         ("hole-skipped", Hurt::Bit),
         ("damage-is-torn", Hurt::Bit),
-        ("carried-vote-stands-once", Hurt::Bit),
+        ("carried-vote-written-once", Hurt::Bit),
     ] {
         let _planted = mutants::plant(bug);
         let found = hurt_all(0..2000, kind);

@@ -577,7 +577,7 @@ fn a_journal_that_grows_with_zeros_or_on_a_length_alone_is_caught() {
     let planted = mutants::plant("grow-with-zeros");
     assert!(play(given_for_a_hundred(false)) > 110);
     drop(planted);
-    let _planted = mutants::plant("length-is-room");
+    let _planted = mutants::plant("sparse-file-as-reserved");
     assert!(play(given_for_a_hundred(true)) < 180);
 }
 

@@ -386,6 +386,6 @@ fn a_replica_that_lags_gives_no_digest_of_what_it_has_not() {
 
 #[test]
 fn a_digest_of_less_than_was_asked_for_is_caught() {
-    let _bug = mutants::plant("digest-of-less");
+    let _bug = mutants::plant("partial-range-digest");
     assert!(gives_a_digest_of_less());
 }

@@ -259,7 +259,7 @@ fn what_a_pull_was_to_throw_away_stays_once_the_log_has_brought_it() {
 
 #[test]
 fn a_removal_of_what_the_log_has_brought_again_is_caught() {
-    let _bug = mutants::plant("removes-what-is-back");
+    let _bug = mutants::plant("removes-restored-files");
     assert!(!keeps_what_the_log_brings_again());
 }
 

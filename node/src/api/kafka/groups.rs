@@ -200,7 +200,7 @@ impl KafkaService {
             still_read.contains(&held.at) && (held.revoked.is_some() || since(held) > generation)
         };
         let is_done = !after.assigned.iter().any(must_give_up)
-            || mutants::planted!("kafka-hears-all-at-once");
+            || mutants::planted!("kafka-generation-too-early");
         let generation = if is_done { after.generation } else { generation };
         self.generations.record(&group, &member, generation);
         Ok(generation)

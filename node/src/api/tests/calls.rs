@@ -92,7 +92,7 @@ async fn metadata_of_a_topic_is_as_new_as_it_was_asked_for() {
 
 #[tokio::test(start_paused = true)]
 async fn metadata_of_a_node_that_may_lag_is_caught() {
-    let _bug = mutants::plant("catalog-as-it-is-here");
+    let _bug = mutants::plant("stale-catalog-read");
     assert_eq!(asks_a_node_without_a_quorum(None).await, None);
 }
 

@@ -187,7 +187,7 @@ async fn whoever_passes_a_call_on_does_not_wait_for_a_node_that_is_cut_off() {
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_is_cut_off_catches_who_waits_for_it() {
-    let _planted = mutants::plant("waits-for-the-silent");
+    let _planted = mutants::plant("waits-for-dead-node");
     let (after, _) = answer_of_a_leader_that_is_cut_off().await;
     assert!(after > Duration::from_secs(20), "{after:?}");
 }

@@ -48,7 +48,7 @@ impl BrokerCore {
         // An isolated leader would keep naming itself, and members would stay with it until they
         // are expelled.
         if self.serving(shard).is_ok_and(|replica| !replica.leadership().followed)
-            && !mutants::planted!("coordinates-unfollowed")
+            && !mutants::planted!("coordinates-without-quorum")
         {
             return Err(unfollowed());
         }

@@ -178,7 +178,7 @@ impl BrokerCore {
     }
 
     fn has_other_assignor(&self, shard: &Shard, id: &MemberId, update: &MemberUpdate) -> bool {
-        if mutants::planted!("each-heartbeat-shares-out") {
+        if mutants::planted!("each-heartbeat-reassigns") {
             return true;
         }
         let Some(assignor) = update.assignor else { return false };

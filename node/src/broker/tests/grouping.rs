@@ -368,7 +368,7 @@ async fn members_that_name_different_assignors_do_not_share_out_at_every_heartbe
         let _clean = mutants::disabled();
         assert_eq!(generations_of_members_that_differ().await, 0);
     }
-    let _bug = mutants::plant("each-heartbeat-shares-out");
+    let _bug = mutants::plant("each-heartbeat-reassigns");
     assert!(generations_of_members_that_differ().await > 5);
 }
 

@@ -162,7 +162,7 @@ async fn what_the_disk_cannot_read_now_is_asked_for_again() {
 
 #[tokio::test(start_paused = true)]
 async fn a_blind_disk_catches_a_failed_read_that_ends_its_reader() {
-    let _planted = mutants::plant("unread-is-a-bug");
+    let _planted = mutants::plant("read-error-as-internal");
     assert_ne!(read_from_a_blind_disk().await.0, RetryClass::Reroute);
 }
 
@@ -193,6 +193,6 @@ async fn a_replica_waits_for_a_disk_that_cannot_be_read_yet() {
 
 #[tokio::test(start_paused = true)]
 async fn a_disk_that_wakes_up_catches_a_replica_without_patience() {
-    let _planted = mutants::plant("open-without-patience");
+    let _planted = mutants::plant("open-not-retried");
     assert!(!starts_on_a_disk_that_wakes_up().await);
 }

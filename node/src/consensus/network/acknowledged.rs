@@ -48,7 +48,7 @@ impl Acknowledged {
     /// restarts replication immediately, so the append streams never see the conflict.
     pub(super) fn observe_heartbeat(&self, answer: &StreamAppendResult<C>) {
         if let Err(StreamAppendError::Conflict(lacks)) = answer
-            && !mutants::planted!("heartbeats-witness-nothing")
+            && !mutants::planted!("heartbeat-conflict-ignored")
         {
             self.report_reversion(lacks.index, lacks.index);
         }

@@ -96,8 +96,11 @@ impl fmt::Display for Shown {
 /// Returns a disk's new level, given its previous level and its free bytes.
 pub(crate) fn level(before: SpaceLevel, free: u64, options: &DiskSpaceOptions) -> SpaceLevel {
     let is_below = |mark: u64, was_below: bool| {
-        let slack =
-            if was_below && !mutants::planted!("room-flaps") { mark / SLACK_PART } else { 0 };
+        let slack = if was_below && !mutants::planted!("space-level-flaps") {
+            mark / SLACK_PART
+        } else {
+            0
+        };
         free < mark.saturating_add(slack)
     };
     if is_below(options.critical_free_bytes, before == SpaceLevel::Nothing) {
@@ -158,7 +161,7 @@ mod tests {
 
     #[test]
     fn a_planted_mark_without_slack_is_caught() {
-        let _planted = mutants::plant("room-flaps");
+        let _planted = mutants::plant("space-level-flaps");
         assert!(!a_disk_at_its_mark_crosses_it_once());
     }
 

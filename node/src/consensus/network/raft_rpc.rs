@@ -102,7 +102,7 @@ where
             return Ok(VoteResponse::new(request.vote, None, true));
         }
         let mut request = request;
-        if mutants::planted!("votes-for-who-lags") {
+        if mutants::planted!("votes-for-stale-log") {
             let term = from_raft_vote(request.vote).term;
             let newest = |id| to_raft_log_id(LogId { term, ..from_raft_log_id(id) });
             request.last_log_id = request.last_log_id.map(newest);
@@ -126,7 +126,7 @@ where
         vote: Vote,
         snapshot: Snapshot,
     ) -> Result<SnapshotResponse<C>, ReplicaStopped> {
-        if !mutants::planted!("installs-what-the-log-has") {
+        if !mutants::planted!("installs-stale-snapshot") {
             // During the pull, another leader may have found that this log continues past the
             // manifest's end. Installing the manifest would move openraft's accepted position back
             // to that point, so check the log first.

@@ -24,7 +24,7 @@ pub(crate) async fn open_store(store: &Store, key: ReplicaKey) -> Result<ShardSt
             done => return done,
         };
         // After a failed sync, nothing can be opened until a restart (S4).
-        let hopeless = store.sync_failed() || mutants::planted!("open-without-patience");
+        let hopeless = store.sync_failed() || mutants::planted!("open-not-retried");
         if hopeless || Instant::now() + pause > until {
             return Err(error);
         }

@@ -42,7 +42,7 @@ impl Shard {
     /// Publishes whether a quorum has responded to this leader within `patience`.
     pub(crate) fn check_quorum(&self, patience: Duration) {
         let silence = self.unanswered_for().unwrap_or_default();
-        let followed = silence <= patience || mutants::planted!("believes-in-itself");
+        let followed = silence <= patience || mutants::planted!("quorum-check-skipped");
         self.core.followed.send_if_modified(|known| std::mem::replace(known, followed) != followed);
     }
 
@@ -75,7 +75,7 @@ impl Shard {
                 Err(_) if next == deadline => return Err(OutcomeLost::Late),
                 Err(_) if since.elapsed() < GIVES_UP_AFTER => {}
                 Err(_) if self.unanswered_for().is_some_and(|time| time <= GIVES_UP_AFTER) => {}
-                Err(_) if mutants::planted!("waits-for-nobody") => {}
+                Err(_) if mutants::planted!("waits-without-quorum") => {}
                 Err(_) => return Err(OutcomeLost::Abandoned),
             }
         }

@@ -93,7 +93,7 @@ impl JournalFile {
         let made = async {
             let file = disk.open(&path, OpenMode::Direct).await?;
             let is_reserved = file.allocate(bytes).await? == Allocation::Reserved
-                || mutants::planted!("length-is-room");
+                || mutants::planted!("sparse-file-as-reserved");
             // Even the first write to reserved space may need room for the file system's own tree.
             let is_safe = is_reserved && disk.space().await?.free >= reserve_bytes;
             if !is_safe || mutants::planted!("grow-with-zeros") {

@@ -354,7 +354,7 @@ impl Flusher {
             released
         };
         let firsts =
-            if mutants::planted!("carried-vote-stands-once") { batch.fresh } else { batch.firsts };
+            if mutants::planted!("carried-vote-written-once") { batch.fresh } else { batch.firsts };
         for JournalFrame { key, fact, .. } in &batch.frames[..firsts] {
             if let FrameFact::Vote(_) | FrameFact::Doubt(_) = fact {
                 self.repeated.push(JournalFrame { key: *key, carried: true, fact: fact.clone() });

@@ -252,7 +252,7 @@ impl ReplicaStore {
         to: i64,
     ) -> Result<[u8; 16], StoreError> {
         // Never digest a partial range: a lagging replica would appear to have diverged.
-        if from < to && !mutants::planted!("digest-of-less") {
+        if from < to && !mutants::planted!("partial-range-digest") {
             self.locate(at, to)?;
         }
         let (mut digest, mut offset, mut in_turn) = (Digest::default(), from, 0);

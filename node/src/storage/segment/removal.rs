@@ -89,7 +89,7 @@ impl ReplicaStore {
     fn take_doomed(&self) -> Vec<PendingRemoval> {
         let mut known = self.known();
         let mut doomed = std::mem::take(&mut known.doomed);
-        doomed.retain(|gone| !known.has_back(*gone) || mutants::planted!("removes-what-is-back"));
+        doomed.retain(|gone| !known.has_back(*gone) || mutants::planted!("removes-restored-files"));
         for gone in &doomed {
             if let PendingRemoval::Partition(at) = gone
                 && !mutants::planted!("removed-folder-synced")

@@ -82,7 +82,7 @@ async fn a_follower_that_lacks_what_a_heartbeat_names_has_lost_it() {
 
 #[tokio::test(start_paused = true)]
 async fn heartbeats_that_witness_nothing_are_caught() {
-    let _planted = mutants::plant("heartbeats-witness-nothing");
+    let _planted = mutants::plant("heartbeat-conflict-ignored");
     assert_eq!(reversions_after_heartbeats().await, []);
 }
 

@@ -310,6 +310,6 @@ async fn a_manifest_of_which_the_log_has_come_to_hold_all_is_not_installed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_manifest_that_is_installed_below_the_end_of_the_log_is_caught() {
-    let _planted = mutants::plant("installs-what-the-log-has");
+    let _planted = mutants::plant("installs-stale-snapshot");
     assert!(offered_what_its_log_has().await.is_err());
 }

@@ -228,7 +228,7 @@ impl Recovery {
             matches!(self.voters.get(id), Some(VoterState::Here | VoterState::Sound { .. }))
         };
         let elects = majority::in_each(configs, is_sound);
-        if elects && !mutants::planted!("recovers-what-is-well") {
+        if elects && !mutants::planted!("recovers-healthy-shard") {
             let all: BTreeSet<&ReplicaId> = configs.iter().flatten().collect();
             let (sound, voters) = (self.members().len(), all.len());
             return Err(RecoveryError::HasMajority { shard: self.shard, sound, voters });
