@@ -71,7 +71,9 @@ impl FromStr for PartitionArg {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("{text:?} is no partition: write TOPIC/PARTITION, such as orders/0");
+        let wrong = || {
+            format!("{text:?} is not a valid partition: write TOPIC/PARTITION, such as orders/0")
+        };
         let (topic, partition) = text.rsplit_once('/').ok_or_else(wrong)?;
         let partition = partition.parse::<i32>().ok().filter(|number| *number >= 0);
         let partition = partition.filter(|_| !topic.is_empty()).ok_or_else(wrong)?;

@@ -130,7 +130,7 @@ pub(super) fn unescape(text: &str) -> Result<Vec<u8>, String> {
             Some('x') => {
                 let digits: String = chars.by_ref().take(2).collect();
                 u8::from_str_radix(&digits, 16).ok().filter(|_| digits.len() == 2).ok_or_else(
-                    || format!("\\x{digits} is no byte: write two hexadecimal digits"),
+                    || format!("\\x{digits} is not a valid byte: write two hexadecimal digits"),
                 )?
             }
             Some(other) => {

@@ -73,7 +73,7 @@ impl FromStr for Moment {
             return since_1970(local(text, naive)?).map(Self::Local);
         }
         humantime::parse_duration(text).map(Self::Ago).map_err(|_| {
-            format!("{text:?} is no time: write 2026-01-31T12:00:00Z, 2026-01-31 12:00 for local time, Unix seconds or ms, or 90m for 90 minutes ago")
+            format!("{text:?} is not a valid time: write 2026-01-31T12:00:00Z, 2026-01-31 12:00 for local time, Unix seconds or ms, or 90m for 90 minutes ago")
         })
     }
 }

@@ -26,7 +26,7 @@ impl FromStr for OffsetArg {
     fn from_str(text: &str) -> Result<Self, String> {
         let offset = |text: &str| match text.parse::<i64>() {
             Ok(offset) if offset >= 0 => Ok(Self::Offset(offset)),
-            _ => Err(format!("{text:?} is no offset: write {OFFSET_FORMS}")),
+            _ => Err(format!("{text:?} is not a valid offset: write {OFFSET_FORMS}")),
         };
         match text {
             "beginning" | "start" | "earliest" => Ok(Self::Beginning),

@@ -25,7 +25,7 @@ pub enum ConfigError {
         instead: &'static str,
     },
     /// The value is not legal for the key.
-    #[error("{value:?} is no legal value of {key:?}: expected {legal}")]
+    #[error("{value:?} is not a valid value of {key:?}: expected {legal}")]
     IllegalValue {
         /// The key.
         key: String,

@@ -107,7 +107,7 @@ pub(super) const UNSUPPORTED: &[Unsupported] = &[
     },
     Unsupported {
         names: &["interceptor.classes", "config.providers", "security.providers"],
-        why: "it names Java classes to load",
+        why: "the setting names Java classes to load",
         instead: "wrap Producer or Consumer in your own type",
     },
     Unsupported {

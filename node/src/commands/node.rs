@@ -54,7 +54,7 @@ impl NodeFailure {
     /// Moves the message to the log, because consumers of JSON logs read nothing else.
     fn logged(mut self) -> Self {
         let (Self::Passing(failure) | Self::Permanent(failure)) = &mut self;
-        tracing::error!(error = %failure, "the node ends");
+        tracing::error!(error = %failure, "the node exits with an error");
         failure.0.clear();
         self
     }

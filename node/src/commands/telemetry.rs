@@ -13,7 +13,7 @@ use super::log_targets::with_present_names;
 /// Writes log lines to standard error from here on.
 pub(super) fn start(log: &LogSection) -> Result<(), CommandFailure> {
     let filter = EnvFilter::try_new(with_present_names(&log.level)).map_err(|error| {
-        CommandFailure(format!("log.level = {:?} is no filter: {error}", log.level))
+        CommandFailure(format!("log.level = {:?} is not a valid filter: {error}", log.level))
     })?;
     let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
     let registry = tracing_subscriber::registry().with(filter);

@@ -61,8 +61,9 @@ fn csv(line: &str) -> Result<Item, String> {
     let [topic, partition, offset] = cells[..] else {
         return Err(format!("{line:?} has not three cells"));
     };
-    let partition = partition.parse().map_err(|_| format!("{partition:?} is no partition"))?;
-    let offset = offset.parse().map_err(|_| format!("{offset:?} is no offset"))?;
+    let partition =
+        partition.parse().map_err(|_| format!("{partition:?} is not a valid partition"))?;
+    let offset = offset.parse().map_err(|_| format!("{offset:?} is not a valid offset"))?;
     Ok(Item { topic: topic.to_owned(), partition, offset: Some(offset) })
 }
 

@@ -133,7 +133,7 @@ impl FromStr for SeekTarget {
         // A shorter number is more likely an offset than a time in the last century.
         if number < 0 || ![10, 13, 16, 19].contains(&text.len()) {
             return Err(format!(
-                "{text:?} is no Unix time: 10 digits are seconds, 13 milliseconds, 16 microseconds, 19 nanoseconds; for an offset write offset:{text}"
+                "{text:?} is not a valid Unix time: 10 digits are seconds, 13 milliseconds, 16 microseconds, 19 nanoseconds; for an offset write offset:{text}"
             ));
         }
         Ok(Self(ResetTarget::Time(Moment::At(unix_time(number)))))

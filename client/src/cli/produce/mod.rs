@@ -233,8 +233,9 @@ async fn send_all(
         if number % LOOK_EVERY == 0 {
             progress.set_message(format!("{} acknowledged", sender.tally.records()));
         }
-        let unusable =
-            |why| Failure::unusable(format!("{} is no record: {why}", input.location(number)));
+        let unusable = |why| {
+            Failure::unusable(format!("{} is not a valid record: {why}", input.location(number)))
+        };
         let Some(record) = sender.record(bytes).map_err(unusable)? else { continue };
         tokio::select! {
             sent = sender.send(record, number) => sent.map_err(|error| {

@@ -27,7 +27,7 @@ impl KafkaService {
         let answer = DescribeClusterResponse::default().with_endpoint_type(asked.endpoint_type);
         if asked.endpoint_type != BROKERS {
             let why =
-                StrBytes::from_static_str("this is no controller: clients connect to brokers");
+                StrBytes::from_static_str("this is not a controller: clients connect to brokers");
             return answer.with_error_code(MISMATCHED_ENDPOINT_TYPE).with_error_message(Some(why));
         }
         let nodes = self.brokers().await.into_iter().map(|node| {

@@ -321,7 +321,7 @@ fn checked_length(prefix: &[u8]) -> Result<usize, Unanswerable> {
     let length = prefix.try_into().map(i32::from_be_bytes).ok();
     match length.and_then(|length| usize::try_from(length).ok()) {
         Some(length) if length <= LONGEST => Ok(length),
-        _ => refused("what came is no request of Kafka's protocol, or one above 100 MiB"),
+        _ => refused("the data is not a valid request of Kafka's protocol, or is above 100 MiB"),
     }
 }
 
@@ -393,7 +393,7 @@ mod tests {
         assert_eq!(checked_length(&[0, 0, 1, 0]).expect("legal"), 256);
         let why = |bytes: [u8; 4]| checked_length(&bytes).expect_err("no request").to_string();
         assert!(why([0x16, 3, 1, 2]).contains("TLS"));
-        assert!(why(*b"GET ").contains("no request of Kafka's protocol"));
-        assert!(why([0xff; 4]).contains("no request of Kafka's protocol"));
+        assert!(why(*b"GET ").contains("not a valid request of Kafka's protocol"));
+        assert!(why([0xff; 4]).contains("not a valid request of Kafka's protocol"));
     }
 }

@@ -86,7 +86,7 @@ async fn accept(
                 }
                 Some(Err(error)) => tracing::warn!(%error, "a connection to the Kafka port failed"),
                 None => {
-                    tracing::error!("the Kafka listener has ended, the node goes on without");
+                    tracing::error!("the Kafka listener has stopped, the node keeps running");
                     break;
                 }
             },

@@ -40,8 +40,8 @@ pub(crate) async fn initialize(replicas: &Replicas, entry: &ShardEntry) {
         Err(error) => {
             let why = match error {
                 RaftError::Fatal(_) => "its replica has stopped",
-                RaftError::APIError(InitializeError::NotAllowed(_)) => "it has begun meanwhile",
-                RaftError::APIError(InitializeError::NotInMembers(_)) => "it has no replica here",
+                RaftError::APIError(InitializeError::NotAllowed(_)) => "already initialized",
+                RaftError::APIError(InitializeError::NotInMembers(_)) => "no replica on this node",
             };
             tracing::warn!(shard = %entry.shard, why, "shard not initialized");
         }

@@ -186,7 +186,7 @@ impl DiskIdentity {
         *self.identity.write() = Some(identity);
         self.network.set_cluster(cluster);
         if self.cluster.send_replace(Some(cluster)).is_none() {
-            tracing::info!(node = %self.node, %cluster, "member of the cluster");
+            tracing::info!(node = %self.node, %cluster, "this node is a member of the cluster");
         }
     }
 

@@ -156,7 +156,7 @@ fn decode(bytes: &[u8]) -> io::Result<Identity> {
         )));
     }
     if version < OLDEST_VERSION {
-        return Err(damaged("it names no format"));
+        return Err(damaged("the file names no format"));
     }
     let cluster = ClusterId::from_slice(&stored.cluster_id);
     let cluster = cluster.map_err(damaged)?;

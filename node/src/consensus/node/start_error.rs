@@ -65,7 +65,7 @@ pub enum StartError {
 #[derive(Debug, thiserror::Error)]
 pub enum StartRefusal {
     /// The configuration does not list this node.
-    #[error("it is not in the configured list of nodes")]
+    #[error("the node is not in the configured list of nodes")]
     NotListed,
     /// The disk cannot be read, or its identity is damaged or has a newer format.
     #[error(transparent)]
@@ -96,7 +96,7 @@ pub enum StartRefusal {
     #[error("its disk holds the journal of another disk")]
     OtherJournal,
     /// Writing the identity failed.
-    #[error("it cannot write its identity to its disk: {0}")]
+    #[error("the node cannot write its identity to its disk: {0}")]
     Persist(io::Error),
 }
 

@@ -55,11 +55,11 @@ enum UnusableCheckpoint {
     NotGiven(#[from] PullError),
     #[error(transparent)]
     Store(#[from] StoreError),
-    #[error("it sent the checkpoint of another shard")]
+    #[error("the peer sent the checkpoint of another shard")]
     OtherShard,
-    #[error("its checkpoint ends before the log here begins")]
+    #[error("the peer's checkpoint ends before the local log begins")]
     TooOld,
-    #[error("no peer has all segments that it names")]
+    #[error("no peer has all segments of the checkpoint")]
     Incomplete,
 }
 

@@ -304,7 +304,7 @@ fn fitting(wanted: EntriesRequest, given: EntriesResponse) -> Result<Vec<LogEntr
         }
         before = Some(*id);
     }
-    if given.entries.is_empty() { Err("it has none of them") } else { Ok(given.entries) }
+    if given.entries.is_empty() { Err("the peer has none") } else { Ok(given.entries) }
 }
 
 #[cfg(test)]

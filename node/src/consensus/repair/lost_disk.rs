@@ -54,8 +54,8 @@ pub(crate) async fn rejoin(
     }
     tracing::warn!(
         %node, %peer, %cluster,
-        "this disk is empty, but a peer holds data of a cluster that lists this node: what it voted and acknowledged is lost, \
-         so its replicas are to be replaced"
+        "this disk is empty, but a peer holds data of a cluster that lists this node: the node has lost its votes and \
+         acknowledged entries, so its replicas will be replaced"
     );
     network.set_cluster(cluster);
     let admitted = CatalogCommand::AdmitDisk { node, journal: identity.journal() };
@@ -96,7 +96,7 @@ async fn replace_one(
     let old = ReplicaId { node: identity.node, incarnation: key.incarnation };
     tracing::warn!(
         shard = %key.shard, replica = %old, reason,
-        "this replica may have lost what it voted or acknowledged, so it is to be replaced"
+        "this replica may have lost votes or acknowledged entries, so it is to be replaced"
     );
     let asked = CatalogCommand::ReplaceReplica { shard: key.shard, old, votes: false };
     let incarnation = new_incarnation(leaders, asked).await?;

@@ -78,14 +78,14 @@ struct WaitForRoom {
 impl WaitForRoom {
     async fn pause(&mut self, error: &impl Display) {
         if !std::mem::replace(&mut self.waits, true) {
-            tracing::error!(%error, "the journal waits for room on the disk");
+            tracing::error!(%error, "disk full, writes paused: the journal waits for room");
         }
         sleep(FULL_PAUSE).await;
     }
 
     fn end(&self, has_room: bool) {
         if self.waits && has_room {
-            tracing::warn!("the journal has room again");
+            tracing::warn!("writes resumed: the journal has room again");
         }
     }
 }

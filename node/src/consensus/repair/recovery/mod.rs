@@ -183,7 +183,7 @@ impl Recovery {
             .collect();
         let all: BTreeSet<ReplicaId> = configs.iter().flatten().copied().collect();
         if !all.contains(&here) {
-            return Err(not_sound(shard, "it does not vote"));
+            return Err(not_sound(shard, "the replica does not vote"));
         }
         let (nodes, dial) = (parts.nodes.to_vec(), Arc::clone(&parts.dial));
         let network = Network::new(here.node, nodes, dial, parts.network.clone());

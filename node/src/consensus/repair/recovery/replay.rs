@@ -71,11 +71,11 @@ pub(super) async fn replay(
     while next < end {
         let page = log.read(next, end, PAGE).await?;
         if page.is_empty() {
-            return Err(unreadable(format!("it has no entry at index {next}").into()));
+            return Err(unreadable(format!("the log has no entry at index {next}").into()));
         }
         for LogEntry { id, kind, payload } in page {
             if id.index != next {
-                return Err(unreadable(format!("it has a hole at index {next}").into()));
+                return Err(unreadable(format!("the log has a hole at index {next}").into()));
             }
             let at = EntryAt { index: id.index, term: id.term, leader: id.leader };
             match kind {

@@ -59,7 +59,7 @@ pub(super) async fn voter_state(
     let asked = StatusRequest { replica: Some(key), ..StatusRequest::default() };
     let reported = network.node_report(node, &asked, Instant::now() + ANSWER_TIME).await;
     let reported = reported.map_err(|error| unasked(error.into()))?;
-    let why = "it has not looked at that replica yet, or its version does not tell";
+    let why = "the node has not checked that replica yet, or its version cannot report it";
     reported.condition.map(state_of).ok_or_else(|| unasked(why.into()))
 }
 
