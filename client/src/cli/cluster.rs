@@ -50,15 +50,15 @@ pub struct HealthArguments {
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
 pub struct TransferArguments {
-    /// Partitions to move; those that share a replica set move together. With --to there may be
-    /// none: then nothing moves
+    /// Partitions to move; those that share a replica set move together. With --to, an empty list
+    /// is allowed and moves nothing
     #[arg(required_unless_present_any = ["from", "to"], value_name = "TOPIC/PARTITION")]
     partitions: Vec<PartitionArg>,
-    /// Move everything that this node leads to the others, before it is stopped. The first word of
-    /// each line printed names a partition to be moved back with --to once the node runs again
+    /// Move all leaderships off this node before stopping it. Each output line begins with a
+    /// partition that --to can move back after the restart
     #[arg(long, value_name = "NODE", conflicts_with_all = ["partitions", "to"])]
     from: Option<i32>,
-    /// The node to lead; without it, the cluster chooses
+    /// The new leader; by default, the cluster chooses one
     #[arg(long, value_name = "NODE")]
     to: Option<i32>,
 }

@@ -20,7 +20,7 @@ const ATTEMPT: Duration = Duration::from_secs(30);
 /// Options that every client command takes, before or after its name.
 #[derive(Debug, Clone, Args)]
 pub struct GlobalOptions {
-    /// Addresses to find the cluster by; any one that answers is enough
+    /// Addresses of nodes for the first connection; one reachable node is enough
     #[arg(
         long,
         global = true,
@@ -30,14 +30,14 @@ pub struct GlobalOptions {
         default_value = DEFAULT_BOOTSTRAP
     )]
     pub bootstrap: Vec<String>,
-    /// Text for people, or JSON: one object, or an object a line where records come in a stream
+    /// Output format; JSON is one object, or one object per line for a stream of records
     #[arg(long, global = true, value_enum, value_name = "FORMAT", default_value = "text")]
     pub output: OutputFormat,
     /// A setting of the client by Kafka's name, for example -X linger.ms=0
     #[arg(short = 'X', global = true, value_name = "KEY=VALUE", value_parser = key_value)]
     pub settings: Vec<(String, String)>,
-    /// How long to try before giving up, for example 5s; does not limit how long records are sent
-    /// or awaited
+    /// Timeout including retries, for example 5s; does not limit how long records are sent or
+    /// awaited
     #[arg(
         long,
         global = true,

@@ -62,7 +62,7 @@ pub enum Command {
     Produce(produce::ProduceArguments),
     /// Print the records of a topic
     Consume(consume::ConsumeArguments),
-    /// Look up offsets of partitions; show and set what a group has committed
+    /// Look up the offsets of partitions; show and set a group's committed offsets
     #[command(subcommand)]
     Offsets(offsets::OffsetsCommand),
     /// Consumer groups: list, describe, explain, watch; move their offsets, expel members
@@ -71,7 +71,7 @@ pub enum Command {
     /// Describe the cluster, check its health, compare its replicas, move leaders
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
-    /// Measure the cluster, with the same load that measured its peers
+    /// Benchmark the cluster's throughput, latency and failover
     #[command(subcommand)]
     Bench(bench::BenchCommand),
 }

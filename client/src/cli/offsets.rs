@@ -22,9 +22,9 @@ use crate::record::{GroupOffset, OffsetSpec, TopicPartition};
 pub enum OffsetsCommand {
     /// Show the first and the next offset of each partition of a topic
     List(ListOffsetsArguments),
-    /// Show what a group has committed, and how far it is behind
+    /// Show a group's committed offsets and lag
     Show(ShowArguments),
-    /// Set what a group has committed; refused while the group has members
+    /// Set a group's committed offsets; fails while the group has members
     Commit(CommitArguments),
 }
 

@@ -14,7 +14,7 @@ use crate::error::ErrorCode;
 /// The commands about topics.
 #[derive(Debug, Clone, Subcommand)]
 pub enum TopicCommand {
-    /// Create topics; returns when they can be written
+    /// Create topics and wait until they accept records
     Create(CreateArguments),
     /// List topics with their partitions and replicas
     List(ListTopicsArguments),
@@ -32,10 +32,10 @@ pub struct CreateArguments {
     /// Names: 1 to 249 of letters, digits, dot, underscore, hyphen
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
-    /// How many partitions; without it, the cluster's default
+    /// Number of partitions; if omitted, the cluster's default
     #[arg(short, long, value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
-    /// How many replicas; without it, the cluster's default
+    /// Number of replicas; if omitted, the cluster's default
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     replication_factor: Option<i32>,
     /// A setting by Kafka's name, for example retention.ms=3600000
@@ -76,7 +76,7 @@ pub struct AlterArguments {
     /// Give a setting a value
     #[arg(short, long, value_name = "KEY=VALUE", value_parser = key_value)]
     set: Vec<(String, String)>,
-    /// Put a setting back to its default
+    /// Reset a setting to its default
     #[arg(long, value_name = "KEY")]
     unset: Vec<String>,
 }

@@ -22,18 +22,17 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 /// A crash after this much uptime is not a startup failure and resets the backoff.
 const STEADY: Duration = Duration::from_secs(60);
 
-/// Run a cluster of node processes on this machine, until Ctrl-C; started again, it goes on with
-/// the same data.
+/// Run a cluster of node processes on this machine until Ctrl-C; a restart keeps the data.
 #[derive(Debug, clap::Args)]
 pub(crate) struct DevArguments {
     /// Folder of data, configurations and logs; created when missing, and kept.
     #[arg(long, value_name = "FOLDER", default_value = "waymark-data")]
     data: PathBuf,
-    /// First port for clients; node 2 has the next one. Peers talk 100 ports above, metrics are 200
-    /// above [default: 7001].
+    /// Client port of node 1; further nodes use the next ports. Peer ports are 100 higher, metrics
+    /// ports 200 higher [default: 7001].
     #[arg(long, value_name = "PORT")]
     base_port: Option<u16>,
-    /// How many nodes [default: 3].
+    /// Number of nodes [default: 3].
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=9))]
     nodes: Option<u16>,
 }

@@ -74,18 +74,18 @@ impl NodeFailure {
 
 /// Run a node until it is asked to stop (SIGTERM, SIGHUP or Ctrl-C).
 ///
-/// Every setting stands in the configuration file, or in the environment as `WAYMARK_SECTION_KEY`,
-/// which wins. Exit code 0: it was asked to stop; 78: it needs another configuration or data
-/// directory, so that starting it again does not help; 1: any other failure.
+/// Settings come from the configuration file; environment variables `WAYMARK_SECTION_KEY` override
+/// them. Exit code 0: stopped on request; 78: the node needs another configuration or data
+/// directory, so a restart does not help; 1: any other failure.
 #[derive(Debug, clap::Args)]
 pub(crate) struct NodeArguments {
-    /// Configuration file (TOML); without one the defaults and the environment count.
+    /// Configuration file (TOML); if omitted, the defaults and the environment apply.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Print every setting with its meaning, legal range and default, and end.
+    /// Print every setting with its meaning, legal range and default, and exit.
     #[arg(long)]
     print_defaults: bool,
-    /// Stop when standard input closes, so that this node never outlives what started it.
+    /// Stop when standard input closes, so that this node never outlives its parent process.
     #[arg(long, hide = true)]
     until_stdin_closes: bool,
 }

@@ -16,10 +16,10 @@ use waymark_proto::transport::{Purpose, TcpDial, channel};
 
 use super::{CommandFailure, node, run_async};
 
-/// Ask the node on this machine whether it is ready, or whether it lives.
+/// Check the readiness or liveness of the node on this machine.
 ///
-/// Reads the same settings as `waymark node`, from the file and the environment, to know where the
-/// node listens. Exit code 0: yes; 4: no; 3: it does not answer.
+/// Finds the node's address in the same file and environment as `waymark node`. Exit code 0: the
+/// check passed; 4: the check failed; 3: the node does not answer.
 #[derive(Debug, clap::Args)]
 pub(crate) struct ProbeArguments {
     /// `ready`: every replica on the node knows its leader, so clients can be sent there. `live`:
@@ -29,7 +29,7 @@ pub(crate) struct ProbeArguments {
     /// Configuration file (TOML) of the node.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// How long the node may take to answer.
+    /// Maximum time to wait for the node's answer.
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = humantime::parse_duration)]
     timeout: Duration,
 }

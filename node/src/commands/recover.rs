@@ -14,27 +14,26 @@ use waymark_proto::ids::{NodeId, ShardId, TopicId};
 
 use super::{CommandFailure, node, run_async};
 
-/// Let shards that lost most of their replicas go on with the replicas of this node, which must not
-/// run.
+/// Recover shards that lost a majority of their replicas from this node, which must be stopped.
 ///
-/// A shard needs a majority of its replicas. One whose disk is lost, or whose journal is so damaged
-/// that it cannot know what it promised, never runs again. As long as a majority is left, the
-/// others replace it by themselves; when none is left, only this command helps, and what the lost
-/// ones alone had is lost. It asks the nodes of the other replicas, shows what is kept and what is
-/// lost, and leaves the shards as they are without --accept-loss. Use it on the node with the most:
-/// compare what it shows on each. Exit code 0: done, or nothing to do.
+/// A shard needs a majority of its replicas. A replica never runs again if its disk is lost or
+/// journal damage leaves its votes or acknowledgements unknown. A remaining majority replaces such
+/// a replica automatically. Without a majority, only this command helps, and data held only by the
+/// lost replicas is lost. The command queries the other nodes, shows the kept and the lost data,
+/// and changes no shard without --accept-loss. Compare its output on each node, and recover on the
+/// node with the most data. Exit code 0: done, or nothing to do.
 #[derive(Debug, clap::Args)]
 pub(crate) struct RecoverArguments {
     /// Configuration file (TOML) of the node.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Shards to recover; without it every one here that has lost its majority.
+    /// Shards to recover; by default, all shards on this node that have lost their majority.
     #[arg(long, value_name = "SHARD")]
     shard: Vec<u32>,
-    /// A node that does not answer and whose disk never comes back: its replicas count as lost.
+    /// An unreachable node whose disk is permanently lost; its replicas count as lost.
     #[arg(long, value_name = "NODE")]
     gone: Vec<u32>,
-    /// Recover the shards. Without it, the command only shows what is kept and what is lost.
+    /// Recover the shards. Without this flag, the command only shows the kept and the lost data.
     #[arg(long)]
     accept_loss: bool,
     /// Print one JSON object.

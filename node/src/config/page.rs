@@ -7,14 +7,14 @@ use super::{ClusterSection, Config, Setting};
 use crate::config::section::Section;
 
 const OPENING: &str = "\
-# Every setting of a Waymark node at its default. A file needs only what differs.
-# Sizes are written \"64 MiB\", times \"500 ms\", \"30 s\" or \"5 min\". The environment wins over the file: WAYMARK_JOURNAL_FILE_BYTES
+# Every setting of a Waymark node at its default. A file needs only the settings that differ.
+# Sizes are written \"64 MiB\", times \"500 ms\", \"30 s\" or \"5 min\". The environment overrides the file: WAYMARK_JOURNAL_FILE_BYTES
 # stands for file_bytes in [journal].
 ";
 
 const NODES: &str = "\
 # All nodes, in the same order everywhere. `client` and `peer` are how clients and the other nodes reach a node; `kafka` is
-# how clients of Kafka's protocol do, by default at the port of this node's own. Replicas of a shard prefer different racks.
+# the address for Kafka clients, by default with this node's Kafka port. Replicas of a shard prefer different racks.
 # Without a list the node is a cluster of its own. For three nodes:
 #
 # [[cluster.nodes]]

@@ -17,156 +17,154 @@ const fn secs(count: u64) -> Duration {
 }
 
 section! {
-    /// Who this node is.
+    /// Identity and resources of this node.
     NodeSection = "node" {
-        /// This node's id. It must be in the list of nodes, and the data directory remembers it: a
-        /// disk never changes hands.
+        /// Id of this node. The id must be in the list of nodes. The data directory stores it, so
+        /// no other node can use that directory.
         id: u32 = 1, between(1, 1_000_000);
-        /// The data directory, relative to the working directory. Created when missing; one process
-        /// at a time may use it.
+        /// Data directory, relative to the working directory, and created if missing. Only one
+        /// process at a time may use it.
         data: String = "waymark-data".to_owned(), not_empty();
-        /// Threads that run the node's tasks, beside those that wait for disks; 0 for half of the
-        /// processors, at least one. The kernel's work for network and disks takes the other half,
-        /// and a record that passes through fewer threads waits for fewer wake-ups.
+        /// Number of threads for the node's tasks, not counting disk I/O threads. 0 means half of
+        /// the processors, at least one: the kernel needs the other half for network and disks, and
+        /// fewer threads mean fewer wake-ups per record.
         threads: u32 = 0, between(0, 1024);
     }
 }
 
 section! {
-    /// Where this node listens. `advertise` or the list of nodes says how others reach it, which
-    /// may be another address.
+    /// Addresses on which this node listens. Others may reach the node at different addresses,
+    /// which `advertise` or the list of nodes gives.
     ListenSection = "listen" {
-        /// For clients. The default is reached from this machine only: there is no authentication.
+        /// Listen address for clients. The default is local because there is no authentication.
         client: String = "127.0.0.1:7001".to_owned(), address();
-        /// For the other nodes. Keep it in a network that only they can reach.
+        /// Listen address for the other nodes. Use a network that only they can reach.
         peer: String = "127.0.0.1:7101".to_owned(), address();
-        /// For clients that speak Kafka's protocol; its own port is 9092.
+        /// Listen address for Kafka clients. Kafka's usual port is 9092.
         kafka: String = OFF.to_owned(), address_or_off();
     }
 }
 
 section! {
-    /// Where others reach a node that has no list of nodes; with one, the list says it. Empty:
-    /// where the node listens, and if that is every address of its machine, the machine's name.
+    /// Addresses that a node advertises if it has no list of nodes. An empty value means the listen
+    /// address, or the machine's name if the node listens on all interfaces.
     AdvertiseSection = "advertise" {
-        /// For clients: they are told this address.
+        /// Address advertised to clients.
         client: String = String::new(), address_of_a_host();
-        /// For other nodes.
+        /// Address advertised to other nodes.
         peer: String = String::new(), address_of_a_host();
-        /// For clients that speak Kafka's protocol.
+        /// Address advertised to Kafka clients.
         kafka: String = String::new(), address_of_a_host();
     }
 }
 
 section! {
-    /// The cluster. All nodes must have the same values and the same list of nodes in the same
-    /// order; the first of the list founds the cluster once all have answered that they are empty.
+    /// Cluster settings. All nodes need the same values and the same list of nodes in the same
+    /// order. The first listed node bootstraps the cluster once all nodes report empty disks.
     ClusterSection = "cluster" {
-        /// Shards of a pool for each node. A shard is a Raft group that hosts many partitions;
-        /// three let the leaders of a lost node spread over the others. More cost timers and
-        /// memory. Used when a pool is made.
+        /// Number of shards per node in a new pool. A shard is a Raft group that hosts many
+        /// partitions. With three, the leaderships of a lost node spread over the other nodes. More
+        /// shards cost timers and memory.
         shards_per_node: u32 = 3, between(1, 64);
-        /// Replicas of a topic that does not say how many it wants; never more than there are
-        /// nodes. Three keep every record through the loss of one node.
+        /// Default number of replicas of a topic, limited to the number of nodes. Three replicas
+        /// keep every record if one node is lost.
         replication: u32 = 3, between(1, 7);
-        /// Partitions of a topic that does not say how many it wants. It can have more later, never
-        /// fewer.
+        /// Default number of partitions of a topic. Partitions can be added but never removed.
         partitions: u32 = 1, between(1, 100_000);
     }
 }
 
 section! {
-    /// The journal: the one stream of files that every Raft entry of this node is written to and
-    /// synced in.
+    /// The journal: the sequence of files in which this node writes and syncs all Raft entries.
     JournalSection = "journal" {
-        /// Bytes of each preallocated file. Files are recycled, so this is also the unit in which
-        /// space is taken. An entry may take a quarter of a file.
+        /// Size of each preallocated journal file. Files are recycled, so the journal takes disk
+        /// space in steps of this size. One entry may fill a quarter of a file.
         file_bytes: Size = Size::mib(64), between(Size::mib(1), Size::gib(1));
-        /// Bytes of recent entries kept in memory for replication, apply and reads, for all shards
-        /// together. Followers further behind are served from disk.
+        /// Size of the cache of recent entries, shared by all shards for replication, apply and
+        /// reads. Followers that need older entries are served from disk.
         cache_bytes: Size = Size::mib(128), between(Size::mib(1), Size::gib(16));
-        /// Most bytes of one flush, at most a quarter of a file. One write and one sync of 1 MiB
-        /// take about half a millisecond; larger ones only delay whoever comes next.
+        /// Maximum size of one flush, at most a quarter of a file. Writing and syncing 1 MiB takes
+        /// about half a millisecond; a larger flush only delays the next one.
         flush_bytes: Size = Size::mib(1), between(Size::kib(64), Size::mib(64));
-        /// Idle time after which an empty flush is written behind the last one, so that damage to
-        /// it can be told from a write that was cut off.
+        /// Idle time after which the journal writes an empty flush. Recovery can then distinguish
+        /// damage in the preceding flush from a torn write.
         closing_flush_after: Duration = ms(20), between(ms(1), secs(10));
     }
 }
 
 section! {
-    /// Segments and tables: what was committed, by partition.
+    /// Segments and tables, which store the committed data by partition.
     StoreSection = "store" {
-        /// A partition's committed batches are written to its segment once they reach this many
-        /// bytes. They are in the journal already, so nothing is at risk; longer runs cost fewer
-        /// writes.
+        /// Size at which a partition's committed batches are written to its segment. The batches
+        /// are already safe in the journal. A larger value means fewer writes.
         segment_write_bytes: Size = Size::kib(256), between(Size::kib(4), Size::mib(64));
-        /// … or once the oldest of them has waited this long: with many partitions, a write for
-        /// each of them.
+        /// Maximum time that a committed batch waits to be written to its segment. Each partition
+        /// with waiting batches then costs one write.
         segment_write_after: Duration = secs(1), between(ms(1), secs(60));
-        /// A segment is synced ahead of the checkpoint once so many of its bytes are not. What is
-        /// left to the checkpoint is synced in one go, and the journal's syncs wait behind it: 2
-        /// MiB take a disk one or two milliseconds.
+        /// Number of unsynced bytes at which a segment is synced ahead of the checkpoint. The
+        /// checkpoint syncs the rest at once, which delays journal syncs: 2 MiB take one or two
+        /// milliseconds.
         segment_sync_bytes: Size = Size::mib(2), between(Size::kib(64), Size::gib(1));
-        /// Batches of one partition that came together and have at least so many bytes are written
-        /// once: they stay in the journal file in which they were synced, and the segment refers to
-        /// them. The folder of the partition then holds that file by a second name (a hard link),
-        /// so copy data directories with a program that keeps links (`cp -a`, `rsync -H`). 0: all
-        /// batches are written again, to their segment.
+        /// Minimum size at which a partition's batches that arrived together are written only once.
+        /// They stay in their journal file, and the segment refers to them. The partition's folder
+        /// then holds a hard link to that file, so copy data directories with a program that
+        /// preserves links (`cp -a`, `rsync -H`). 0 copies all batches to their segments.
         refer_bytes: Size = Size(0), between(Size(0), Size::gib(1));
-        /// How often this node looks for space that no segment needs in such journal files, and
-        /// gives it back. A file goes as a whole with the last segment that refers to it.
+        /// Interval at which this node frees unused space in journal files that segments refer to.
+        /// Such a file is deleted with the last segment that refers to it.
         reclaim_interval: Duration = secs(300), between(ms(100), secs(86_400));
-        /// Committed bytes of the whole node that may wait for their segments; beyond it apply
-        /// waits.
+        /// Maximum committed bytes on this node that wait to be written to segments. At the limit,
+        /// the node pauses applying entries.
         pending_bytes: Size = Size::mib(64), between(Size::mib(1), Size::gib(16));
-        /// Segment files kept open. The limit of open files of the process must be higher.
+        /// Number of segment files kept open. The process's limit of open files must be higher.
         open_files: u32 = 1024, between(16, 1_000_000);
-        /// Bytes of a segment between two entries of its index: a read scans at most this much to
-        /// find its offset.
+        /// Distance between two entries of a segment's index. A read scans at most this many bytes
+        /// to find its offset.
         index_interval_bytes: Size = Size::kib(4), between(Size::kib(1), Size::mib(1));
-        /// Free bytes of the file system below which this node has no room for records: a leader
-        /// takes them only while a majority of the replicas has room. Room is back at a sixteenth
-        /// more. What is left is for offset commits, groups and the catalog, for journal files, and
-        /// for the checkpoint without which nothing that retention deleted leaves the disk. The
-        /// default is sixteen journal files. 0: no reserve.
+        /// Free disk space below which this node counts as full, until a sixteenth more is free. A
+        /// leader accepts records only while a majority of the replicas is not full. The reserve is
+        /// for offset commits, groups, the catalog, journal files, and the checkpoint that
+        /// retention needs to free space. The default equals sixteen journal files. 0 disables the
+        /// reserve.
         min_free_bytes: Size = Size::gib(1), between(Size(0), Size::gib(16 * 1024));
-        /// … and below which it refuses the entries of other nodes as well, so that its own votes
-        /// and checkpoints still find room; replicas here then fall behind until space returns. At
-        /// most `min_free_bytes`. 0: no reserve.
+        /// Free disk space below which this node rejects entries from other nodes, to keep space
+        /// for its votes and checkpoints. Its replicas then lag until space is freed. The value
+        /// must not exceed `min_free_bytes`. 0 disables the reserve.
         critical_free_bytes: Size = Size::mib(512), between(Size(0), Size::gib(16 * 1024));
-        /// Bytes per second at which segments that nobody reads are read and verified, so that
-        /// damage is found and repaired while other nodes still have the bytes. 0: never. The
-        /// default is a thousandth of what a disk gives.
+        /// Rate at which the scrubber verifies segments that no client reads, so that damage is
+        /// repaired while other nodes still have the data. The default is a thousandth of a disk's
+        /// throughput. 0 disables scrubbing.
         scrub_bytes_per_second: Size = Size::mib(4), between(Size(0), Size::gib(1));
-        /// Everything is read once in this time, or as often as the rate above allows.
+        /// Interval in which the scrubber reads all data once, if `scrub_bytes_per_second` allows.
         scrub_interval: Duration = secs(86_400), between(ms(100), secs(365 * 86_400));
     }
 }
 
 section! {
-    /// Elections, replication, checkpoints.
+    /// Elections, replication and checkpoints.
     ConsensusSection = "consensus" {
-        /// Time between two heartbeats of a leader. At least three must fit into `election_max`,
-        /// and it must be below `election_min`.
+        /// Interval between a leader's heartbeats. The value must be below `election_min` and at
+        /// most a third of `election_max`.
         heartbeat: Duration = ms(200), between(ms(10), secs(10));
-        /// A follower that heard nothing for `election_max` waits a further random time between
-        /// `election_min` and `election_max` and then starts an election. Lower values end an
-        /// outage earlier, but a slow disk or a busy processor passes for a dead leader.
+        /// Lower bound of the random election delay. After `election_max` without a message from
+        /// its leader, a follower waits for this delay and starts an election. Lower values shorten
+        /// an outage, but a slow disk or a busy processor may be mistaken for a dead leader.
         election_min: Duration = ms(500), between(ms(20), secs(60));
-        /// See `election_min`. With the defaults a killed leader is replaced after 1.4 to 1.9 s.
+        /// Time without a message from the leader before the random election delay begins, and
+        /// upper bound of that delay. With the defaults, a killed leader is replaced in 1.4 to 1.9
+        /// s.
         election_max: Duration = ms(900), between(ms(40), secs(120));
-        /// Most bytes of entries in one append request to a follower; one entry always fits.
+        /// Maximum bytes of entries in one append request. A single entry may exceed the limit.
         append_bytes: Size = Size::mib(1), between(Size::kib(64), Size::mib(16));
-        /// A shard is checkpointed at the latest after this many bytes of journal: what a restart
-        /// has to apply again.
+        /// Maximum journal bytes of a shard between two checkpoints. A restart applies these bytes
+        /// again.
         checkpoint_bytes: Size = Size::mib(64), between(Size::mib(1), Size::gib(16));
-        /// … or this long after something was applied.
+        /// Maximum time between applying an entry and the next checkpoint of its shard.
         checkpoint_interval: Duration = secs(30), between(ms(100), secs(3600));
-        /// Bytes of entries kept in the journal below the checkpoint. A follower that lags by less
-        /// goes on from the journal; one that lags by more pulls segments.
+        /// Bytes of entries that the journal keeps below the checkpoint. A follower that lags by
+        /// less catches up from the journal; a follower that lags by more pulls segments.
         catchup_log_bytes: Size = Size::mib(64), between(Size(0), Size::gib(16));
-        /// How often leaders are moved back to the nodes that prefer to lead them.
+        /// Interval at which leaderships are moved back to their preferred nodes.
         balance_interval: Duration = secs(5), between(ms(100), secs(3600));
     }
 }
@@ -174,82 +172,82 @@ section! {
 section! {
     /// Traffic between the nodes.
     NetworkSection = "network" {
-        /// Append requests of one shard to one follower that may wait for an answer.
+        /// Maximum number of unanswered append requests from one shard to one follower.
         append_window: u32 = 64, between(1, 1024);
-        /// … and their bytes; one request always fits.
+        /// Maximum bytes of unanswered append requests from one shard to one follower. A single
+        /// request may exceed the limit.
         append_window_bytes: Size = Size::mib(8), between(Size::kib(64), Size::gib(1));
-        /// Bytes of append requests of all shards to one node that may wait for an answer; one
-        /// request of each shard always fits. So much may wait in the memory of a follower whose
-        /// disk stands still, from each leader's node.
+        /// Maximum bytes of unanswered append requests from all shards to one node. Each shard may
+        /// always send one request. A follower with a stalled disk may hold this much in memory for
+        /// each node that sends to it.
         node_window_bytes: Size = Size::mib(64), between(Size::kib(64), Size::gib(16));
-        /// A follower that owes an answer and gives none for this long is connected to anew.
+        /// Time after which a leader reconnects to a follower that answers no append request.
         append_timeout: Duration = secs(2), between(ms(100), secs(60));
-        /// Append streams of one node that are served at the same time; one for each shard that it
-        /// leads.
+        /// Maximum number of concurrent append streams from one node. A node opens one stream for
+        /// each shard that it leads.
         append_streams: u32 = 4096, between(1, 65_536);
-        /// A follower learns of a commit with the next entries, or after this long if none follow.
-        /// Commits of the catalog are told at once.
+        /// Delay before a follower is notified of a commit, unless new entries notify it sooner.
+        /// Commits of the catalog are sent at once.
         commit_notify_delay: Duration = ms(20), between(ms(1), ms(100));
-        /// A heartbeat waits this long for those of other shards, to travel with them. It also
+        /// Time that a heartbeat waits to be batched with those of other shards. The wait also
         /// delays reads that must see the latest commit.
         heartbeat_batch_delay: Duration = ms(1), between(ms(1), ms(100));
-        /// Shortest pause before a broken connection is tried again.
+        /// Minimum pause before a broken connection is retried.
         reconnect_min: Duration = ms(50), between(ms(1), secs(60));
-        /// Longest pause before a broken connection is tried again.
+        /// Maximum pause before a broken connection is retried.
         reconnect_max: Duration = secs(1), between(ms(1), secs(60));
-        /// Deadline of calls between nodes that bring none of their own.
+        /// Default timeout of calls between nodes.
         call_timeout: Duration = secs(2), between(ms(100), secs(60));
-        /// A follower that pulls segments and moves no byte for this long starts again.
+        /// Time without progress after which a follower restarts its pull of segments.
         pull_stall: Duration = secs(10), between(secs(1), secs(600));
-        /// Bytes per second that this node gives to followers that pull segments, all together, so
-        /// that catching up does not slow produce down.
+        /// Maximum bytes per second that this node sends to all followers that pull segments. The
+        /// limit keeps a catch-up from slowing down producers.
         pull_rate: Size = Size::mib(128), between(Size::mib(1), Size::gib(64));
-        /// While a follower pulls segments, entries that follow them are kept in the journal beyond
-        /// `consensus.catchup_log_bytes`, up to so many bytes for each shard that is pulled; a pull
-        /// that lasts longer goes on with a newer list of segments.
+        /// Maximum bytes of entries per shard that the journal keeps beyond
+        /// `consensus.catchup_log_bytes` while a follower pulls segments. A pull that outlasts the
+        /// limit continues with a newer list of segments.
         pull_catchup_log_bytes: Size = Size::gib(1), between(Size(0), Size::gib(1024));
-        /// Pulls that this node runs at the same time.
+        /// Maximum number of segment pulls that this node runs at the same time.
         pulls: u32 = 4, between(1, 64);
-        /// Largest list of files that describes a shard to a follower.
+        /// Maximum size of a manifest, the list of files that describes a shard to a follower.
         manifest_bytes: Size = Size::mib(256), between(Size::mib(1), Size::gib(4));
     }
 }
 
 section! {
-    /// Requests of clients.
+    /// Handling of client requests.
     BrokerSection = "broker" {
-        /// Bytes of batches that wait for the disks of a quorum, of the whole node; more are
-        /// refused at once, and clients try again. Kafka's clients may fill half of it, and then
-        /// wait.
+        /// Maximum bytes of batches on this node that wait for the disks of a quorum. Further
+        /// batches are rejected at once, and clients retry. Kafka clients may use half of the
+        /// limit, and then wait.
         pending_bytes: Size = Size::mib(256), between(Size::mib(1), Size::gib(16));
-        /// Most bytes of batches in one Raft entry, unless a single batch is larger; at most an
-        /// eighth of a journal file.
+        /// Maximum bytes of batches in one Raft entry, at most an eighth of a journal file. A
+        /// single batch may exceed the limit.
         entry_bytes: Size = Size::kib(512), between(Size::kib(4), Size::mib(16));
-        /// Large entries of one shard on the way at once. Small ones go one by one; meanwhile
-        /// batches gather for the next.
+        /// Maximum number of large entries in flight per shard. Small entries are sent one at a
+        /// time, while batches accumulate for the next one.
         entries_in_flight: u32 = 8, between(1, 1024);
-        /// Whether a client of Kafka's protocol creates a topic by asking for it, where it allows
-        /// that. A name that is misspelt becomes a topic too.
+        /// Automatic creation of an unknown topic that a Kafka client asks for, if the client
+        /// allows it. A misspelt name creates a topic too.
         auto_create_topics: bool = false, either();
-        /// How often the leader of a partition looks whether its oldest segments may go, by age or
-        /// by size. Kafka looks as often.
+        /// Interval at which a partition's leader checks its oldest segments against the retention
+        /// limits of age and size. The default is the same as in Kafka.
         retention_interval: Duration = secs(300), between(ms(100), secs(24 * 3600));
-        /// A producer that appended nothing for this long is forgotten: its next batch must begin a
-        /// new sequence. Each one costs memory until then.
+        /// Idle time after which a producer's state is removed from memory. The producer's next
+        /// batch must then begin a new sequence.
         producer_idle: Duration = secs(24 * 3600), between(secs(60), secs(90 * 24 * 3600));
-        /// Committed offsets of a group without members are removed this long after its last member
-        /// or commit, announced a day before. 0 s: they stay as long as their topics, so that
-        /// nobody who was away begins in the wrong place.
+        /// Retention time of an empty group's committed offsets, counted from its last member or
+        /// commit. The removal is announced a day ahead. 0 s keeps offsets as long as their topics,
+        /// so that a returning consumer never starts at the wrong offset.
         offset_retention: Duration = secs(0), between(secs(0), secs(3650 * 24 * 3600));
     }
 }
 
 section! {
-    /// What this node shows of itself to Prometheus: GET /metrics, and GET /health, which is 200
-    /// while the node can do its work. deploy/ has a dashboard, alerts and a scrape configuration.
+    /// Endpoints for monitoring: GET /metrics for Prometheus, and GET /health, which returns 200
+    /// while the node can serve. deploy/ has a dashboard, alerts and a scrape configuration.
     MetricsSection = "metrics" {
-        /// Where, over HTTP. The default is reached from this machine only: who reads it learns the
-        /// names of all topics.
+        /// HTTP listen address. The default is local because the metrics reveal all topic names.
         address: String = "127.0.0.1:7201".to_owned(), address_or_off();
     }
 }
@@ -271,12 +269,12 @@ impl MetricsSection {
 }
 
 section! {
-    /// What this node writes about itself, to standard error.
+    /// Logging to standard error.
     LogSection = "log" {
-        /// Which lines: a level (error, warn, info, debug, trace), and levels by module. What the
-        /// Raft library says is of use only to those who look for a fault in it.
+        /// Log filter: a level (error, warn, info, debug, trace), and levels by module. The lines
+        /// of the Raft library are useful only for debugging that library.
         level: String = "info,openraft=error,openraft::raft=off".to_owned(), not_empty();
-        /// Their form: text for people, json for machines.
+        /// Log format: text for people, json for programs.
         format: String = "text".to_owned(), one_of(&["text", "json"]);
     }
 }

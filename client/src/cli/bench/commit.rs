@@ -27,14 +27,13 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub struct CommitArguments {
     #[command(flatten)]
     load: LoadArguments,
-    /// Groups that commit at the same time
+    /// Number of groups that commit concurrently
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     groups: u32,
-    /// Commits a second of all groups together [default: each group commits as soon as it has an
-    /// answer]
+    /// Total commits per second [default: each group commits as soon as its last commit returns]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
     rate: Option<u32>,
-    /// Seconds that are counted, after 4 s of warm-up
+    /// Seconds to measure, after 4 s of warm-up
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
     secs: u32,
 }

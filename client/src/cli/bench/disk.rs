@@ -31,7 +31,7 @@ const ALIGNMENT: usize = 4096;
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
 pub struct DiskArguments {
-    /// Where to write: a folder on the disk of the data directories. Nothing is left there
+    /// A folder on the disk of the data directories; the test files are removed afterwards
     #[arg(default_value = ".")]
     folder: PathBuf,
     /// Nodes that share the disk

@@ -24,11 +24,10 @@ const LAST_ACKS: Duration = Duration::from_secs(3);
 pub struct FailoverArguments {
     #[command(flatten)]
     load: LoadArguments,
-    /// Seconds of records
+    /// Seconds to send records
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u32).range(3..))]
     secs: u32,
-    /// The processes of the nodes: the one that leads partition 0 gets SIGKILL after a third of the
-    /// time
+    /// Process ids of the nodes; the leader of partition 0 gets SIGKILL after a third of the time
     #[arg(long, value_name = "NODE=PID,…", value_delimiter = ',', value_parser = node_and_process)]
     kill: Vec<(i32, u32)>,
 }

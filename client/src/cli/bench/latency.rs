@@ -18,7 +18,7 @@ const WARM_UP: Duration = Duration::from_secs(2);
 pub struct LatencyArguments {
     #[command(flatten)]
     load: LoadArguments,
-    /// Seconds that are counted, after 2 s of warm-up
+    /// Seconds to measure, after 2 s of warm-up
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..))]
     secs: u32,
 }

@@ -40,10 +40,10 @@ const BATCH: usize = 1_000_000;
 /// in-flight limit.
 const BUFFERED: usize = 100_000;
 
-/// The measures.
+/// The benchmarks.
 #[derive(Debug, Clone, Subcommand)]
 pub enum BenchCommand {
-    /// Send as many records as the cluster takes, a fixed number in flight; latency from the send
+    /// Measure maximum throughput with a fixed number of records in flight; latency starts at send
     #[command(alias = "max")]
     Throughput(throughput::ThroughputArguments),
     /// Send one record at a time, each after the acknowledgement of the one before
@@ -55,18 +55,18 @@ pub enum BenchCommand {
     Read(read::ReadArguments),
     /// Commit offsets in many groups at once, one offset at a time each
     Commit(commit::CommitArguments),
-    /// Send records through a group whose members join, leave and crash; fails when a promise is
-    /// broken
+    /// Send records through a group whose members join, leave and crash; fails if a delivery
+    /// guarantee is violated
     Rebalance(rebalance::RebalanceArguments),
     /// Send 1,000 records a second to one partition; reports the longest time without an
     /// acknowledgement
     #[command(alias = "gap")]
     Failover(failover::FailoverArguments),
-    /// Write to the disk as three nodes do that sync every write: the limit of all other measures
+    /// Measure the disk with the synced writes of three nodes; this limits all other benchmarks
     Disk(disk::DiskArguments),
 }
 
-/// What every measure takes.
+/// Options shared by the benchmarks.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
 pub(super) struct LoadArguments {
@@ -79,7 +79,7 @@ pub(super) struct LoadArguments {
     /// Replicas of the topic, if it is created
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(i32).range(1..))]
     replication_factor: i32,
-    /// Bytes of a value; random, so that nothing compresses
+    /// Size of each value in bytes; values are random, so they do not compress
     #[arg(long, default_value_t = 1024, value_parser = size)]
     size: usize,
 }

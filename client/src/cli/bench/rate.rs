@@ -23,10 +23,10 @@ pub struct RateArguments {
     /// Records per second
     #[arg(long, default_value_t = 20_000, value_parser = clap::value_parser!(u32).range(1..))]
     rate: u32,
-    /// Seconds that are counted, after 3 s of warm-up
+    /// Seconds to measure, after 3 s of warm-up
     #[arg(long, default_value_t = 12, value_parser = clap::value_parser!(u32).range(1..))]
     secs: u32,
-    /// How long a batch may wait for more records
+    /// Maximum time that a batch waits for more records
     #[arg(long, default_value = "5ms", value_parser = humantime::parse_duration)]
     linger: Duration,
 }

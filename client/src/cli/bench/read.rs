@@ -20,7 +20,7 @@ const IDLE: Duration = Duration::from_millis(500);
 pub struct ReadArguments {
     #[command(flatten)]
     load: LoadArguments,
-    /// The longest it may take
+    /// Maximum duration in seconds
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
     secs: u32,
 }

@@ -45,26 +45,27 @@ pub struct RebalanceArguments {
     /// Records per second
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..))]
     rate: u32,
-    /// Members at the beginning
+    /// Initial number of members
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=64))]
     members: u32,
-    /// Planned changes: members that join, and members that leave, in turn
+    /// Number of planned changes; members join and leave alternately
     #[arg(long, default_value_t = 100)]
     changes: u32,
     /// Members that crash, each replaced at once; records that they had not committed are read
     /// again
     #[arg(long, default_value_t = 0)]
     kills: u32,
-    /// Live resets of all partitions, each by 1,000 records back; members must go on exactly there
+    /// Number of live resets, each moving all partitions back by 1,000 records; members must resume
+    /// exactly there
     #[arg(long, default_value_t = 0)]
     resets: u32,
     /// Time between two changes
     #[arg(long, default_value = "1s", value_parser = humantime::parse_duration)]
     pause: Duration,
-    /// Seconds without a change before the first one, to compare with
+    /// Seconds to measure as a baseline before the first change
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
     calm: u32,
-    /// After how long a silent member is expelled
+    /// Session timeout after which a silent member is expelled
     #[arg(long, default_value = "6s", value_parser = humantime::parse_duration)]
     session: Duration,
 }

@@ -26,10 +26,10 @@ pub struct ThroughputArguments {
     /// Records in flight
     #[arg(long, default_value_t = 65_536, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     inflight: u32,
-    /// Seconds that are counted, after 3 s of warm-up
+    /// Seconds to measure, after 3 s of warm-up
     #[arg(long, default_value_t = 12, value_parser = clap::value_parser!(u32).range(1..))]
     secs: u32,
-    /// How long a batch may wait for more records
+    /// Maximum time that a batch waits for more records
     #[arg(long, default_value = "5ms", value_parser = humantime::parse_duration)]
     linger: Duration,
 }

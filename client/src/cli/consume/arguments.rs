@@ -32,8 +32,8 @@ pub struct ConsumeArguments {
     /// Stop after this many records
     #[arg(short = 'n', long, value_name = "N")]
     pub(super) count: Option<u64>,
-    /// Stop at the end of the log as it was at the start; a member does so in the partitions that
-    /// it owns then
+    /// Stop at the end offsets found at startup; a group member does so for the partitions that it
+    /// owns then
     #[arg(short = 'e', long)]
     pub(super) exit_at_end: bool,
     /// Read as a member of this group; with --partition only start from its committed offsets
@@ -49,7 +49,7 @@ pub struct ConsumeArguments {
     /// a rebalance
     #[arg(long, value_name = "NAME", requires = "group", conflicts_with = "partition")]
     pub(super) instance: Option<String>,
-    /// How the group assigns partitions to members [default: as before, sticky for a new group]
+    /// The group's assignment strategy [default: unchanged, sticky for a new group]
     #[arg(long, value_name = "HOW", requires = "group", conflicts_with = "partition", value_parser = ["range", "roundrobin", "sticky"])]
     pub(super) assignor: Option<String>,
     /// After this long without a heartbeat, the group expels this member [default: 45s]

@@ -13,7 +13,7 @@ pub struct ExplainArguments {
     /// The group's name
     #[arg(value_name = "GROUP")]
     group: String,
-    #[arg(long, value_name = "TIME", help = format!("Only what happened since: {MOMENTS} [default: all that is kept]"))]
+    #[arg(long, value_name = "TIME", help = format!("Only events since: {MOMENTS} [default: all that is kept]"))]
     since: Option<Moment>,
 }
 

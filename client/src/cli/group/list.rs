@@ -25,7 +25,7 @@ pub struct ListGroupsArguments {
 enum StateArg {
     /// Without members
     Empty,
-    /// Every partition is with the member that should have it
+    /// Every partition is owned by its intended member
     Stable,
     /// Some partitions are moving to another member
     #[value(alias = "moving")]

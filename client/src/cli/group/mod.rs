@@ -32,17 +32,17 @@ use crate::error::{Error, ErrorCode};
 pub enum GroupCommand {
     /// List groups with their state and members
     List(list::ListGroupsArguments),
-    /// Show where a group reads: each partition's owner, offsets and lag
+    /// Show the owner, offsets and lag of each partition of a group
     Describe(describe::DescribeArguments),
-    /// Show the members of a group: who they are, what they own, whether they are well
+    /// Show the members of a group with their partitions and health
     Members(members::MembersArguments),
-    /// Show how far groups are behind, in records and in time
+    /// Show the lag of groups, in records and in time
     Lag(lag::LagArguments),
-    /// Move committed offsets, of a running group too
+    /// Reset committed offsets, even while the group is running
     Reset(moves::ResetArguments),
-    /// Put committed offsets back to where they stood at a time
+    /// Restore the committed offsets of an earlier time
     Undo(moves::UndoArguments),
-    /// Tell what happened to a group, why, and what to do
+    /// Explain a group's recent events, with causes and advice
     Explain(explain::ExplainArguments),
     /// Show every commit, reset and expiry that moved an offset
     History(history::HistoryArguments),
@@ -50,7 +50,7 @@ pub enum GroupCommand {
     Delete(removal::DeleteArguments),
     /// Move committed offsets, with the arguments that rpk takes
     Seek(moves::SeekArguments),
-    /// Expel members; one whose process still runs joins again
+    /// Expel members; a member that is still running will rejoin
     RemoveMember(removal::RemoveMemberArguments),
     /// Watch groups, or the partitions of one, until Ctrl-C
     Watch(watch::WatchArguments),

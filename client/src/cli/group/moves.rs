@@ -20,7 +20,7 @@ use crate::client::Client;
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES, group = ArgGroup::new("where").required(true).args(["to", "shift", "from_file"]))]
 pub struct ResetArguments {
-    /// The group's name; it may be running
+    /// The group's name; the group may have active members
     #[arg(value_name = "GROUP")]
     group: String,
     /// Only this topic, or these partitions of it [default: all that the group has committed or
@@ -34,10 +34,10 @@ pub struct ResetArguments {
     shift: Option<i64>,
     #[arg(long, value_name = "FILE", help = format!("Offsets from a file: {FILES}"))]
     from_file: Option<std::path::PathBuf>,
-    /// Tell what would happen, change nothing
+    /// Show the result without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Why; kept in the ledger [default: empty]
+    /// Reason for the change, stored in the offset history [default: empty]
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     note: String,
 }
@@ -45,7 +45,7 @@ pub struct ResetArguments {
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES, group = ArgGroup::new("where").required(true).args(["to", "to_group", "to_file"]))]
 pub struct SeekArguments {
-    /// The group's name; it may be running
+    /// The group's name; the group may have active members
     #[arg(value_name = "GROUP")]
     group: String,
     /// Only these topics [default: all that the group has committed or owns]
@@ -55,12 +55,12 @@ pub struct SeekArguments {
     /// 3339, or a duration ago
     #[arg(long, value_name = "WHERE")]
     to: Option<SeekTarget>,
-    /// Where another group has committed
+    /// Copy the committed offsets of this other group
     #[arg(long, value_name = "GROUP")]
     to_group: Option<String>,
     #[arg(long, value_name = "FILE", help = format!("Offsets from a file: {FILES}"))]
     to_file: Option<std::path::PathBuf>,
-    /// Tell what would happen, change nothing
+    /// Show the result without changing anything
     #[arg(long)]
     dry_run: bool,
 }
@@ -68,18 +68,18 @@ pub struct SeekArguments {
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
 pub struct UndoArguments {
-    /// The group's name; it may be running
+    /// The group's name; the group may have active members
     #[arg(value_name = "GROUP")]
     group: String,
-    #[arg(long, value_name = "TIME", help = format!("Back to what was committed then: {MOMENTS}"))]
+    #[arg(long, value_name = "TIME", help = format!("Restore the offsets of this time: {MOMENTS}"))]
     to: Moment,
-    /// Only this topic, or these partitions of it [default: all that the ledger tells of]
+    /// Only this topic, or these partitions of it [default: all in the offset history]
     #[arg(long, value_name = "TOPIC[:P,P]")]
     topic: Vec<Selection>,
-    /// Tell what would happen, change nothing
+    /// Show the result without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// Why; kept in the ledger [default: empty]
+    /// Reason for the change, stored in the offset history [default: empty]
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     note: String,
 }

@@ -19,7 +19,7 @@ pub struct DeleteArguments {
     /// Do not fail for a group that does not exist
     #[arg(long)]
     if_exists: bool,
-    /// Tell whether they could be deleted, change nothing
+    /// Check whether the groups can be deleted, without deleting them
     #[arg(long)]
     dry_run: bool,
 }
@@ -75,7 +75,7 @@ pub struct RemoveMemberArguments {
     /// Every member
     #[arg(long, conflicts_with_all = ["member", "instance"])]
     all: bool,
-    /// Why; kept in the group's events [default: empty]
+    /// Reason for the removal, stored in the group's events [default: empty]
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     note: String,
 }

@@ -23,10 +23,10 @@ pub struct WatchArguments {
     /// The partitions of this group [default: all groups, a line each]
     #[arg(value_name = "GROUP")]
     group: Option<String>,
-    /// The time between two updates: 100ms and more
+    /// Time between two updates, at least 100ms
     #[arg(long, value_name = "DURATION", value_parser = interval, default_value = "2s")]
     interval: Duration,
-    /// Stop after this many updates: 1 and more [default: at Ctrl-C]
+    /// Stop after this many updates, at least 1 [default: at Ctrl-C]
     #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
 }

@@ -60,8 +60,7 @@ pub struct ProduceArguments {
     /// A key for all records
     #[arg(long, group = "keyed")]
     key: Option<String>,
-    /// Split each line at the first of these: the key is before it, the value after it; \t for a
-    /// tab
+    /// Split each line into key and value at the first occurrence of this text; \t for a tab
     #[arg(long, value_name = "TEXT", group = "keyed")]
     key_separator: Option<String>,
     /// Take the key from each line with this regular expression: its group named "key", or its
@@ -74,7 +73,7 @@ pub struct ProduceArguments {
     /// A header for all records; may be repeated
     #[arg(short = 'H', long, value_name = "KEY=VALUE", value_parser = key_value)]
     header: Vec<(String, String)>,
-    /// The codec of batches
+    /// The compression codec for batches
     #[arg(short = 'z', long, value_parser = ["none", "gzip", "snappy", "lz4", "zstd"])]
     compression: Option<String>,
     /// Kafka's acks: which replicas have a record when it is acknowledged, all or 1

@@ -38,20 +38,20 @@ pub(crate) enum Output {
     Json,
 }
 
-/// Watch three nodes take records, lose a leader to SIGKILL, and give back every acknowledged
-/// record; then three consumers share the topic, of which one is killed.
+/// Run a demo: three nodes accept records, lose a leader to SIGKILL, and return every acknowledged
+/// record; then three consumers share the topic, and one is killed.
 ///
-/// Ends with 0 only if no acknowledged record was lost, repeated or out of order, and the group
-/// lost nothing and repeated nothing but what the killed consumer had not committed.
+/// Exits with 0 only if no acknowledged record was lost, duplicated or reordered, and the group
+/// lost no record and repeated only those that the killed consumer had not committed.
 #[derive(Debug, clap::Args)]
 pub(crate) struct DemoArguments {
-    /// Produce the lines of this file instead, and compare what is read with it byte for byte.
+    /// Produce the lines of this file, and compare the consumed records with it byte for byte.
     #[arg(long, value_name = "FILE")]
     input: Option<PathBuf>,
     /// Records to produce while the leader is killed; a file is produced as a whole.
     #[arg(long, value_name = "COUNT", default_value_t = 6000, value_parser = clap::value_parser!(u32).range(100..=10_000_000))]
     records: u32,
-    /// How the result is written.
+    /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Text)]
     output: Output,
 }
