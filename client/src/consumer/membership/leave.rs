@@ -49,7 +49,7 @@ impl Membership {
 
     /// Advances a pending leave. Returns `true` once it has finished.
     pub(super) fn leave(&mut self, now: Instant) -> bool {
-        let idle = self.member.held().next().is_none() && self.listener_queue.are_idle();
+        let idle = self.member.held().next().is_none() && self.listener_queue.is_idle();
         let Some(leaving) = &mut self.leaving else { return false };
         if leaving.over {
             return true;

@@ -43,7 +43,7 @@ pub(super) struct ListenerQueue {
 
 impl fmt::Debug for ListenerQueue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Hooks")
+        f.debug_struct("ListenerQueue")
             .field("waiting", &self.waiting)
             .field("running", &self.running)
             .finish_non_exhaustive()
@@ -94,7 +94,7 @@ impl ListenerQueue {
     }
 
     /// Returns whether no call is running or queued.
-    pub(super) fn are_idle(&self) -> bool {
+    pub(super) fn is_idle(&self) -> bool {
         !self.running && self.waiting.is_empty()
     }
 }
