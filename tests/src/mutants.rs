@@ -80,11 +80,11 @@ pub const TABLE: &[Mutant] = &[
     mutant("ack-before-fsync", "G1", Profile::PowerLossAll, Breaks("R6"), 1),
     mutant("ack-before-commit", "G1", Profile::LeaderPartition, Breaks("G1"), 1),
     mutant("vote-not-synced", "G1", Profile::LeaderPartition, Breaks("R6"), 1),
-    mutant("end-as-it-is-here", "G1", Profile::LeaderPartition, Breaks("G1b"), 2),
-    mutant("believes-in-itself", "G1", Profile::LeaderReplaced, Breaks("G1c"), 35),
+    mutant("stale-end-offset-read", "G1", Profile::LeaderPartition, Breaks("G1b"), 2),
+    mutant("quorum-check-skipped", "G1", Profile::LeaderReplaced, Breaks("G1c"), 35),
     mutant("token-unread", "G1", Profile::LeaderReplaced, Breaks("G1d"), 3),
     mutant("consistency-ignored", "G1", Profile::LeaderReplaced, Breaks("G1d"), 3),
-    mutant("catalog-as-it-is-here", "G1", Profile::CatalogCut, Breaks("S14"), 1),
+    mutant("stale-catalog-read", "G1", Profile::CatalogCut, Breaks("S14"), 1),
     mutant("reopened-before-sync", "G1", Profile::Swarm, Breaks("R6"), 32),
     mutant("replaced-keeps-its-id", "G1", Profile::DiskReplaced, Breaks("R5"), 1),
     mutant("ack-of-another-offset", "G1", Profile::Calm, Breaks("G1"), 1),
@@ -110,13 +110,13 @@ pub const TABLE: &[Mutant] = &[
     mutant("retention-keeps-nothing", "G1", Profile::Swarm, Breaks("G2d"), 15)
         .in_storm_of(FaultClass::Retention),
     mutant("grants-every-vote", "G1", Profile::Chaos, Breaks("R2"), 28),
-    mutant("votes-for-who-lags", "G1", Profile::LeaderPartition, Breaks("R4"), 10),
+    mutant("votes-for-stale-log", "G1", Profile::LeaderPartition, Breaks("R4"), 10),
     mutant("ack-counts-everyone", "G1", Profile::LeaderPartition, Breaks("R9"), 1),
     mutant("offset-reused", "G2", Profile::Calm, Says("reading a partition took longer"), 1),
     mutant("truncation-forgotten", "G2", Profile::LeaderPartition, Says("does not follow"), 1),
     mutant("read-above-watermark", "G2", Profile::LeaderPartition, Breaks("G2"), 1),
     mutant("refused-and-stored", "G2", Profile::Calm, Breaks("G2b"), 1),
-    mutant("denies-what-it-lacks", "G2", Profile::LeaderReplaced, Breaks("G2e"), 3),
+    mutant("stale-out-of-range", "G2", Profile::LeaderReplaced, Breaks("G2e"), 3),
     mutant("gone-is-skipped", "G2", Profile::Swarm, Breaks("G2c"), 22),
     mutant("expected-offset-ignored", "G2", Profile::Calm, Breaks("G2f"), 1),
     mutant("sent-is-expired", "G2", Profile::Chaos, Breaks("G2b"), 84),
@@ -125,7 +125,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("producers-forgotten", "G3", Profile::PowerLossAll, Says("a replica is behind"), 3),
     mutant("read-skips-records", "G3", Profile::Rot, Breaks("G3d"), 1),
     mutant("remembered-batch-lost", "G3", Profile::Chaos, Breaks("R8"), 1),
-    mutant("offsets-as-they-are-here", "G4", Profile::Chaos, Breaks("G4d"), 3),
+    mutant("stale-offsets-read", "G4", Profile::Chaos, Breaks("G4d"), 3),
     mutant(
         "kafka-session-forgets",
         "G8",
@@ -145,7 +145,7 @@ pub const TABLE: &[Mutant] = &[
         1,
     ),
     mutant("ledger-loses-a-fact", "G4", Profile::GroupReset, Breaks("G4b"), 1),
-    mutant("kafka-hears-all-at-once", "G4", Profile::KafkaMembers, Breaks("G4c"), 5),
+    mutant("kafka-generation-too-early", "G4", Profile::KafkaMembers, Breaks("G4c"), 5),
     mutant("kafka-commits-in-any-generation", "G4", Profile::KafkaMembers, Breaks("G4c"), 5),
     mutant("commit-dropped", "G4", Profile::Calm, Breaks("G4"), 1),
     mutant("reset-moves-nobody", "G4", Profile::GroupReset, Breaks("G4c"), 1),
@@ -153,9 +153,9 @@ pub const TABLE: &[Mutant] = &[
     mutant("only-first-commit-is-kept", "G4", Profile::LateRetry, Breaks("G4d"), 1),
     mutant("commit-of-an-old-generation", "G5", Profile::GroupReset, Breaks("G4b"), 1),
     mutant("reset-cuts-handoffs", "G5", Profile::GroupReset, Breaks("G5e"), 1),
-    mutant("coordinates-unfollowed", "G5", Profile::GroupCoordinatorCut, Breaks("G5d"), 410),
+    mutant("coordinates-without-quorum", "G5", Profile::GroupCoordinatorCut, Breaks("G5d"), 410),
     mutant("repeated-release-refused", "G5", Profile::GroupAskedAgain, Breaks("G5f"), 1),
-    mutant("each-heartbeat-shares-out", "G5", Profile::GroupPlanned, Breaks("G5g"), 7),
+    mutant("each-heartbeat-reassigns", "G5", Profile::GroupPlanned, Breaks("G5g"), 7),
     mutant("owner-not-asked", "G5", Profile::GroupPlanned, Breaks("G5b"), 1),
     mutant("fence-stays", "G5", Profile::GroupPlanned, Breaks("G5"), 1),
     mutant("handoff-in-two-entries", "G5", Profile::GroupPlanned, Breaks("G5b"), 1),
@@ -266,7 +266,7 @@ fn holds_without(planted: &Plan, done: &RunCache) -> bool {
         return true;
     }
     let outcome = Simulation::once(&plan).outcome;
-    done.note(&plan, &outcome);
+    done.record(&plan, &outcome);
     if !outcome.held() {
         println!("fails without any planted bug: {plan}");
     }

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use waymark_proto::ids::ShardId;
 
-use crate::disk::Point;
+use crate::disk::{ArmedPoint, Point};
 use crate::group_history::GroupEvent;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
@@ -26,12 +26,12 @@ const OFF_MS: Range<u64> = 10..1_000;
 pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     for node in sim.nodes_in_turn(ABSENCES) {
         sim.wait_until_whole()?;
-        sim.history.note(GroupEvent::NodeFault);
+        sim.history.record(GroupEvent::NodeFault);
         crash_until_purged(sim, node)?;
         restart_interrupted(sim, node)?;
     }
     sim.wait_until_whole()?;
-    match sim.tally.of(Point::PulledInPart.name()) {
+    match sim.counters.of(Point::PulledInPart.name()) {
         0 => Err(Broken(format!("nodes were away {ABSENCES} times, and no pull was interrupted"))),
         _ => Ok(()),
     }
@@ -65,7 +65,7 @@ fn restart_interrupted(sim: &mut SimRun, node: u32) -> Result<(), Broken> {
         // Only the first chunk is certain to arrive.
         let most = if turn == 0 { 1 } else { MOST_PIECES };
         let pieces = u32::try_from(sim.hosts.draw(0, most)).unwrap_or(0);
-        sim.cluster.set_trap(node, Some((Point::PulledInPart, pieces)));
+        sim.cluster.set_trap(node, Some(ArmedPoint { point: Point::PulledInPart, skips: pieces }));
         sim.hosts.restart(&[node]);
         let ends = || sim.cluster.ended(node).is_some() || sim.cluster.is_whole();
         let why = format!("within {SETTLE:?} node {node} did not catch up");

@@ -13,7 +13,7 @@ use super::admin_ops::{AdminOp, AdminQueue};
 use super::disk_faults::condition;
 use super::link_faults::on_links;
 use super::overload::Flood;
-use crate::disk::Point;
+use crate::disk::{ArmedPoint, Point};
 use crate::disk_condition::DiskCondition;
 use crate::group_history::GroupEvent;
 use crate::history::Event;
@@ -108,7 +108,7 @@ impl FaultState {
         sim: &mut SimRun,
         random: &mut SmallRng,
     ) -> Option<ActiveFault> {
-        sim.history.note(GroupEvent::NodeFault);
+        sim.history.record(GroupEvent::NodeFault);
         let node = victim(sim, random);
         if let Some(condition) = condition(class, random) {
             return self.spoil(node, sim, condition);
@@ -146,7 +146,7 @@ impl FaultState {
             }
             FaultClass::Retention => {
                 let bytes = random.random_range(LOG_BYTES.0..=LOG_BYTES.1);
-                sim.history.note(Event::LogsLimited { bytes: bytes.into() });
+                sim.history.record(Event::LogsLimited { bytes: bytes.into() });
                 self.admin.push(AdminOp::LimitLogs { bytes: Some(bytes) });
                 Some(ActiveFault::Limited)
             }
@@ -252,7 +252,8 @@ impl FaultState {
             return None;
         }
         let point = Point::ALL[random.random_range(0..Point::ALL.len())];
-        sim.cluster.set_trap(node, Some((point, random.random_range(0..=MOST_PASSES))));
+        let skips = random.random_range(0..=MOST_PASSES);
+        sim.cluster.set_trap(node, Some(ArmedPoint { point, skips }));
         Some(ActiveFault::Trap(node))
     }
 

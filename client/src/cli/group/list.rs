@@ -25,10 +25,11 @@ pub struct ListGroupsArguments {
 enum StateArg {
     /// Without members
     Empty,
-    /// Every partition is with the member that should have it
+    /// Every partition is owned by its intended member
     Stable,
     /// Some partitions are moving to another member
-    Moving,
+    #[value(alias = "moving")]
+    Reconciling,
 }
 
 impl From<StateArg> for GroupState {
@@ -36,7 +37,7 @@ impl From<StateArg> for GroupState {
         match state {
             StateArg::Empty => Self::Empty,
             StateArg::Stable => Self::Stable,
-            StateArg::Moving => Self::Moving,
+            StateArg::Reconciling => Self::Moving,
         }
     }
 }

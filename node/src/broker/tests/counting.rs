@@ -4,17 +4,17 @@ use tokio::time::{sleep, timeout};
 use waymark_proto::batch::ProducerStamp;
 use waymark_proto::failure::FailureCode;
 
-use super::clean;
 use super::fixture::{
     BrokerFixture, MOMENT, PATIENCE, TOPIC, at, batch, change, from, limits, orders, sized, to,
 };
 use crate::broker::BrokerOptions;
 use crate::broker::admin::TopicAdmin as _;
 use crate::broker::logs::RecordLogs as _;
+use crate::mutants;
 
 #[tokio::test(start_paused = true)]
 async fn appends_and_reads_are_counted_by_topic_and_repeats_once() {
-    let _clean = clean();
+    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     let first = batch(3, Some(ProducerStamp { id: 4, epoch: 0, base_sequence: 0 }));
     assert_eq!(fixture.base_of(to(0, first.clone())).await, Ok(0));
@@ -36,7 +36,7 @@ async fn appends_and_reads_are_counted_by_topic_and_repeats_once() {
 
 #[tokio::test(start_paused = true)]
 async fn refusals_are_counted_by_code() {
-    let _clean = clean();
+    let _clean = mutants::disabled();
     let options = BrokerOptions { pending_bytes: 10_000, ..limits() };
     let fixture = BrokerFixture::with(options, &[]).await;
     fixture.disk.stall(true);
@@ -57,7 +57,7 @@ async fn refusals_are_counted_by_code() {
 
 #[tokio::test(start_paused = true)]
 async fn a_reader_that_waits_is_counted_while_it_does_and_timed_when_it_ends() {
-    let _clean = clean();
+    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     let seen = fixture.broker.marks(at(0)).expect("it leads");
     let stats = fixture.broker.stats();
@@ -76,18 +76,18 @@ async fn a_reader_that_waits_is_counted_while_it_does_and_timed_when_it_ends() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_census_tells_how_led_partitions_stand() {
-    let _clean = clean();
+async fn partition_stats_describe_the_led_partitions() {
+    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     assert_eq!(fixture.base_of(to(2, batch(3, None))).await, Ok(0));
-    let census = fixture.broker.census();
-    assert_eq!((census.hosted.len(), census.offline), (4, 0));
-    assert_eq!(census.under_replicated(), 0);
-    let ends: Vec<i64> = census.led().map(|(_, led)| led.marks.high_watermark).collect();
+    let stats = fixture.broker.partition_stats();
+    assert_eq!((stats.hosted.len(), stats.offline), (4, 0));
+    assert_eq!(stats.under_replicated(), 0);
+    let ends: Vec<i64> = stats.led().map(|(_, led)| led.marks.high_watermark).collect();
     assert_eq!(ends.iter().sum::<i64>(), 3);
-    let written = census.hosted.iter().find(|hosted| hosted.partition == at(2).partition);
+    let written = stats.hosted.iter().find(|hosted| hosted.partition == at(2).partition);
     let written = written.expect("it lives here");
     assert!(&*written.topic == "orders" && written.bytes > 0, "{written:?}");
     fixture.broker.delete_topic(&orders(), change()).await.expect("deleted");
-    assert_eq!(fixture.broker.census().hosted, []);
+    assert_eq!(fixture.broker.partition_stats().hosted, []);
 }

@@ -23,7 +23,7 @@ use super::observer::ApplyObserver;
 use super::snapshot::{Builder, SnapshotMeta, snapshot_of};
 use super::state_digest::AwaitedState;
 use super::types::{
-    C, Entry, LogId, Manifest, Membership, Snapshot, from_raft_log_id, to_raft_log_id,
+    BoxError, C, Entry, LogId, Manifest, Membership, Snapshot, from_raft_log_id, to_raft_log_id,
 };
 use crate::state::{Effect, EntryAt, Feature, LaterEntry, Reply, Row, ShardState};
 use crate::storage::journal::Journal;
@@ -77,7 +77,7 @@ pub(crate) struct ReplicaState {
 #[error("shard {shard}: the checkpoint cannot be read: {reason}")]
 pub struct Unreadable {
     shard: ShardId,
-    reason: String,
+    reason: BoxError,
 }
 
 /// The dependencies of one replica's state machine.
@@ -131,7 +131,7 @@ impl ReplicaState {
         ReplicaKey { shard: self.shard, incarnation: self.replica.incarnation }
     }
 
-    pub(crate) fn look(&self) -> RwLockReadGuard<'_, Live> {
+    pub(crate) fn read(&self) -> RwLockReadGuard<'_, Live> {
         self.live.read()
     }
 
@@ -165,7 +165,7 @@ impl ReplicaState {
             (applied.reply, applied.effects)
         };
         self.count(bytes);
-        self.tell(id, &effects);
+        self.notify_applied(id, &effects);
         Ok(reply)
     }
 
@@ -191,7 +191,7 @@ impl ReplicaState {
         }
     }
 
-    fn tell(&self, id: record::LogId, effects: &[Effect]) {
+    fn notify_applied(&self, id: record::LogId, effects: &[Effect]) {
         self.observer.applied(self.shard, id.index, effects);
         let leading = Some((id.term, id.leader));
         self.leading.send_if_modified(|known| std::mem::replace(known, leading) != leading);
@@ -215,7 +215,7 @@ impl ReplicaState {
         follow_features(&self.features, &self.store, &fresh.state);
         self.awaited_state.reached(checkpoint.applied.index, &fresh.state);
         *self.change() = fresh;
-        self.tell(checkpoint.applied, &effects);
+        self.notify_applied(checkpoint.applied, &effects);
         Ok(())
     }
 
@@ -236,13 +236,13 @@ pub(crate) fn load(shard: ShardId, store: &ShardStore) -> Result<Live, Unreadabl
         let membership = Membership::default();
         return Ok(Live { state: ShardState::new(shard), applied: None, membership });
     };
-    let fail = |reason: String| Unreadable { shard, reason };
+    let fail = |reason: BoxError| Unreadable { shard, reason };
     let state = ShardState::from_rows(shard, &store.checkpoint_rows());
     let membership = decode_stored_membership(&checkpoint.membership);
     Ok(Live {
-        state: state.map_err(|error| fail(error.to_string()))?,
+        state: state.map_err(|error| fail(error.into()))?,
         applied: Some(checkpoint.applied),
-        membership: membership.map_err(|error| fail(error.to_string()))?,
+        membership: membership.map_err(|error| fail(error.into()))?,
     })
 }
 
@@ -281,7 +281,7 @@ impl RaftStateMachine<C> for StateMachine {
     type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, Membership), io::Error> {
-        let live = self.applied.look();
+        let live = self.applied.read();
         Ok((live.applied.map(to_raft_log_id), live.membership.clone()))
     }
 
@@ -311,7 +311,7 @@ impl RaftStateMachine<C> for StateMachine {
     }
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
-        let something = self.applied.look().applied.is_some();
+        let something = self.applied.read().applied.is_some();
         (force || something).then(|| self.builder())
     }
 

@@ -12,7 +12,7 @@ use waymark_proto::ids::{
     ClusterId, NodeId, PartitionId, ReplicaId, ShardId, TopicId, TopicPartition,
 };
 
-use crate::state::batch::tests::batch;
+use crate::state::batch::tests::{SequenceStart, batch};
 use crate::state::command::{
     CatalogCommand, Command, CommitOffsets, Committer, LogStartRise, NodeEntry, OffsetCommit,
     PartitionSettings, Produce, ProduceItem,
@@ -24,11 +24,6 @@ use crate::state::groups::{
 };
 use crate::state::retention_holds::Hold;
 use crate::state::shard::EntryAt;
-
-/// Keeps bugs that another test plants out of this one.
-pub(in crate::state) fn without_bugs() -> impl Drop {
-    crate::mutants::disabled()
-}
 
 pub(in crate::state) fn topic(number: u8) -> TopicId {
     TopicId([number; 16])
@@ -80,7 +75,9 @@ fn settings() -> impl Strategy<Value = PartitionSettings> {
 }
 
 fn any_batch() -> impl Strategy<Value = Bytes> {
-    let sequence = option::weighted(0.8, (1_i64..3, 0_i16..3, 0_i32..12));
+    let start = (1_i64..3, 0_i16..3, 0_i32..12)
+        .prop_map(|(producer, epoch, first)| SequenceStart { producer, epoch, first });
+    let sequence = option::weighted(0.8, start);
     let good = (sequence, 1_i32..4, 61_usize..450);
     prop_oneof![
         20 => good.prop_map(|(sequence, count, size)| batch(sequence, count, size)),
@@ -154,8 +151,8 @@ fn facts() -> impl Strategy<Value = BTreeMap<TopicId, TopicFacts>> {
 fn join() -> impl Strategy<Value = GroupChange> {
     let assignor =
         prop_oneof![Just(Assignor::Range), Just(Assignor::RoundRobin), Just(Assignor::Sticky)];
-    let seat = (option::weighted(0.3, word()), any::<bool>());
-    (member(), seat, facts(), option::weighted(0.2, assignor)).prop_map(
+    let static_membership = (option::weighted(0.3, word()), any::<bool>());
+    (member(), static_membership, facts(), option::weighted(0.2, assignor)).prop_map(
         |(member, (instance, takes_over), topics, assignor)| {
             let names = topics.values().map(|topic| topic.name.clone()).collect();
             GroupChange::Join(Join {

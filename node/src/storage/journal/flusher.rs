@@ -78,14 +78,14 @@ struct WaitForRoom {
 impl WaitForRoom {
     async fn pause(&mut self, error: &impl Display) {
         if !std::mem::replace(&mut self.waits, true) {
-            tracing::error!(%error, "the journal waits for room on the disk");
+            tracing::error!(%error, "disk full, writes paused: the journal waits for room");
         }
         sleep(FULL_PAUSE).await;
     }
 
     fn end(&self, has_room: bool) {
         if self.waits && has_room {
-            tracing::warn!("the journal has room again");
+            tracing::warn!("writes resumed: the journal has room again");
         }
     }
 }
@@ -247,7 +247,7 @@ impl Flusher {
         self.shared.stats.flushed(header.total_len, began.elapsed());
         let at = u32::try_from(self.at).expect("files are below 4 GiB");
         self.at += u64::from(header.total_len);
-        self.note(batch, &draft, FrameLocation { file: self.stamp.file, at }).await;
+        self.record_flush(batch, &draft, FrameLocation { file: self.stamp.file, at }).await;
         self.pool.filled(self.at);
         self.stamp.base = header.link();
         self.stamp.number += 1;
@@ -335,7 +335,12 @@ impl Flusher {
     }
 
     /// Updates locations and the cache after a sync, and releases files that are no longer needed.
-    async fn note(&mut self, batch: &mut FlushBatch, draft: &Draft, flush_at: FrameLocation) {
+    async fn record_flush(
+        &mut self,
+        batch: &mut FlushBatch,
+        draft: &Draft,
+        flush_at: FrameLocation,
+    ) {
         let released = {
             let mut state = self.shared.lock();
             settle(&mut state.logs, &batch.frames, batch.firsts, &draft.starts, flush_at);
@@ -349,7 +354,7 @@ impl Flusher {
             released
         };
         let firsts =
-            if mutants::planted!("carried-vote-stands-once") { batch.fresh } else { batch.firsts };
+            if mutants::planted!("carried-vote-written-once") { batch.fresh } else { batch.firsts };
         for JournalFrame { key, fact, .. } in &batch.frames[..firsts] {
             if let FrameFact::Vote(_) | FrameFact::Doubt(_) = fact {
                 self.repeated.push(JournalFrame { key: *key, carried: true, fact: fact.clone() });

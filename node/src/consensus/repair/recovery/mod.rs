@@ -22,7 +22,7 @@ use self::voter_state::voter_state;
 use crate::consensus::network::{ConfiguredNode, Network, NetworkOptions};
 use crate::consensus::node::identity::Identity;
 use crate::consensus::raft::membership::{RaftMembership, encode_membership};
-use crate::consensus::raft::types::RaftNode;
+use crate::consensus::raft::types::{BoxError, RaftNode};
 use crate::mutants;
 use crate::state::{ShardState, majority};
 use crate::storage::journal::{Journal, JournalError, ShardLog};
@@ -88,7 +88,8 @@ pub enum RecoveryError {
         /// The node.
         node: NodeId,
         /// The cause.
-        why: String,
+        #[source]
+        why: BoxError,
     },
     /// A node that was declared gone has responded.
     #[error("node {0} was said to be gone, and it answers: leave out --gone {0}")]
@@ -105,7 +106,8 @@ pub enum RecoveryError {
         /// The shard.
         shard: ShardId,
         /// The cause.
-        why: String,
+        #[source]
+        why: BoxError,
     },
     /// A log entry cannot be decoded.
     #[error("the log of shard {shard} cannot be read: {why}")]
@@ -113,7 +115,8 @@ pub enum RecoveryError {
         /// The shard.
         shard: ShardId,
         /// The cause.
-        why: String,
+        #[source]
+        why: BoxError,
     },
 }
 
@@ -180,19 +183,19 @@ impl Recovery {
             .collect();
         let all: BTreeSet<ReplicaId> = configs.iter().flatten().copied().collect();
         if !all.contains(&here) {
-            return Err(not_sound(shard, "it does not vote"));
+            return Err(not_sound(shard, "the replica does not vote"));
         }
         let (nodes, dial) = (parts.nodes.to_vec(), Arc::clone(&parts.dial));
         let network = Network::new(here.node, nodes, dial, parts.network.clone());
         network.set_cluster(parts.identity.cluster);
         let (mut voters, mut unasked) = (BTreeMap::new(), None);
         for replica in all {
-            let fate = match replica == here {
+            let condition = match replica == here {
                 true => Ok(VoterState::Here),
                 false => voter_state(&network, shard, replica, gone).await,
             };
-            match fate {
-                Ok(fate) => drop(voters.insert(replica, fate)),
+            match condition {
+                Ok(condition) => drop(voters.insert(replica, condition)),
                 Err(error) => drop(unasked.get_or_insert(error)),
             }
         }
@@ -207,7 +210,7 @@ impl Recovery {
     }
 
     fn check_newest(&self) -> Result<(), RecoveryError> {
-        let sound = self.voters.iter().filter_map(|(id, fate)| match fate {
+        let sound = self.voters.iter().filter_map(|(id, condition)| match condition {
             VoterState::Sound { last } => Some((last.as_ref()?, id.node)),
             VoterState::Here | VoterState::Lost { .. } => None,
         });
@@ -225,7 +228,7 @@ impl Recovery {
             matches!(self.voters.get(id), Some(VoterState::Here | VoterState::Sound { .. }))
         };
         let elects = majority::in_each(configs, is_sound);
-        if elects && !mutants::planted!("recovers-what-is-well") {
+        if elects && !mutants::planted!("recovers-healthy-shard") {
             let all: BTreeSet<&ReplicaId> = configs.iter().flatten().collect();
             let (sound, voters) = (self.members().len(), all.len());
             return Err(RecoveryError::HasMajority { shard: self.shard, sound, voters });
@@ -235,7 +238,10 @@ impl Recovery {
 
     /// Returns the replicas that remain members.
     fn members(&self) -> BTreeSet<RaftNode> {
-        let left = self.voters.iter().filter(|(_, fate)| !matches!(fate, VoterState::Lost { .. }));
+        let left = self
+            .voters
+            .iter()
+            .filter(|(_, condition)| !matches!(condition, VoterState::Lost { .. }));
         left.map(|(id, _)| RaftNode(*id)).collect()
     }
 
@@ -244,7 +250,7 @@ impl Recovery {
     /// was never committed.
     #[must_use]
     pub fn lost_up_to(&self) -> Option<u64> {
-        let beyond = self.voters.values().filter_map(|fate| match fate {
+        let beyond = self.voters.values().filter_map(|condition| match condition {
             VoterState::Lost { last, lost_to, .. } => {
                 let last = last.filter(|last| *last > self.last).map(|last| last.index);
                 last.max(lost_to.filter(|index| *index > self.last.index))
@@ -270,9 +276,9 @@ impl Recovery {
         let (done, written) = tokio::sync::oneshot::channel();
         let tell = move |outcome| drop(done.send(outcome));
         self.log.append(vec![entry], Box::new(tell))?;
-        let unwritten = |why: String| RecoveryError::Unwritten { shard: self.shard, why };
-        let outcome = written.await.map_err(|error| unwritten(error.to_string()))?;
-        outcome.map_err(|error| unwritten(error.to_string()))
+        let unwritten = |why| RecoveryError::Unwritten { shard: self.shard, why };
+        let outcome = written.await.map_err(|error| unwritten(error.into()))?;
+        outcome.map_err(|error| unwritten(error.into()))
     }
 }
 

@@ -8,10 +8,11 @@ use proptest::test_runner::{Config, TestCaseResult, TestRunner};
 use waymark_proto::ids::{NodeId, PartitionId, ReplicaId, ShardId, TopicId, TopicPartition};
 
 use super::*;
+use crate::mutants;
 use crate::state::command::{Command, CommitOffsets, Committer, OffsetCommit};
 use crate::state::reply::Reply;
 use crate::state::shard::{EntryAt, ShardState};
-use crate::state::tests::arbitrary::{topic, without_bugs};
+use crate::state::tests::arbitrary::topic;
 
 const GROUP: &str = "g";
 const MEMBERS: [&str; 4] = ["a", "b", "c", "d"];
@@ -248,7 +249,7 @@ impl GroupModel {
                 let owners =
                     |life: &Self| life.ownerships().into_values().map(|held| held.0).collect();
                 let before: Vec<MemberId> = owners(self);
-                self.change(reset_of((at, Some(to)), in_place));
+                self.change(reset_of(at, to, in_place));
                 self.model.insert(at, to);
                 let now: Vec<MemberId> = owners(self);
                 prop_assert!(!in_place || now == before, "who gives it up has not done so yet");
@@ -462,9 +463,9 @@ fn settle(life: &mut GroupModel) -> TestCaseResult {
     Ok(())
 }
 
-fn reset_of(item: (TopicPartition, Option<i64>), in_place: bool) -> GroupChange {
+fn reset_of(at: TopicPartition, offset: i64, in_place: bool) -> GroupChange {
     let (kind, note) = (ChangeKind::Reset, String::new());
-    let reset = GroupReset { items: vec![item], kind, note, seen: None };
+    let reset = GroupReset { items: vec![(at, Some(offset))], kind, note, seen: None };
     if in_place { GroupChange::ResetInPlace(reset) } else { GroupChange::Reset(reset) }
 }
 
@@ -478,7 +479,7 @@ fn runner() -> TestRunner {
 
 #[test]
 fn random_lives_of_a_group_keep_every_promise() {
-    let _alone = without_bugs();
+    let _alone = mutants::disabled();
     runner().run(&lives(), a_life_keeps_every_promise).unwrap();
 }
 
@@ -489,7 +490,7 @@ mod planted_bugs {
     use super::*;
 
     fn is_caught(bug: &'static str) {
-        let _bug = crate::mutants::plant(bug);
+        let _bug = mutants::plant(bug);
         assert!(runner().run(&lives(), a_life_keeps_every_promise).is_err(), "{bug}");
     }
 
@@ -515,7 +516,7 @@ mod planted_bugs {
 
     #[test]
     fn giving_members_a_deleted_topic_is_caught() {
-        let _bug = crate::mutants::plant("deleted-topic-comes-back");
+        let _bug = mutants::plant("deleted-topic-comes-back");
         let mut life = GroupModel::new();
         life.apply(Command::ForgetTopic { topic: topic(1) });
         life.join(1, false);

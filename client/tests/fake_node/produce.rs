@@ -10,7 +10,7 @@ use waymark_client::{
 };
 use waymark_proto::v1::{FailureCode as Code, RetryClass as Class};
 
-use crate::fake_node::{Fake, Fault, TOPIC, base_sequence, producer, record_count};
+use crate::server::{Fake, Fault, TOPIC, base_sequence, producer, record_count};
 
 fn at_once() -> ProducerConfig {
     ProducerConfig::default().linger(Duration::ZERO)
@@ -285,7 +285,7 @@ async fn a_partition_that_takes_no_records_for_seconds_is_told_with_the_reason()
             None => tokio::time::sleep(Duration::from_millis(50)).await,
         }
     };
-    assert_eq!(delay.at, *ack.topic_partition());
+    assert_eq!(delay.topic_partition, *ack.topic_partition());
     assert!(delay.last.unwrap().is(Code::StorageFull));
     fake.lock().faults.clear();
     ack.await.unwrap();
