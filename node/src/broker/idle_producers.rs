@@ -31,10 +31,6 @@ pub(super) async fn forget(
     let deadline = Instant::now() + PROPOSAL_TIME;
     match shard.propose(Command::ExpireProducers { last_append_before_ms }, deadline).await {
         Ok(_) => drop(seen.insert(shard.id(), Instant::now())),
-        // Log filters of earlier releases select this line by the retention module.
-        Err(error) => tracing::debug!(
-            target: "waymark_node::broker::retention",
-            shard = %shard.id(), %error, "cannot expire idle producers"
-        ),
+        Err(error) => tracing::debug!(shard = %shard.id(), %error, "cannot expire idle producers"),
     }
 }

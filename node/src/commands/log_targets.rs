@@ -1,8 +1,8 @@
 //! Keeps log filters from earlier releases working by mapping old module names to current ones.
 //! Never decides what is logged.
 
-/// Renamed or moved modules, as pairs of old and current path.
-const RENAMED: [(&str, &str); 39] = [
+/// Renamed or moved modules, as pairs of old and current path. A split module has several pairs.
+const RENAMED: [(&str, &str); 41] = [
     ("waymark_node::consensus::acked", "waymark_node::consensus::replica::ack_trace"),
     ("waymark_node::consensus::balancer", "waymark_node::consensus::supervisor"),
     ("waymark_node::consensus::birth", "waymark_node::consensus::bootstrap::shard_init"),
@@ -27,6 +27,8 @@ const RENAMED: [(&str, &str); 39] = [
     ("waymark_node::consensus::upgrade", "waymark_node::consensus::bootstrap::upgrade"),
     ("waymark_node::consensus::network::door", "waymark_node::consensus::network::raft_rpc"),
     ("waymark_node::consensus::shard", "waymark_node::consensus::replica"),
+    ("waymark_node::broker::retention", "waymark_node::broker::retention"),
+    ("waymark_node::broker::retention", "waymark_node::broker::idle_producers"),
     ("waymark_node::broker::holds", "waymark_node::broker::retention_holds"),
     ("waymark_node::broker::groups::keeper", "waymark_node::broker::groups"),
     ("waymark_node::broker::groups::expiry", "waymark_node::broker::groups::offset_expiration"),
@@ -56,11 +58,12 @@ fn present_name(directive: &str) -> String {
     let end = directive.find(['=', '[']).unwrap_or(directive.len());
     let (target, rest) = directive.split_at(end);
     let target = target.trim();
-    let renamed = RENAMED.iter().find_map(|(then, now)| {
+    let renamed = RENAMED.iter().filter_map(|(then, now)| {
         let inside = target.strip_prefix(then)?;
         (inside.is_empty() || inside.starts_with("::")).then(|| format!("{now}{inside}{rest}"))
     });
-    renamed.unwrap_or_else(|| directive.to_owned())
+    let renamed: Vec<String> = renamed.collect();
+    if renamed.is_empty() { directive.to_owned() } else { renamed.join(",") }
 }
 
 #[cfg(test)]
@@ -72,6 +75,14 @@ mod tests {
         let filter = "info,waymark_node::consensus::runner=debug, waymark_node::broker::groups::keeper=trace,openraft=error";
         let today = "info,waymark_node::consensus::supervisor=debug,waymark_node::broker::groups=trace,openraft=error";
         assert_eq!(with_present_names(filter), today);
+    }
+
+    #[test]
+    fn a_filter_of_a_split_module_names_all_its_parts() {
+        assert_eq!(
+            with_present_names("waymark_node::broker::retention=debug"),
+            "waymark_node::broker::retention=debug,waymark_node::broker::idle_producers=debug"
+        );
     }
 
     #[test]
