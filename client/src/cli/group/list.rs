@@ -112,3 +112,16 @@ fn text(reported: &ListedGroups) -> String {
     }
     text
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reconciling_and_its_former_name_select_the_same_state() {
+        let state = |name| GroupState::from(StateArg::from_str(name, false).unwrap());
+        assert!(state("reconciling").is_reconciling());
+        assert_eq!(state("moving"), GroupState::Moving);
+        assert!(!state("stable").is_reconciling());
+    }
+}
