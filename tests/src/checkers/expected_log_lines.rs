@@ -186,6 +186,7 @@ pub(super) const EXPECTED: &[(&str, &[Expected])] = &[
             expected("this disk is empty", LOST, "disks are lost"),
             expected("takes the place of the lost one", LOST, "disks are lost"),
             expected("so it is to be replaced", LOST, "journals rot"),
+            expected("replacement postponed", LOST, "a disk lies while another node is silent"),
             expected("the catalog does not answer yet", ALWAYS, "there is no quorum yet"),
             expected("cannot remove the files of a replaced replica", DISK, "disks fail"),
         ],
@@ -261,6 +262,7 @@ pub(super) const EXPECTED: &[(&str, &[Expected])] = &[
             expected("this replica has ended", ENDS, "replicas end in the middle of their work"),
             expected("RaftCore", ENDS, "replicas stop with their disk"),
             expected("raft stopped", ENDS, "calls wait when a replica stops with its disk"),
+            expected("sm::Worker may have shutdown", ENDS, "a leader stops as it sends a snapshot"),
             expected("failed to send HeartbeatProgress", ENDS, "replicas stop with their disk"),
             expected(
                 "has to forward request to",
