@@ -234,6 +234,14 @@ pub const TABLE: &[Regression] = &[
         fix: "a repetition is no wish: the newest member decides, and others only when they name another assignor than before",
         kept_by: "each-heartbeat-reassigns",
     },
+    Regression {
+        found_by: "`swarm`, seed 60399",
+        showed_as: "after a restart, no partition took records for ten seconds",
+        cause: "a replica that applied a backlog took all room for pending bytes, so other shards applied nothing; the write pass \
+                followed it, so no checkpoint ended, and each restart met the same backlog",
+        fix: "replicas get room in turn, and a write pass ends at the length that a segment had when the pass began",
+        kept_by: "room-not-in-turn",
+    },
 ];
 
 /// The file of seeds.

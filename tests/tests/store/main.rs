@@ -3,12 +3,14 @@
 //! a failing table engine, `removal` files removed while in use, `any_order` random mixes of
 //! failures, manifests and restarts, `refusals` disks that a node must reject, and `references`
 //! large batches that stay in the journal. `model` and `truth` compute the expected content.
+//! `backlog` covers a replica that applies faster than the disk writes.
 //!
 //! Each planted bug must be found by the same search that finds nothing without it.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on must fail")]
 
 mod any_order;
+mod backlog;
 mod brittle_tables;
 mod crash;
 mod damage;

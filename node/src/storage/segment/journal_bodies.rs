@@ -3,7 +3,6 @@
 //! cannot provide are written to the segment as usual.
 
 use std::io::ErrorKind;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::BytesMut;
@@ -79,8 +78,8 @@ impl WrittenLately {
 
 /// Whether a run stays in the journal.
 pub(super) enum Referred {
-    /// The run stays, and this segment file refers to it.
-    Through(Arc<SegmentFile>),
+    /// The run stays, and the segment refers to it.
+    Yes,
     /// The run can stay once its flush is synced.
     NotYet,
     No,
@@ -121,6 +120,7 @@ impl ReplicaStore {
     pub(super) async fn refer(
         &self,
         key: SegmentKey,
+        file: &SegmentFile,
         frames: &[SegmentFrame],
         position: u64,
     ) -> Result<Referred, StoreError> {
@@ -133,7 +133,6 @@ impl ReplicaStore {
             PayloadOnDisk::Unsynced => return Ok(Referred::NotYet),
             PayloadOnDisk::Gone => return Ok(Referred::No),
         };
-        let file = self.file_to_write(key, position).await?;
         let is_new = match self.link(key, &payload).await {
             Link::Made => true,
             Link::Known => false,
@@ -167,7 +166,7 @@ impl ReplicaStore {
         }
         self.context.stats.referred_bytes.add(end - position);
         mark!("body-left-in-the-journal");
-        Ok(Referred::Through(file))
+        Ok(Referred::Yes)
     }
 
     /// Creates a segment's hard link to a journal file.

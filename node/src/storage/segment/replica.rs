@@ -16,6 +16,7 @@ use super::references::References;
 use super::removal::PendingRemoval;
 use super::segment_file::SegmentFile;
 use super::store_context::StoreContext;
+use crate::mutants;
 use crate::state::StampedBatch;
 use crate::storage::disk::OpenMode;
 use crate::storage::journal::ShardLog;
@@ -161,6 +162,13 @@ impl ReplicaStore {
 
     /// Waits while too many bytes of the node are pending. Called by apply between entries.
     pub async fn make_room(&self) {
+        if !self.context.is_full() {
+            return;
+        }
+        let _turn = match mutants::planted!("room-not-in-turn") {
+            false => Some(self.context.waiting_for_room.lock().await),
+            true => None,
+        };
         loop {
             let room = self.context.room.notified();
             if !self.context.is_full() {

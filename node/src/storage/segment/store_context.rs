@@ -29,6 +29,9 @@ pub(in crate::storage) struct StoreContext {
     pub(in crate::storage) pending: AtomicUsize,
     /// Notified when `pending` decreases.
     pub(in crate::storage) room: Notify,
+    /// The queue of replicas that wait for room. Without it, a replica that applies a backlog takes
+    /// all room as it appears, and no other shard of the node applies anything.
+    pub(super) waiting_for_room: tokio::sync::Mutex<()>,
     /// Notified when a partition has enough pending bytes for a write.
     pub(in crate::storage) enough: Arc<Notify>,
     /// Notified when a segment has a long run of unsynced bytes.
@@ -69,6 +72,7 @@ impl StoreContext {
             written_lately: WrittenLately::default(),
             pending: AtomicUsize::new(0),
             room: Notify::new(),
+            waiting_for_room: tokio::sync::Mutex::new(()),
             enough: Arc::default(),
             unsynced: Arc::default(),
             damage: Arc::default(),

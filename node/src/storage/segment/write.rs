@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::frame::{SegmentFrame, pieces};
+use super::frame::pieces;
 use super::journal_bodies::{PendingRun, Referred};
 use super::partition::SegmentKey;
 use super::replica::{ReplicaStore, io_error};
@@ -28,14 +28,13 @@ impl WritePass {
     pub(in crate::storage) const ALL: Self = Self { least: 1, unsynced_too: true };
 }
 
-/// The state of a segment after a write.
-struct Wrote {
-    /// The segment's written length.
-    to: u64,
-    /// More frames are pending.
-    more: bool,
-    /// The handle is cached, so the next write reuses it.
-    keeps_file: bool,
+/// A segment with pending frames.
+#[derive(Debug, Clone, Copy)]
+struct Unwritten {
+    key: SegmentKey,
+    /// The segment's length when the pass began. The pass ends there: if it followed apply, one
+    /// busy partition would delay the checkpoint and all other partitions without limit.
+    end: u64,
 }
 
 impl ReplicaStore {
@@ -50,76 +49,90 @@ impl ReplicaStore {
 
     /// Like `write_waiting`, but the caller must hold `io`.
     pub(super) async fn write_in_turn(&self, pass: WritePass) -> Result<(), StoreError> {
-        let due: Vec<SegmentKey> = {
+        let due: Vec<Unwritten> = {
             let known = self.known();
             let all = known.partitions.iter();
             let waiting = all.flat_map(|(at, partition)| {
                 let segments = partition.segments.iter();
                 let waiting = segments.filter(|segment| segment.waiting() >= pass.least.max(1));
-                waiting.map(|segment| SegmentKey { at: *at, base: segment.base })
+                waiting.map(|segment| Unwritten {
+                    key: SegmentKey { at: *at, base: segment.base },
+                    end: segment.bytes,
+                })
             });
             waiting.collect()
         };
-        for key in due {
-            while self.write_once(key, pass).await? {}
+        for unwritten in due {
+            self.write_segment(unwritten, pass).await?;
         }
         Ok(())
     }
 
-    /// Performs one write. Returns whether another one should follow.
-    async fn write_once(&self, key: SegmentKey, pass: WritePass) -> Result<bool, StoreError> {
+    /// Writes a segment's frames through one handle, so that an uncached handle costs one sync.
+    async fn write_segment(&self, due: Unwritten, pass: WritePass) -> Result<(), StoreError> {
+        let Unwritten { key, end } = due;
+        let Some(from) = self.known().segment(key).map(|segment| segment.written) else {
+            return Ok(());
+        };
+        let file = self.file_to_write(key, from).await?;
+        let (mut to, mut outcome) = (from, Ok(()));
+        while outcome.is_ok() && to < end {
+            match self.write_once(key, &file, pass).await {
+                Ok(Some(written)) => to = written,
+                Ok(None) => break,
+                Err(error) => outcome = Err(error),
+            }
+        }
+        let cached = self.known().segment(key).map(|segment| segment.file.clone());
+        let closes = cached.is_some_and(|kept| !kept.is_some_and(|kept| Arc::ptr_eq(&kept, &file)));
+        if closes && to > from {
+            self.sync_before_close(key, file, to).await?;
+        }
+        outcome
+    }
+
+    /// Performs one write. Returns the segment's written length, or `None` if nothing was written.
+    async fn write_once(
+        &self,
+        key: SegmentKey,
+        file: &SegmentFile,
+        pass: WritePass,
+    ) -> Result<Option<u64>, StoreError> {
         let (mut frames, position) = {
             let known = self.known();
-            let segment = known.segment(key);
-            let Some(segment) = segment else { return Ok(false) };
+            let Some(segment) = known.segment(key) else { return Ok(None) };
             (segment.next_write(WRITE), segment.written)
         };
         if frames.is_empty() {
-            return Ok(false);
+            return Ok(None);
         }
         let run = PendingRun::first(&frames, self.context.options.refer_bytes);
         frames.truncate(run.frames());
         let referred = match self.may_stay(run) {
-            true => self.refer(key, &frames, position).await?,
+            true => self.refer(key, file, &frames, position).await?,
             false => Referred::No,
         };
-        let file = match referred {
-            Referred::Through(file) => file,
-            Referred::NotYet if !pass.unsynced_too => return Ok(false),
-            Referred::NotYet | Referred::No => self.write_frames(key, &frames, position).await?,
-        };
-        let Some(wrote) = self.note_written(key, frames.len()) else { return Ok(false) };
-        self.context.written_lately.count(run, wrote.to - position);
-        if !wrote.keeps_file {
-            self.sync_before_close(key, file, wrote.to).await?;
+        match referred {
+            Referred::Yes => {}
+            Referred::NotYet if !pass.unsynced_too => return Ok(None),
+            Referred::NotYet | Referred::No => {
+                let written = file.write_at(position, pieces(&frames)).await;
+                written.map_err(io_error(&self.path(key)))?;
+            }
         }
-        Ok(wrote.more)
+        let written = self.note_written(key, frames.len());
+        Ok(written.inspect(|to| self.context.written_lately.count(run, to - position)))
     }
 
-    async fn write_frames(
-        &self,
-        key: SegmentKey,
-        frames: &[SegmentFrame],
-        position: u64,
-    ) -> Result<Arc<SegmentFile>, StoreError> {
-        let file = self.file_to_write(key, position).await?;
-        let written = file.write_at(position, pieces(frames)).await;
-        written.map_err(io_error(&self.path(key)))?;
-        Ok(file)
-    }
-
-    fn note_written(&self, key: SegmentKey, frames: usize) -> Option<Wrote> {
+    /// Releases written frames, and returns the segment's written length.
+    fn note_written(&self, key: SegmentKey, frames: usize) -> Option<u64> {
         let mut known = self.known();
         let segment = known.segment_mut(key)?;
         self.context.release(segment.wrote(frames, self.context.options.index_interval_bytes));
         if segment.unsynced() >= self.context.options.segment_sync_bytes as u64 {
             self.context.unsynced.notify_one();
         }
-        Some(Wrote {
-            to: segment.written,
-            more: segment.waiting() > 0,
-            keeps_file: segment.file.is_some(),
-        })
+        Some(segment.written)
     }
 
     /// Opens a segment for writing at `position`. If the file is missing although it had data, it
