@@ -156,6 +156,8 @@ pub(super) struct Inode {
     pub(super) missing: Missing,
     /// Whether the file was corrupted.
     pub(super) rotten: bool,
+    /// Whether its last name was removed. Open handles still work, but its space no longer counts.
+    pub(super) unlinked: bool,
 }
 
 impl Inode {

@@ -86,7 +86,7 @@ impl Disk for SimDisk {
         if let Some(NameTarget::File(replaced)) =
             state.names.get(to).copied().filter(|_| from != to)
         {
-            state.used -= state.space_of_last_name(replaced);
+            state.release_name(replaced);
         }
         state.rename_step(step);
         state.pass(DiskCall::Rename, from, Stage::After)
@@ -113,7 +113,7 @@ impl Disk for SimDisk {
         let Some(NameTarget::File(number)) = state.names.get(path).copied() else {
             return Err(io::ErrorKind::NotFound.into());
         };
-        state.used -= state.space_of_last_name(number);
+        state.release_name(number);
         state.rename_step(vec![(path.to_owned(), None)]);
         state.pass(DiskCall::Remove, path, Stage::After)
     }
@@ -124,8 +124,9 @@ impl Disk for SimDisk {
         let inside = |path: &&String| *path == dir || path.starts_with(&prefix);
         let gone: Vec<String> = state.names.keys().filter(inside).cloned().collect();
         for path in gone {
-            let number = state.names.get(&path).and_then(NameTarget::inode);
-            state.used -= number.map_or(0, |number| state.space_of_last_name(number));
+            if let Some(number) = state.names.get(&path).and_then(NameTarget::inode) {
+                state.release_name(number);
+            }
             state.rename_step(vec![(path, None)]);
         }
         Ok(())

@@ -183,6 +183,8 @@ impl SimDisk {
             }
             inode.view = inode.durable.clone();
             inode.missing = Missing::default();
+            // The file either gets a name back or is dropped below.
+            inode.unlinked = false;
         }
         let steps = std::mem::take(&mut state.name_changes);
         let kept = match mode {
@@ -346,7 +348,7 @@ impl DiskState {
         let mut shape = inode.view.shape.clone();
         shape.apply(&change);
         let new = shape.space();
-        let used = self.used - old + new;
+        let used = if inode.unlinked { self.used } else { self.used - old + new };
         let copied = match &change {
             ContentChange::Write(_, data) if self.faults.copies_on_write => data.len() as u64,
             _ => 0,
@@ -525,5 +527,18 @@ mod tests {
         assert_eq!(disk.sprung(), Some(Point::JournalWritten));
         disk.crash(Crash::LoseAll);
         assert_eq!(disk.files(), [("journal/00000000.wal".to_owned(), 0)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn changes_to_a_removed_file_that_is_still_open_leave_the_used_space_alone() {
+        let (disk, file) = prepared(Faults::default()).await;
+        disk.remove("f").await.unwrap();
+        file.punch(0, 4096).await.unwrap();
+        file.write_at(8192, vec![Bytes::from_static(b"more")]).await.unwrap();
+        assert_eq!(disk.used(), 0);
+        disk.crash(Crash::LoseAll);
+        let file = disk.attach().open("f", OpenMode::Write).await.unwrap();
+        file.set_len(100).await.unwrap();
+        assert_eq!(disk.used(), 100, "the removal was not durable");
     }
 }

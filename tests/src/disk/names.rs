@@ -47,10 +47,14 @@ impl DiskState {
         self.names.values().filter(|target| **target == NameTarget::File(number)).count() as u64
     }
 
-    /// Returns the space freed by removing one of the file's names.
-    pub(super) fn space_of_last_name(&self, number: u64) -> u64 {
-        let inode = self.inodes.get(&number).filter(|_| self.names_of(number) == 1);
-        inode.map_or(0, |inode| inode.view.shape.space())
+    /// Frees a file's space if the name that is about to be removed is its last.
+    pub(super) fn release_name(&mut self, number: u64) {
+        if self.names_of(number) == 1
+            && let Some(inode) = self.inodes.get_mut(&number)
+        {
+            inode.unlinked = true;
+            self.used -= inode.view.shape.space();
+        }
     }
 
     /// After a crash, keeps only the durable names whose parent folder also survived.
