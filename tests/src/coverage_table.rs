@@ -8,6 +8,7 @@ use waymark_node::coverage_marks;
 
 use crate::admin_workload;
 use crate::disk::Point;
+use crate::disk_condition::ReferenceDamage;
 use crate::drawn_settings;
 use crate::group::{DRAWN, MOVES, memory};
 use crate::net::call_faults::CALL_FAULTS;
@@ -56,15 +57,16 @@ pub fn states() -> impl Iterator<Item = &'static str> {
         .chain(client_settings::names())
         .chain([CHANGED])
         .chain(CALL_FAULTS)
-        .chain(Point::NAMES)
+        .chain(Point::of_every_node().map(Point::name))
 }
 
 /// Returns the states that scenarios must reach but storms need not: journal damage, the
-/// consequences of damage and of lying disks, and unused groups.
+/// consequences of damage and of lying disks, unused groups, and faults of references.
 pub fn states_of_stories() -> impl Iterator<Item = &'static str> {
     let of_damage =
         coverage_marks::STATES_AFTER_DAMAGE.iter().copied().chain([JOURNAL_DOUBTED, JOURNAL_CUT]);
-    of_damage.chain(memory::OUTCOMES)
+    let points = Point::OF_REFERENCES.map(Point::name);
+    of_damage.chain(memory::OUTCOMES).chain(points).chain(ReferenceDamage::NAMES)
 }
 
 /// Returns the storm counters that stayed at zero.

@@ -1,5 +1,7 @@
 //! Disk conditions and kinds of corruption.
 
+use crate::named_enum::named_enum;
+
 /// How a disk behaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DiskCondition {
@@ -52,6 +54,21 @@ pub enum Rot {
     Records,
     /// A checkpoint file.
     Checkpoint,
+}
+
+named_enum! {
+    /// Damage to a segment that refers to journal files, named after its coverage counter.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    pub enum ReferenceDamage {
+        /// A bit flips in a row of its `.refs` file.
+        RowFlipped = "rot-of-row",
+        /// A bit flips in a body to which it refers.
+        BodyFlipped = "rot-of-body",
+        /// One of its hard links disappears.
+        LinkLost = "loss-of-link",
+        /// Its `.refs` file disappears.
+        RowsLost = "loss-of-rows",
+    }
 }
 
 /// The kind of damage to a file.

@@ -66,6 +66,7 @@ pub(crate) fn of(plan: &Plan) -> BTreeSet<FaultKind> {
         Profile::GroupChaos => &[Members, Down, Cut, DiskFails, DiskSlow],
         Profile::DiskFull => &[DiskFull],
         Profile::Rot => &[Down, RecordsRot, CheckpointRots],
+        Profile::References => &[Down, RecordsRot, Retention],
         Profile::DiskReplaced | Profile::TopicChurn => &[Down, Cut, DiskLost],
         Profile::LateRetry => &[Down, Cut, DiskLost, Moves, Retention],
         Profile::DiskLies => &[Down, DiskLies],

@@ -41,6 +41,7 @@ pub mod plan;
 pub mod process;
 pub mod read_tokens;
 mod readers;
+mod reference_rows;
 pub mod regressions;
 #[cfg(test)]
 mod replica_fixtures;

@@ -17,6 +17,9 @@ pub const STORM_SECONDS: u64 = 60;
 const ONE_GROUP_IN: u64 = 4;
 /// One in this many storms has clients that speak Kafka's protocol.
 const KAFKA_CLIENTS_IN: u64 = 9;
+/// One in this many storms aims faults at references: those whose seed leaves this remainder.
+const REFERENCE_FAULTS_IN: u64 = 5;
+const REFERENCE_FAULTS_AT: u64 = 3;
 
 /// Cluster size of scenarios and of most storms.
 const FEW: u32 = 3;
@@ -78,6 +81,11 @@ impl Plan {
     pub fn has_kafka_clients(&self) -> bool {
         let storm = self.profile == Profile::Swarm && self.seed.is_multiple_of(KAFKA_CLIENTS_IN);
         storm || matches!(self.profile, Profile::KafkaClients | Profile::KafkaMembers)
+    }
+
+    /// Returns whether some of a storm's crash points and rot hit references to journal files.
+    pub(crate) fn has_reference_faults(&self) -> bool {
+        self.profile == Profile::Swarm && self.seed % REFERENCE_FAULTS_IN == REFERENCE_FAULTS_AT
     }
 
     /// Returns the cluster size. More than three nodes add cases: minorities of several nodes, and

@@ -270,6 +270,7 @@ fn simulate(
     let nodes = if keeps_logs { nodes.keeping_logs() } else { nodes };
     let forgets = plan.profile == Profile::LateRetry;
     let nodes = if forgets { nodes.with_short_memory() } else { nodes };
+    let nodes = if plan.profile == Profile::References { nodes.with_references() } else { nodes };
     let nodes = if plan.has_kafka_clients() { nodes.with_kafka_clients() } else { nodes };
     let cluster = Arc::new(nodes);
     if plan.profile == Profile::Upgrade {

@@ -74,7 +74,7 @@ struct AppliedEntry {
 /// Node-level violations.
 #[derive(Debug, Default)]
 pub struct NodeViolations {
-    /// A node considers data durable that is not on its disk.
+    /// A node considers data durable that is not on its disk, or has broken a reference to it.
     pub durable: Option<String>,
     /// A resource exceeds its bound.
     pub bound: Option<String>,

@@ -7,6 +7,7 @@ use std::io;
 
 use super::os_error;
 use crate::named_enum::named_enum;
+use crate::reference_rows::{ROWS, parse_link};
 
 /// Size of a journal frame without payload, such as a vote. The frame starts with its checksum.
 const FRAME: usize = 44;
@@ -32,6 +33,10 @@ pub(super) enum DiskCall<'a> {
     Remove,
     /// The names in a folder are synced.
     SyncNames,
+    /// A hard link is created; the path is the new name.
+    Link,
+    /// A range of a file is deallocated.
+    Punch,
 }
 
 /// The progress of a call.
@@ -79,10 +84,28 @@ named_enum! {
         SegmentRemoved = "point-segment-removed",
         /// One chunk of a pull is written but not synced, and others are still missing.
         PulledInPart = "point-pulled-in-part",
+        /// A segment has a new hard link to a journal file, and no row that needs it.
+        LinkMade = "point-link-made",
+        /// A segment's references are synced, and its own file is not.
+        RowsSynced = "point-rows-synced",
+        /// A range of a journal file is punched out and not synced.
+        BodyPunched = "point-body-punched",
+        /// The references of a retired or repaired segment are removed, and the folder is not
+        /// synced.
+        RowsRemoved = "point-rows-removed",
     }
 }
 
 impl Point {
+    /// The points that only a node with `store.refer_bytes` reaches.
+    pub(crate) const OF_REFERENCES: [Self; 4] =
+        [Self::LinkMade, Self::RowsSynced, Self::BodyPunched, Self::RowsRemoved];
+
+    /// Returns the points that a node reaches with any settings.
+    pub(crate) fn of_every_node() -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().filter(|point| !Self::OF_REFERENCES.contains(point))
+    }
+
     fn is_at(self, moment: Moment<'_>, votes: &BTreeSet<String>) -> bool {
         let Moment { call, path, stage, pulling } = moment;
         let journal = path.starts_with("journal/");
@@ -103,6 +126,12 @@ impl Point {
             (Self::CheckpointWritten, DiskCall::Rename) => before && fresh_checkpoint,
             (Self::CheckpointRenamed, DiskCall::Rename) => after && fresh_checkpoint,
             (Self::PulledInPart, DiskCall::Write(_)) => after && segment && pulling,
+            (Self::LinkMade, DiskCall::Link) | (Self::BodyPunched, DiskCall::Punch) => {
+                after && parse_link(path).is_some()
+            }
+            (Self::RowsSynced, DiskCall::Sync) | (Self::RowsRemoved, DiskCall::Remove) => {
+                after && path.ends_with(ROWS)
+            }
             _ => false,
         }
     }

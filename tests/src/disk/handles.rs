@@ -13,6 +13,7 @@ use super::content::{ContentChange, Inode};
 use super::crash_points::{DiskCall, Stage};
 use super::fault_injection::DiskDelay;
 use super::{NameChange, NameTarget, SimDisk, os_error, parent, set_names};
+use crate::reference_rows::parse_link;
 
 #[async_trait]
 impl Disk for SimDisk {
@@ -105,7 +106,7 @@ impl Disk for SimDisk {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
         state.rename_step(vec![(second.to_owned(), Some(file))]);
-        Ok(())
+        state.pass(DiskCall::Link, second, Stage::After)
     }
 
     async fn remove(&self, path: &str) -> io::Result<()> {
@@ -115,6 +116,9 @@ impl Disk for SimDisk {
         };
         state.release_name(number);
         state.rename_step(vec![(path.to_owned(), None)]);
+        if parse_link(path).is_some() {
+            state.freed.links.push(path.to_owned());
+        }
         state.pass(DiskCall::Remove, path, Stage::After)
     }
 

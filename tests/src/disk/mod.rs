@@ -15,6 +15,7 @@ mod handles;
 mod missing;
 mod names;
 mod ranges;
+mod references;
 mod rot;
 
 use std::collections::BTreeMap;
@@ -32,6 +33,7 @@ use self::crash_points::{DiskCall, Stage, Trap};
 pub use self::fault_types::{Crash, Faults};
 use self::missing::Missing;
 use self::names::{NameChange, NameTarget, parent, set_names};
+use self::references::FreedSinceCheck;
 
 #[derive(Debug)]
 struct DiskState {
@@ -53,6 +55,7 @@ struct DiskState {
     calls_left: Option<u64>,
     /// The crash point that cuts the power.
     trap: Trap,
+    freed: FreedSinceCheck,
     faults: Faults,
     /// The latest generation in which an injected fault failed a call.
     refused_in: Option<u64>,
@@ -83,6 +86,7 @@ impl SimDisk {
             inodes: BTreeMap::new(),
             next_inode: 1,
             used: 0,
+            freed: FreedSinceCheck::default(),
             given: 0,
             open: 0,
             generation: 0,
@@ -126,6 +130,7 @@ impl SimDisk {
             inodes: state.inodes.clone(),
             next_inode: state.next_inode,
             used: state.used,
+            freed: FreedSinceCheck::default(),
             given: 0,
             open: 0,
             generation: state.generation,
@@ -333,12 +338,15 @@ impl DiskState {
             self.take_in(number, ContentChange::Write(*offset, part))?;
             return Err(os_error(libc::EIO));
         }
-        let written = match &change {
-            ContentChange::Write(_, data) => Some(data.clone()),
-            _ => None,
-        };
-        self.take_in(number, change)?;
-        written.map_or(Ok(()), |data| self.pass(DiskCall::Write(&data), path, Stage::After))
+        self.take_in(number, change.clone())?;
+        match change {
+            ContentChange::Write(_, data) => self.pass(DiskCall::Write(&data), path, Stage::After),
+            ContentChange::Punch(range) => {
+                self.freed.punched.entry(number).or_default().push(range);
+                self.pass(DiskCall::Punch, path, Stage::After)
+            }
+            ContentChange::SetLen(_) | ContentChange::Reserve(_) => Ok(()),
+        }
     }
 
     /// Makes a change visible to reads.

@@ -6,6 +6,7 @@ pub(crate) mod disk_replacement;
 pub(crate) mod faults;
 pub(crate) mod interrupted_catch_up;
 pub(crate) mod journal_corruption;
+mod journal_references;
 pub(crate) mod late_retries;
 pub(crate) mod lost_writes;
 pub mod profile;
@@ -76,6 +77,7 @@ pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Bro
         Profile::DiskReplaced => disk_replacement::run(sim),
         Profile::DiskLies => lost_writes::run(sim),
         Profile::JournalDoubt => journal_corruption::run(sim),
+        Profile::References => journal_references::run(sim),
         Profile::PullInterrupted => interrupted_catch_up::run(sim),
         Profile::CatalogCut => stale_catalog::run(sim),
         Profile::TopicChurn => topic_churn::run(sim),

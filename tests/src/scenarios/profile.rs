@@ -74,6 +74,9 @@ named_enum! {
         /// Group members use gRPC and both of Kafka's protocols. They join and leave gracefully, or
         /// their offsets are reset, or their coordinator is cut off or crashes.
         KafkaMembers = "kafka-members",
+        /// Segments refer to journal files. References rot and are lost, and the power is cut while
+        /// they are made and removed.
+        References = "references",
         /// Faults of several classes at once, drawn by the seed, for as long as the plan says.
         Swarm = "swarm",
     }

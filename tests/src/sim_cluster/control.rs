@@ -27,13 +27,14 @@ use super::{
 use crate::checkers::ack_checker::Ack;
 use crate::checkers::repeated_calls::RepeatedAnswer;
 use crate::disk::ArmedPoint;
-use crate::disk_condition::{Corruption, DiskCondition, Rot};
+use crate::disk_condition::{Corruption, DiskCondition, ReferenceDamage, Rot};
 use crate::drawn_settings;
 use crate::group::interfaces::{GroupMember, Manner, OwnershipEvent};
 use crate::group::terms::Terms;
 use crate::log_client::LogClient;
 use crate::net::{SimDial, incoming};
 use crate::node_start::{NodeEnd, NodeLife, NodeStart, ProgramVersion, host};
+use crate::reference_rows::ROWS;
 use crate::replica_snapshot::ReplicaSnapshot;
 
 /// Tolerated lag, for entries in flight under load.
@@ -178,6 +179,14 @@ impl SimCluster {
         })
     }
 
+    /// Describes a byte of a journal file that has two references, or was freed despite one.
+    pub fn broken_reference(&self) -> Option<String> {
+        let mut machines = (1_u32..).zip(&self.machines);
+        machines.find_map(|(node, machine)| {
+            Some(format!("node {node}: {}", machine.broken_reference()?))
+        })
+    }
+
     /// Describes any resource of a node that exceeds its bound.
     pub fn beyond_bounds(&self) -> Option<String> {
         let mut machines = (1_u32..).zip(&self.machines);
@@ -309,6 +318,16 @@ impl SimCluster {
     /// qualifies.
     pub fn rot(&self, node: u32, what: Rot, seed: u64) -> Option<Corruption> {
         segment_rot::rot(&self.disks(), node, what, seed)
+    }
+
+    /// Damages a reference of a segment that [`Self::rot`] may pick. Returns whether there was one.
+    pub fn damage_reference(&self, node: u32, damage: ReferenceDamage, seed: u64) -> bool {
+        segment_rot::damage_reference(&self.disks(), node, damage, seed)
+    }
+
+    /// Returns whether a segment of this node refers to journal files.
+    pub fn has_references(&self, node: u32) -> bool {
+        self.machine(node).disk.files().iter().any(|(path, _)| path.ends_with(ROWS))
     }
 
     /// Counts the damage that nodes have detected but not repaired.

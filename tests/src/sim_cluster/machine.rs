@@ -63,6 +63,8 @@ pub(super) struct SimMachine {
     lies: AtomicBool,
     /// The next power loss may drop falsely synced data, because all other nodes have it now.
     exposed: AtomicBool,
+    /// The disk has dropped falsely synced data at some time in this run.
+    was_exposed: AtomicBool,
     /// Acknowledged data may be missing. Cleared once the node has caught up.
     doubted: AtomicBool,
     /// The disk is failing now, so the node may have to stop (S4).
@@ -94,6 +96,7 @@ impl SimMachine {
             clock,
             lies: AtomicBool::default(),
             exposed: AtomicBool::default(),
+            was_exposed: AtomicBool::default(),
             doubted: AtomicBool::default(),
             fails: AtomicBool::default(),
             doomed: AtomicBool::default(),
@@ -160,6 +163,7 @@ impl SimMachine {
     /// Makes the next power loss drop the falsely synced data.
     pub(super) fn expose_lies(&self) {
         self.exposed.store(true, Ordering::SeqCst);
+        self.was_exposed.store(true, Ordering::SeqCst);
     }
 
     /// Decides which writes survive a power loss. A lying disk keeps everything unless it was
@@ -237,6 +241,12 @@ impl SimMachine {
         }
         let files = self.replicas().as_ref().map(Consensus::durable_bytes)?;
         files.into_iter().find(|(path, bytes)| !self.disk.has_durable(path, *bytes))
+    }
+
+    /// Describes a broken reference. A disk that has lost synced writes is exempt, because it may
+    /// have kept rows that the node had truncated.
+    pub(super) fn broken_reference(&self) -> Option<String> {
+        self.disk.broken_reference().filter(|_| !self.was_exposed.load(Ordering::SeqCst))
     }
 
     /// Describes any resource that exceeds its bound.

@@ -89,6 +89,12 @@ impl SimCluster {
         Self { needs: Needs { short_memory: true, ..self.needs }, ..self }
     }
 
+    /// Makes all nodes leave batches in journal files, and disables the topic's retention holds.
+    #[must_use]
+    pub fn with_references(self) -> Self {
+        Self { needs: Needs { references: true, ..self.needs }, ..self }
+    }
+
     /// Enables call faults.
     #[must_use]
     pub fn with_faulty_calls(self) -> Self {

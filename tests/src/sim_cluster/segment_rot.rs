@@ -3,10 +3,11 @@
 //! neither is waiting for that shard's checkpoint.
 
 use rand::rngs::SmallRng;
+use rand::seq::SliceRandom as _;
 use rand::{Rng, SeedableRng};
 
 use crate::disk::SimDisk;
-use crate::disk_condition::{Corruption, Rot};
+use crate::disk_condition::{Corruption, ReferenceDamage, Rot};
 
 const RECORDS: &str = ".log";
 const CHECKPOINT: &str = "/checkpoint";
@@ -20,12 +21,7 @@ const OTHERS: usize = 2;
 pub(super) fn rot(disks: &[SimDisk], node: u32, what: Rot, seed: u64) -> Option<Corruption> {
     let mut random = SmallRng::seed_from_u64(seed);
     let disk = &disks[node as usize - 1];
-    let others = Others::than(node, disks);
-    let files = disk.at_rest().into_iter();
-    let mine = files.filter(|(path, len)| {
-        *len > 0 && falls_on(path, disks.len()) == node && others.let_rot(what, path, *len)
-    });
-    let mine: Vec<(String, u64)> = mine.collect();
+    let mine = eligible(disks, node, what);
     if mine.is_empty() {
         return None;
     }
@@ -42,6 +38,35 @@ pub(super) fn rot(disks: &[SimDisk], node: u32, what: Rot, seed: u64) -> Option<
         disk.rot(path, from..to, bits);
         Some(Corruption::Flipped)
     }
+}
+
+/// Damages a reference of a random eligible segment of this node. Returns whether there was one.
+pub(super) fn damage_reference(
+    disks: &[SimDisk],
+    node: u32,
+    damage: ReferenceDamage,
+    seed: u64,
+) -> bool {
+    let mut random = SmallRng::seed_from_u64(seed);
+    let mut segments = eligible(disks, node, Rot::Records);
+    segments.shuffle(&mut random);
+    for stem in segments.iter().filter_map(|(path, _)| path.strip_suffix(RECORDS)) {
+        if disks[node as usize - 1].damage_reference(stem, damage, &mut random).is_some() {
+            tracing::info!(node, stem, %damage, "a reference is damaged");
+            return true;
+        }
+    }
+    false
+}
+
+/// Returns the files that may rot on this node, with their lengths.
+fn eligible(disks: &[SimDisk], node: u32, what: Rot) -> Vec<(String, u64)> {
+    let others = Others::than(node, disks);
+    let mut files = disks[node as usize - 1].at_rest();
+    files.retain(|(path, len)| {
+        *len > 0 && falls_on(path, disks.len()) == node && others.let_rot(what, path, *len)
+    });
+    files
 }
 
 /// The files on the other nodes' disks.

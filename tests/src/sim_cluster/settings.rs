@@ -30,6 +30,8 @@ pub(super) struct Needs {
     pub(super) kept_logs: bool,
     /// Producers expire within minutes, and no hold delays retention.
     pub(super) short_memory: bool,
+    /// All nodes leave batches of any size in journal files, and no hold delays retention.
+    pub(super) references: bool,
 }
 
 /// Returns the replication factor. It is odd, since an even one tolerates no more failures.
@@ -78,6 +80,9 @@ fn within_ranges(start: &NodeStart, seed: u64, needs: Needs) -> BTreeMap<&'stati
     if needs.short_memory {
         drawn.insert("broker.producer_idle", FORGOTTEN_AFTER.to_owned());
     }
+    if needs.references {
+        drawn.insert("store.refer_bytes", "1 B".to_owned());
+    }
     drawn
 }
 
@@ -117,7 +122,8 @@ fn addresses(start: &NodeStart) -> String {
 /// Returns the settings of the topic that all clients use.
 pub(super) fn of_topic(seed: u64, needs: Needs) -> Vec<(&'static str, &'static str)> {
     let holds = |setting: &&Drawn| setting.key.starts_with("retention.hold");
-    let drawn = TOPIC.iter().filter(|setting| !(needs.short_memory && holds(setting)));
+    let must_trim = needs.short_memory || needs.references;
+    let drawn = TOPIC.iter().filter(|setting| !(must_trim && holds(setting)));
     drawn.map(|setting| (setting.key, setting.by(seed))).collect()
 }
 
@@ -128,7 +134,11 @@ mod tests {
     #[test]
     fn every_seed_gives_legal_settings_that_all_nodes_agree_on() {
         for (seed, nodes) in (0..64).flat_map(|seed| [3, 4, 5].map(|nodes| (seed, nodes))) {
-            let needs = Needs { kept_logs: seed % 2 == 1, short_memory: seed % 4 == 0 };
+            let needs = Needs {
+                kept_logs: seed % 2 == 1,
+                short_memory: seed % 4 == 0,
+                references: seed % 3 == 1,
+            };
             let of = |node| of(&NodeStart { node, nodes, seed: node.into() }, seed, needs);
             assert_eq!(of(1).consensus, of(3).consensus);
             assert_eq!(of(1).cluster.replication, of(3).cluster.replication);

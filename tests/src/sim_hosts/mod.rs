@@ -226,7 +226,8 @@ impl SimHosts {
             let stepped = deterministic_libc::step(self.sim.elapsed(), || self.sim.step());
             stepped.map_err(|error| Broken(format!("a host ended: {error}")))?;
             let it = &self.cluster;
-            let (durable, bound) = (it.wrongly_held_for_durable(), it.beyond_bounds());
+            let durable = it.wrongly_held_for_durable().or_else(|| it.broken_reference());
+            let bound = it.beyond_bounds();
             self.view.check(&it.snapshots(), &it.acks(), NodeViolations { durable, bound });
             if let Some(found) = self.view.found().first() {
                 return Err(Broken(found.to_string()));

@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use rand::Rng;
 use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
 
 use super::FaultClass;
 use super::admin_ops::{AdminOp, AdminQueue};
@@ -20,6 +20,7 @@ use crate::history::Event;
 use crate::links::{Cause, Wrong};
 use crate::log_client::Clients as _;
 use crate::node_start::NodeEnd;
+use crate::plan::Plan;
 use crate::scenarios::topic_churn::Churn;
 use crate::sim_cluster::SimCluster;
 use crate::sim_run::SimRun;
@@ -37,6 +38,8 @@ const MOST_PASSES: u32 = 2;
 /// Restarts in a crash loop. Each uptime is shorter than recovery may take.
 const CRASHES: u32 = 5;
 const SHORT_LIFE: Duration = Duration::from_millis(150);
+/// Salt of the generator for faults of references.
+const REFERENCES: u64 = 0x7265_6673;
 
 /// An injected fault, with the state needed to undo it.
 #[derive(Debug)]
@@ -83,11 +86,22 @@ pub(super) struct FaultState {
     pub(super) lost: Option<u32>,
     /// The frozen nodes, each with its link fault, or `None` if it is down.
     frozen: Vec<(u32, Option<Cause>)>,
+    /// Draws the faults of references, if the storm has any, without shifting other draws.
+    references: Option<SmallRng>,
 }
 
 impl FaultState {
-    pub(super) fn new(sim: &mut SimRun) -> Self {
-        Self { admin: AdminQueue::start(sim), flood: Flood::start(sim), ..Self::default() }
+    pub(super) fn new(plan: &Plan, sim: &mut SimRun) -> Self {
+        let (admin, flood) = (AdminQueue::start(sim), Flood::start(sim));
+        let random = SmallRng::seed_from_u64(plan.seed ^ REFERENCES);
+        let references = plan.has_reference_faults().then_some(random);
+        Self { admin, flood, references, ..Self::default() }
+    }
+
+    /// Picks one of `faults` in half of the cases in which references may be hit.
+    pub(super) fn aim_at_references<T: Copy>(&mut self, faults: &[T]) -> Option<T> {
+        let random = self.references.as_mut()?;
+        random.random_bool(0.5).then(|| faults[random.random_range(0..faults.len())])
     }
 
     /// Stops the admin and overload clients.
@@ -251,7 +265,10 @@ impl FaultState {
         if sim.cluster.ended(node).is_some() || !self.trapped.insert(node) {
             return None;
         }
-        let point = Point::ALL[random.random_range(0..Point::ALL.len())];
+        let points: Vec<Point> = Point::of_every_node().collect();
+        let drawn = points[random.random_range(0..points.len())];
+        let aimed = self.aim_at_references(&Point::OF_REFERENCES);
+        let point = aimed.filter(|_| sim.cluster.has_references(node)).unwrap_or(drawn);
         let skips = random.random_range(0..=MOST_PASSES);
         sim.cluster.set_trap(node, Some(ArmedPoint { point, skips }));
         Some(ActiveFault::Trap(node))

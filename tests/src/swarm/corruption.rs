@@ -5,7 +5,7 @@ use rand::Rng;
 use rand::rngs::SmallRng;
 
 use super::active_faults::{ActiveFault, FaultState};
-use crate::disk_condition::{Corruption, Rot};
+use crate::disk_condition::{Corruption, ReferenceDamage, Rot};
 use crate::sim_run::SimRun;
 
 /// Counter names of the kinds of corruption in storms.
@@ -30,10 +30,21 @@ impl FaultState {
         }
         let seed = random.random();
         match random.random_range(0..4) {
-            0 | 1 => rot_file(sim, node, Rot::Records, seed),
+            0 | 1 => self.rot_records(node, sim, seed),
             2 => rot_file(sim, node, Rot::Checkpoint, seed),
             _ => self.rot_journal(node, sim),
         }
+    }
+
+    /// Damages a segment's references or its own file.
+    fn rot_records(&mut self, node: u32, sim: &SimRun, seed: u64) -> Option<ActiveFault> {
+        if let Some(damage) = self.aim_at_references(&ReferenceDamage::ALL)
+            && sim.cluster.damage_reference(node, damage, seed)
+        {
+            sim.counters.count(damage.name());
+            return Some(ActiveFault::Done);
+        }
+        rot_file(sim, node, Rot::Records, seed)
     }
 
     /// Cuts a machine's power and corrupts its journal before the restart. Other nodes must have

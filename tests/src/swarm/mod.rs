@@ -56,7 +56,7 @@ impl FaultInjector {
         let now = sim.hosts.elapsed();
         let schedule = |(class, pause_ms)| FaultSchedule::new(plan.seed, class, pause_ms, now);
         let schedules = plan.fault_schedule().into_iter().map(schedule).collect();
-        let state = FaultState::new(sim);
+        let state = FaultState::new(plan, sim);
         if sim.hosts.nodes().count() > FEW {
             sim.counters.count(MANY_NODES);
         }
