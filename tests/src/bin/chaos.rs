@@ -29,6 +29,10 @@ struct ChaosArguments {
     /// These harms and no other, by name, in a run of their own
     #[arg(long, value_name = "HARM,…", value_delimiter = ',', conflicts_with = "away")]
     only: Vec<ChaosFault>,
+    /// Nodes leave batches in journal files, and their references rot and are lost too; disks are
+    /// filled only if --only asks for it
+    #[arg(long, conflicts_with = "away")]
+    references: bool,
     /// Decides which harm comes when, to whom and for how long; with --away, what is written
     #[arg(long, default_value_t = 1)]
     seed: u64,
@@ -48,10 +52,11 @@ fn arriving(text: &str) -> Result<Size, String> {
 }
 
 fn main() -> ExitCode {
-    let ChaosArguments { minutes, away, only, seed, waymark, shared } = ChaosArguments::parse();
+    let ChaosArguments { minutes, away, only, references, seed, waymark, shared } =
+        ChaosArguments::parse();
     let story = match away {
         Some(Size(bytes)) => ChaosScenario::Away(bytes),
-        None => ChaosScenario::Faults { only, time: Duration::from_secs(60 * minutes) },
+        None => ChaosScenario::Faults { only, time: Duration::from_secs(60 * minutes), references },
     };
     Chaos { program: waymark, seed, story, shared }.run()
 }

@@ -28,6 +28,8 @@ struct Addresses {
 pub(super) struct Make {
     /// The number of nodes that get a small private disk, if the host permits that.
     pub(super) small_disks: u32,
+    /// Whether `settings` make nodes leave batches in journal files.
+    pub(super) references: bool,
     /// Sections of the configuration, the same for all nodes.
     pub(super) settings: String,
 }
@@ -42,6 +44,8 @@ pub(super) struct ChaosCluster {
     pub(super) network: Option<HostNetwork>,
     /// The nodes with a small private disk; empty if the host does not permit them.
     pub(super) small_disks: Vec<u32>,
+    /// Whether nodes leave batches in journal files.
+    pub(super) references: bool,
 }
 
 impl ChaosCluster {
@@ -66,8 +70,8 @@ impl ChaosCluster {
             Some(_) => (1..=nodes).map(on_own_host).collect(),
             None => on_loopback(nodes)?,
         };
-        let program = program.to_owned();
-        let cluster = Self { program, machines, addresses, network, small_disks };
+        let (program, references) = (program.to_owned(), make.references);
+        let cluster = Self { program, machines, addresses, network, small_disks, references };
         for node in cluster.nodes() {
             let text = cluster.configuration(node, &make.settings);
             fs::write(cluster.machines[node as usize - 1].config(), text)?;

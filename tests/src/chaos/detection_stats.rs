@@ -65,7 +65,8 @@ impl DetectionStats {
         let mut segments = 0;
         for (kind, files) in rotten.0.values().flatten() {
             *self.flipped.entry(*kind).or_default() += files;
-            segments += if *kind == Kind::Segments { *files } else { 0 };
+            let holds_records = matches!(kind, Kind::Segments | Kind::Rows | Kind::Bodies);
+            segments += if holds_records { *files } else { 0 };
         }
         if segments > 0 {
             self.strikes += 1;

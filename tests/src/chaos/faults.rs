@@ -55,6 +55,10 @@ named_enum! {
         /// Bits flip in a node's identity, so that it refuses to start. As its error advises, its
         /// data directory is removed, and it restarts with an empty one.
         LostDisk = "lost-disk",
+        /// Bits flip in references and in the bodies to which they refer, while a node is down.
+        RotReferences = "rot-references",
+        /// A `.refs` file and a hard link to a journal file disappear while a node is down.
+        LostReferences = "lost-references",
     }
 }
 
@@ -67,6 +71,7 @@ pub(super) enum Undo {
     Slow(u32),
     Full(Vec<u32>),
     Rotten(Rotten),
+    Removed { node: u32, files: usize },
 }
 
 /// The number of corrupted files, by node and kind.
@@ -89,6 +94,7 @@ impl ChaosFault {
         match self {
             Self::Cut | Self::Mute | Self::CutLink | Self::SlowLink => cluster.network.is_some(),
             Self::FullDisk | Self::FullMajority => cluster.small_disks.len() >= 2,
+            Self::RotReferences | Self::LostReferences => cluster.references,
             _ => true,
         }
     }
@@ -97,7 +103,11 @@ impl ChaosFault {
     pub(super) fn lasts(self, random: &mut SmallRng) -> Duration {
         let (shortest, longest) = match self {
             Self::Kill | Self::KillMajority | Self::KillAll => (100, 3_000),
-            Self::Rot | Self::RotTwo | Self::LostDisk => (100, 1_000),
+            Self::Rot
+            | Self::RotTwo
+            | Self::LostDisk
+            | Self::RotReferences
+            | Self::LostReferences => (100, 1_000),
             Self::Freeze | Self::Cut | Self::Mute | Self::CutLink => (300, 8_000),
             Self::SlowLink => (2_000, 8_000),
             Self::FullDisk => (3_000, 8_000),
@@ -110,7 +120,10 @@ impl ChaosFault {
     /// Returns whether the cluster must recover before the next fault: three replicas cannot
     /// survive the same fault on a second node at the same time.
     pub(super) fn takes_a_copy(self) -> bool {
-        matches!(self, Self::Rot | Self::RotTwo | Self::LostDisk)
+        matches!(
+            self,
+            Self::Rot | Self::RotTwo | Self::LostDisk | Self::RotReferences | Self::LostReferences
+        )
     }
 
     /// Injects the fault.
@@ -159,6 +172,8 @@ impl ChaosFault {
                 rotten.rot(cluster, other, &[Kind::Segments], Part::SecondHalf, random)?;
                 Ok(Undo::Rotten(rotten))
             }
+            Self::RotReferences => rot_references(cluster, node, random),
+            Self::LostReferences => lose_references(cluster, node, random),
             Self::LostDisk => {
                 cluster.machine(node).kill()?;
                 let mut rotten = Rotten::default();
@@ -186,7 +201,7 @@ impl Undo {
             Self::Full(nodes) => {
                 nodes.iter().try_for_each(|node| cluster.machine(*node).make_room())
             }
-            Self::Rotten(_) => Ok(()),
+            Self::Rotten(_) | Self::Removed { .. } => Ok(()),
         }
     }
 }
@@ -200,6 +215,7 @@ impl fmt::Display for Undo {
             Self::Slow(node) => write!(f, "node {node} is sent everything late"),
             Self::Full(nodes) => write!(f, "the disks of nodes {nodes:?} are full"),
             Self::Rotten(rotten) => write!(f, "bits flipped in {rotten}"),
+            Self::Removed { node, files } => write!(f, "node {node} has lost {files} files"),
         }
     }
 }
@@ -232,6 +248,31 @@ impl fmt::Display for Rotten {
         }
         Ok(())
     }
+}
+
+fn rot_references(
+    cluster: &mut ChaosCluster,
+    node: u32,
+    random: &mut SmallRng,
+) -> io::Result<Undo> {
+    cluster.machine(node).kill()?;
+    let mut rotten = Rotten::default();
+    rotten.rot(cluster, node, &[Kind::Bodies, Kind::Rows], Part::All, random)?;
+    cluster.start(node)?;
+    Ok(Undo::Rotten(rotten))
+}
+
+/// Kills the node first: an open handle would hide the loss until other copies are damaged too.
+fn lose_references(
+    cluster: &mut ChaosCluster,
+    node: u32,
+    random: &mut SmallRng,
+) -> io::Result<Undo> {
+    cluster.machine(node).kill()?;
+    let data = cluster.machine(node).data();
+    let files = rot::lose(&data, Kind::Bodies, random)? + rot::lose(&data, Kind::Rows, random)?;
+    cluster.start(node)?;
+    Ok(Undo::Removed { node, files })
 }
 
 fn another(cluster: &ChaosCluster, node: u32, random: &mut SmallRng) -> u32 {

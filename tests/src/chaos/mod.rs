@@ -50,6 +50,8 @@ pub enum ChaosScenario {
         only: Vec<ChaosFault>,
         /// The duration of the fault phase.
         time: Duration,
+        /// Whether nodes leave batches in journal files.
+        references: bool,
     },
     /// A node is down while this many bytes are written, and then catches up.
     Away(u64),
@@ -122,7 +124,7 @@ impl Chaos {
         let folder = tempfile::tempdir()?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let make = match self.story {
-            ChaosScenario::Faults { .. } => runner::make(),
+            ChaosScenario::Faults { ref only, references, .. } => runner::make(only, references),
             ChaosScenario::Away(bytes) => {
                 runtime.block_on(catch_up::has_room(folder.path(), bytes))?;
                 catch_up::make(bytes)
@@ -158,7 +160,7 @@ impl Chaos {
 
     async fn run_scenario(&self, cluster: &mut ChaosCluster) -> io::Result<ChaosEnded> {
         match &self.story {
-            ChaosScenario::Faults { only, time } => {
+            ChaosScenario::Faults { only, time, .. } => {
                 runner::run(cluster, self.seed, only, *time).await
             }
             ChaosScenario::Away(bytes) => catch_up::run(cluster, self.seed, *bytes).await,

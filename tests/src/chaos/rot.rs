@@ -1,4 +1,5 @@
-//! Silently corrupts a node's files: flips one bit in a few files of each kind. Never repairs.
+//! Silently corrupts a node's files: flips one bit in a few files of each kind, or removes one.
+//! Never repairs.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -7,7 +8,9 @@ use std::path::{Path, PathBuf};
 
 use rand::Rng;
 use rand::rngs::SmallRng;
-use rand::seq::SliceRandom as _;
+use rand::seq::{IndexedRandom as _, SliceRandom as _};
+
+use crate::reference_rows::{ROWS, ReferenceRow, decode, parse_link};
 
 /// The maximum number of files of one kind that are corrupted at once.
 const MOST: usize = 3;
@@ -22,6 +25,10 @@ pub(super) enum Kind {
     Journal,
     Tables,
     Identity,
+    /// The `.refs` files of segments.
+    Rows,
+    /// The hard links of segments to journal files.
+    Bodies,
 }
 
 /// The part of a file to corrupt. Two nodes get different halves, so each can repair the other.
@@ -41,6 +48,8 @@ impl Kind {
             Self::Journal => "journal files",
             Self::Tables => "tables",
             Self::Identity => "identities",
+            Self::Rows => "reference files",
+            Self::Bodies => "linked journal files",
         }
     }
 
@@ -52,6 +61,8 @@ impl Kind {
             Self::Journal => path.ends_with(".wal"),
             Self::Tables => path.ends_with("/tables/db"),
             Self::Identity => path.ends_with("/identity"),
+            Self::Rows => path.ends_with(ROWS),
+            Self::Bodies => parse_link(&path).is_some(),
         }
     }
 }
@@ -90,8 +101,18 @@ pub(super) fn rot(data: &Path, kind: Kind, part: Part, random: &mut SmallRng) ->
     Ok(hurt)
 }
 
+/// Removes a file of a kind from a stopped node, if it has one. Returns the number removed.
+///
+/// # Errors
+/// When a folder cannot be read, or the file cannot be removed.
+pub(super) fn lose(data: &Path, kind: Kind, random: &mut SmallRng) -> io::Result<usize> {
+    let files = files(data, kind)?;
+    files.choose(random).map_or(Ok(0), |file| fs::remove_file(file).map(|()| 1))
+}
+
 fn flip(path: &Path, kind: Kind, part: Part, random: &mut SmallRng) -> io::Result<bool> {
     let len = match kind {
+        Kind::Bodies => return flip_body(path, random),
         Kind::Journal => written(path)?,
         _ => fs::metadata(path)?.len(),
     };
@@ -103,13 +124,42 @@ fn flip(path: &Path, kind: Kind, part: Part, random: &mut SmallRng) -> io::Resul
     if range.is_empty() {
         return Ok(false);
     }
-    let file: File = OpenOptions::new().read(true).write(true).open(path)?;
     let at = random.random_range(range);
+    let rows = if kind == Kind::Segments { rows_beside(path)? } else { Vec::new() };
+    match rows.into_iter().find(|row| row.frame.contains(&at)) {
+        // Nobody reads the hole that a referenced frame leaves, so damage its row instead.
+        Some(row) => flip_at(&path.with_extension("refs"), row.stored.start, random)?,
+        None => flip_at(path, at, random)?,
+    }
+    Ok(true)
+}
+
+/// Flips a bit in a body to which the link's segment refers. Most other bytes are never read.
+fn flip_body(link: &Path, random: &mut SmallRng) -> io::Result<bool> {
+    let file = parse_link(&link.to_string_lossy()).map(|(_, file)| file);
+    let mut rows = rows_beside(link)?;
+    rows.retain(|row| Some(row.file) == file);
+    let Some(row) = rows.choose(random) else { return Ok(false) };
+    let at = random.random_range(row.body.clone());
+    flip_at(link, at, random)?;
+    Ok(true)
+}
+
+/// Returns the references of the segment to which a file belongs.
+fn rows_beside(path: &Path) -> io::Result<Vec<ReferenceRow>> {
+    match fs::read(path.with_extension("refs")) {
+        Ok(bytes) => Ok(decode(&bytes)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        Err(error) => Err(error),
+    }
+}
+
+fn flip_at(path: &Path, at: u64, random: &mut SmallRng) -> io::Result<()> {
+    let file: File = OpenOptions::new().read(true).write(true).open(path)?;
     let mut byte = [0];
     file.read_exact_at(&mut byte, at)?;
     byte[0] ^= 1 << random.random_range(0..8);
-    file.write_all_at(&byte, at)?;
-    Ok(true)
+    file.write_all_at(&byte, at)
 }
 
 /// Returns the length of a journal file without its trailing zero blocks.
@@ -140,6 +190,7 @@ mod tests {
     use rand::SeedableRng;
 
     use super::*;
+    use crate::reference_rows::tests::encoded_row;
 
     #[test]
     fn one_bit_flips_in_files_of_the_kind_and_in_the_part_alone() {
@@ -161,5 +212,25 @@ mod tests {
         }
         assert_eq!(fs::read(folder.path().join("identity")).unwrap(), vec![0; 30]);
         assert_eq!(rot(folder.path(), Kind::Journal, Part::All, &mut random).unwrap(), 0);
+    }
+
+    #[test]
+    fn a_referenced_frame_rots_in_its_body_or_its_row_and_never_in_its_hole() {
+        let folder = tempfile::tempdir().unwrap();
+        let (data, shard) = (folder.path(), folder.path().join("shards/2-0/topic"));
+        fs::create_dir_all(&shard).unwrap();
+        fs::write(shard.join("0.log"), vec![0; 153]).unwrap();
+        fs::write(shard.join("0.refs"), encoded_row(7, 500)).unwrap();
+        fs::write(shard.join("0.body-7"), vec![0; 10_000]).unwrap();
+        let read = |name: &str| fs::read(shard.join(name)).unwrap();
+        let mut random = SmallRng::seed_from_u64(1);
+        for kind in [Kind::Bodies, Kind::Segments] {
+            assert_eq!(rot(data, kind, Part::All, &mut random).unwrap(), 1);
+        }
+        assert!(read("0.body-7")[500..600].iter().any(|byte| *byte != 0));
+        assert!(decode(&read("0.refs")).is_empty());
+        assert_eq!(read("0.log"), vec![0_u8; 153]);
+        assert_eq!(lose(data, Kind::Rows, &mut random).unwrap(), 1);
+        assert_eq!(lose(data, Kind::Rows, &mut random).unwrap(), 0);
     }
 }

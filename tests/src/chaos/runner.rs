@@ -48,19 +48,27 @@ const LONGEST_CALL: Duration = Duration::from_secs(300);
 /// free-space reserves make a small disk sufficient.
 const SETTINGS: &str = r#"[journal]
 file_bytes = "16 MiB"
+[consensus]
+checkpoint_interval = "1 s"
 [store]
 min_free_bytes = "192 MiB"
 critical_free_bytes = "96 MiB"
 segment_write_after = "50 ms"
 scrub_bytes_per_second = "64 MiB"
 scrub_interval = "1 s"
-[consensus]
-checkpoint_interval = "1 s"
 "#;
+/// Continues the last section of `SETTINGS`. The workload's batches are small, so all qualify.
+const REFERENCES: &str = "refer_bytes = \"1 B\"\nreclaim_interval = \"1 s\"\n";
 
 /// Returns the node setup for a fault run.
-pub(super) fn make() -> Make {
-    Make { small_disks: 2, settings: SETTINGS.to_owned() }
+pub(super) fn make(only: &[ChaosFault], references: bool) -> Make {
+    if !references {
+        return Make { small_disks: 2, references, settings: SETTINGS.to_owned() };
+    }
+    // Each small body keeps a whole block of a journal file, so a small disk lasts only minutes.
+    let fills = only.contains(&ChaosFault::FullDisk) || only.contains(&ChaosFault::FullMajority);
+    let small_disks = if fills { 2 } else { 0 };
+    Make { small_disks, references, settings: [SETTINGS, REFERENCES].concat() }
 }
 
 /// Runs clients as local tasks on the current thread.

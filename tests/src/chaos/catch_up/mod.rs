@@ -59,7 +59,7 @@ pub(super) fn make(bytes: u64) -> Make {
     let settings = format!(
         "[consensus]\ncheckpoint_interval = \"1 s\"\nkept_bytes = {kept}\n[network]\npull_rate = {rate}\n"
     );
-    Make { small_disks: 0, settings }
+    Make { small_disks: 0, references: false, settings }
 }
 
 /// Fails if the scenario would fill the disk.
