@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 use waymark_proto::ids::ReplicaKey;
 
 use super::segment::{Reclaimer, ReplicaStore, StoreContext, WritePass};
+use crate::mutants;
 
 /// Interval between checks of free space, and between reclaim passes while it is low.
 const LOW_DISK_PAUSE: Duration = Duration::from_secs(10);
@@ -82,7 +83,8 @@ impl OpenReplicas {
 }
 
 /// Periodically frees journal file space that no segment needs, more often while the disk is nearly
-/// full. Runs until `stopping` is cancelled or the store is dropped.
+/// full. Also repeats a failed probe, whose cause may pass. Runs until `stopping` is cancelled or
+/// the store is dropped.
 pub(super) async fn reclaim_all(
     context: Weak<StoreContext>,
     replicas: OpenReplicas,
@@ -91,9 +93,13 @@ pub(super) async fn reclaim_all(
     let mut reclaimer = Reclaimer::default();
     let mut waited = Duration::ZERO;
     while let Some(alive) = context.upgrade() {
+        if alive.probe_failed() {
+            alive.probe().await;
+        }
         let (options, space) = (alive.options.clone(), alive.disk.space().await);
         drop(alive);
-        let is_low = space.is_ok_and(|space| space.free < 2 * options.min_free_bytes);
+        let is_low = space.is_ok_and(|space| space.free < 2 * options.min_free_bytes)
+            && !mutants::planted!("full-disk-keeps-bodies");
         let pause = next_pause(options.reclaim_interval, waited);
         if timeout(pause, stopping.cancelled()).await.is_ok() {
             return;
@@ -101,7 +107,12 @@ pub(super) async fn reclaim_all(
         waited += pause;
         if is_low || waited >= options.reclaim_interval {
             waited = Duration::ZERO;
-            reclaimer.run_pass(&replicas.alive()).await;
+            let open = replicas.alive();
+            tokio::select! {
+                biased;
+                () = stopping.cancelled() => return,
+                () = reclaimer.run_pass(&open) => {}
+            }
         }
     }
 }

@@ -16,7 +16,8 @@ use super::segment::{StoreContext, WritePass};
 use super::segment_writer::{OpenReplicas, behind_apply, reclaim_all};
 use super::tables::TableEngine;
 use crate::metrics::{Counter, Histogram};
-use crate::state::Row;
+use crate::mutants;
+use crate::state::{Feature, Features, Row};
 
 pub use super::damaged_range::DamagedRange;
 pub use super::segment::{PullHold, Rebuild, Rebuilt, ReplicaStore};
@@ -40,7 +41,7 @@ pub struct StoreOptions {
     pub min_free_bytes: u64,
     /// Limit of pending bytes for the whole node. Apply waits when it is reached.
     pub pending_bytes: usize,
-    /// Maximum number of segment files kept open.
+    /// Maximum number of files kept open: segments, their references and linked journal files.
     pub open_files: usize,
     /// Bytes between two entries of a segment's offset index.
     pub index_interval_bytes: usize,
@@ -131,6 +132,8 @@ pub struct StoreStats {
     pub referred_bytes: Counter,
     /// Bytes of journal files that were freed because no segment needed them.
     pub reclaimed_bytes: Counter,
+    /// Bytes of segments that were read from journal files because the tail cache lacked them.
+    pub uncached_bytes: Counter,
 }
 
 /// Segments, tables and checkpoints of all replicas of a node.
@@ -162,6 +165,7 @@ impl Store {
             replicas: OpenReplicas::default(),
             stopping: CancellationToken::new(),
         };
+        store.context.probe().await;
         tokio::spawn(behind_apply(&store.context, store.replicas.clone(), store.stopping.clone()));
         let context = Arc::downgrade(&store.context);
         tokio::spawn(reclaim_all(context, store.replicas.clone(), store.stopping.clone()));
@@ -190,6 +194,20 @@ impl Store {
     pub async fn remove_shard(&self, key: ReplicaKey) -> Result<(), StoreError> {
         self.replicas.end(key).await;
         self.context.remove_replica(key).await
+    }
+    /// Allows references to journal files once they are `active` in the cluster and `recorded` in
+    /// this disk's identity, so that an older program refuses the disk instead of taking holes for
+    /// damage (S8).
+    pub fn follow_features(&self, active: Features, recorded: Features) {
+        let feature = Feature::JournalReferences;
+        let is_active = active.contains(feature) || mutants::planted!("references-at-once");
+        let is_recorded = recorded.contains(feature) || mutants::planted!("row-before-feature");
+        self.context.may_refer.store(is_active && is_recorded, Ordering::Relaxed);
+    }
+    /// Returns why the file system cannot hold references, if they are configured and it cannot.
+    #[must_use]
+    pub fn probe_failure(&self) -> Option<String> {
+        self.context.probe_failure.lock().clone()
     }
     /// Returns the node's bytes that are not yet written to segments. Admission counts them (S8).
     #[must_use]

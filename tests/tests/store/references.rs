@@ -10,9 +10,11 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tokio::time::{sleep, timeout};
 use waymark_node::mutants;
-use waymark_node::state::StampedBatch;
+use waymark_node::state::{Features, StampedBatch};
 use waymark_node::storage::disk::Disk as _;
-use waymark_node::storage::journal::{Journal, JournalError, JournalOptions, ShardLog};
+use waymark_node::storage::journal::{
+    Journal, JournalError, JournalOptions, PayloadLocation, PayloadOnDisk, ShardLog,
+};
 use waymark_node::storage::raft_record::{EntryKind, LogEntry, LogId};
 use waymark_node::storage::shard_store::{ShardStore, Store, StoreOptions};
 use waymark_proto::ids::{NodeId, ReplicaId, ReplicaKey};
@@ -33,16 +35,16 @@ async fn open_journal(disk: &SimDisk) -> Result<Journal, JournalError> {
 }
 
 /// A replica with its journal, from one start to the next.
-struct Life {
+pub(crate) struct Life {
     journal: Journal,
     log: ShardLog,
     store: Store,
-    shard: ShardStore,
+    pub(crate) shard: ShardStore,
     last: AtomicU64,
 }
 
 impl Life {
-    async fn start(disk: &SimDisk, options: StoreOptions) -> Result<Self, String> {
+    pub(crate) async fn start(disk: &SimDisk, options: StoreOptions) -> Result<Self, String> {
         let journal = open_journal(disk).await.map_err(|error| error.to_string())?;
         if let Some(damage) = journal.damage().first() {
             return Err(format!("the journal is damaged: {damage:?}"));
@@ -51,14 +53,14 @@ impl Life {
         let (store, shard) = opened.map_err(|error| error.to_string())?;
         let log = journal.shard(KEY);
         shard.follow_log(log.clone());
-        shard.allow_references(true);
+        store.follow_features(Features::all(), Features::all());
         let applied = shard.checkpoint().map_or(0, |checkpoint| checkpoint.applied.index);
         log.truncate_after(Some(id(applied))).map_err(|error| error.to_string())?;
         Ok(Self { journal, log, store, shard, last: AtomicU64::new(applied) })
     }
 
     /// Appends an entry to the log and applies it.
-    fn apply(&self, logs: &mut Logs, op: Op) {
+    pub(crate) fn apply(&self, logs: &mut Logs, op: Op) {
         if !matches!(op, Op::Append { .. }) {
             self.append(Bytes::from_static(b"no batch"));
         }
@@ -74,7 +76,7 @@ impl Life {
     }
 
     /// Appends an entry to the log.
-    fn append(&self, payload: Bytes) -> u64 {
+    pub(crate) fn append(&self, payload: Bytes) -> u64 {
         let index = self.last.fetch_add(1, Ordering::Relaxed) + 1;
         let entry = LogEntry { id: id(index), kind: EntryKind::Command, payload };
         // Refused once the power is off.
@@ -83,7 +85,7 @@ impl Life {
     }
 
     /// Runs the barrier, the checkpoint and the purge, in the same order as a node.
-    async fn checkpoint(&self, logs: &Logs) -> Result<u64, String> {
+    pub(crate) async fn checkpoint(&self, logs: &Logs) -> Result<u64, String> {
         let index = self.last.load(Ordering::Relaxed);
         self.journal.barrier().await.map_err(|error| error.to_string())?;
         let written = self.shard.write_checkpoint(logs.cut(index)).await;
@@ -176,7 +178,18 @@ impl LoggedRun {
 }
 
 fn referring() -> StoreOptions {
-    StoreOptions { refer_bytes: REFER_BYTES, ..options() }
+    // A segment with references takes up to three handles.
+    StoreOptions { refer_bytes: REFER_BYTES, open_files: 12, ..options() }
+}
+
+/// Options with a node's default intervals, and enough memory that no batch is copied to make room.
+pub(crate) fn unhurried() -> StoreOptions {
+    StoreOptions {
+        segment_write_after: Duration::from_secs(1),
+        reclaim_interval: Duration::from_secs(300),
+        pending_bytes: 1 << 20,
+        ..referring()
+    }
 }
 
 fn search(seeds: u64) -> Result<(), String> {
@@ -243,7 +256,7 @@ fn blocks_that_are_given_back_though_a_body_begins_in_them_are_caught() {
 }
 
 /// Asserts that a scenario passes, and that it fails once `bug` is planted.
-fn fails_only_with(bug: &'static str, scenario: impl Fn() -> Result<(), String>) {
+pub(crate) fn fails_only_with(bug: &'static str, scenario: impl Fn() -> Result<(), String>) {
     let sound = mutants::disabled();
     scenario().unwrap();
     drop(sound);
@@ -267,25 +280,198 @@ async fn with_batches(disk: &SimDisk, options: StoreOptions, count: u8) -> (Life
     (life, logs)
 }
 
+/// Stores a large batch, and fails if the store has made any reference.
+async fn copies_a_batch(life: &Life, logs: &mut Logs) -> Result<(), String> {
+    life.apply(logs, Op::Append { number: 0, fill: 1, body: 500 });
+    life.checkpoint(logs).await.unwrap();
+    logs.check(&life.shard).await.unwrap();
+    match life.store.stats().referred_bytes.get() {
+        0 => Ok(()),
+        bytes => Err(format!("{bytes} bytes stay in the journal")),
+    }
+}
+
+fn copies_with(active: Features, recorded: Features) -> Result<(), String> {
+    simulated(async {
+        let life = Life::start(&SimDisk::new(1), referring()).await.unwrap();
+        life.store.follow_features(active, recorded);
+        copies_a_batch(&life, &mut Logs::default()).await
+    })
+}
+
 #[test]
 fn before_all_nodes_know_of_references_there_are_none() {
-    let refers = || {
+    fails_only_with("references-at-once", || copies_with(Features::NONE, Features::all()));
+}
+
+#[test]
+fn before_the_identity_of_the_disk_names_references_there_are_none() {
+    fails_only_with("row-before-feature", || copies_with(Features::all(), Features::NONE));
+}
+
+#[test]
+fn batches_are_copied_until_the_file_system_passes_the_probe() {
+    fails_only_with("file-system-not-probed", || {
+        simulated(async {
+            let (disk, path_prefix) = (SimDisk::new(1), "probe/".to_owned());
+            disk.set_faults(Faults { write_errors: 1.0, path_prefix, ..Faults::default() });
+            let life = Life::start(&disk, unhurried()).await.unwrap();
+            let mut logs = Logs::default();
+            copies_a_batch(&life, &mut logs).await?;
+            assert!(life.store.probe_failure().unwrap().starts_with("cannot write a file"));
+            disk.set_faults(Faults::default());
+            sleep(Duration::from_secs(15)).await;
+            assert_eq!(life.store.probe_failure(), None);
+            assert!(disk.files().iter().all(|(path, _)| !path.starts_with("probe/")));
+            copies_a_batch(&life, &mut logs).await.unwrap_err();
+            Ok(())
+        })
+    });
+}
+
+#[test]
+fn a_batch_that_is_applied_before_its_sync_waits_in_memory_and_holds_no_checkpoint_up() {
+    fails_only_with("reference-before-sync", || {
         simulated(async {
             let disk = SimDisk::new(1);
-            let life = Life::start(&disk, referring()).await.unwrap();
-            life.shard.allow_references(false);
-            let mut logs = Logs::default();
-            life.apply(&mut logs, Op::Append { number: 0, fill: 1, body: 500 });
-            life.checkpoint(&logs).await.unwrap();
-            disk.files().iter().any(|(path, _)| path.ends_with(".refs"))
+            let (life, synced) = with_batches(&disk, referring(), 1).await;
+            let journal_stall = Duration::from_secs(60);
+            disk.set_faults(Faults { journal_stall, ..Faults::default() });
+            let mut applied = synced.clone();
+            life.apply(&mut applied, Op::Append { number: 0, fill: 7, body: 500 });
+            sleep(Duration::from_millis(100)).await;
+            if life.store.pending_bytes() == 0 {
+                return Err("a segment refers to a body that is not synced".to_owned());
+            }
+            life.shard.write_checkpoint(synced.cut(1)).await.unwrap();
+            assert!(!life.log.is_durable(id(2)), "the checkpoint did not wait for the sync");
+            applied.check(&life.shard).await.unwrap();
+            disk.crash(Crash::LoseAll);
+            let next = Life::start(&disk, referring()).await.unwrap();
+            synced.check(&next.shard).await
         })
-    };
-    {
-        let _sound = mutants::disabled();
-        assert!(!refers());
+    });
+}
+
+fn location(log: &ShardLog, index: u64) -> PayloadLocation {
+    match log.payload_on_disk(index, 1) {
+        PayloadOnDisk::Synced(location) => location,
+        other => panic!("entry {index} is {other:?}"),
     }
-    let _planted = mutants::plant("references-at-once");
-    assert!(refers(), "a program that writes them too early is caught");
+}
+
+#[test]
+fn a_large_entry_stays_in_a_linked_file_until_carrying_it_gains_a_file() {
+    fails_only_with("linked-entries-carried", || {
+        simulated(async {
+            let life = Life::start(&SimDisk::new(1), unhurried()).await.unwrap();
+            let mut logs = Logs::default();
+            life.apply(&mut logs, Op::Append { number: 0, fill: 1, body: 6000 });
+            sleep(Duration::from_secs(2)).await;
+            let first = location(&life.log, 1);
+            // Each flush takes a block, however small its entry.
+            loop {
+                let index = life.append(Bytes::from_static(b"small"));
+                life.journal.barrier().await.unwrap();
+                if location(&life.log, index).file > first.file {
+                    break;
+                }
+                life.log.truncate_after(Some(id(1))).unwrap();
+                life.last.store(1, Ordering::Relaxed);
+            }
+            sleep(Duration::from_secs(1)).await;
+            if location(&life.log, 1) != first {
+                return Err("the entry was written a second time".to_owned());
+            }
+            turn_over(&life.journal).await;
+            assert!(!life.log.is_in_journal(first.file), "the journal stays short");
+            logs.check(&life.shard).await
+        })
+    });
+}
+
+#[test]
+fn segments_references_and_journal_files_share_one_limit_of_handles() {
+    fails_only_with("handles-unbounded", || {
+        simulated(async {
+            let disk = SimDisk::new(1);
+            // Unsynced segments keep their handles.
+            let options =
+                StoreOptions { open_files: 16, segment_sync_bytes: usize::MAX, ..unhurried() };
+            let life = Life::start(&disk, options).await.unwrap();
+            let mut logs = Logs::default();
+            for fill in 0..100 {
+                life.apply(&mut logs, Op::Append { number: 0, fill, body: 500 });
+            }
+            sleep(Duration::from_secs(5)).await;
+            logs.check(&life.shard).await.unwrap();
+            let with_the_replica = disk.open_files();
+            life.store.remove_shard(KEY).await.unwrap();
+            let open = with_the_replica - disk.open_files();
+            if open <= 16 { Ok(()) } else { Err(format!("{open} files are open")) }
+        })
+    });
+}
+
+#[test]
+fn only_reads_that_miss_the_cache_of_the_journal_are_counted() {
+    let _sound = mutants::disabled();
+    simulated(async {
+        let life = Life::start(&SimDisk::new(1), referring()).await.unwrap();
+        let mut logs = Logs::default();
+        life.apply(&mut logs, Op::Append { number: 0, fill: 1, body: 500 });
+        sleep(Duration::from_millis(50)).await;
+        logs.check(&life.shard).await.unwrap();
+        assert_eq!(life.store.stats().uncached_bytes.get(), 0);
+        // The purge takes the entry out of the cache.
+        life.checkpoint(&logs).await.unwrap();
+        logs.check(&life.shard).await.unwrap();
+        assert!(life.store.stats().uncached_bytes.get() >= 500);
+    });
+}
+
+/// Flips a bit in the segment's file whose name contains `kind`, at the position that `byte`
+/// derives from that of the first payload in the journal. The segment has a small batch between
+/// two large ones.
+async fn rot_is_repaired(kind: &str, byte: fn(u64) -> u64) -> Result<(), String> {
+    let disk = SimDisk::new(1);
+    let life = Life::start(&disk, referring()).await.unwrap();
+    let peer = Life::start(&SimDisk::new(2), options()).await.unwrap();
+    let (mut logs, mut same) = (Logs::default(), Logs::default());
+    for body in [500, 0, 500] {
+        life.apply(&mut logs, Op::Append { number: 0, fill: 1, body });
+        peer.apply(&mut same, Op::Append { number: 0, fill: 1, body });
+    }
+    life.journal.barrier().await.unwrap();
+    let byte = byte(location(&life.log, 1).at);
+    life.checkpoint(&logs).await.unwrap();
+    peer.checkpoint(&same).await.unwrap();
+    let (path, _) = disk.files().into_iter().find(|(path, _)| path.contains(kind)).unwrap();
+    disk.rot(&path, byte..byte + 1, 1);
+    let error = logs.check(&life.shard).await.unwrap_err();
+    if life.shard.damaged().is_empty() {
+        return Err(format!("rot in {path} is served: {error}"));
+    }
+    let at = logs.0[0].at();
+    let mut rebuild = life.shard.rebuild(at, 0).await.unwrap().unwrap();
+    while let Some(range) = rebuild.lacking().await.unwrap() {
+        let given = peer.shard.read_segment(at, 0, range.from_byte, 4000).await.unwrap();
+        rebuild.take(given).await.unwrap();
+    }
+    rebuild.finish().await.unwrap();
+    logs.check(&life.shard).await
+}
+
+#[test]
+fn one_flipped_bit_in_a_body_is_never_served() {
+    fails_only_with("body-unverified", || simulated(rot_is_repaired(".body-", |at| at + 300)));
+}
+
+#[test]
+fn rot_in_a_reference_or_between_two_holes_is_repaired_from_a_peer() {
+    let _sound = mutants::disabled();
+    simulated(rot_is_repaired(".refs", |_| 10)).unwrap();
+    simulated(rot_is_repaired(".log", |_| 680)).unwrap();
 }
 
 #[test]
@@ -508,7 +694,7 @@ fn references_behind_the_end_of_a_peers_checkpoint_are_gone() {
         let shard = store.open_without_checkpoint(KEY).await.unwrap();
         let log = journal.shard(KEY);
         shard.follow_log(log.clone());
-        shard.allow_references(true);
+        store.follow_features(Features::all(), Features::all());
         shard.install(earlier).await.unwrap();
         let next = Life { journal, log, store, shard, last };
         later.into_iter().for_each(|op| next.apply(&mut again, op));

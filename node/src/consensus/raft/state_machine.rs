@@ -25,7 +25,7 @@ use super::state_digest::AwaitedState;
 use super::types::{
     BoxError, C, Entry, LogId, Manifest, Membership, Snapshot, from_raft_log_id, to_raft_log_id,
 };
-use crate::state::{Effect, EntryAt, Feature, LaterEntry, Reply, Row, ShardState};
+use crate::state::{Effect, EntryAt, LaterEntry, Reply, Row, ShardState};
 use crate::storage::journal::Journal;
 use crate::storage::raft_record as record;
 use crate::storage::shard_store::{Checkpoint, ShardStore};
@@ -105,7 +105,7 @@ impl ReplicaState {
         let live = load(parts.shard, &parts.store)?;
         let key = ReplicaKey { shard: parts.shard, incarnation: parts.replica.incarnation };
         parts.store.follow_log(parts.journal.shard(key));
-        follow_features(&parts.features, &parts.store, &live.state);
+        parts.features.follow(&live.state);
         Ok(Self {
             shard: parts.shard,
             replica: parts.replica,
@@ -157,7 +157,7 @@ impl ReplicaState {
                 }
             };
             if applied.effects.contains(&Effect::CatalogChanged) {
-                follow_features(&self.features, &self.store, &live.state);
+                self.features.follow(&live.state);
             }
             live.applied = Some(id);
             self.awaited_state.reached(id.index, &live.state);
@@ -212,7 +212,7 @@ impl ReplicaState {
         if fresh.state.catalog().is_some() {
             effects.push(Effect::CatalogChanged);
         }
-        follow_features(&self.features, &self.store, &fresh.state);
+        self.features.follow(&fresh.state);
         self.awaited_state.reached(checkpoint.applied.index, &fresh.state);
         *self.change() = fresh;
         self.notify_applied(checkpoint.applied, &effects);
@@ -222,12 +222,6 @@ impl ReplicaState {
     pub(crate) fn announce(&self, leadership: super::observer::Leadership) {
         self.observer.leadership(self.shard, leadership);
     }
-}
-
-/// Propagates the catalog's active features to the gate and to the store.
-fn follow_features(features: &FeatureGate, store: &ShardStore, state: &ShardState) {
-    features.follow(state);
-    store.allow_references(features.active().contains(Feature::JournalReferences));
 }
 
 /// Loads the state from a replica's checkpoint.

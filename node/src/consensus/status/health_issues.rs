@@ -3,7 +3,7 @@
 use waymark_proto::ids::ShardId;
 
 use crate::consensus::network::{HealthIssue, Network, Note};
-use crate::consensus::node::context::Consensus;
+use crate::consensus::node::context::{Consensus, NodeContext};
 use crate::consensus::node::replicas::Replicas;
 use crate::consensus::repair::log_repair;
 use crate::storage::journal::Journal;
@@ -23,13 +23,23 @@ impl Consensus {
     /// Returns this node's informational notes for operators.
     #[must_use]
     pub fn notes(&self) -> Vec<Note> {
-        self.context.diagnostics.notes.lock().clone()
+        notes(&self.context)
     }
 
     /// Sets the informational notes that this node includes in its status report.
     pub fn set_notes(&self, notes: Vec<Note>) {
         *self.context.diagnostics.notes.lock() = notes;
     }
+}
+
+/// Collects this node's notes for operators.
+pub(super) fn notes(context: &NodeContext) -> Vec<Note> {
+    let mut notes = context.diagnostics.notes.lock().clone();
+    notes.extend(context.parts.store.probe_failure().map(|reason| Note {
+        subject: format!("file system of node {}", context.node),
+        message: format!("store.refer_bytes has no effect, so records are written twice: {reason}"),
+    }));
+    notes
 }
 
 /// Collects the problems with this node's replicas.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use waymark_proto::ids::{NodeId, PartitionId, ReplicaId, ReplicaKey, TopicId, TopicPartition};
 
-use super::health_issues::health_issues;
+use super::health_issues::{health_issues, notes};
 use super::readiness;
 use crate::consensus::network::{
     CatchUpProgress, LedShard, NodeReport, PartitionStatus, ReplicaCondition, StatusRequest,
@@ -47,7 +47,7 @@ pub(crate) async fn answer(
         condition,
         features: context.features.known().names(),
         needed_features: identity.needed_features().names(),
-        notes: context.diagnostics.notes.lock().clone(),
+        notes: notes(context),
         ready: readiness::is_ready(context.node, replicas),
     }
 }

@@ -43,6 +43,7 @@ pub(crate) async fn supervise(context: &Arc<NodeContext>) {
         let (journal, store) = (&context.parts.journal, &context.parts.store);
         lost_disk::remove_replaced(journal, store, &context.identity, &context.replicas).await;
         note_features(&context.identity, context.features.active()).await;
+        store.follow_features(context.features.active(), context.identity.needed_features());
         let Some(shard0) = context.replicas.catalog() else {
             // The catalog's replica may have been replaced meanwhile.
             start_in_background(context, assignments::of_catalog(context)).await;

@@ -16,7 +16,7 @@
 //! | `walk`, `chain`, `damage`, `recovery` | finding the valid flushes at startup, despite damage |
 //! | `flush_replay`, `log_replay` | rebuilding each log, and the doubts that damage causes (S11) |
 //! | `expected` | refusing a missing or foreign journal |
-//! | `read`, `shard_log` | the interface for callers |
+//! | `read`, `shard_log`, `payloads` | the interface for callers |
 //! | `stats` | counters |
 //!
 //! Damage to the very last flush is indistinguishable from a torn write and is truncated like one
@@ -35,6 +35,7 @@ mod frame;
 mod fuzz;
 mod header;
 mod log_replay;
+mod payloads;
 mod queue;
 mod read;
 mod recovery;
@@ -59,8 +60,9 @@ pub use self::error::JournalError;
 pub use self::expected::Expected;
 use self::flusher::Flusher;
 use self::frame::HEAD;
+pub use self::payloads::{PayloadLocation, PayloadOnDisk};
 use self::queue::Shared;
-pub use self::shard_log::{PayloadLocation, PayloadOnDisk, ShardLog};
+pub use self::shard_log::ShardLog;
 pub use self::state::Hole;
 use self::state::{NODE, ReplicaLogs};
 pub use self::stats::JournalStats;

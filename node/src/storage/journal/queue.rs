@@ -34,6 +34,8 @@ pub(super) struct QueueState {
     pub(super) queued_frames: u64,
     /// The chain, by file number; the last one is being written.
     pub(super) files: BTreeMap<u64, JournalFile>,
+    /// Files of the chain that segments have hard-linked since startup. Only a hint for carrying.
+    pub(super) linked: BTreeSet<u64>,
     /// The file written last and its durable length. All earlier files are fully durable.
     pub(super) durable_to: (u64, u64),
     /// Replicas forgotten since startup. Writes for them are refused.
@@ -71,6 +73,7 @@ impl Shared {
             queued_bytes: 0,
             queued_frames: 0,
             files,
+            linked: BTreeSet::new(),
             durable_to: (NOWHERE, 0),
             forgotten: BTreeSet::new(),
             unreadable: BTreeSet::new(),

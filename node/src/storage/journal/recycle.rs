@@ -15,12 +15,15 @@ use super::read::read_frame;
 use super::state::FrameLocation;
 use crate::coverage_marks::mark;
 use crate::mutants;
+use crate::storage::disk::BLOCK;
 use crate::storage::raft_record::{EntryKind, LogId};
 
 /// A file that is at most `1 / CHEAP_PART` live is recycled at once: carrying it is nearly free.
 const CHEAP_PART: u64 = 8;
 /// Chains of up to this many files are not worth shortening.
 const SHORT_CHAIN: u64 = 3;
+/// Carrying a smaller entry costs no more than the padding of a flush.
+const LARGE_ENTRY: u64 = BLOCK as u64;
 /// Maximum credit, in files, that can accumulate while nothing is recycled.
 const MOST_CREDIT: u64 = 4;
 
@@ -178,15 +181,27 @@ impl Carrier {
             return false;
         }
         // Always finish the current target, or the entries carried so far would be wasted work.
-        if self.target == Some(oldest) || wanted <= file_bytes / CHEAP_PART {
+        if self.target == Some(oldest) {
             return true;
         }
         let files = state.files.len() as u64;
         let half_empty = state.logs.live_bytes() * 2 <= files * file_bytes;
-        let pays = files > SHORT_CHAIN && half_empty && wanted <= self.credit;
+        let too_long = files > SHORT_CHAIN && half_empty;
+        if wanted <= file_bytes / CHEAP_PART {
+            return too_long || !is_wasted_on(oldest, state);
+        }
+        let pays = too_long && wanted <= self.credit;
         if pays {
             self.credit -= wanted;
         }
         pays
     }
+}
+
+/// Whether carrying would write large entries again and return no file to the pool, because
+/// segments hold every file before the current one.
+fn is_wasted_on(oldest: u64, state: &QueueState) -> bool {
+    state.files.keys().rev().skip(1).all(|file| state.linked.contains(file))
+        && state.logs.has_entries_of(oldest, LARGE_ENTRY)
+        && !mutants::planted!("linked-entries-carried")
 }

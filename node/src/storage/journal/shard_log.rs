@@ -19,33 +19,11 @@ use crate::storage::raft_record::{LogEntry, LogId, Vote};
 /// alive.
 const COPY_BELOW: usize = 64 * 1024;
 
-/// The location of an entry's payload on disk.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PayloadLocation {
-    /// The number of the journal file. Numbers are never reused.
-    pub file: u64,
-    /// The file's path. Paths may be reused.
-    pub path: String,
-    /// Offset of the payload in the file.
-    pub at: u64,
-}
-
-/// Whether an entry's payload can be read from the journal's files.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum PayloadOnDisk {
-    /// The payload is durable at this location.
-    Synced(PayloadLocation),
-    /// The entry has not been flushed yet.
-    Unsynced,
-    /// The log does not hold the entry any more.
-    Gone,
-}
-
 /// One replica's Raft log. A clone is the same log.
 #[derive(Debug, Clone)]
 pub struct ShardLog {
-    handle: Arc<Handle>,
-    key: ReplicaKey,
+    pub(super) handle: Arc<Handle>,
+    pub(super) key: ReplicaKey,
 }
 
 impl ShardLog {
@@ -53,7 +31,7 @@ impl ShardLog {
         Self { handle, key }
     }
 
-    fn with_log<T>(&self, at: impl FnOnce(&ReplicaLog) -> Option<T>) -> Option<T> {
+    pub(super) fn with_log<T>(&self, at: impl FnOnce(&ReplicaLog) -> Option<T>) -> Option<T> {
         self.handle.shared.lock().logs.replicas.get(&self.key).and_then(at)
     }
 
@@ -89,35 +67,6 @@ impl ShardLog {
             None => log.purged.is_some_and(|purged| purged.index >= id.index),
         };
         self.with_log(|log| Some(held(log))).unwrap_or(false)
-    }
-
-    /// Returns whether and where an applied entry's payload is stored in the journal's files.
-    #[must_use]
-    pub fn payload_on_disk(&self, index: u64, term: u64) -> PayloadOnDisk {
-        let state = self.handle.shared.lock();
-        let row = state.logs.replicas.get(&self.key).and_then(|log| log.row(index));
-        let Some(row) = row.filter(|row| row.term == term) else { return PayloadOnDisk::Gone };
-        let Some(location) = row.location else { return PayloadOnDisk::Unsynced };
-        match state.files.get(&location.file) {
-            Some(file) => PayloadOnDisk::Synced(PayloadLocation {
-                file: location.file,
-                path: file.path.clone(),
-                at: u64::from(location.at) + HEAD as u64,
-            }),
-            None => PayloadOnDisk::Gone,
-        }
-    }
-
-    /// Whether the file with this number is still part of the journal's chain.
-    #[must_use]
-    pub fn is_in_journal(&self, file: u64) -> bool {
-        self.handle.shared.lock().files.contains_key(&file)
-    }
-
-    /// An applied entry's payload, if it is in memory.
-    #[must_use]
-    pub fn cached_payload(&self, index: u64, term: u64) -> Option<Bytes> {
-        self.with_log(|log| log.row(index).filter(|row| row.term == term)?.payload.clone())
     }
 
     /// Returns the shard that owns this log.

@@ -329,6 +329,12 @@ impl ReplicaLogs {
         self.live.get(&file).copied().unwrap_or(0)
     }
 
+    /// Whether some replica's live entries in a file have at least `bytes` on average.
+    pub(super) fn has_entries_of(&self, file: u64, bytes: u64) -> bool {
+        let mut shares = self.replicas.values().filter_map(|log| log.shares.get(&file));
+        shares.any(|share| share.bytes >= share.entries * bytes)
+    }
+
     /// Returns the live bytes of all files.
     pub(super) fn live_bytes(&self) -> u64 {
         self.live.values().sum()

@@ -102,17 +102,11 @@ impl ReplicaStore {
         let _ = self.entries.set(log);
     }
 
-    /// Allows or forbids new references to journal files, depending on whether every node of the
-    /// cluster supports them.
-    pub fn allow_references(&self, allowed: bool) {
-        let allowed = allowed || mutants::planted!("references-at-once");
-        self.context.may_refer.store(allowed, Ordering::Relaxed);
-    }
-
     /// Whether a run may stay in the journal.
     pub(super) fn may_stay(&self, run: PendingRun) -> bool {
         matches!(run, PendingRun::Large(_))
             && self.context.may_refer.load(Ordering::Relaxed)
+            && !self.context.probe_failed()
             && self.context.written_lately.was_mostly_large()
     }
 
@@ -149,6 +143,9 @@ impl ReplicaStore {
             }
             return Ok(Referred::No);
         }
+        if is_new {
+            log.note_linked(payload.file);
+        }
         let mut rows = BytesMut::with_capacity(frames.len() * ROW);
         let mut end = position;
         for frame in frames {
@@ -163,6 +160,10 @@ impl ReplicaStore {
         // The file of references may be new too.
         if !mutants::planted!("second-name-not-synced") {
             self.owe_names(key.at);
+        }
+        // The rows take a handle too. The caller syncs a file that is no longer cached.
+        if self.context.handles() > self.context.options.open_files {
+            self.let_go(key);
         }
         self.context.stats.referred_bytes.add(end - position);
         mark!("body-left-in-the-journal");
@@ -200,6 +201,8 @@ impl ReplicaStore {
             Ok(()) => self.references(key).unlinked(file),
             Err(error) => tracing::warn!(path, %error, "an obsolete name could not be removed"),
         }
+        // Startup does not search sealed segments for links that a crash brought back.
+        self.owe_names(key.at);
     }
 }
 

@@ -10,6 +10,7 @@
 //! | `write` | writing pending frames to their segments |
 //! | `journal_bodies` | large batches that stay in the journal instead |
 //! | `body_ref`, `references` | the format of a reference; hard links to journal files |
+//! | `probe` | whether the file system supports references |
 //! | `reclaim` | space of journal files that no segment needs |
 //! | `segment_file` | a segment as one contiguous file, wherever its bodies are stored |
 //! | `folders` | creating, syncing and removing a replica's folders |
@@ -40,6 +41,7 @@ mod fuzz;
 mod journal_bodies;
 mod manifest;
 mod partition;
+mod probe;
 mod pull;
 mod pull_source;
 mod reader;

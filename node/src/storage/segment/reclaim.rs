@@ -7,6 +7,8 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
+use tokio::time::{Instant, sleep};
+
 use super::frame::HEAD;
 use super::partition::SegmentKey;
 use super::replica::ReplicaStore;
@@ -21,6 +23,25 @@ const FILES_AT_ONCE: usize = 64;
 /// The segments that hold a journal file.
 type Holders = Vec<(Arc<ReplicaStore>, SegmentKey)>;
 
+/// Changes whenever a journal file may have lost references. A file that has left the journal
+/// gains no holders and revisions only rise, so an earlier value never returns.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+struct HoldersVersion {
+    count: usize,
+    /// The sum of the revisions of the holders' references.
+    revisions: u64,
+}
+
+impl HoldersVersion {
+    fn of(holders: &Holders) -> Self {
+        let count = holders.len();
+        if mutants::planted!("repaired-bodies-kept") {
+            return Self { count, revisions: 0 };
+        }
+        Self { count, revisions: holders.iter().map(|(replica, key)| replica.revision(*key)).sum() }
+    }
+}
+
 /// State kept between reclaim passes.
 #[derive(Debug, Default)]
 pub(in crate::storage) struct Reclaimer {
@@ -31,15 +52,14 @@ pub(in crate::storage) struct Reclaimer {
 /// A journal file as its last punch left it.
 #[derive(Debug, Default)]
 struct Punched {
-    /// The number of segments that held it.
-    holders: usize,
+    holders: HoldersVersion,
     /// The size of all its holes. Not stored, so the first punch after a restart counts them all.
     bytes: u64,
 }
 
 impl Punched {
     /// Records a punch of `bytes`, earlier holes included, and returns how many of them are new.
-    fn record(&mut self, holders: usize, bytes: u64) -> u64 {
+    fn record(&mut self, holders: HoldersVersion, bytes: u64) -> u64 {
         let freed = bytes.saturating_sub(self.bytes);
         self.holders = holders;
         self.bytes += freed;
@@ -60,7 +80,11 @@ impl Reclaimer {
         }
         self.done.retain(|file, _| held.contains_key(file));
         held.retain(|file, holders| {
-            self.done.get(file).is_none_or(|punched| punched.holders != holders.len())
+            let version = HoldersVersion::of(holders);
+            if mutants::planted!("only-bodies-punched") {
+                self.done.entry(*file).or_insert(Punched { holders: version, bytes: 0 });
+            }
+            self.done.get(file).is_none_or(|punched| punched.holders != version)
                 && has_left_the_journal(*file, holders)
         });
         while !held.is_empty() {
@@ -72,6 +96,8 @@ impl Reclaimer {
     }
 
     async fn reclaim(&mut self, files: BTreeMap<u64, Holders>) {
+        // Taken before the references are read, so that the next pass sees any later change.
+        let versions: Vec<HoldersVersion> = files.values().map(HoldersVersion::of).collect();
         let mut needed: BTreeMap<u64, Vec<Range<u64>>> = BTreeMap::new();
         let mut read: BTreeMap<_, &Arc<ReplicaStore>> = BTreeMap::new();
         for (replica, key) in files.values().flatten() {
@@ -92,7 +118,7 @@ impl Reclaimer {
                 }
             }
         }
-        for (file, holders) in files {
+        for ((file, holders), version) in files.into_iter().zip(versions) {
             let Some((replica, key)) = holders.first() else { continue };
             if unknown.contains(&file) {
                 continue;
@@ -102,7 +128,7 @@ impl Reclaimer {
             let disk = replica.context.disk.as_ref();
             match punch(disk, &path, file, &holders, bodies).await {
                 Ok(Some(bytes)) => {
-                    let freed = self.done.entry(file).or_default().record(holders.len(), bytes);
+                    let freed = self.done.entry(file).or_default().record(version, bytes);
                     replica.context.stats.reclaimed_bytes.add(freed);
                 }
                 Ok(None) => {}
@@ -144,11 +170,17 @@ async fn punch(
         return Ok(None);
     }
     let mut bytes = 0;
+    let began = Instant::now();
     for unneeded in gaps(bodies, file.len().await?) {
         file.punch(unneeded.start, unneeded.end - unneeded.start).await?;
         bytes += unneeded.end - unneeded.start;
     }
     mark!("journal-file-punched");
+    // Punching competes with the journal's syncs, so it gets at most half of the disk's time.
+    let took = began.elapsed();
+    if !took.is_zero() {
+        sleep(took).await;
+    }
     Ok(Some(bytes))
 }
 
@@ -180,6 +212,10 @@ impl ReplicaStore {
         all.map(|(key, refs)| (*key, refs.links().into_iter().collect())).collect()
     }
 
+    fn revision(&self, key: SegmentKey) -> u64 {
+        self.known().references.get(&key).map_or(0, |references| references.revision())
+    }
+
     /// Whether a segment still holds a journal file.
     fn holds(&self, key: SegmentKey, file: u64) -> bool {
         self.known().references.get(&key).is_some_and(|references| references.is_linked(file))
@@ -202,9 +238,10 @@ mod tests {
     #[test]
     fn a_hole_that_is_punched_again_is_counted_once() {
         let mut file = Punched::default();
-        assert_eq!(file.record(3, 8192), 8192);
-        assert_eq!(file.record(2, 12_288), 4096);
-        assert_eq!(file.record(1, 12_288), 0);
+        let held_by = |count| HoldersVersion { count, revisions: 0 };
+        assert_eq!(file.record(held_by(3), 8192), 8192);
+        assert_eq!(file.record(held_by(2), 12_288), 4096);
+        assert_eq!(file.record(held_by(1), 12_288), 0);
     }
 
     #[test]

@@ -22,6 +22,8 @@ use crate::storage::shard_store::StoreError;
 pub(super) struct References {
     /// Number of rows in the `.refs` file.
     rows: AtomicU64,
+    /// How often rows were dropped while their links stayed, by a repair or a truncation.
+    revision: AtomicU64,
     /// Numbers of the journal files that are hard-linked for this segment.
     links: Mutex<BTreeSet<u64>>,
 }
@@ -29,6 +31,10 @@ pub(super) struct References {
 impl References {
     pub(super) fn rows(&self) -> u64 {
         self.rows.load(Ordering::Acquire)
+    }
+
+    pub(super) fn revision(&self) -> u64 {
+        self.revision.load(Ordering::Acquire)
     }
 
     pub(super) fn add_rows(&self, count: u64) {
@@ -52,7 +58,9 @@ impl References {
     }
 
     fn set_rows(&self, count: u64) {
-        self.rows.store(count, Ordering::Release);
+        if self.rows.swap(count, Ordering::AcqRel) > count {
+            self.revision.fetch_add(1, Ordering::Release);
+        }
     }
 }
 
@@ -68,12 +76,18 @@ impl LinkedFiles {
         Self { most: most.max(1), open: Mutex::default() }
     }
 
-    /// Returns a handle for a journal file. `path` may be any of its links.
+    pub(super) fn handles(&self) -> usize {
+        self.open.lock().len()
+    }
+
+    /// Returns a handle for a journal file. `path` may be any of its links. At most `room` handles
+    /// stay open after a miss.
     pub(super) async fn open(
         &self,
         disk: &dyn Disk,
         number: u64,
         path: &str,
+        room: usize,
     ) -> io::Result<Arc<dyn DiskFile>> {
         let used = {
             let mut open = self.open.lock();
@@ -87,10 +101,12 @@ impl LinkedFiles {
         }
         let file = disk.open(path, OpenMode::Read).await?;
         let mut open = self.open.lock();
-        if open.len() >= self.most && !mutants::planted!("linked-files-stay-open") {
+        // Concurrent reads of one file all miss, and must not evict the other files.
+        open.retain(|(cached, _)| *cached != number);
+        open.push_back((number, Arc::clone(&file)));
+        while open.len() > self.most.min(room) && !mutants::planted!("linked-files-stay-open") {
             open.pop_front();
         }
-        open.push_back((number, Arc::clone(&file)));
         Ok(file)
     }
 
@@ -156,6 +172,12 @@ impl ReplicaStore {
         bytes: u64,
     ) -> Result<(), StoreError> {
         self.find_references(key, found).await?;
+        // A segment that was sealed at the checkpoint has gained nothing since. Reading its rows
+        // would make startup slower with every stored batch.
+        let is_sealed = self.known().segment(key).is_some_and(|segment| segment.sealed);
+        if is_sealed && self.references(key).rows() > 0 {
+            return Ok(());
+        }
         if !mutants::planted!("references-above-checkpoint") {
             self.cut_references(key, bytes).await?;
         }
@@ -239,7 +261,8 @@ impl ReplicaStore {
 
     /// Resets a segment to have no references. Open handles keep the old state.
     pub(super) fn renew_references(&self, key: SegmentKey, links: BTreeSet<u64>) {
-        let fresh = References { links: Mutex::new(links), ..References::default() };
+        let revision = AtomicU64::new(self.references(key).revision() + 1);
+        let fresh = References { revision, links: Mutex::new(links), ..References::default() };
         self.known().references.insert(key, Arc::new(fresh));
     }
 

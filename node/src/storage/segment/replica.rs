@@ -252,7 +252,7 @@ impl ReplicaStore {
 
     /// Whether handles that are not needed for writing should be closed.
     pub(super) fn handles_are_scarce(&self) -> bool {
-        self.context.open.load(Ordering::Relaxed) > self.context.options.open_files / 2
+        self.context.handles() > self.context.options.open_files / 2
     }
 
     /// Drops the cached handle, so that the next user reopens the file by path.
@@ -265,8 +265,8 @@ impl ReplicaStore {
     }
 
     fn keep_open(&self, key: SegmentKey, file: &Arc<SegmentFile>) {
-        let most = self.context.options.open_files;
-        let kept = self.context.open.fetch_add(1, Ordering::Relaxed) < most;
+        self.context.open.fetch_add(1, Ordering::Relaxed);
+        let kept = self.context.handles() <= self.context.options.open_files;
         let mut known = self.known();
         let segment = known.segment_mut(key);
         match segment {

@@ -4,6 +4,7 @@
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
@@ -34,6 +35,14 @@ pub(super) struct SegmentFile {
     entries: Option<ShardLog>,
 }
 
+impl Drop for SegmentFile {
+    fn drop(&mut self) {
+        let open =
+            usize::from(self.rows.initialized()) + usize::from(self.written_rows.initialized());
+        self.context.open_rows.fetch_sub(open, Ordering::Relaxed);
+    }
+}
+
 /// A part of a read that lies in one file.
 enum Part<'a> {
     Own { from: u64, to: u64 },
@@ -62,25 +71,31 @@ impl SegmentFile {
         if let Some(rows) = self.written_rows.get() {
             return Ok(rows);
         }
-        let open = || async {
-            self.context.disk.open(&Companion::Rows.path(&self.stem), OpenMode::Read).await
-        };
-        self.rows.get_or_try_init(open).await
+        self.rows.get_or_try_init(|| self.open_rows(OpenMode::Read)).await
+    }
+
+    /// Opens the `.refs` file, and counts the handle until `self` is dropped.
+    async fn open_rows(&self, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
+        let file = self.context.disk.open(&Companion::Rows.path(&self.stem), mode).await?;
+        self.context.open_rows.fetch_add(1, Ordering::Relaxed);
+        Ok(file)
     }
 
     /// Appends reference rows. Only the segment's writer calls this.
     pub(super) async fn add_references(&self, rows: Bytes) -> io::Result<()> {
         let count = self.references.rows();
-        let open = || async {
-            self.context.disk.open(&Companion::Rows.path(&self.stem), OpenMode::Write).await
-        };
-        let file = self.written_rows.get_or_try_init(open).await?;
+        let file = self.written_rows.get_or_try_init(|| self.open_rows(OpenMode::Write)).await?;
         if count == 0 {
             // Discard stale rows from before the segment was pulled or repaired.
             file.set_len(0).await?;
         }
         let added = (rows.len() / ROW) as u64;
-        file.write_at(count * ROW as u64, vec![rows]).await?;
+        let end = count * ROW as u64;
+        if let Err(error) = file.write_at(end, vec![rows]).await {
+            // The retry may copy these frames, and after a restart leftover rows would shadow them.
+            let _ = file.set_len(end).await;
+            return Err(error);
+        }
         self.references.add_rows(added);
         Ok(())
     }
@@ -124,8 +139,10 @@ impl SegmentFile {
             return Ok(body);
         }
         let path = Companion::Link(row.file).path(&self.stem);
-        let read = match self.context.linked.open(self.context.disk.as_ref(), row.file, &path).await
-        {
+        let context = &self.context;
+        context.stats.uncached_bytes.add(len as u64);
+        let room = context.options.open_files.saturating_sub(context.segment_handles());
+        let read = match context.linked.open(context.disk.as_ref(), row.file, &path, room).await {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 // The next reference to this file needs a new link.
                 self.references.unlinked(row.file);

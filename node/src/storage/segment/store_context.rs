@@ -5,11 +5,13 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::journal_bodies::WrittenLately;
 use super::references::LinkedFiles;
+use crate::mutants;
 use crate::storage::disk::Disk;
 use crate::storage::shard_store::{StoreError, StoreOptions, StoreStats};
 use crate::storage::tables::TableEngine;
@@ -40,6 +42,8 @@ pub(in crate::storage) struct StoreContext {
     pub(in crate::storage) damage: Arc<Notify>,
     /// Number of cached segment handles.
     pub(super) open: AtomicUsize,
+    /// Number of open handles of `.refs` files.
+    pub(super) open_rows: AtomicUsize,
     /// Remaining budget, in bytes, for verifying segments while replicas open.
     pub(super) check_at_start: AtomicU64,
     /// Cancelled when a sync fails. The kernel may then mark unwritten pages as clean, so no later
@@ -49,8 +53,10 @@ pub(in crate::storage) struct StoreContext {
     pub(super) syncing_all: tokio::sync::Mutex<()>,
     /// Journal files to which segments refer, opened to be read.
     pub(super) linked: LinkedFiles,
-    /// Whether every node of the cluster supports references to journal files.
-    pub(super) may_refer: AtomicBool,
+    /// Whether references to journal files are active in the cluster and recorded on this disk.
+    pub(in crate::storage) may_refer: AtomicBool,
+    /// Why the latest probe of the file system failed, if it did.
+    pub(in crate::storage) probe_failure: Mutex<Option<String>>,
     /// The share of recent writes that was large enough to stay in the journal.
     pub(super) written_lately: WrittenLately,
     pub(in crate::storage) stats: StoreStats,
@@ -69,6 +75,7 @@ impl StoreContext {
             options,
             linked,
             may_refer: AtomicBool::new(false),
+            probe_failure: Mutex::new(None),
             written_lately: WrittenLately::default(),
             pending: AtomicUsize::new(0),
             room: Notify::new(),
@@ -77,11 +84,26 @@ impl StoreContext {
             unsynced: Arc::default(),
             damage: Arc::default(),
             open: AtomicUsize::new(0),
+            open_rows: AtomicUsize::new(0),
             check_at_start: AtomicU64::new(CHECK_AT_START),
             sync_failed: CancellationToken::new(),
             syncing_all: tokio::sync::Mutex::new(()),
             stats: StoreStats::default(),
         }
+    }
+
+    /// Number of handles of segments and of their `.refs` files.
+    pub(super) fn segment_handles(&self) -> usize {
+        let logs = self.open.load(Ordering::Relaxed);
+        if mutants::planted!("handles-unbounded") {
+            return logs;
+        }
+        logs + self.open_rows.load(Ordering::Relaxed)
+    }
+
+    /// Number of all handles that count towards `open_files`.
+    pub(super) fn handles(&self) -> usize {
+        self.segment_handles() + self.linked.handles()
     }
 
     /// Remembers a sync that failed.
