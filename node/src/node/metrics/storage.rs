@@ -56,6 +56,11 @@ static RECLAIMED: Family = counter(
     "Bytes of journal files held by segments that were given back, because no segment needs them.",
 )
 .bytes();
+static UNCACHED: Family = counter(
+    "segments_uncached",
+    "Bytes of segments that were read from journal files, because the journal's cache lacked them.",
+)
+.bytes();
 static PULLED: Family = counter(
     "segments_pulled",
     "Bytes of segments received from other nodes: to catch up with them, and to repair damage.",
@@ -88,6 +93,7 @@ pub(super) fn write(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result 
     page.counter(&SCRUBBED, store.stats().scrubbed_bytes.get())?;
     page.counter(&REFERRED, store.stats().referred_bytes.get())?;
     page.counter(&RECLAIMED, store.stats().reclaimed_bytes.get())?;
+    page.counter(&UNCACHED, store.stats().uncached_bytes.get())?;
     let pulls = scrape.sources.consensus.pull_stats();
     page.counter(&PULLED, pulls.pulled.get())?;
     page.counter(&GIVEN, pulls.given.get())?;
