@@ -128,6 +128,10 @@ pub trait DiskFile: Send + Sync + Debug + 'static {
     }
     /// Truncates the file, or extends it with zeros.
     async fn set_len(&self, len: u64) -> io::Result<()>;
+    /// Extends the file with zeros if it is shorter than `len`.
+    async fn grow_to(&self, len: u64) -> io::Result<()> {
+        if self.len().await? < len { self.set_len(len).await } else { Ok(()) }
+    }
     /// Makes the file at least `len` bytes long, with their space reserved where the file system
     /// can.
     async fn allocate(&self, len: u64) -> io::Result<Allocation>;

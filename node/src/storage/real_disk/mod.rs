@@ -331,6 +331,12 @@ impl DiskFile for RealFile {
         self.blocking(move |this| this.file.set_len(len)).await
     }
 
+    async fn grow_to(&self, len: u64) -> io::Result<()> {
+        let file = Arc::clone(&self.file);
+        blocking(move || if file.metadata()?.len() < len { file.set_len(len) } else { Ok(()) })
+            .await
+    }
+
     async fn allocate(&self, len: u64) -> io::Result<Allocation> {
         self.blocking(move |this| {
             match rustix::fs::fallocate(&*this.file, FallocateFlags::empty(), 0, len) {
@@ -416,6 +422,10 @@ mod tests {
         assert_eq!(file.len().await.unwrap(), 6003);
         assert_eq!(file.read_at(3, 10_000).await.unwrap(), parts.concat());
         assert_eq!(file.read_at(9000, 10).await.unwrap(), Bytes::new());
+        for (asked, len) in [(10, 6003), (7000, 7000)] {
+            file.grow_to(asked).await.unwrap();
+            assert_eq!(file.len().await.unwrap(), len);
+        }
         assert_eq!(disk.list("a").await.unwrap(), ["b"]);
         assert_eq!(disk.list("nowhere").await.unwrap(), [""; 0]);
         assert!(disk.space().await.unwrap().free > 0);
