@@ -218,7 +218,7 @@ impl Api {
             let Batches { bytes, next_offset: next, marks: seen } = self.logs().read(read).await?;
             let records = {
                 let _turn = self.codec.acquire().await;
-                batch::decode(bytes).map_err(|error| unreadable(&error))?
+                batch::decode(bytes.join()).map_err(|error| unreadable(&error))?
             };
             let (records, next_offset) = page(records, offset, next, limits);
             let answer = v1::ReadResponse {

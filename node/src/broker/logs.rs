@@ -12,6 +12,7 @@ use waymark_proto::failure::Failure;
 use waymark_proto::ids::TopicPartition;
 
 use crate::state::{PartitionView, Receipt};
+use crate::storage::pieces::Pieces;
 
 /// One batch to append.
 #[derive(Debug, Clone)]
@@ -107,7 +108,7 @@ pub struct HeardProducer {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Batches {
     /// Whole batches, back to back, as stored.
-    pub bytes: Bytes,
+    pub bytes: Pieces,
     /// The offset of the next read.
     pub next_offset: i64,
     /// The partition's watermarks at the time of the read.

@@ -145,7 +145,8 @@ impl Broker {
             let nothing = Batches { next_offset: at.offset, marks, ..Batches::default() };
             return Ok(self.with_uncommitted(shard.id(), at.at, nothing));
         }
-        match shard.store().read(at.at, at.offset, marks.high_watermark, at.max_bytes).await {
+        match shard.store().read_pieces(at.at, at.offset, marks.high_watermark, at.max_bytes).await
+        {
             Ok(read) => {
                 let mut next_offset = read.next_offset;
                 if mutants::planted!("read-skips-records") && next_offset < marks.high_watermark {
@@ -211,7 +212,7 @@ impl Broker {
             waits.and_then(|batch| Some((BatchHeader::read(&batch)?.record_count, batch)));
         if let Some((count, batch)) = counted {
             let stamp = stamp(&batch, read.next_offset, read.marks.leader_epoch);
-            read.bytes = [&read.bytes, &stamp[..], &batch[stamp.len()..]].concat().into();
+            read.bytes.push([&stamp[..], &batch[stamp.len()..]].concat().into());
             read.next_offset += i64::from(count);
         }
         read

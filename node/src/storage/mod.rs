@@ -6,6 +6,7 @@ mod damaged_range;
 pub mod digest;
 pub mod disk;
 pub mod journal;
+pub mod pieces;
 pub mod raft_record;
 pub mod real_disk;
 mod scrubber;

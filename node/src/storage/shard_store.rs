@@ -53,9 +53,9 @@ pub struct StoreOptions {
 
 /// Whole batches, back to back, as stored.
 #[derive(Debug, Clone, Default)]
-pub struct ReadBatches {
+pub struct ReadBatches<B = Bytes> {
     /// The batches. The first one may begin below the requested offset.
-    pub bytes: Bytes,
+    pub bytes: B,
     /// The offset for the next read.
     pub next_offset: i64,
 }

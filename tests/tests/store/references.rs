@@ -430,6 +430,25 @@ fn only_reads_that_miss_the_cache_of_the_journal_are_counted() {
     });
 }
 
+#[test]
+fn a_consumer_reads_each_body_from_disk_once_even_after_a_restart() {
+    let _sound = mutants::disabled();
+    simulated(async {
+        let disk = SimDisk::new(1);
+        let (_before, logs) = with_batches(&disk, referring(), 3).await;
+        disk.crash(Crash::KeepAll);
+        // A store that follows no log has no cache.
+        let (store, shard) = open_with(&disk, referring()).await.unwrap();
+        for offset in [0, 2, 4] {
+            let before = store.stats().uncached_bytes.get();
+            let read = shard.read_pieces(logs.0[0].at(), offset, 6, 1000).await.unwrap();
+            let sizes: Vec<usize> = read.bytes.into_vec().iter().map(Bytes::len).collect();
+            assert_eq!(sizes, [21, 540], "a stamp and a body");
+            assert_eq!(store.stats().uncached_bytes.get() - before, 540);
+        }
+    });
+}
+
 /// Flips a bit in the segment's file whose name contains `kind`, at the position that `byte`
 /// derives from that of the first payload in the journal. The segment has a small batch between
 /// two large ones.

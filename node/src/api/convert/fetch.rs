@@ -152,7 +152,7 @@ pub(in crate::api) fn data(cursor: i32, read: Batches) -> v1::CursorData {
     v1::CursorData {
         next_offset: Some(read.next_offset),
         caught_up,
-        batches: read.bytes,
+        batches: read.bytes.join(),
         ..marks(cursor, read.marks)
     }
 }

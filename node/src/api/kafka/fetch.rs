@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use futures::FutureExt as _;
+use futures::future::join_all;
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use tokio::time::{Duration, Instant, sleep, timeout_at};
@@ -17,10 +17,12 @@ use super::error_codes::{
 };
 use super::fetch_response::{FetchResponse, FetchedPartition, PartitionName};
 use super::fetch_session::{ConnectionSession, FetchSession, ReadPartition};
+use super::memory::Reservation;
 use super::response::Response;
 use super::topic_names::from_uuid;
 use super::{KafkaService, deadline, is_zstd};
-use crate::api::logs::ReadAt;
+use crate::api::logs::{Batches, ReadAt};
+use crate::storage::pieces::Pieces;
 
 /// First version that supports zstd.
 const ZSTD: i16 = 10;
@@ -29,6 +31,8 @@ const BY_ID: i16 = 13;
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 /// Maximum bytes per response, whatever the request allows. The first batch is always whole.
 const LARGEST: usize = 64 << 20;
+/// Partitions that one request reads concurrently, so that their disk accesses overlap.
+const CONCURRENT_READS: usize = 8;
 
 /// A request's limits on its response.
 #[derive(Debug, Clone, Copy)]
@@ -47,6 +51,19 @@ struct Round {
     bytes: usize,
     /// An error or a log divergence must be reported at once.
     is_urgent: bool,
+}
+
+/// A partition's number in the session, with the memory for its records.
+struct PlannedRead {
+    number: usize,
+    room: Reservation,
+}
+
+/// The outcome of a planned read.
+enum PartitionRead {
+    UnknownTopic(Failure),
+    NoRoom(TopicPartition),
+    Done(TopicPartition, Result<Batches, Failure>),
 }
 
 impl KafkaService {
@@ -93,9 +110,7 @@ impl KafkaService {
     ) -> BTreeMap<usize, FetchedPartition> {
         let mut round = Round::default();
         loop {
-            while let Some(number) = session.next_due() {
-                self.read_partition(session, number, &mut round, limits).await;
-            }
+            self.read_due(session, &mut round, limits).await;
             let is_enough =
                 round.bytes >= limits.least || round.is_urgent || !session.awaits_change();
             let is_late = Instant::now() >= limits.until;
@@ -105,55 +120,113 @@ impl KafkaService {
         }
     }
 
-    /// Reads one partition and schedules its next read.
-    async fn read_partition(
+    /// Reads all partitions that are due, several at a time.
+    async fn read_due(&self, session: &mut FetchSession, round: &mut Round, limits: FetchLimits) {
+        loop {
+            let planned = self.plan_reads(session, round, limits.most);
+            if planned.is_empty() {
+                return;
+            }
+            let mut reads = Vec::with_capacity(planned.len());
+            for PlannedRead { number, room } in &planned {
+                let max_bytes = round.admits(room, limits.most).then_some(room.bytes());
+                reads.push(self.read_partition(session.partition(*number), max_bytes));
+            }
+            let reads = join_all(reads).await;
+            for (plan, read) in planned.into_iter().zip(reads) {
+                let read = match read {
+                    // A first batch may exceed its own room and use up that of later partitions.
+                    PartitionRead::Done(at, _) if !round.admits(&plan.room, limits.most) => {
+                        PartitionRead::NoRoom(at)
+                    }
+                    read => read,
+                };
+                let number = plan.number;
+                let fetched = self.finish_read(session, plan, read, limits.version).await;
+                round.take(number, fetched);
+            }
+        }
+    }
+
+    /// Takes the next due partitions that fit into the response even if each reaches its limit.
+    fn plan_reads(
         &self,
         session: &mut FetchSession,
-        number: usize,
         round: &mut Round,
-        limits: FetchLimits,
-    ) {
-        round.forget(number);
-        let left = limits.most.saturating_sub(round.bytes);
+        most: usize,
+    ) -> Vec<PlannedRead> {
+        let (mut planned, mut reserved) = (Vec::new(), 0);
+        while let Some(number) = session.next_due() {
+            round.forget(number);
+            let left = most.saturating_sub(round.bytes + reserved);
+            let own =
+                usize::try_from(session.partition(number).asked.partition_max_bytes).unwrap_or(0);
+            let room = self.memory.reserve(own.min(left));
+            let bytes = room.bytes();
+            reserved += bytes;
+            planned.push(PlannedRead { number, room });
+            // When room is short, the next partition waits to see how much these leave unused.
+            if bytes < own || left - bytes < own || planned.len() == CONCURRENT_READS {
+                break;
+            }
+        }
+        planned
+    }
+
+    /// Reads one partition. `max_bytes` is `None` if the response is full.
+    async fn read_partition(
+        &self,
+        partition: &ReadPartition,
+        max_bytes: Option<usize>,
+    ) -> PartitionRead {
+        let at = match self.located(&partition.name).await {
+            Ok(at) => at,
+            Err(failure) => return PartitionRead::UnknownTopic(failure),
+        };
+        let Some(max_bytes) = max_bytes else { return PartitionRead::NoRoom(at) };
+        let read = self.parts.logs.read(read_at(at, &partition.asked, max_bytes)).await;
+        PartitionRead::Done(at, read)
+    }
+
+    /// Builds a partition's entry in the response and schedules its next read.
+    async fn finish_read(
+        &self,
+        session: &mut FetchSession,
+        PlannedRead { number, room }: PlannedRead,
+        read: PartitionRead,
+        version: i16,
+    ) -> FetchedPartition {
         let ReadPartition { name, asked, .. } = session.partition(number);
         let index = name.index;
-        let at = match self.located(name).await {
-            Ok(at) => at,
-            Err(failure) => {
+        match read {
+            PartitionRead::UnknownTopic(failure) => {
                 session.read_next_time(number);
-                return round.take(number, failed(index, &failure, limits.version));
+                failed(index, &failure, version)
             }
-        };
-        let own = usize::try_from(asked.partition_max_bytes).unwrap_or(0);
-        let room = self.memory.reserve(own.min(left));
-        if room.bytes() == 0 && round.bytes > 0 {
-            // The response is full: report only watermarks, and the client fetches again.
-            let marks = self.parts.logs.marks(at);
-            session.read_next_time(number);
-            let nothing = marks.map_or_else(
-                || FetchedPartition::refused(index, NONE),
-                |marks| FetchedPartition::at(index, marks, Bytes::new()),
-            );
-            return round.take(number, nothing);
-        }
-        let read = match self.parts.logs.read(read_at(at, asked, room.bytes())).await {
-            Ok(read) if limits.version < ZSTD && is_zstd(&read.bytes) => {
+            PartitionRead::NoRoom(at) => {
+                // Report only watermarks, and the client fetches again.
                 session.read_next_time(number);
-                FetchedPartition::refused(index, UNSUPPORTED_COMPRESSION_TYPE)
+                self.parts.logs.marks(at).map_or_else(
+                    || FetchedPartition::refused(index, NONE),
+                    |marks| FetchedPartition::at(index, marks, Pieces::default()),
+                )
             }
-            Ok(read) => {
+            PartitionRead::Done(at, Ok(read)) => {
+                let Some(records) = readable(read.bytes, version) else {
+                    session.read_next_time(number);
+                    return FetchedPartition::refused(index, UNSUPPORTED_COMPRESSION_TYPE);
+                };
                 let is_at_end = read.next_offset >= read.marks.high_watermark;
                 if is_at_end {
                     session.read_after(number, self.parts.logs.changed(at, read.marks));
                 }
-                if !is_at_end || !read.bytes.is_empty() {
+                if !is_at_end || !records.is_empty() {
                     session.read_next_time(number);
                 }
-                let records = readable(room.hold(read.bytes), limits.version);
-                FetchedPartition::at(index, read.marks, records)
+                FetchedPartition::at(index, read.marks, room.hold(records))
             }
-            Err(failure) => {
-                let mut refused = failed(index, &failure, limits.version);
+            PartitionRead::Done(at, Err(failure)) => {
+                let mut refused = failed(index, &failure, version);
                 if failure.code == FailureCode::LogDiverged {
                     refused = self.diverging(at, asked).await.unwrap_or(refused);
                 }
@@ -165,8 +238,7 @@ impl KafkaService {
                 }
                 refused
             }
-        };
-        round.take(number, read);
+        }
     }
 
     /// Resolves a partition's current id: its topic may have been recreated under the same name.
@@ -186,13 +258,18 @@ impl KafkaService {
     ) -> Option<FetchedPartition> {
         let end = self.parts.admin.epoch_end(at, asked.last_fetched_epoch, None).await.ok()??;
         let marks = self.parts.logs.marks(at)?;
-        let mut told = FetchedPartition::at(asked.partition, marks, Bytes::new());
+        let mut told = FetchedPartition::at(asked.partition, marks, Pieces::default());
         told.diverging = Some((end.epoch, end.end_offset));
         Some(told)
     }
 }
 
 impl Round {
+    /// Whether a read of this size fits into a response of `most` bytes. The first one always does.
+    fn admits(&self, room: &Reservation, most: usize) -> bool {
+        self.bytes == 0 || (room.bytes() > 0 && self.bytes + room.bytes() <= most)
+    }
+
     /// Discards a partition's result before it is read again.
     fn forget(&mut self, number: usize) {
         self.bytes -= self.read.remove(&number).map_or(0, |read| read.records.len());
@@ -206,10 +283,14 @@ impl Round {
 }
 
 /// A client that does not know zstd gets the batches before the first one that uses it. Its next
-/// fetch begins there, and is refused.
-fn readable(mut batches: Bytes, version: i16) -> Bytes {
+/// fetch begins there, and is refused: the result is then `None`.
+fn readable(batches: Pieces, version: i16) -> Option<Pieces> {
     if version >= ZSTD {
-        return batches;
+        return Some(batches.join_small());
+    }
+    let mut batches = batches.join();
+    if is_zstd(&batches) {
+        return None;
     }
     let mut end = 0;
     while let Some(rest) = batches.get(end..).filter(|rest| !is_zstd(rest))
@@ -217,8 +298,11 @@ fn readable(mut batches: Bytes, version: i16) -> Bytes {
     {
         end += LENGTH_EXCLUDES + u32::from_be_bytes(length) as usize;
     }
-    batches.truncate(end);
-    batches
+    if end < batches.len() {
+        // A slice would keep more memory alive than the response accounts for.
+        batches = batches[..end].to_vec().into();
+    }
+    Some(batches.into())
 }
 
 fn read_at(at: TopicPartition, asked: &FetchPartition, max_bytes: usize) -> ReadAt {

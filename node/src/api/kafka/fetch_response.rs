@@ -12,6 +12,7 @@ use super::metadata::broker;
 use super::response::Response;
 use super::versions::response_header;
 use crate::api::logs::Watermarks;
+use crate::storage::pieces::Pieces;
 
 /// First version with a top-level error code.
 const WHOLE_ERROR: i16 = 7;
@@ -64,11 +65,11 @@ pub(super) struct FetchedPartition {
     /// The current leader and its epoch, if this node is not the leader.
     pub(super) leader: Option<(NodeId, i32)>,
     /// Whole batches, as stored.
-    pub(super) records: Bytes,
+    pub(super) records: Pieces,
 }
 
 impl FetchedPartition {
-    pub(super) fn at(index: i32, marks: Watermarks, records: Bytes) -> Self {
+    pub(super) fn at(index: i32, marks: Watermarks, records: Pieces) -> Self {
         let Watermarks { log_start, high_watermark, .. } = marks;
         let (diverging, leader) = (None, None);
         Self { index, error_code: 0, high_watermark, log_start, diverging, leader, records }
@@ -76,7 +77,7 @@ impl FetchedPartition {
 
     pub(super) fn refused(index: i32, error_code: i16) -> Self {
         let nowhere = Watermarks { log_start: -1, high_watermark: -1, leader_epoch: -1 };
-        Self { error_code, ..Self::at(index, nowhere, Bytes::new()) }
+        Self { error_code, ..Self::at(index, nowhere, Pieces::default()) }
     }
 
     /// Whether the entry carries more than watermarks.
@@ -150,7 +151,7 @@ impl PieceWriter {
         // librdkafka treats a length of -1 as an error, so empty records have length 0.
         self.length(partition.records.len());
         self.pieces.push(self.open.split().freeze());
-        self.pieces.push(std::mem::take(&mut partition.records));
+        self.pieces.extend(std::mem::take(&mut partition.records).into_vec());
         if self.flexible {
             self.tags(&partition);
         }
@@ -252,7 +253,7 @@ mod tests {
         (numbers, diverging, leader, records).prop_map(|(numbers, diverging, leader, records)| {
             let (index, error_code, high_watermark, log_start) = numbers;
             let leader = leader.map(|(node, epoch)| (NodeId(node), epoch));
-            let records = Bytes::from(records);
+            let records = Pieces::from(Bytes::from(records));
             FetchedPartition {
                 index,
                 error_code,
@@ -277,7 +278,7 @@ mod tests {
             leader: u32::try_from(data.current_leader.leader_id.0)
                 .ok()
                 .map(|node| (NodeId(node), data.current_leader.leader_epoch)),
-            records: data.records.expect("never missing"),
+            records: data.records.expect("never missing").into(),
         };
         let topics = read.responses.into_iter();
         topics.map(|topic| topic.partitions.into_iter().map(partition).collect()).collect()

@@ -313,7 +313,7 @@ mod tests {
     #[test]
     fn a_partition_that_comes_back_is_told_as_a_new_one() {
         let mut session = FetchSession { epoch: 1, ..FetchSession::default() };
-        let nothing = FetchedPartition::at(4, Watermarks::default(), Bytes::new());
+        let nothing = FetchedPartition::at(4, Watermarks::default(), Bytes::new().into());
         begun(&mut session, &[4]);
         assert!(session.is_news(0, &nothing) && !session.is_news(0, &nothing));
         session.begin(Vec::new(), &[ForgottenTopic::default().with_partitions(vec![4])]);
@@ -327,7 +327,7 @@ mod tests {
         begun(&mut session, &[4]);
         let at = |high_watermark, records| {
             let marks = Watermarks { log_start: 0, high_watermark, leader_epoch: 1 };
-            FetchedPartition::at(4, marks, Bytes::from_static(records))
+            FetchedPartition::at(4, marks, Bytes::from_static(records).into())
         };
         assert!(session.is_news(0, &at(5, b"")) && session.is_news(0, &at(5, b"")), "at first");
         session.epoch = 1;

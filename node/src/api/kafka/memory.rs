@@ -10,6 +10,8 @@ use futures::FutureExt as _;
 use futures::future::{BoxFuture, ready};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use crate::storage::pieces::Pieces;
+
 /// Request memory is counted in units of this many bytes.
 const UNIT: usize = 1 << 10;
 /// A response takes at most the free memory divided by this.
@@ -77,15 +79,14 @@ impl Reservation {
         usize::try_from(self.bytes).unwrap_or(0)
     }
 
-    /// Resizes the reservation to `records` and holds it until their last slice is dropped.
-    pub(super) fn hold(mut self, records: Bytes) -> Bytes {
-        if records.is_empty() {
-            return records;
-        }
+    /// Resizes the reservation to `records` and holds it until their last piece is dropped.
+    pub(super) fn hold(mut self, mut records: Pieces) -> Pieces {
         let taken = i64::try_from(records.len()).unwrap_or(i64::MAX);
+        let Some(last) = records.pop() else { return records };
         self.answers.fetch_add(self.bytes - taken, Relaxed);
         self.bytes = taken;
-        Bytes::from_owner(Held { records, _room: self })
+        records.push(Bytes::from_owner(Held { records: last, _room: self }));
+        records
     }
 }
 
@@ -120,8 +121,10 @@ mod tests {
         let memory = Memory::new(8_000, 0);
         let first = memory.reserve(usize::MAX);
         assert_eq!((first.bytes(), memory.reserve(10).bytes()), (1_000, 10));
-        let records = first.hold(Bytes::from(vec![7; 200]));
-        let slice = records.slice(100..);
+        let mut records = Pieces::from(Bytes::from(vec![7; 50]));
+        records.push(Bytes::from(vec![7; 150]));
+        let records = first.hold(records).into_vec();
+        let slice = records[1].slice(100..);
         drop(records);
         assert_eq!(memory.reserve(usize::MAX).bytes(), 975);
         drop(slice);
@@ -131,7 +134,7 @@ mod tests {
     #[test]
     fn a_batch_that_is_larger_than_its_room_counts_whole() {
         let memory = Memory::new(8_000, 0);
-        let whole = memory.reserve(usize::MAX).hold(Bytes::from(vec![7; 9_000]));
+        let whole = memory.reserve(usize::MAX).hold(Bytes::from(vec![7; 9_000]).into());
         assert_eq!(memory.reserve(usize::MAX).bytes(), 0);
         drop(whole);
         assert_eq!(memory.reserve(usize::MAX).bytes(), 1_000);

@@ -72,6 +72,7 @@ struct Contents {
     replaced: bool,
     isolated: bool,
     reads: usize,
+    stalls_reads: bool,
 }
 
 #[derive(Debug)]
@@ -134,6 +135,11 @@ impl Fake {
 
     pub(super) fn put_many(&self, partition: i32, count: usize, batch: &Bytes) {
         (0..count).for_each(|_| self.put(partition, batch));
+    }
+
+    /// Later reads are counted and never end.
+    pub(super) fn stall_reads(&self) {
+        self.contents.lock().stalls_reads = true;
     }
 
     pub(super) fn reads(&self) -> usize {
@@ -216,6 +222,10 @@ impl RecordLogs for Fake {
 
     async fn read(&self, read: ReadAt) -> Result<Batches, Failure> {
         self.contents.lock().reads += 1;
+        let stalls = self.contents.lock().stalls_reads;
+        if stalls {
+            std::future::pending::<()>().await;
+        }
         let contents = self.contents.lock();
         let Some(log) = contents.logs.get(&read.at) else {
             drop(contents);
@@ -234,7 +244,7 @@ impl RecordLogs for Fake {
             bytes.extend_from_slice(batch);
             next_offset = next_of(index);
         }
-        Ok(Batches { bytes: bytes.freeze(), next_offset, marks: log.marks })
+        Ok(Batches { bytes: bytes.freeze().into(), next_offset, marks: log.marks })
     }
 
     fn changed(&self, at: TopicPartition, seen: Watermarks) -> BoxFuture<'static, ()> {

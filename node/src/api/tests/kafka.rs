@@ -592,6 +592,33 @@ async fn a_batch_inherits_a_code_that_comes_late_but_none_that_blames_the_other_
     assert_eq!(client.pipeline(&[0, 1]).await, [10, 45]);
 }
 
+fn fetch_of_all_partitions(bytes_of_each: i32) -> FetchRequest {
+    let wanted = (0..3).map(|index| {
+        FetchPartition::default().with_partition(index).with_partition_max_bytes(bytes_of_each)
+    });
+    let topic = FetchTopic::default().with_topic(orders()).with_partitions(wanted.collect());
+    fetch(0, 0).with_topics(vec![topic])
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_partitions_of_a_fetch_are_read_concurrently() {
+    let mut client = Client::of_node_leading(&[0, 1, 2]);
+    client.fake.stall_reads();
+    client.send(&fetch_of_all_partitions(1000), 11).await;
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    assert_eq!(client.fake.reads(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_reads_exceed_the_limit_of_a_response_by_at_most_one_batch() {
+    let mut client = Client::of_node_leading(&[0, 1, 2]);
+    (0..3).for_each(|partition| client.fake.put(partition, &Bytes::from_static(&BATCH)));
+    let answer = client.call(fetch_of_all_partitions(10).with_max_bytes(100), 11).await;
+    let partitions = answer.responses[0].partitions.iter();
+    let sizes = partitions.map(|read| read.records.as_ref().map_or(0, Bytes::len));
+    assert_eq!(sizes.collect::<Vec<_>>(), [BATCH.len(), BATCH.len(), 0]);
+}
+
 #[tokio::test(start_paused = true)]
 async fn an_old_client_reads_up_to_the_first_zstd_batch_and_is_refused_there() {
     let mut client = Client::of_node_leading(&[0]);

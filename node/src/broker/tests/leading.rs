@@ -13,7 +13,8 @@ use waymark_proto::ids::NodeId;
 async fn reported(fixture: &BrokerFixture) -> Vec<i32> {
     let receipt = fixture.append(to(0, batch(2, None))).await.expect("appended").receipt;
     let read = fixture.read(from(0, receipt.base_offset)).await.expect("stored");
-    let stored = read.bytes[12..16].try_into().map(i32::from_be_bytes).expect("four bytes");
+    let bytes = read.bytes.join();
+    let stored = bytes[12..16].try_into().map(i32::from_be_bytes).expect("four bytes");
     let marks = fixture.broker.marks(at(0)).expect("led here");
     let location = fixture.broker.locations(TOPIC).remove(0);
     assert_eq!(location.leader, Some(NodeId(1)));

@@ -49,10 +49,11 @@ async fn what_is_read_is_what_was_sent_but_for_its_place() {
     fixture.append(to(0, sent.clone())).await.expect("appended");
     fixture.append(to(0, sent.clone())).await.expect("appended");
     let read = fixture.read(from(0, 4)).await.expect("inside the second batch");
-    assert_eq!(read.bytes[..8], 3_i64.to_be_bytes(), "the batch that holds the offset is whole");
-    assert_eq!(read.bytes[8..12], sent[8..12]);
-    assert_eq!(read.bytes[16..], sent[16..]);
-    assert_eq!((read.bytes.len(), read.next_offset), (sent.len(), 6));
+    let bytes = read.bytes.join();
+    assert_eq!(bytes[..8], 3_i64.to_be_bytes(), "the batch that holds the offset is whole");
+    assert_eq!(bytes[8..12], sent[8..12]);
+    assert_eq!(bytes[16..], sent[16..]);
+    assert_eq!((bytes.len(), read.next_offset), (sent.len(), 6));
     let limited = super::super::logs::ReadAt { max_bytes: 1, ..from(0, 0) };
     assert_eq!(fixture.read(limited).await.expect("one batch").next_offset, 3);
 }
@@ -70,7 +71,7 @@ async fn outside_of_the_log_the_legal_range_is_told() {
         assert_eq!((failure.log_start_offset, failure.high_watermark), (Some(2), Some(5)));
     }
     assert!(fixture.read(from(0, 2)).await.is_ok_and(|read| read.next_offset == 5));
-    assert_eq!(fixture.read(from(0, 5)).await.expect("the end").bytes, Bytes::new());
+    assert_eq!(fixture.read(from(0, 5)).await.expect("the end").bytes.join(), Bytes::new());
     let beyond = fixture.broker.delete_records(at(0), Some(9), Instant::now() + PATIENCE).await;
     let failure = beyond.expect_err("beyond the end");
     assert_eq!((failure.log_start_offset, failure.high_watermark), (Some(2), Some(5)));

@@ -54,9 +54,10 @@ async fn where_the_leaders_time_counts_the_records_own_does_not() {
     let appended = fixture.append(to(0, future)).await.expect("its time is replaced");
     assert!(appended.log_append_time);
     let read = fixture.read(from(0, 0)).await.expect("stored");
-    assert_eq!(read.bytes[35..43], super::fixture::NOON.to_be_bytes());
-    let crc = crc32c::crc32c(&read.bytes[21..]).to_be_bytes();
-    assert_eq!(read.bytes[17..21], crc);
+    let bytes = read.bytes.join();
+    assert_eq!(bytes[35..43], super::fixture::NOON.to_be_bytes());
+    let crc = crc32c::crc32c(&bytes[21..]).to_be_bytes();
+    assert_eq!(bytes[17..21], crc);
 }
 
 #[tokio::test(start_paused = true)]

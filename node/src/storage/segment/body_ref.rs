@@ -63,6 +63,11 @@ impl BodyRef {
         FRAME_OVERHEAD as u64 + u64::from(word(&self.head))
     }
 
+    /// Bytes of the frame's batch.
+    pub(super) fn batch_len(&self) -> usize {
+        word(&self.head) as usize
+    }
+
     /// The byte after the frame.
     pub(super) fn end(&self) -> u64 {
         self.position.saturating_add(self.len())
@@ -133,10 +138,11 @@ impl RefRows {
         Ok(None)
     }
 
-    /// Returns the index of the first row whose frame ends after `byte`, or a slightly lower one.
+    /// Returns the index of the first row whose frame ends after `byte`, or a lower one: the
+    /// search stops at a page of rows, which takes one read.
     async fn first_behind(&self, byte: u64) -> io::Result<u64> {
         let (mut low, mut high) = (0, self.count);
-        while low < high {
+        while high - low >= ROWS_AT_ONCE {
             let middle = low + (high - low) / 2;
             match self.next_sound(middle, high).await? {
                 Some((at, row)) if row.end() <= byte => low = at + 1,
@@ -147,19 +153,20 @@ impl RefRows {
         Ok(low)
     }
 
-    /// Returns the references whose frames overlap `from..to`, in order. Skips damaged rows.
-    pub(super) async fn within(&self, from: u64, to: u64) -> io::Result<Vec<BodyRef>> {
+    /// Returns the references whose frames overlap `from..to`, and the one after them, in order.
+    /// Skips damaged rows.
+    pub(super) async fn through(&self, from: u64, to: u64) -> io::Result<Vec<BodyRef>> {
         let mut found = Vec::new();
         let mut at = self.first_behind(from).await?;
         while at < self.count {
             let rows = self.read(at, ROWS_AT_ONCE).await?;
             at += rows.len() as u64;
             for row in rows.into_iter().flatten() {
-                if row.position >= to {
-                    return Ok(found);
-                }
                 if row.end() > from {
                     found.push(row);
+                }
+                if row.position >= to {
+                    return Ok(found);
                 }
             }
         }
@@ -187,6 +194,8 @@ impl RefRows {
 mod tests {
     use super::super::frame::tests::batch;
     use super::*;
+    use crate::storage::disk::{Disk as _, OpenMode};
+    use crate::storage::real_disk::RealDisk;
 
     fn reference(offset: i64, position: u64) -> BodyRef {
         let frame = SegmentFrame(crate::state::StampedBatch {
@@ -195,6 +204,21 @@ mod tests {
         });
         let payload = PayloadLocation { file: 9, path: String::new(), at: 4096 };
         BodyRef::new(&frame, position, &payload).unwrap()
+    }
+
+    #[tokio::test]
+    async fn every_reference_of_several_pages_is_found_with_its_successor() {
+        let all: Vec<BodyRef> = (0..200).map(|number| reference(0, number * 1000)).collect();
+        let mut encoded = BytesMut::new();
+        all.iter().for_each(|row| row.encode(&mut encoded));
+        let root = tempfile::tempdir().unwrap();
+        let disk = RealDisk::open(root.path()).unwrap();
+        let file = disk.open("rows", OpenMode::Write).await.unwrap();
+        file.write_at(0, vec![encoded.freeze()]).await.unwrap();
+        let rows = RefRows { file, count: 200 };
+        for pair in all.windows(2) {
+            assert_eq!(rows.through(pair[0].position, pair[0].end()).await.unwrap(), pair);
+        }
     }
 
     #[test]

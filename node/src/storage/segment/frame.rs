@@ -180,6 +180,17 @@ pub(super) fn decode(bytes: &[u8]) -> Decoded {
     }
 }
 
+/// Verifies a frame whose body lies in a buffer of its own. Returns `None` if it is corrupt.
+pub(super) fn verify_split(head: &[u8; HEAD], body: &[u8]) -> Option<BatchSpan> {
+    let stamp = &head[FRAME_OVERHEAD..];
+    let mut header = [0_u8; SMALLEST_BATCH];
+    header[..STAMP_LEN].copy_from_slice(stamp);
+    header[STAMP_LEN..].copy_from_slice(body.get(..SMALLEST_BATCH - STAMP_LEN)?);
+    let is_intact = Head::read(head).ok()?.len == (HEAD + body.len()) as u64
+        && (is_whole(stamp, body) || mutants::planted!("damage-is-served"));
+    BatchSpan::of(&header).filter(|_| is_intact)
+}
+
 #[cfg(test)]
 pub(super) mod tests {
     use waymark_proto::ids::TopicPartition;
@@ -231,6 +242,8 @@ pub(super) mod tests {
         let batch = &written[FRAME_OVERHEAD..];
         assert_eq!(batch_len(batch), Some(batch.len()));
         assert_eq!(stored.len, written.len());
+        let (head, body) = written.split_first_chunk::<HEAD>().unwrap();
+        assert_eq!(verify_split(head, body), Some(stored.location));
     }
 
     #[test]
@@ -240,6 +253,8 @@ pub(super) mod tests {
             let mut changed = written.clone();
             changed[bit / 8] ^= 1 << (bit % 8);
             assert!(!matches!(decode(&changed), Decoded::Whole(_)), "bit {bit}");
+            let (head, body) = changed.split_first_chunk::<HEAD>().unwrap();
+            assert_eq!(verify_split(head, body), None, "bit {bit}");
         }
     }
 

@@ -154,7 +154,8 @@ impl ReplicaStore {
             end += frame.len();
         }
         let path = self.path(key);
-        file.grow_to(end).await.map_err(io_error(&path))?;
+        // The file may already be longer, because a pull writes beyond the applied data.
+        file.own().grow_to(end).await.map_err(io_error(&path))?;
         // Add the rows last: after an earlier failure, the write is retried at the same position.
         file.add_references(rows.freeze()).await.map_err(io_error(&path))?;
         // The file of references may be new too.

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use tokio::task::yield_now;
 use waymark_proto::ids::TopicPartition;
 
-use super::frame::{BatchSpan, SegmentFrame, batch_len};
+use super::body_ref::BodyRef;
+use super::frame::{BatchSpan, Head, SegmentFrame, batch_len, verify_split};
 use super::partition::SegmentKey;
 use super::replica::{ReplicaStore, io_error};
 use super::segment_file::SegmentFile;
@@ -16,6 +17,7 @@ use crate::mutants;
 use crate::state::FRAME_OVERHEAD;
 use crate::storage::digest::Digest;
 use crate::storage::disk::{DiskFile, OpenMode};
+use crate::storage::pieces::Pieces;
 use crate::storage::shard_store::{ReadBatches, SegmentInfo, StoreError};
 
 /// Minimum size of a file read.
@@ -43,11 +45,18 @@ pub(super) struct Stretch {
     pub(super) to: u64,
 }
 
+impl Stretch {
+    /// Returns the offsets of a referenced frame if it is intact and the first of this range.
+    fn verify_first(&self, row: &BodyRef, body: &[u8]) -> Option<BatchSpan> {
+        let location = verify_split(&row.head, body)?;
+        let is_first = row.position == self.from && location.base_offset == self.offset;
+        (is_first && row.end() <= self.to).then_some(location)
+    }
+}
+
 /// The batches that a read has found, as slices of the buffers in which they lie.
 struct Gathered {
-    pieces: Vec<Bytes>,
-    /// Bytes of all pieces.
-    len: usize,
+    pieces: Pieces,
     next: i64,
     limit: i64,
     most: usize,
@@ -63,24 +72,27 @@ impl Gathered {
         if !self.has_room_for(len) || location.base_offset >= self.limit {
             return false;
         }
-        self.pieces.extend_from_slice(pieces);
-        self.len += len;
+        pieces.iter().for_each(|piece| self.pieces.push(piece.clone()));
         self.next = location.next_offset;
         self.next < self.limit
     }
 
     /// The first batch fits whatever its size.
     fn has_room_for(&self, batch_len: usize) -> bool {
-        self.len == 0 || self.len + batch_len <= self.most
+        self.pieces.is_empty() || batch_len <= self.room()
     }
 
-    /// Frame headers separate stored batches, so several batches are joined with one copy. A single
-    /// batch is not copied, unless it would keep a much larger buffer alive.
-    fn into_bytes(mut self) -> Bytes {
-        match self.pieces.len() {
-            1 if self.len >= STEP / 2 => self.pieces.swap_remove(0),
-            _ => self.pieces.concat().into(),
+    fn room(&self) -> usize {
+        self.most.saturating_sub(self.pieces.len())
+    }
+
+    /// Whether a read that has reached byte `from` is sure to need a referenced frame.
+    fn needs(&self, row: &BodyRef, from: u64) -> bool {
+        if row.position <= from {
+            return self.has_room_for(row.batch_len());
         }
+        left(from, row.end()) <= self.room()
+            && Head::read(&row.head).is_ok_and(|head| head.base_offset < self.limit)
     }
 }
 
@@ -98,7 +110,22 @@ impl ReplicaStore {
         limit: i64,
         most: usize,
     ) -> Result<ReadBatches, StoreError> {
-        let mut gathered = Gathered { pieces: Vec::new(), len: 0, next: offset, limit, most };
+        let ReadBatches { bytes, next_offset } = self.read_pieces(at, offset, limit, most).await?;
+        Ok(ReadBatches { bytes: bytes.join(), next_offset })
+    }
+
+    /// Like [`Self::read`], but leaves the batches in the buffers in which they were read.
+    ///
+    /// # Errors
+    /// On damage, or if the offset is outside the stored range.
+    pub async fn read_pieces(
+        &self,
+        at: TopicPartition,
+        offset: i64,
+        limit: i64,
+        most: usize,
+    ) -> Result<ReadBatches<Pieces>, StoreError> {
+        let mut gathered = Gathered { pieces: Pieces::default(), next: offset, limit, most };
         let mut more = offset < limit;
         while more {
             more = match self.locate(at, gathered.next)? {
@@ -130,7 +157,7 @@ impl ReplicaStore {
                 }
             };
         }
-        Ok(ReadBatches { next_offset: gathered.next, bytes: gathered.into_bytes() })
+        Ok(ReadBatches { next_offset: gathered.next, bytes: gathered.pieces })
     }
 
     /// Locates an offset. Returns `None` at the end of the partition.
@@ -161,22 +188,72 @@ impl ReplicaStore {
         Ok(Some(ReadPosition::Written(stretch)))
     }
 
-    /// Continues a read in a file. Returns `false` when the read is complete.
+    /// Continues a read in a segment, taking each referenced body as a buffer of its own. Returns
+    /// `false` when the read is complete.
     async fn read_file(
         &self,
-        Stretch { key, offset, from, to }: Stretch,
+        mut rest: Stretch,
         gathered: &mut Gathered,
     ) -> Result<bool, StoreError> {
-        let file = self.file_of_written(key).await?;
+        let Stretch { key, to, .. } = rest;
+        let (file, path) = (self.file_of_written(key).await?, self.path(key));
+        while rest.from < to {
+            let ahead = rest.from + gathered.room().min(STEP) as u64;
+            let mut rows =
+                file.references_through(rest.from, ahead).await.map_err(io_error(&path))?;
+            rows.retain(|row| row.position < to);
+            if rows.is_empty() {
+                return self.read_frames(file.own(), &mut rest, to, gathered).await;
+            }
+            let needed = rows.iter().take_while(|row| gathered.needs(row, rest.from)).count();
+            let bodies = file.bodies(&rows[..needed]).await.map_err(io_error(&path))?;
+            let mut bodies = bodies.into_iter();
+            for row in &rows {
+                let is_reached = rest.from >= row.position
+                    || self.read_frames(file.own(), &mut rest, row.position, gathered).await?;
+                if !is_reached || !gathered.has_room_for(row.batch_len()) {
+                    return Ok(false);
+                }
+                let Some(body) = bodies.next() else { break };
+                let Some(location) = rest.verify_first(row, &body) else {
+                    // The frame reader finds the extent and the cause of the damage.
+                    return self.read_frames(file, &mut rest, to, gathered).await;
+                };
+                (rest.offset, rest.from) = (location.next_offset, row.end());
+                self.saw(key, location.base_offset, row.position);
+                if rest.from < to {
+                    // Otherwise the next read of an unindexed segment would begin with this body.
+                    self.saw(key, rest.offset, rest.from);
+                }
+                let stamp = Bytes::copy_from_slice(&row.head[FRAME_OVERHEAD..]);
+                if !gathered.take(location, &[stamp, body]) {
+                    return Ok(false);
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    /// Reads contiguous frames and advances `rest`, up to byte `to`. Returns `false` when the read
+    /// is complete.
+    async fn read_frames(
+        &self,
+        file: Arc<dyn DiskFile>,
+        rest: &mut Stretch,
+        to: u64,
+        gathered: &mut Gathered,
+    ) -> Result<bool, StoreError> {
+        let Stretch { key, offset, from, .. } = *rest;
+        let path = self.path(key);
         let mut walk = FrameReader::new(file, FrameRun { from, to, first: Some(offset) }, LOOK);
         loop {
             if walk.next_batch_len().is_some_and(|len| !gathered.has_room_for(len)) {
                 return Ok(false);
             }
-            let room = gathered.most.saturating_sub(gathered.len).min(STEP);
-            walk.look_for(room.max(LOOK));
-            match walk.step().await.map_err(io_error(&self.path(key)))? {
+            walk.look_for(gathered.room().clamp(LOOK, STEP));
+            match walk.step().await.map_err(io_error(&path))? {
                 FrameStep::Frame(frame) => {
+                    (rest.offset, rest.from) = (frame.location.next_offset, walk.location().0);
                     self.saw(key, frame.location.base_offset, frame.position);
                     if !gathered.take(frame.location, &[frame.bytes.slice(FRAME_OVERHEAD..)]) {
                         return Ok(false);

@@ -254,7 +254,7 @@ impl ReplicaStore {
         let path = self.rows_path(key);
         let rows = async {
             let file = self.context.disk.open(&path, OpenMode::Read).await?;
-            RefRows { file, count }.within(0, u64::MAX).await
+            RefRows { file, count }.through(0, u64::MAX).await
         };
         rows.await.map_err(io_error(&path))
     }

@@ -1,6 +1,6 @@
 //! Presents a segment as one contiguous file, although the bodies of large batches are stored in
-//! journal files (S8). Implements `DiskFile`, so that reads, checks, repairs and pulls see a single
-//! file. Never decides which bodies stay in the journal.
+//! journal files (S8). Implements `DiskFile`, so that checks, repairs and pulls see a single file;
+//! fetches take the bodies separately. Never decides which bodies stay in the journal.
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -100,10 +100,33 @@ impl SegmentFile {
         Ok(())
     }
 
-    /// Extends the segment's own file to at least `len`. It may already be longer, because a pull
-    /// writes beyond the applied data.
-    pub(super) async fn grow_to(&self, len: u64) -> io::Result<()> {
-        if self.log.len().await? < len { self.log.set_len(len).await } else { Ok(()) }
+    /// The segment's own file, in which referenced frames read as zeros.
+    pub(super) fn own(&self) -> Arc<dyn DiskFile> {
+        Arc::clone(&self.log)
+    }
+
+    /// Returns the references whose frames overlap `from..to`, and the one after them.
+    pub(super) async fn references_through(&self, from: u64, to: u64) -> io::Result<Vec<BodyRef>> {
+        let count = self.references.rows();
+        if count == 0 {
+            return Ok(Vec::new());
+        }
+        let file = match self.rows().await {
+            // The rows are lost, so their frames will fail verification.
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+            file => Arc::clone(file?),
+        };
+        let rows = RefRows { file, count };
+        rows.through(from, to).await
+    }
+
+    /// Reads whole bodies, unverified. Each may cost a disk access, so the reads are concurrent.
+    pub(super) async fn bodies(&self, rows: &[BodyRef]) -> io::Result<Vec<Bytes>> {
+        let mut reads = Vec::with_capacity(rows.len());
+        for row in rows {
+            reads.push(self.body(row, 0, bytes_in(HEAD as u64, row.len())));
+        }
+        try_join_all(reads).await
     }
 
     async fn part(&self, part: Part<'_>) -> io::Result<Vec<Bytes>> {
@@ -187,20 +210,9 @@ impl DiskFile for SegmentFile {
     }
 
     async fn read_at(&self, offset: u64, len: usize) -> io::Result<Bytes> {
-        let count = self.references.rows();
-        if count == 0 {
-            return self.log.read_at(offset, len).await;
-        }
         let to = offset.saturating_add(len as u64);
-        let file = match self.rows().await {
-            // The rows are lost, so their frames will fail verification.
-            Err(error) if error.kind() == ErrorKind::NotFound => {
-                return self.log.read_at(offset, len).await;
-            }
-            file => Arc::clone(file?),
-        };
-        let rows = RefRows { file, count };
-        let referred = rows.within(offset, to).await?;
+        let mut referred = self.references_through(offset, to).await?;
+        referred.retain(|row| row.position < to);
         if referred.is_empty() {
             return self.log.read_at(offset, len).await;
         }
