@@ -85,12 +85,12 @@ pub(crate) fn check_consensus(file: &RustFile) -> Vec<Finding> {
         .collect()
 }
 
-/// Checks that the client's files have no import cycles, except between a folder's `mod.rs` and the
-/// files below it.
-pub(crate) fn check_circles(files: &[RustFile]) -> Vec<Finding> {
+/// Checks that the files below `root` have no import cycles, except between a folder's `mod.rs` and
+/// the files below it.
+pub(crate) fn check_circles(files: &[RustFile], root: &str) -> Vec<Finding> {
     let is_module = |file: &&RustFile| {
         let path = file.path();
-        path.starts_with("client/src/") && !path.ends_with("/mod.rs") && !file.is_test_file()
+        path.starts_with(root) && !path.ends_with("/mod.rs") && !file.is_test_file()
     };
     let modules: Vec<&RustFile> = files.iter().filter(is_module).collect();
     let pairs = modules.iter().flat_map(|user| modules.iter().map(move |used| (*user, *used)));
@@ -114,17 +114,19 @@ pub(crate) fn check_circles(files: &[RustFile]) -> Vec<Finding> {
     uses.into_iter().map(|(user, used)| user.finding(0, cure(used))).collect()
 }
 
-/// Returns whether a client file refers to another's module, from the crate root or as a sibling.
+/// Returns whether a file refers to another's module, from the crate root or as a sibling.
 fn uses_module(user: &RustFile, used: &RustFile) -> bool {
-    let module = used.path().trim_start_matches("client/src/").trim_end_matches(".rs");
     let (folder, name) = used.path().trim_end_matches(".rs").rsplit_once('/').unwrap_or_default();
     let is_beside = user.path().rsplit_once('/').is_some_and(|(other, _)| other == folder);
-    let (from_root, beside) =
-        (format!("crate::{}", module.replace('/', "::")), format!("super::{name}"));
-    let is_named = |path: &str| {
-        user.words(path).any(|at| !user.is_test(at) && !user.code[..at].ends_with("::"))
+    let from_root = folder.split('/').skip(2).fold("crate".to_owned(), |all, dir| all + "::" + dir);
+    let is_named_in = |parent: &str| {
+        let mut names = Vec::new();
+        for at in user.words(parent).filter(|at| !user.code[..*at].ends_with("::")) {
+            names_after(&user.code, at + parent.len(), &mut names);
+        }
+        names.iter().any(|(at, found)| found == name && !user.is_test(*at))
     };
-    is_named(&from_root) || (is_beside && is_named(&beside))
+    is_named_in(&from_root) || (is_beside && is_named_in("super"))
 }
 
 /// Returns the module path of a file of the node crate, without `mod.rs`.
@@ -355,15 +357,15 @@ mod tests {
     }
 
     #[test]
-    fn files_of_the_client_that_use_each_other_are_found() {
+    fn files_that_use_each_other_are_found() {
         let circles = |last: &str| {
             let files = [
                 RustFile::new("client/src/a/mod.rs", "use b::B;"),
-                RustFile::new("client/src/a/b.rs", "use super::c::C;\nuse super::A;"),
+                RustFile::new("client/src/a/b.rs", "use super::{A, c};"),
                 RustFile::new("client/src/a/c.rs", "use crate::d::D;"),
                 RustFile::new("client/src/d.rs", last),
             ];
-            check_circles(&files).len()
+            check_circles(&files, "client/src/").len()
         };
         assert_eq!(circles("use crate::a::A;"), 0);
         assert_eq!(circles("use crate::a::b::B;"), 3);

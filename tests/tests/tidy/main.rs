@@ -30,8 +30,10 @@ fn folders_of_consensus_use_only_what_is_to_their_right() {
 }
 
 #[test]
-fn files_of_the_client_use_one_another_in_one_direction() {
-    report(&layers::check_circles(&rust_files()));
+fn files_use_one_another_in_one_direction() {
+    let files = rust_files();
+    let roots = ["client/src/", "node/src/consensus/", "node/src/broker/groups/"];
+    report(&roots.map(|root| layers::check_circles(&files, root)).concat());
 }
 
 #[test]

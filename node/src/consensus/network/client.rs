@@ -2,12 +2,12 @@
 //! Every failure maps to `Unreachable`, the only error on which openraft backs off. An unreachable
 //! replica never grants a vote.
 
-use std::fmt::{self, Debug, Display};
+use std::fmt::{self, Debug};
 use std::sync::Arc;
 
 use futures::{Stream, StreamExt, stream};
 use openraft::base::{BoxFuture, BoxStream};
-use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
@@ -22,16 +22,12 @@ use waymark_proto::peer::install_progress::Kind;
 use super::acknowledged::Acknowledged;
 use super::link::{Link, Links};
 use super::raft_rpc::PullHeld;
+use super::stream::{self as append_stream, unreachable};
 use super::wire::{self, Route};
-use super::{NetworkOptions, pull_source, stream as append_stream};
+use super::{NetworkOptions, pull_source};
 use crate::consensus::raft::membership::encode_stored_membership;
 use crate::consensus::raft::types::{C, Manifest, RaftNode, Snapshot, Vote};
 use crate::mutants;
-
-/// An error that makes openraft back off.
-pub(super) fn unreachable(reason: impl Display) -> RPCError<C> {
-    RPCError::Unreachable(Unreachable::from_string(reason))
-}
 
 /// Creates the RPC clients of one replica.
 #[derive(Clone)]

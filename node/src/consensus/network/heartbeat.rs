@@ -9,42 +9,43 @@ use futures::StreamExt;
 use futures::stream::{BoxStream, FuturesUnordered};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tonic::Status;
 use waymark_proto::ids::NodeId;
 use waymark_proto::peer;
 use waymark_proto::peer::heartbeat_answer::Kind;
 
 use super::append::no_room_for;
-use super::error::{AppendError, HeartbeatError};
-use super::link::Link;
+use super::error::{AppendError, HeartbeatError, PeerError};
+use super::link::{Beat, HeartbeatAnswer, Link};
 use super::{PeerHandler, wire};
 use crate::mutants;
 
 /// Maximum heartbeats per call. The excess goes into another call.
 const MOST_ITEMS: usize = 1024;
 
-type HeartbeatAnswer = Result<peer::AppendAnswer, HeartbeatError>;
-
-/// A heartbeat that waits for its answer.
-pub(super) struct Beat {
-    heartbeat: peer::Heartbeat,
-    deadline: Instant,
-    answer: oneshot::Sender<HeartbeatAnswer>,
-}
-
-impl Beat {
-    pub(super) fn new(
+impl Link {
+    /// Sends one shard's heartbeat, batched with those of other shards.
+    pub(super) async fn heartbeat(
+        self: &Arc<Self>,
         heartbeat: peer::Heartbeat,
         within: Duration,
-    ) -> (Self, oneshot::Receiver<HeartbeatAnswer>) {
-        let (answer, receiver) = oneshot::channel();
-        (Self { heartbeat, deadline: Instant::now() + within, answer }, receiver)
+    ) -> Result<peer::AppendAnswer, PeerError> {
+        let beats = self.beats.get_or_init(|| gather(Arc::downgrade(self)));
+        let lost = |reason| PeerError::Unanswered { node: self.node, reason };
+        let (sender, answer) = oneshot::channel();
+        let beat = Beat { heartbeat, deadline: Instant::now() + within, answer: sender };
+        beats.send(beat).await.map_err(|_| lost("stopped".to_owned()))?;
+        match timeout(within, answer).await {
+            Ok(Ok(answer)) => answer.map_err(|error| lost(error.to_string())),
+            Ok(Err(_)) => Err(lost("the call failed".to_owned())),
+            Err(_) => Err(lost(format!("no answer within {within:?}"))),
+        }
     }
 }
 
 /// Spawns the batching task for one peer. The task ends when the link is dropped.
-pub(super) fn gather(link: Weak<Link>) -> mpsc::Sender<Beat> {
+fn gather(link: Weak<Link>) -> mpsc::Sender<Beat> {
     let (sender, mut beats) = mpsc::channel::<Beat>(MOST_ITEMS);
     tokio::spawn(async move {
         // Bounded by the shards: each has one heartbeat in flight to a follower.
@@ -81,7 +82,7 @@ async fn send(link: Arc<Link>, batch: Vec<Beat>) {
         let mut answers = answers?.into_inner();
         while let Some(part) = answers.message().await? {
             if let (Some(info), Some(host)) = (part.vitals, link.shared.host()) {
-                host.update_peer(link.node(), wire::heartbeat_info_from(info));
+                host.update_peer(link.node, wire::heartbeat_info_from(info));
             }
             for answer in part.answers {
                 deliver(answer, &mut waiting);

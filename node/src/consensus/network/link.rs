@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 use tonic::metadata::{AsciiMetadataValue, MetadataMap, MetadataValue};
 use tonic::transport::Channel;
@@ -18,10 +18,9 @@ use waymark_proto::peer;
 use waymark_proto::peer::peer_client::PeerClient;
 use waymark_proto::transport::{Dial, MAX_MESSAGE, Purpose, channel};
 
-use super::ConfiguredNode;
-use super::heartbeat::{self, Beat};
+use super::error::HeartbeatError;
 use super::mux::{self, Mux};
-use super::{HeartbeatInfo, NetworkOptions, PeerError, PeerHandler, PullStats};
+use super::{ConfiguredNode, HeartbeatInfo, NetworkOptions, PeerError, PeerHandler, PullStats};
 use crate::mutants;
 use crate::state::Features;
 
@@ -211,14 +210,23 @@ fn unreachable(node: NodeId, reason: impl Display) -> PeerError {
 
 /// One peer.
 pub(super) struct Link {
-    node: NodeId,
+    pub(super) node: NodeId,
     address: String,
     dial: Arc<dyn Dial>,
     pub(super) shared: Arc<Shared>,
     bulk: OnceLock<Result<Channel, PeerError>>,
     control: OnceLock<Result<Channel, PeerError>>,
     mux: tokio::sync::Mutex<MuxSlot>,
-    beats: OnceLock<mpsc::Sender<Beat>>,
+    pub(super) beats: OnceLock<mpsc::Sender<Beat>>,
+}
+
+pub(super) type HeartbeatAnswer = Result<peer::AppendAnswer, HeartbeatError>;
+
+/// A heartbeat that waits for its answer.
+pub(super) struct Beat {
+    pub(super) heartbeat: peer::Heartbeat,
+    pub(super) deadline: Instant,
+    pub(super) answer: oneshot::Sender<HeartbeatAnswer>,
 }
 
 /// The append connection and its reconnect backoff.
@@ -324,7 +332,14 @@ impl Link {
         }
         // Start the backoff first, so that a cancelled attempt also counts as a failure.
         self.pause(&mut slot);
-        let mux = mux::connect(self).await?;
+        let mut client = self.client(true)?;
+        let (outgoing, start_reader) = mux::prepare(self.node);
+        let answers = client.append(self.streaming(outgoing)).await;
+        let answers = answers.map_err(|status| self.error(&status))?;
+        if let Some(reason) = self.shared.lacks_features(self.node, answers.metadata()) {
+            return Err(PeerError::Refused { node: self.node, reason, cluster: None });
+        }
+        let mux = start_reader(answers.into_inner());
         *slot = MuxSlot { mux: Some(mux.clone()), failures: 0, not_before: None };
         Ok(mux)
     }
@@ -334,27 +349,6 @@ impl Link {
         let pause = shortest.saturating_mul(1 << slot.failures.min(10)).min(longest);
         slot.failures = slot.failures.saturating_add(1);
         slot.not_before = Some(Instant::now() + pause);
-    }
-
-    /// Sends one shard's heartbeat, batched with those of other shards.
-    pub(super) async fn heartbeat(
-        self: &Arc<Self>,
-        heartbeat: peer::Heartbeat,
-        within: Duration,
-    ) -> Result<peer::AppendAnswer, PeerError> {
-        let beats = self.beats.get_or_init(|| heartbeat::gather(Arc::downgrade(self)));
-        let lost = |reason| PeerError::Unanswered { node: self.node, reason };
-        let (beat, answer) = Beat::new(heartbeat, within);
-        beats.send(beat).await.map_err(|_| lost("stopped".to_owned()))?;
-        match timeout(within, answer).await {
-            Ok(Ok(answer)) => answer.map_err(|error| lost(error.to_string())),
-            Ok(Err(_)) => Err(lost("the call failed".to_owned())),
-            Err(_) => Err(lost(format!("no answer within {within:?}"))),
-        }
-    }
-
-    pub(super) fn node(&self) -> NodeId {
-        self.node
     }
 }
 

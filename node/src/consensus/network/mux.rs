@@ -18,11 +18,9 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Streaming;
+use waymark_proto::ids::NodeId;
 use waymark_proto::peer::append_frame::Kind;
 use waymark_proto::peer::{AppendFrame, End};
-
-use super::PeerError;
-use super::link::Link;
 
 /// Capacity of the send queue shared by all streams. Small, because a frame may be a mebibyte;
 /// HTTP/2's windows buffer the rest.
@@ -67,6 +65,7 @@ impl UnansweredBytes {
 }
 
 /// State shared by the streams, the writer and the reader.
+#[derive(Default)]
 struct Table {
     state: Mutex<TableState>,
     owed: Arc<UnansweredBytes>,
@@ -109,22 +108,18 @@ impl Table {
     }
 }
 
-/// Opens the connection of a link.
-pub(super) async fn connect(link: &Link) -> Result<Mux, PeerError> {
-    let mut client = link.client(true)?;
+/// Returns the outgoing frames of a new connection, and the function that starts its reader.
+pub(super) fn prepare(
+    node: NodeId,
+) -> (impl Stream<Item = AppendFrame> + Send + 'static, impl FnOnce(Streaming<AppendFrame>) -> Mux)
+{
     let (frames, queue) = mpsc::channel(QUEUED_FRAMES);
-    let table =
-        Arc::new(Table { state: Mutex::default(), owed: Arc::default(), closed: Notify::new() });
-    let outgoing = outgoing(queue, Arc::clone(&table));
-    let answers = client.append(link.streaming(outgoing)).await;
-    let answers = answers.map_err(|status| link.error(&status))?;
-    if let Some(reason) = link.shared.lacks_features(link.node(), answers.metadata()) {
-        return Err(PeerError::Refused { node: link.node(), reason, cluster: None });
-    }
-    let inbound = answers.into_inner();
-    let reader = AbortOnDropHandle::new(tokio::spawn(read(inbound, Arc::clone(&table))));
-    tracing::debug!(node = %link.node(), "append connection opened");
-    Ok(Mux { frames, table, _reader: Arc::new(reader) })
+    let table = Arc::new(Table::default());
+    (outgoing(queue, Arc::clone(&table)), move |inbound: Streaming<AppendFrame>| {
+        let reader = AbortOnDropHandle::new(tokio::spawn(read(inbound, Arc::clone(&table))));
+        tracing::debug!(%node, "append connection opened");
+        Mux { frames, table, _reader: Arc::new(reader) }
+    })
 }
 
 fn outgoing(

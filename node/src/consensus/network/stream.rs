@@ -15,12 +15,13 @@
 //! Nor are catalog commits, because every node acts on its applied catalog.
 
 use std::collections::VecDeque;
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt, stream};
 use openraft::base::BoxStream;
-use openraft::errors::RPCError;
+use openraft::errors::{RPCError, Unreachable};
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use openraft::{EmptyNode, EntryPayload};
 use tokio::time::{Instant, sleep_until};
@@ -30,12 +31,16 @@ use waymark_proto::peer::{AppendFrame, End};
 
 use super::NetworkOptions;
 use super::acknowledged::Acknowledged;
-use super::client::unreachable;
 use super::link::Link;
 use super::mux::{Mux, Registration, UnansweredBytes};
 use super::wire;
 use crate::consensus::raft::types::{C, Payload, RaftNode};
 use crate::mutants;
+
+/// An error that makes openraft back off.
+pub(super) fn unreachable(reason: impl Display) -> RPCError<C> {
+    RPCError::Unreachable(Unreachable::from_string(reason))
+}
 
 /// The result that openraft receives for each request.
 pub(super) type Item = Result<StreamAppendResult<C>, RPCError<C>>;

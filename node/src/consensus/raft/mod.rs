@@ -7,6 +7,7 @@ pub mod log;
 pub mod membership;
 pub(crate) mod observer;
 pub(crate) mod proposal;
+pub(crate) mod replica_state;
 pub mod snapshot;
 mod state_digest;
 pub mod state_machine;

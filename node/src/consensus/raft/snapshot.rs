@@ -12,9 +12,8 @@ use openraft::RaftSnapshotBuilder;
 use tokio_util::sync::DropGuard;
 
 use super::membership::{decode_stored_membership, encode_stored_membership};
-use super::state_machine::{ReplicaState, Unreadable};
-use super::types::Snapshot;
-use super::types::{C, Manifest, to_raft_log_id};
+use super::replica_state::{ReplicaState, Unreadable};
+use super::types::{C, Manifest, Snapshot, to_raft_log_id};
 use crate::coverage_marks::mark;
 use crate::mutants;
 use crate::state::Row;

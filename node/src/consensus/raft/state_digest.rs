@@ -7,9 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::task::yield_now;
-use tokio::time::{Instant, timeout_at};
 
-use super::state_machine::ReplicaState;
 use crate::state::ShardState;
 use crate::storage::digest::Digest;
 
@@ -29,7 +27,7 @@ impl Default for AwaitedState {
 
 impl AwaitedState {
     /// Registers a waiter. The caller holds the state lock, so the entry is not applied meanwhile.
-    fn begin(&self, index: u64) -> oneshot::Receiver<ShardState> {
+    pub(super) fn begin(&self, index: u64) -> oneshot::Receiver<ShardState> {
         let (tell, reported) = oneshot::channel();
         let mut waiter = self.waiter.lock();
         *waiter = Some(tell);
@@ -53,34 +51,19 @@ impl AwaitedState {
     }
 }
 
-impl ReplicaState {
-    /// Returns the digest at `index`, or `None` if the replica is past it or reaches it too late.
-    pub(crate) async fn state_digest(&self, index: u64, deadline: Instant) -> Option<[u8; 16]> {
-        let (state, later) = {
-            let live = self.read();
-            match live.applied.map_or(0, |id| id.index) {
-                now if now == index => (Some(live.state.clone()), None),
-                now if now < index => (None, Some(self.awaited_state.begin(index))),
-                _ => return None,
-            }
-        };
-        let state = match later {
-            Some(later) => timeout_at(deadline, later).await.ok()?.ok()?,
-            None => state?,
-        };
-        let mut digest = Digest::default();
-        for part in state.into_rows() {
-            for row in part {
-                let value = row.value.unwrap_or_default();
-                digest.add(&(row.key.len() as u64).to_be_bytes());
-                digest.add(&row.key);
-                digest.add(&(value.len() as u64).to_be_bytes());
-                digest.add(&value);
-            }
-            yield_now().await;
+pub(super) async fn digest_of(state: ShardState) -> [u8; 16] {
+    let mut digest = Digest::default();
+    for part in state.into_rows() {
+        for row in part {
+            let value = row.value.unwrap_or_default();
+            digest.add(&(row.key.len() as u64).to_be_bytes());
+            digest.add(&row.key);
+            digest.add(&(value.len() as u64).to_be_bytes());
+            digest.add(&value);
         }
-        Some(digest.finish())
+        yield_now().await;
     }
+    digest.finish()
 }
 
 #[cfg(test)]

@@ -103,9 +103,6 @@ pub type Entry = openraft::alias::EntryOf<C>;
 /// A membership with its position.
 pub type Membership = openraft::alias::StoredMembershipOf<C>;
 
-/// A running replica's handle.
-pub type Raft = openraft::Raft<C, super::state_machine::StateMachine>;
-
 /// openraft's snapshot data: the manifest of a checkpoint, encoded as in its file (S9).
 pub type Manifest = Bytes;
 

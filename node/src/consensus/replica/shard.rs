@@ -22,10 +22,9 @@ use super::log_pins::LogPins;
 use crate::consensus::network::RaftRpc;
 use crate::consensus::raft::observer::Leadership;
 use crate::consensus::raft::proposal::{Committed, ProposeError};
-use crate::consensus::raft::state_machine::ReplicaState;
-use crate::consensus::raft::types::{
-    C, LogId, OnComplete, Payload, Raft, RaftNode, from_raft_log_id,
-};
+use crate::consensus::raft::replica_state::ReplicaState;
+use crate::consensus::raft::state_machine::Raft;
+use crate::consensus::raft::types::{C, LogId, OnComplete, Payload, RaftNode, from_raft_log_id};
 use crate::coverage_marks::mark;
 use crate::metrics::Counter;
 use crate::mutants;

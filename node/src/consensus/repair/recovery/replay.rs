@@ -7,7 +7,7 @@ use waymark_proto::ids::{ReplicaKey, ShardId, TopicId};
 
 use super::{OfflineNode, RecoveryError, not_sound};
 use crate::consensus::raft::membership::{BadMembership, RaftMembership, decode_membership};
-use crate::consensus::raft::state_machine::load;
+use crate::consensus::raft::replica_state::load;
 use crate::consensus::repair::checkpoint_restore;
 use crate::state::{EntryAt, Features, ShardState};
 use crate::storage::journal::ShardLog;
