@@ -51,7 +51,9 @@ pub use node::write_admission::{DiskFull, WriteAdmission};
 pub use raft::feature_gate::FeatureGate;
 pub use raft::observer::{ApplyObserver, Leadership};
 pub use raft::proposal::{Committed, ProposeError};
-pub use repair::recovery::{Kept, OfflineNode, Recovery, RecoveryError, VoterState, topic_names};
+pub use repair::recovery::{
+    Kept, OfflineNode, Recovery, RecoveryError, ReplicaDefect, VoterState, topic_names,
+};
 pub use replica::quorum_contact::OutcomeLost;
 pub use replica::shard::{ProposalCallback, Shard};
 pub use status::raft_status::RaftStatus;

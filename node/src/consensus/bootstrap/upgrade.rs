@@ -15,6 +15,7 @@ use crate::consensus::node::context::{Consensus, NodeContext};
 use crate::consensus::node::disk_identity::DiskIdentity;
 use crate::consensus::raft::feature_gate::FeatureGate;
 use crate::consensus::raft::proposal::ProposeError;
+use crate::consensus::raft::types::BoxError;
 use crate::mutants;
 use crate::state::feature::UnknownFeature;
 use crate::state::{CatalogCommand, Command, Features};
@@ -31,7 +32,7 @@ pub struct Program {
 }
 
 /// Why an upgrade is not finished.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, thiserror::Error)]
 pub enum UpgradeError {
     /// A node did not respond, so its program is unknown.
     #[error("node {node} does not answer, and every node has to be up: {reason}")]
@@ -59,7 +60,7 @@ pub enum UpgradeError {
         /// The node.
         node: NodeId,
         /// The cause.
-        reason: String,
+        reason: BoxError,
     },
     /// The other nodes support a feature that this program does not know.
     #[error(transparent)]
@@ -150,16 +151,11 @@ async fn require_features(
     features: Features,
 ) -> Result<(), UpgradeError> {
     let noted = match node == context.node {
-        true => need(&context.identity, &context.features, features)
-            .await
-            .map_err(|error| error.to_string()),
-        false => {
-            let noted = context.network.need_features(node, features).await;
-            noted.map_err(|error| match error {
-                PeerError::Refused { reason, .. } => reason,
-                error => error.to_string(),
-            })
-        }
+        true => need(&context.identity, &context.features, features).await.map_err(BoxError::from),
+        false => context.network.need_features(node, features).await.map_err(|error| match error {
+            PeerError::Refused { reason, .. } => BoxError::from(reason),
+            error => BoxError::from(error),
+        }),
     };
     noted.map_err(|reason| UpgradeError::NotNoted { node, reason })
 }
@@ -191,7 +187,7 @@ mod tests {
     #[test]
     fn an_upgrade_is_finished_only_with_what_every_node_knows() {
         let all = vec![(NodeId(1), program(&[KNOWN])), (NodeId(2), program(&[KNOWN]))];
-        assert_eq!(known_to_all(&all).map(|known| known.names()), Ok(vec![KNOWN.to_owned()]));
+        assert_eq!(known_to_all(&all).unwrap().names(), [KNOWN]);
         let old = vec![(NodeId(1), program(&[KNOWN])), (NodeId(2), program(&[]))];
         let refused = known_to_all(&old).unwrap_err().to_string();
         assert!(refused.contains("node 2 runs 1.0") && refused.contains(KNOWN), "{refused}");

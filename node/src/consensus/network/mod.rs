@@ -114,7 +114,7 @@ pub use node_report::{
     StatusRequest,
 };
 pub use positions::{MOST_POSITIONS, OffsetStatus, RemovalForecast};
-pub use replica_status::{ReplicaStatus, ReplicaStatusRequest};
+pub use replica_status::{DigestError, ReplicaStatus, ReplicaStatusRequest};
 
 /// Segment bytes transferred for catch-up and repair since this node started.
 #[derive(Debug, Default)]

@@ -8,6 +8,7 @@ use waymark_proto::peer;
 
 use super::wire::{self, Malformed};
 use super::{Network, PeerError};
+use crate::storage::shard_store::StoreError;
 
 /// A request for the status of a partition's replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,7 +22,7 @@ pub struct ReplicaStatusRequest {
 }
 
 /// The status of a partition on one replica.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Default)]
 pub struct ReplicaStatus {
     /// Whether the replica has the partition.
     pub here: bool,
@@ -30,8 +31,24 @@ pub struct ReplicaStatus {
     /// Its high watermark.
     pub high_watermark: i64,
     /// The digest, or the error from computing it. `None` if the replica does not have the range.
-    /// The error is text because the peer protocol carries only its message.
-    pub digest: Option<Result<[u8; 16], String>>,
+    pub digest: Option<Result<[u8; 16], DigestError>>,
+}
+
+/// Why a replica cannot digest a range that it stores.
+#[derive(Debug, thiserror::Error)]
+pub enum DigestError {
+    /// This node's store failed.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// A peer's store failed, with this message.
+    #[error("{0}")]
+    Peer(String),
+}
+
+impl From<DigestError> for String {
+    fn from(error: DigestError) -> Self {
+        error.to_string()
+    }
 }
 
 impl Network {
@@ -98,7 +115,7 @@ pub(super) fn request_from(
 pub(super) fn response_to(seen: ReplicaStatus) -> peer::InspectResponse {
     let (digest, failed) = match seen.digest {
         Some(Ok(digest)) => (digest.to_vec(), String::new()),
-        Some(Err(why)) => (Vec::new(), why),
+        Some(Err(why)) => (Vec::new(), why.into()),
         None => (Vec::new(), String::new()),
     };
     peer::InspectResponse {
@@ -114,7 +131,7 @@ pub(super) fn response_from(answer: peer::InspectResponse) -> ReplicaStatus {
     let digest = match <[u8; 16]>::try_from(&answer.digest[..]) {
         Ok(digest) => Some(Ok(digest)),
         Err(_) if answer.failed.is_empty() => None,
-        Err(_) => Some(Err(answer.failed)),
+        Err(_) => Some(Err(DigestError::Peer(answer.failed))),
     };
     ReplicaStatus {
         here: answer.here,

@@ -13,6 +13,7 @@ use waymark_proto::stored::{StoredFloor, StoredIdentity};
 
 use crate::consensus::raft::types::BoxError;
 use crate::state::Features;
+use crate::state::feature::UnknownFeature;
 use crate::storage::disk::{Disk, OpenMode};
 use crate::storage::journal::Expected;
 
@@ -129,6 +130,18 @@ struct DamagedIdentity {
     cause: BoxError,
 }
 
+const NEWER: &str = "a newer version wrote it. Nothing was changed: start that version again";
+
+#[derive(Debug, thiserror::Error)]
+enum NewerIdentity {
+    #[error(
+        "{PATH} has format {0}, and this program knows formats up to {FORMAT_VERSION}: {NEWER}"
+    )]
+    Format(u32),
+    #[error("{PATH}: {0}: {NEWER}")]
+    Feature(UnknownFeature),
+}
+
 fn damaged(cause: impl Into<BoxError>) -> io::Error {
     refused(DamagedIdentity { cause: cause.into() })
 }
@@ -145,15 +158,8 @@ fn decode(bytes: &[u8]) -> io::Result<Identity> {
     }
     let stored = StoredIdentity::decode(body).map_err(damaged)?;
     let version = stored.format_version;
-    let newer = |what: String| {
-        refused(format!(
-            "{what}: a newer version wrote it. Nothing was changed: start that version again"
-        ))
-    };
     if version > FORMAT_VERSION {
-        return Err(newer(format!(
-            "{PATH} has format {version}, and this program knows formats up to {FORMAT_VERSION}"
-        )));
+        return Err(refused(NewerIdentity::Format(version)));
     }
     if version < OLDEST_VERSION {
         return Err(damaged("the file names no format"));
@@ -161,7 +167,7 @@ fn decode(bytes: &[u8]) -> io::Result<Identity> {
     let cluster = ClusterId::from_slice(&stored.cluster_id);
     let cluster = cluster.map_err(damaged)?;
     let features = Features::from_names(&stored.features);
-    let features = features.map_err(|unknown| newer(format!("{PATH}: {unknown}")))?;
+    let features = features.map_err(|unknown| refused(NewerIdentity::Feature(unknown)))?;
     let journal = (version > OLDEST_VERSION).then_some(stored.journal);
     Ok(Identity {
         node: NodeId(stored.node),

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use tokio::task::JoinError;
 use tokio::time::{Instant, sleep};
-use waymark_proto::ids::{ShardId, TopicPartition};
+use waymark_proto::ids::{NodeId, ShardId, TopicPartition};
 
-use crate::consensus::network::Network;
+use crate::consensus::network::{Network, PullError};
 use crate::consensus::node::replicas::Replicas;
 use crate::consensus::replica::shard::Shard;
 use crate::coverage_marks::mark;
@@ -40,8 +40,12 @@ enum SegmentRepairError {
     Store(#[from] StoreError),
     #[error(transparent)]
     Interrupted(#[from] JoinError),
-    #[error("no peer has sent the bytes from {from_byte} on: {reasons}")]
-    NoPeer { from_byte: u64, reasons: String },
+    #[error("no peer has sent the bytes from {from_byte} on: {}", by_node(.reasons))]
+    NoPeer { from_byte: u64, reasons: Vec<(NodeId, PullError)> },
+}
+
+fn by_node(reasons: &[(NodeId, PullError)]) -> String {
+    reasons.iter().map(|(node, why)| format!("node {node}: {why}")).collect::<Vec<_>>().join("; ")
 }
 
 /// Backoff state of a failed repair.
@@ -131,16 +135,14 @@ async fn take_from_any_peer(
 ) -> Result<(), SegmentRepairError> {
     let mut reasons = Vec::new();
     for node in network.others() {
-        let given = network.pull_range(node, shard, range).await;
-        let taken = match given {
-            Ok(data) => rebuild.take(data).await.map_err(|error| error.to_string()),
-            Err(error) => Err(error.to_string()),
+        let taken = match network.pull_range(node, shard, range).await {
+            Ok(data) => rebuild.take(data).await.map_err(PullError::Store),
+            Err(error) => Err(error),
         };
         match taken {
             Ok(()) => return Ok(()),
-            Err(reason) => reasons.push(format!("node {node}: {reason}")),
+            Err(reason) => reasons.push((node, reason)),
         }
     }
-    let (from_byte, reasons) = (range.from_byte, reasons.join("; "));
-    Err(SegmentRepairError::NoPeer { from_byte, reasons })
+    Err(SegmentRepairError::NoPeer { from_byte: range.from_byte, reasons })
 }

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::Notify;
 use tokio::time::{Duration, Instant, sleep, sleep_until, timeout};
+use waymark_proto::ids::ShardId;
 
 use super::shard::Shard;
 use crate::consensus::raft::snapshot::CheckpointError;
@@ -18,6 +19,15 @@ use crate::mutants;
 /// purge is covered by the next one.
 const ANNOUNCE_PATIENCE: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// Why a replica can write no further checkpoint.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CheckpointerStopped {
+    #[error("shard {0}: segments cannot be synced")]
+    Unsynced(ShardId),
+    #[error("shard {0}: {1}")]
+    Failed(ShardId, CheckpointError),
+}
 
 /// When a replica is checkpointed, and how much log it keeps.
 #[derive(Debug, Clone, Copy)]
@@ -90,7 +100,7 @@ impl Checkpointer {
     /// Runs until no further checkpoint is possible, and returns the reason. The node must then
     /// stop, or the journal would fill the disk (S4). `urged` signals that the journal needs this
     /// replica's oldest entries purged.
-    pub(crate) async fn run(mut self, urged: &Notify) -> String {
+    pub(crate) async fn run(mut self, urged: &Notify) -> CheckpointerStopped {
         let mut due = Instant::now() + self.interval;
         loop {
             let applied = &self.shard.core.applied;
@@ -100,7 +110,7 @@ impl Checkpointer {
                 () = sleep_until(due) => false,
                 () = urged.notified() => true,
                 () = self.shard.store().until_sync_fails() => {
-                    return format!("shard {}: segments cannot be synced", self.shard.id());
+                    return CheckpointerStopped::Unsynced(self.shard.id());
                 }
             };
             due = Instant::now() + self.interval;
@@ -120,7 +130,7 @@ impl Checkpointer {
                         tracing::error!(shard = %self.shard.id(), %error, "checkpoint failed, the previous one stays valid");
                     }
                     if self.shard.store().sync_failed() {
-                        return format!("shard {}: {error}", self.shard.id());
+                        return CheckpointerStopped::Failed(self.shard.id(), error);
                     }
                     sleep(RETRY_PAUSE).await;
                 }

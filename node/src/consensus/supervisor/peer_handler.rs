@@ -179,7 +179,7 @@ pub(crate) async fn replica_status(
             Ok(digest) => Some(Ok(digest)),
             // Not damage: the replica lags, or retention has removed the range.
             Err(StoreError::OutOfRange { .. }) => None,
-            Err(error) => Some(Err(error.to_string())),
+            Err(error) => Some(Err(error.into())),
         };
     }
     seen

@@ -51,7 +51,7 @@ pub enum RecoveryError {
         /// The shard.
         shard: ShardId,
         /// The problem with the replica.
-        why: String,
+        why: ReplicaDefect,
     },
     /// The shard needs no recovery.
     #[error(
@@ -120,6 +120,29 @@ pub enum RecoveryError {
     },
 }
 
+/// Why a shard cannot be recovered from the local replica.
+#[derive(Debug, thiserror::Error)]
+pub enum ReplicaDefect {
+    /// The log has no entry.
+    #[error("the log is empty")]
+    EmptyLog,
+    /// The newest membership does not list the replica as a voter.
+    #[error("the replica does not vote")]
+    NotVoter,
+    /// The journal's reason to doubt the vote or the end of the log.
+    #[error("{0}")]
+    InDoubt(String),
+    /// The first and last index of a gap in the log.
+    #[error("damage took entries {0} to {1} of the log")]
+    Gap(u64, u64),
+    /// Entries between the checkpoint and the start of the log are missing.
+    #[error("the log was cut above the newest checkpoint")]
+    PurgedAboveCheckpoint,
+    /// A file of the store is damaged.
+    #[error(transparent)]
+    Damaged(StoreError),
+}
+
 /// A partition of the shard, as stored by the local replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Kept {
@@ -175,7 +198,8 @@ impl Recovery {
         let log = parts.journal.shard(key);
         let here = ReplicaId { node: parts.identity.node, incarnation: key.incarnation };
         let (state, membership) = replay(parts, key).await?;
-        let last = log.last().ok_or_else(|| not_sound(shard, "its log is empty"))?;
+        let last =
+            log.last().ok_or(RecoveryError::NotSound { shard, why: ReplicaDefect::EmptyLog })?;
         let configs: Vec<BTreeSet<ReplicaId>> = membership
             .get_joint_config()
             .iter()
@@ -183,7 +207,7 @@ impl Recovery {
             .collect();
         let all: BTreeSet<ReplicaId> = configs.iter().flatten().copied().collect();
         if !all.contains(&here) {
-            return Err(not_sound(shard, "the replica does not vote"));
+            return Err(RecoveryError::NotSound { shard, why: ReplicaDefect::NotVoter });
         }
         let (nodes, dial) = (parts.nodes.to_vec(), Arc::clone(&parts.dial));
         let network = Network::new(here.node, nodes, dial, parts.network.clone());
@@ -280,10 +304,6 @@ impl Recovery {
         let outcome = written.await.map_err(|error| unwritten(error.into()))?;
         outcome.map_err(|error| unwritten(error.into()))
     }
-}
-
-fn not_sound(shard: ShardId, why: &str) -> RecoveryError {
-    RecoveryError::NotSound { shard, why: why.to_owned() }
 }
 
 fn kept(state: &ShardState) -> Vec<Kept> {

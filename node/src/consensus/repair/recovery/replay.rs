@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use waymark_proto::ids::{ReplicaKey, ShardId, TopicId};
 
-use super::{OfflineNode, RecoveryError, not_sound};
+use super::{OfflineNode, RecoveryError, ReplicaDefect};
 use crate::consensus::raft::membership::{BadMembership, RaftMembership, decode_membership};
 use crate::consensus::raft::replica_state::load;
 use crate::consensus::repair::checkpoint_restore;
@@ -30,22 +30,22 @@ async fn make_whole(
     log: &ShardLog,
     shard: ShardId,
 ) -> Result<(), RecoveryError> {
+    let not_sound = |why| Err(RecoveryError::NotSound { shard, why });
     let checkpoint = store.checkpoint();
     if let Some(checkpoint) = &checkpoint {
         log.covered_by(checkpoint.applied).await?;
     }
     if let Some(why) = log.doubt() {
-        return Err(not_sound(shard, &why));
+        return not_sound(ReplicaDefect::InDoubt(why));
     }
     if let Some(hole) = log.holes().first() {
-        let why = format!("damage took entries {} to {} of its log", hole.first, hole.last);
-        return Err(not_sound(shard, &why));
+        return not_sound(ReplicaDefect::Gap(hole.first, hole.last));
     }
     if let Some(checkpoint) = &checkpoint {
         checkpoint_restore::follow_checkpoint(log, checkpoint)?;
     }
     if log.last_purged() > checkpoint.map(|checkpoint| checkpoint.applied) {
-        return Err(not_sound(shard, "its log was cut above its newest checkpoint"));
+        return not_sound(ReplicaDefect::PurgedAboveCheckpoint);
     }
     Ok(())
 }
@@ -58,8 +58,8 @@ pub(super) async fn replay(
     let (shard, log) = (key.shard, parts.journal.shard(key));
     let unreadable = |why| RecoveryError::Unreadable { shard, why };
     let store = parts.store.open_shard(key).await.map_err(|error| match error {
-        StoreError::Damaged { path, what, .. } => {
-            not_sound(shard, &format!("{path} is damaged: {what}"))
+        StoreError::Damaged { .. } => {
+            RecoveryError::NotSound { shard, why: ReplicaDefect::Damaged(error) }
         }
         error => error.into(),
     })?;
