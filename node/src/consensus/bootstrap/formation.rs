@@ -255,8 +255,8 @@ pub(crate) async fn leave_foreign_cluster(
             ClusterMatch::Unclear => {}
             ClusterMatch::Foreign => {
                 return shutdown.refuse(&format!(
-                    "its data directory belongs to cluster {ours}, but of the nodes that its configuration lists {}: give it the \
-                     data directory that it has in that cluster (node.data), or the list of its own cluster (cluster.nodes)",
+                    "this node's data directory belongs to cluster {ours}, but of the nodes that its configuration lists {}: give this node its \
+                     data directory of that cluster (node.data), or the list of its own cluster (cluster.nodes)",
                     strangers.join(", ")
                 ));
             }

@@ -39,7 +39,7 @@ pub(crate) async fn initialize(replicas: &Replicas, entry: &ShardEntry) {
         Ok(()) => tracing::info!(shard = %entry.shard, "shard initialized"),
         Err(error) => {
             let why = match error {
-                RaftError::Fatal(_) => "its replica has stopped",
+                RaftError::Fatal(_) => "the replica has stopped",
                 RaftError::APIError(InitializeError::NotAllowed(_)) => "already initialized",
                 RaftError::APIError(InitializeError::NotInMembers(_)) => "no replica on this node",
             };

@@ -126,7 +126,7 @@ impl StartError {
 #[derive(Debug, Clone, Copy, thiserror::Error)]
 #[error(
     "node {node} has had another disk since this one: the cluster took this one for lost, and replaced its replicas (incarnation \
-     {newest}, here {here}). What is on it must not run again. Nothing was changed: give the node that newer data directory \
+     {newest}, here {here}). The replicas on this disk must not run again. Nothing was changed: give the node that newer data directory \
      (node.data), or an empty one"
 )]
 pub struct DiskReplaced {

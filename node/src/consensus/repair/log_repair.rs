@@ -91,7 +91,7 @@ pub(crate) async fn condition(
         mark!("replica-doubtful");
         tracing::error!(
             shard = %key.shard, incarnation = key.incarnation, reason,
-            "this replica must not run again under its id; it has to be replaced"
+            "this replica must not run again under its id and has to be replaced"
         );
         if mutants::planted!("doubtful-votes") {
             return Ok(LogCondition::Whole);
@@ -180,7 +180,7 @@ pub(crate) async fn entries_for_peer(
     match log.read_for_peer(wanted.from..wanted.to, most_bytes, wanted.anchor.index).await {
         Ok((at_anchor, entries)) => EntriesResponse { at_anchor, entries },
         Err(error) => {
-            tracing::warn!(shard = %wanted.shard, %error, "cannot send a peer the entries that it lost, they are unreadable here too");
+            tracing::warn!(shard = %wanted.shard, %error, "the entries that a peer has lost are unreadable here too");
             EntriesResponse::default()
         }
     }
@@ -291,13 +291,13 @@ impl EntryRepair for LogRepairer {
 fn fitting(wanted: EntriesRequest, given: EntriesResponse) -> Result<Vec<LogEntry>, &'static str> {
     let EntriesRequest { from, to, anchor, .. } = wanted;
     if given.at_anchor != Some(anchor) && !mutants::planted!("entries-unmatched") {
-        return Err("its log is another one at the entry behind them");
+        return Err("the peer's log differs at the entry after the gap");
     }
     let mut before: Option<LogId> = None;
     for (next, LogEntry { id, .. }) in (from..).zip(&given.entries) {
         let ordered = before.is_none_or(|before| before < *id) && *id <= anchor;
         if id.index != next || next >= to || !ordered {
-            return Err("they do not follow each other up to the entry behind them");
+            return Err("the entries are not consecutive up to the end of the gap");
         }
         if next == anchor.index && *id != anchor {
             return Err("the last one is another entry");

@@ -155,10 +155,10 @@ impl ReplicaReplacer<'_> {
             return waits("this node does not know the newest incarnation yet");
         }
         if shard.replica().node == new.node && shard.replica() != new {
-            return waits("it leads itself, under an id that is to be replaced");
+            return waits("this node leads the shard, under an id that is to be replaced");
         }
         if !members.is_settled {
-            return waits("the last change of its shard's members is not committed yet");
+            return waits("the last change of the shard's members is not committed yet");
         }
         if members.is_joint {
             return change(shard, members.voters.clone(), &members).await;

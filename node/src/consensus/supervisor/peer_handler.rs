@@ -69,7 +69,7 @@ impl PeerHandler for NodePeerHandler {
         mark!("log-reverted");
         tracing::error!(
             %shard, replica = %follower, acknowledged, missing = lacks,
-            "a replica has lost entries that it acknowledged, so it is to be replaced"
+            "a replica has lost entries that it acknowledged and will be replaced"
         );
         if !mutants::planted!("reverted-runs-on") {
             lost_disk::replace_reverted(&self.0, shard, follower);

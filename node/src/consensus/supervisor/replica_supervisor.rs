@@ -94,7 +94,7 @@ pub(crate) async fn supervise(context: &Arc<NodeContext>) {
 /// an older program cannot start on it.
 async fn note_features(identity: &DiskIdentity, active: Features) {
     if let Err(error) = identity.need(active).await {
-        tracing::warn!(node = %identity.node, %error, "cannot record on the disk yet which features it needs");
+        tracing::warn!(node = %identity.node, %error, "cannot record the required features on the disk yet");
     }
 }
 

@@ -55,7 +55,7 @@ pub enum RecoveryError {
     },
     /// The shard needs no recovery.
     #[error(
-        "shard {shard} has {sound} sound replicas of {voters}, a majority: start their nodes, and it elects a leader by itself"
+        "shard {shard} has {sound} sound replicas of {voters}, a majority: start their nodes, and the shard elects a leader by itself"
     )]
     HasMajority {
         /// The shard.
@@ -92,7 +92,7 @@ pub enum RecoveryError {
         why: BoxError,
     },
     /// A node that was declared gone has responded.
-    #[error("node {0} was said to be gone, and it answers: leave out --gone {0}")]
+    #[error("node {0} was said to be gone, but answers: leave out --gone {0}")]
     NotGone(NodeId),
     /// The journal failed.
     #[error(transparent)]

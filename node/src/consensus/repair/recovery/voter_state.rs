@@ -67,7 +67,7 @@ fn state_of(
     ReplicaCondition { replaced, doubtful, last, lost_to }: ReplicaCondition,
 ) -> VoterState {
     if replaced {
-        let why = "its disk is lost, or it was replaced";
+        let why = "its disk is lost, or the replica was replaced";
         return VoterState::Lost { why, last: None, lost_to: None };
     }
     if doubtful {
