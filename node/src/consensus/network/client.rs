@@ -95,13 +95,11 @@ impl ShardNetwork {
         option: &RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
         let request = wire::vote_request_to(self.route, &request, pre);
-        let answer = self
-            .link()?
-            .call(option.soft_ttl(), request, |mut client, request| async move {
-                client.vote(request).await
-            })
-            .await;
-        wire::vote_response_from(answer.map_err(unreachable)?).map_err(unreachable)
+        let link = self.link()?;
+        let answer = link.call(option.soft_ttl(), request, |mut client, request| async move {
+            client.vote(request).await
+        });
+        wire::vote_response_from(answer.await.map_err(unreachable)?).map_err(unreachable)
     }
 
     async fn send_manifest(
@@ -243,12 +241,10 @@ impl RaftNetworkV2<C> for ShardNetwork {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<C>, RPCError<C>> {
         let request = wire::transfer_to(self.route, &request);
-        let answer = self
-            .link()?
-            .call(option.soft_ttl(), request, |mut client, request| async move {
-                client.transfer_leader(request).await
-            })
-            .await;
-        wire::transfer_response_from(answer.map_err(unreachable)?).map_err(unreachable)
+        let link = self.link()?;
+        let answer = link.call(option.soft_ttl(), request, |mut client, request| async move {
+            client.transfer_leader(request).await
+        });
+        wire::transfer_response_from(answer.await.map_err(unreachable)?).map_err(unreachable)
     }
 }

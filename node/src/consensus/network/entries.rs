@@ -46,12 +46,11 @@ impl Network {
         within: Duration,
     ) -> Result<EntriesResponse, PeerError> {
         let link = self.links.get(node)?;
-        let answer = link
-            .call_on(true, within, request_to(asked), |mut client, request| async move {
+        let answer =
+            link.call_on(true, within, request_to(asked), |mut client, request| async move {
                 client.entries(request).await
-            })
-            .await?;
-        response_from(answer)
+            });
+        response_from(answer.await?)
             .map_err(|error| PeerError::Unanswered { node, reason: error.to_string() })
     }
 }

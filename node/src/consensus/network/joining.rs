@@ -15,12 +15,11 @@ impl Network {
     /// When it does not answer in time, or belongs to another cluster.
     pub async fn hello(&self, node: NodeId) -> Result<HelloAnswer, PeerError> {
         let link = self.links.get(node)?;
-        let answer = link
-            .call(self.timeout(), peer::HelloRequest {}, |mut client, request| async move {
+        let answer =
+            link.call(self.timeout(), peer::HelloRequest {}, |mut client, request| async move {
                 client.hello(request).await
-            })
-            .await?;
-        wire::hello_from(&answer).map_err(|error| PeerError::Refused {
+            });
+        wire::hello_from(&answer.await?).map_err(|error| PeerError::Refused {
             node,
             reason: error.to_string(),
             cluster: None,
@@ -40,12 +39,10 @@ impl Network {
         let link = self.links.get(node)?;
         let cluster_id = Bytes::copy_from_slice(&cluster.0);
         let offer = peer::AcceptClusterRequest { cluster_id, features: features.names() };
-        let answer = link
-            .call(self.timeout(), offer, |mut client, request| async move {
-                client.accept_cluster(request).await
-            })
-            .await?;
-        accepted(node, answer.refused)
+        let answer = link.call(self.timeout(), offer, |mut client, request| async move {
+            client.accept_cluster(request).await
+        });
+        accepted(node, answer.await?.refused)
     }
 
     /// Makes a node record on its disk that it requires these features.
@@ -55,12 +52,10 @@ impl Network {
     pub async fn need_features(&self, node: NodeId, features: Features) -> Result<(), PeerError> {
         let link = self.links.get(node)?;
         let request = peer::NeedFeaturesRequest { names: features.names() };
-        let answer = link
-            .call(self.timeout(), request, |mut client, request| async move {
-                client.need_features(request).await
-            })
-            .await?;
-        accepted(node, answer.refused)
+        let answer = link.call(self.timeout(), request, |mut client, request| async move {
+            client.need_features(request).await
+        });
+        accepted(node, answer.await?.refused)
     }
 }
 

@@ -134,21 +134,17 @@ pub trait PeerHandler: Send + Sync + 'static {
     /// Returns the files of this node's replica of a shard.
     fn store(&self, shard: ShardId) -> Option<Arc<dyn SegmentFiles>>;
     /// Pins the files and entries that a follower needs to pull a manifest ending at `index`.
-    fn hold_for_pull(&self, shard: ShardId, index: u64) -> Option<PullHeld> {
-        let _ = index;
+    fn hold_for_pull(&self, shard: ShardId, _index: u64) -> Option<PullHeld> {
         Some(PullHeld { kept: self.store(shard)?.hold(), grown: Box::new(|| 0) })
     }
     /// Returns whether a newer replica on the same node has replaced `replica`. If so, it no longer
     /// takes part, even if it is still running (S10).
-    fn is_replaced(&self, shard: ShardId, replica: ReplicaId) -> bool {
-        let _ = (shard, replica);
+    fn is_replaced(&self, _shard: ShardId, _replica: ReplicaId) -> bool {
         false
     }
     /// Reports that a follower lacks the entry at index `lacks`, although it had acknowledged all
-    /// entries up to `acknowledged` under the same leadership.
-    fn log_reverted(&self, shard: ShardId, follower: ReplicaId, acknowledged: u64, lacks: u64) {
-        let _ = (shard, follower, acknowledged, lacks);
-    }
+    /// entries up to `acked` under the same leadership.
+    fn log_reverted(&self, _shard: ShardId, _follower: ReplicaId, _acked: u64, _lacks: u64) {}
     /// Returns this node's response to a hello request from `caller`.
     fn identity(&self, caller: NodeId) -> HelloAnswer;
     /// Accepts the cluster id and initial features that the bootstrap node offers, and persists
@@ -159,8 +155,7 @@ pub trait PeerHandler: Send + Sync + 'static {
         features: Features,
     ) -> Result<(), RequestRefused>;
     /// Records that this node's disk requires these features. Durable on return.
-    async fn need_features(&self, features: Features) -> Result<(), RequestRefused> {
-        let _ = features;
+    async fn need_features(&self, _features: Features) -> Result<(), RequestRefused> {
         Ok(())
     }
     /// Proposes to the local replica, which the caller believes to be the leader.
@@ -171,37 +166,27 @@ pub trait PeerHandler: Send + Sync + 'static {
         deadline: Instant,
     ) -> Result<Committed, ProposeError>;
     /// Returns the status of this node's replica of a partition.
-    async fn replica_status(&self, asked: ReplicaStatusRequest) -> ReplicaStatus {
-        let _ = asked;
+    async fn replica_status(&self, _asked: ReplicaStatusRequest) -> ReplicaStatus {
         ReplicaStatus::default()
     }
     /// Returns a digest of the local replica's state at `index`.
-    async fn state_digest(
-        &self,
-        shard: ShardId,
-        index: u64,
-        deadline: Instant,
-    ) -> Option<[u8; 16]> {
-        let _ = (shard, index, deadline);
+    async fn state_digest(&self, _: ShardId, _index: u64, _: Instant) -> Option<[u8; 16]> {
         None
     }
     /// Returns this node's status report.
-    async fn node_report(&self, asked: StatusRequest, deadline: Instant) -> NodeReport {
-        let _ = (asked, deadline);
+    async fn node_report(&self, _asked: StatusRequest, _deadline: Instant) -> NodeReport {
         NodeReport::default()
     }
     /// Returns the status of offsets in the partitions that this node leads and serves.
     async fn positions(
         &self,
-        asked: Vec<(TopicPartition, i64)>,
-        deadline: Instant,
+        _asked: Vec<(TopicPartition, i64)>,
+        _deadline: Instant,
     ) -> Vec<OffsetStatus> {
-        let _ = (asked, deadline);
         Vec::new()
     }
     /// Returns the read index, if the local replica leads with a quorum.
-    async fn read_index(&self, shard: ShardId, deadline: Instant) -> Result<u64, ProposeError> {
-        let _ = deadline;
+    async fn read_index(&self, shard: ShardId, _deadline: Instant) -> Result<u64, ProposeError> {
         Err(ProposeError::NotHere(shard))
     }
     /// Waits until everything that this node's replicas have received so far is durable.
@@ -214,8 +199,7 @@ pub trait PeerHandler: Send + Sync + 'static {
     }
 
     /// Reads and verifies entries from this node's log of a shard.
-    async fn entries(&self, wanted: EntriesRequest) -> EntriesResponse {
-        let _ = wanted;
+    async fn entries(&self, _wanted: EntriesRequest) -> EntriesResponse {
         EntriesResponse::default()
     }
     /// Returns the status that this node sends with heartbeats.
@@ -223,9 +207,7 @@ pub trait PeerHandler: Send + Sync + 'static {
         HeartbeatInfo { clock_ms: 0, disk: None }
     }
     /// Records the status that a peer reported. Must not block.
-    fn update_peer(&self, node: NodeId, info: HeartbeatInfo) {
-        let _ = (node, info);
-    }
+    fn update_peer(&self, _node: NodeId, _info: HeartbeatInfo) {}
 }
 
 /// The peers of a node. Clones share the same state.
@@ -328,12 +310,10 @@ impl Network {
         let large = command.len() > link::CONTROL_MESSAGE;
         let request =
             peer::ProposeRequest { shard: shard.0, command, timeout_ms: wire::millis(left) };
-        let answer = link
-            .call_on(large, left, request, |mut client, request| async move {
-                client.propose(request).await
-            })
-            .await?;
-        outcome::propose_from(answer)
+        let answer = link.call_on(large, left, request, |mut client, request| async move {
+            client.propose(request).await
+        });
+        outcome::propose_from(answer.await?)
             .map_err(|error| PeerError::Unanswered { node, reason: error.to_string() })
     }
 

@@ -68,12 +68,10 @@ impl Network {
         let bulk = asked.len() > CONTROL_POSITIONS;
         let request = request_to(asked, left);
         let link = self.links.get(node)?;
-        let answer = link
-            .call_on(bulk, left, request, |mut client, request| async move {
-                client.positions(request).await
-            })
-            .await?;
-        response_from(answer)
+        let answer = link.call_on(bulk, left, request, |mut client, request| async move {
+            client.positions(request).await
+        });
+        response_from(answer.await?)
             .map_err(|error| PeerError::Unanswered { node, reason: error.to_string() })
     }
 }

@@ -18,6 +18,7 @@ use waymark_proto::peer::install_progress::Kind;
 use waymark_proto::peer::peer_server::Peer;
 
 use super::append::AppendServer;
+use super::error::AppendError;
 use super::link::{Links, Shared};
 use super::pull::{Job, Progress, Pulls};
 use super::raft_rpc::RaftRpc;
@@ -38,6 +39,8 @@ const PROGRESS_PAUSE: Duration = Duration::from_millis(250);
 
 /// Reserves `1 / WAY_BACK` of the caller's timeout for sending a large response.
 const WAY_BACK: u32 = 4;
+
+type Rpc<T> = Result<Response<T>, Status>;
 
 /// The service.
 pub(super) struct PeerService {
@@ -68,12 +71,8 @@ impl PeerService {
         if self.host.is_replaced(route.shard, route.from) {
             return Err(Status::unavailable(route.replaced()));
         }
-        self.host.raft(route.shard, route.to).ok_or_else(|| {
-            Status::unavailable(format!(
-                "replica {} of shard {} is not here",
-                route.to, route.shard
-            ))
-        })
+        let not_here = || Status::unavailable(AppendError::NotHere(route).to_string());
+        self.host.raft(route.shard, route.to).ok_or_else(not_here)
     }
 
     /// Reads a whole manifest, with a timeout for each part.
@@ -167,10 +166,7 @@ impl Peer for PeerService {
     type PullStream = BoxStream<'static, Result<peer::PullChunk, Status>>;
     type NewestManifestStream = BoxStream<'static, Result<peer::ManifestPart, Status>>;
 
-    async fn hello(
-        &self,
-        request: Request<peer::HelloRequest>,
-    ) -> Result<Response<peer::HelloResponse>, Status> {
+    async fn hello(&self, request: Request<peer::HelloRequest>) -> Rpc<peer::HelloResponse> {
         let from = self.shared.admit(request.metadata())?;
         Ok(Response::new(wire::hello_to(self.host.identity(from))))
     }
@@ -178,7 +174,7 @@ impl Peer for PeerService {
     async fn accept_cluster(
         &self,
         request: Request<peer::AcceptClusterRequest>,
-    ) -> Result<Response<peer::AcceptClusterResponse>, Status> {
+    ) -> Rpc<peer::AcceptClusterResponse> {
         self.shared.admit(request.metadata())?;
         let request = request.into_inner();
         let cluster = ClusterId::from_slice(&request.cluster_id)
@@ -199,7 +195,7 @@ impl Peer for PeerService {
     async fn need_features(
         &self,
         request: Request<peer::NeedFeaturesRequest>,
-    ) -> Result<Response<peer::NeedFeaturesResponse>, Status> {
+    ) -> Rpc<peer::NeedFeaturesResponse> {
         self.shared.admit_member(request.metadata())?;
         let refused = match Features::from_names(request.into_inner().names) {
             Ok(features) => {
@@ -214,7 +210,7 @@ impl Peer for PeerService {
     async fn append(
         &self,
         request: Request<Streaming<peer::AppendFrame>>,
-    ) -> Result<Response<Self::AppendStream>, Status> {
+    ) -> Rpc<Self::AppendStream> {
         let from = self.shared.admit_member(request.metadata())?;
         let (answers, queue) = mpsc::channel(QUEUED_ANSWERS);
         let server = AppendServer {
@@ -233,15 +229,12 @@ impl Peer for PeerService {
     async fn heartbeats(
         &self,
         request: Request<peer::HeartbeatsRequest>,
-    ) -> Result<Response<Self::HeartbeatsStream>, Status> {
+    ) -> Rpc<Self::HeartbeatsStream> {
         let (from, request) = self.admit_member(request)?;
         Ok(Response::new(heartbeat::serve(&self.host, from, request)))
     }
 
-    async fn vote(
-        &self,
-        request: Request<peer::VoteRequest>,
-    ) -> Result<Response<peer::VoteResponse>, Status> {
+    async fn vote(&self, request: Request<peer::VoteRequest>) -> Rpc<peer::VoteResponse> {
         let (from, request) = self.admit_member(request)?;
         let (route, pre) = (wire::route_from(request.route).map_err(malformed)?, request.pre_vote);
         let listener = self.replica(route, from)?;
@@ -253,7 +246,7 @@ impl Peer for PeerService {
     async fn transfer_leader(
         &self,
         request: Request<peer::TransferLeaderRequest>,
-    ) -> Result<Response<peer::TransferLeaderResponse>, Status> {
+    ) -> Rpc<peer::TransferLeaderResponse> {
         let (from, request) = self.admit_member(request)?;
         let listener = self.replica(wire::route_from(request.route).map_err(malformed)?, from)?;
         let request = wire::transfer_from(request).map_err(malformed)?;
@@ -264,7 +257,7 @@ impl Peer for PeerService {
     async fn install_manifest(
         &self,
         request: Request<Streaming<peer::ManifestPart>>,
-    ) -> Result<Response<Self::InstallManifestStream>, Status> {
+    ) -> Rpc<Self::InstallManifestStream> {
         let from = self.shared.admit_member(request.metadata())?;
         let job = self.read_manifest(request.into_inner()).await?;
         self.replica(job.route, from)?;
@@ -273,10 +266,7 @@ impl Peer for PeerService {
         Ok(Response::new(ReceiverStream::new(queue).boxed()))
     }
 
-    async fn pull(
-        &self,
-        request: Request<peer::PullRequest>,
-    ) -> Result<Response<Self::PullStream>, Status> {
+    async fn pull(&self, request: Request<peer::PullRequest>) -> Rpc<Self::PullStream> {
         let (_, request) = self.admit_member(request)?;
         let files = self.host.store(ShardId(request.shard));
         let files = files.ok_or_else(|| Status::not_found("the shard is not here"))?;
@@ -290,7 +280,7 @@ impl Peer for PeerService {
     async fn newest_manifest(
         &self,
         request: Request<peer::NewestManifestRequest>,
-    ) -> Result<Response<Self::NewestManifestStream>, Status> {
+    ) -> Rpc<Self::NewestManifestStream> {
         self.shared.admit_member(request.metadata())?;
         let files = self.host.store(ShardId(request.into_inner().shard));
         let manifest = files.and_then(|files| files.newest());
@@ -299,20 +289,14 @@ impl Peer for PeerService {
         Ok(Response::new(stream::iter(parts).map(Ok).boxed()))
     }
 
-    async fn propose(
-        &self,
-        request: Request<peer::ProposeRequest>,
-    ) -> Result<Response<peer::ProposeResponse>, Status> {
+    async fn propose(&self, request: Request<peer::ProposeRequest>) -> Rpc<peer::ProposeResponse> {
         let (_, request) = self.admit_member(request)?;
         let (shard, deadline) = (ShardId(request.shard), after(request.timeout_ms));
         let done = self.host.propose_local(shard, request.command, deadline).await;
         Ok(Response::new(outcome::propose_to(done)))
     }
 
-    async fn inspect(
-        &self,
-        request: Request<peer::InspectRequest>,
-    ) -> Result<Response<peer::InspectResponse>, Status> {
+    async fn inspect(&self, request: Request<peer::InspectRequest>) -> Rpc<peer::InspectResponse> {
         let (_, request) = self.admit_member(request)?;
         let asked = replica_status::request_from(&request).map_err(malformed)?;
         let patience = Duration::from_millis(u64::from(request.timeout_ms));
@@ -324,7 +308,7 @@ impl Peer for PeerService {
     async fn digest_state(
         &self,
         request: Request<peer::DigestStateRequest>,
-    ) -> Result<Response<peer::DigestStateResponse>, Status> {
+    ) -> Rpc<peer::DigestStateResponse> {
         let (_, request) = self.admit_member(request)?;
         let peer::DigestStateRequest { shard, index, timeout_ms } = request;
         let digest = self.host.state_digest(ShardId(shard), index, after(timeout_ms)).await;
@@ -332,10 +316,7 @@ impl Peer for PeerService {
         Ok(Response::new(peer::DigestStateResponse { digest }))
     }
 
-    async fn survey(
-        &self,
-        request: Request<peer::SurveyRequest>,
-    ) -> Result<Response<peer::SurveyResponse>, Status> {
+    async fn survey(&self, request: Request<peer::SurveyRequest>) -> Rpc<peer::SurveyResponse> {
         let (_, request) = self.admit_member(request)?;
         let asked = node_report::request_from(&request).map_err(malformed)?;
         let reported = self.host.node_report(asked, after(request.timeout_ms)).await;
@@ -345,7 +326,7 @@ impl Peer for PeerService {
     async fn read_index(
         &self,
         request: Request<peer::ReadIndexRequest>,
-    ) -> Result<Response<peer::ReadIndexResponse>, Status> {
+    ) -> Rpc<peer::ReadIndexResponse> {
         let (_, request) = self.admit_member(request)?;
         let asked = self.host.read_index(ShardId(request.shard), after(request.timeout_ms)).await;
         let leader = match &asked {
@@ -358,7 +339,7 @@ impl Peer for PeerService {
     async fn positions(
         &self,
         request: Request<peer::PositionsRequest>,
-    ) -> Result<Response<peer::PositionsResponse>, Status> {
+    ) -> Rpc<peer::PositionsResponse> {
         let (_, request) = self.admit_member(request)?;
         let asked = positions::request_from(&request).map_err(malformed)?;
         // Stop early, so that a partial result still reaches the caller in time.
@@ -367,10 +348,7 @@ impl Peer for PeerService {
         Ok(Response::new(positions::response_to(statuses)))
     }
 
-    async fn entries(
-        &self,
-        request: Request<peer::EntriesRequest>,
-    ) -> Result<Response<peer::EntriesResponse>, Status> {
+    async fn entries(&self, request: Request<peer::EntriesRequest>) -> Rpc<peer::EntriesResponse> {
         self.shared.admit_member(request.metadata())?;
         let asked = entries::request_from(request.into_inner()).map_err(malformed)?;
         Ok(Response::new(entries::response_to(self.host.entries(asked).await)))

@@ -139,7 +139,7 @@ impl RaftLogReader<C> for RaftLog {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
-    ) -> Result<Vec<Entry>, io::Error> {
+    ) -> io::Result<Vec<Entry>> {
         let (from, to) = self.bounds(&range);
         self.pages(from, to).try_collect().await
     }
@@ -155,11 +155,7 @@ impl RaftLogReader<C> for RaftLog {
         self.pages(from, to).boxed()
     }
 
-    async fn limited_get_log_entries(
-        &mut self,
-        start: u64,
-        end: u64,
-    ) -> Result<Vec<Entry>, io::Error> {
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let page = self.page(start, end).await?;
         match page.first() {
             // openraft checks this in debug builds only, and a hole would be replicated for ever.
@@ -170,7 +166,7 @@ impl RaftLogReader<C> for RaftLog {
         }
     }
 
-    async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
+    async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
         Ok(self.log.vote().map(to_raft_vote))
     }
 }
@@ -178,7 +174,7 @@ impl RaftLogReader<C> for RaftLog {
 impl RaftLogStorage<C> for RaftLog {
     type LogReader = Self;
 
-    async fn get_log_state(&mut self) -> Result<LogState<C>, io::Error> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<C>> {
         let last_purged_log_id = self.log.last_purged().map(to_raft_log_id);
         let last_log_id = self.log.last().map(to_raft_log_id);
         Ok(LogState { last_purged_log_id, last_log_id })
@@ -188,11 +184,11 @@ impl RaftLogStorage<C> for RaftLog {
         self.clone()
     }
 
-    async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
+    async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         self.log.save_vote(from_raft_vote(*vote)).await.map_err(io::Error::other)
     }
 
-    async fn append<I>(&mut self, entries: I, callback: IOFlushed<C>) -> Result<(), io::Error>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<C>) -> io::Result<()>
     where
         I: IntoIterator<Item = <C as RaftTypeConfig>::Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -202,7 +198,7 @@ impl RaftLogStorage<C> for RaftLog {
         self.log.append(entries, done).map_err(io::Error::other)
     }
 
-    async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
+    async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         mark!("truncation");
         if mutants::planted!("truncation-forgotten") {
             return Ok(());
@@ -210,7 +206,7 @@ impl RaftLogStorage<C> for RaftLog {
         self.log.truncate_after(last.map(from_raft_log_id)).map_err(io::Error::other)
     }
 
-    async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
+    async fn purge(&mut self, upto: LogId) -> io::Result<()> {
         let upto = from_raft_log_id(upto);
         let upto = if mutants::planted!("purge-past-checkpoint") {
             self.log.last().unwrap_or(upto)
