@@ -27,8 +27,6 @@ public class Client {
             } else {
                 settings.put("session.timeout.ms", "6000");
                 settings.put("heartbeat.interval.ms", "500");
-                // Each record is committed before its partition is released.
-                settings.put("max.poll.records", "50");
             }
             consume(settings, args[2]);
         }

@@ -11,8 +11,9 @@ use parking_lot::Mutex;
 
 use crate::python::{python_with, run};
 
-/// Reduces JIT compilation for a JVM that only runs for seconds.
-const QUICK_START: &str = "-XX:TieredStopAtLevel=1";
+/// A JVM that only runs for seconds gains nothing from the optimising compiler or a concurrent
+/// garbage collector.
+const QUICK_START: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
 
 /// A client library available from a package manager.
 #[derive(Debug, Clone, Copy)]
@@ -26,7 +27,7 @@ pub(super) struct Library {
 pub(super) const JAVA: Library = Library { package: "kafka-clients 4.4.0", install: java };
 pub(super) const JAVA_3: Library = Library { package: "kafka-clients 3.9.2", install: java };
 /// The scripts of Kafka's distribution: each command begins with the name of a class.
-pub(super) const SCRIPTS: Library = Library { package: "kafka-tools 4.4.0", install: jars };
+pub(super) const SCRIPTS: Library = Library { package: "kafka-tools 4.4.0", install: scripts };
 pub(super) const LIBRDKAFKA: Library = Library { package: "confluent-kafka", install: librdkafka };
 /// Versions up to 2.11 compress only where the oldest version of Produce is offered.
 pub(super) const OLDER_LIBRDKAFKA: Library =
@@ -86,6 +87,8 @@ impl ClientProgram {
     pub(super) fn command<const N: usize>(&self, arguments: [&str; N]) -> Command {
         let mut command = Command::new(&self.words[0]);
         command.args(&self.words[1..]).args(arguments);
+        // Without cached bytecode, Python compiles the library at every start.
+        command.env_remove("PYTHONDONTWRITEBYTECODE");
         command
     }
 
@@ -99,15 +102,31 @@ impl ClientProgram {
 }
 
 fn java(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
-    let mut words = jars(folder, package)?;
+    fetch_jars(folder, package)?;
     fs::write(folder.join("Client.java"), include_str!("Client.java")).unwrap();
-    run(Command::new("javac").args(["-cp", "lib/*", "Client.java"]).current_dir(folder))?;
+    let mut javac = Command::new("javac");
+    javac.args(QUICK_START.map(|option| format!("-J{option}")));
+    run(javac.args(["-proc:none", "-cp", "lib/*", "Client.java"]).current_dir(folder))?;
+    let mut words = jvm(&format!("{0}:{0}/lib/*", folder.display()));
     words.push("Client".into());
     Ok(words)
 }
 
-/// Fetches a Java library with its dependencies. Returns the command prefix that runs a class.
-fn jars(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
+fn scripts(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
+    fetch_jars(folder, package)?;
+    // Class-data sharing needs a class path of jars only.
+    Ok(jvm(&format!("{}/lib/*", folder.display())))
+}
+
+/// Returns the command prefix that runs a class.
+fn jvm(class_path: &str) -> Vec<OsString> {
+    // The JVM logs its own warnings to standard output, which the tests parse.
+    let words = ["java", "-Xlog:disable", "-Xmx128m", "-cp", class_path];
+    words.into_iter().chain(QUICK_START).map(OsString::from).collect()
+}
+
+/// Fetches a Java library with its dependencies into `lib`.
+fn fetch_jars(folder: &Path, package: &str) -> Result<(), String> {
     let (name, version) = package.split_once(' ').unwrap();
     let dependency = |group, name, version| {
         format!(
@@ -122,10 +141,8 @@ fn jars(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
     );
     fs::write(folder.join("pom.xml"), project).unwrap();
     let copy = ["-q", "-B", "dependency:copy-dependencies", "-DoutputDirectory=lib"];
-    run(Command::new("mvn").args(copy).env("JDK_JAVA_OPTIONS", QUICK_START).current_dir(folder))?;
-    let classes = format!("{0}:{0}/lib/*", folder.display());
-    let words = ["java", QUICK_START, "-Xmx128m", "-cp", &classes];
-    Ok(words.map(OsString::from).to_vec())
+    let options = QUICK_START.join(" ");
+    run(Command::new("mvn").args(copy).env("JDK_JAVA_OPTIONS", options).current_dir(folder))
 }
 
 fn python(folder: &Path, package: &str, program: &str) -> Result<Vec<OsString>, String> {

@@ -19,8 +19,10 @@ use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
+use std::time::Duration;
 
 use futures::future::join_all;
+use waymark_client::Producer;
 
 use self::libraries::{
     AIOKAFKA, ALL, ClientProgram, GO, JAVA, JAVA_3, KAFKA_JS, KAFKA_PYTHON, KAFKA_PYTHON_2,
@@ -35,7 +37,11 @@ use crate::restarts::free_base_port;
 use crate::running::Running;
 
 const GROUP: &str = "readers";
-const PER_SECOND: u32 = 100;
+/// Records per run of a tutorial's producer: several polls of the Java consumer.
+const PER_RUN: usize = 30;
+/// The load on the mixed group. It is light because most members commit after each record.
+const PER_TICK: u32 = 3;
+const TICK: Duration = Duration::from_millis(100);
 
 fn installed(libraries: &[Library]) -> Vec<ClientProgram> {
     let install = |library: Library| move || ClientProgram::install(library);
@@ -101,8 +107,8 @@ async fn resumes_after_a_restart(program: &ClientProgram, address: &str) {
     // The development cluster creates the topic automatically.
     let topic = topic_of(program);
     let read = Read::default();
-    for records in [200, 400] {
-        let produce = program.command(["produce", address, &topic, "200"]);
+    for records in [PER_RUN, 2 * PER_RUN] {
+        let produce = program.command(["produce", address, &topic, &PER_RUN.to_string()]);
         let sent = tokio::process::Command::from(produce).output().await.unwrap();
         assert!(sent.status.success(), "{package}: {}", String::from_utf8_lossy(&sent.stderr));
         let consume = program.command(["consume", address, &topic, &topic]);
@@ -141,8 +147,22 @@ impl MixedGroup {
     }
 }
 
+/// Sends records at a steady rate until `ends` is set, and returns their number.
+async fn send_until(producer: Producer, ends: Arc<AtomicBool>) -> u32 {
+    let ledger = Ledger::default();
+    let mut ticks = tokio::time::interval(TICK);
+    let mut sent = 0;
+    while !ends.load(Ordering::Relaxed) {
+        ticks.tick().await;
+        ledger.send(&producer, sent..sent + PER_TICK).await;
+        sent += PER_TICK;
+    }
+    sent
+}
+
+/// Tests start in the order of their names. This one waits longest, so its name comes first.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_in_five_languages_share_a_group_through_restarts_and_deaths() {
+async fn a_group_with_members_in_five_languages_goes_on_through_restarts_and_deaths() {
     let programs = installed(&[JAVA, LIBRDKAFKA, GO, KAFKA_JS]);
     if programs.len() < 2 {
         skipped!("nobody would be left when two members have died");
@@ -155,12 +175,9 @@ async fn members_in_five_languages_share_a_group_through_restarts_and_deaths() {
         kafka: cluster.kafka_addresses(),
         waymark: cluster.addresses().join(","),
     };
-    let (ledger, producer) = Ledger::with_producer(&client).await;
+    let producer = Ledger::producer(&client).await;
     let ends = Arc::new(AtomicBool::new(false));
-    let sending = {
-        let (ledger, ends) = (ledger.clone(), Arc::clone(&ends));
-        tokio::spawn(async move { ledger.send_at(&producer, PER_SECOND, &ends).await })
-    };
+    let sending = tokio::spawn(send_until(producer, Arc::clone(&ends)));
 
     let read = Read::default();
     let mut members = Vec::new();

@@ -1,6 +1,7 @@
 //! Kafka's own scripts and kcat, as people use them every day.
 
 use std::io::Write as _;
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use super::libraries::ClientProgram;
@@ -25,11 +26,24 @@ fn sorted(lines: &str) -> Vec<&str> {
     lines
 }
 
+/// Archives the classes that a script loads, which halves the start-up time of later scripts.
+/// Returns the JVM option that uses the archive.
+fn share_classes(scripts: &ClientProgram, address: &str, folder: &Path) -> String {
+    let archive = folder.join("classes.jsa");
+    let dump = format!("-XX:ArchiveClassesAtExit={}", archive.display());
+    let mut list = scripts.command([&dump, "org.apache.kafka.tools.TopicCommand", "--list"]);
+    // Not every JVM can write an archive, and a missing one is ignored.
+    let _ = list.args(["--bootstrap-server", address]).output();
+    format!("-XX:SharedArchiveFile={}", archive.display())
+}
+
 /// The scripts of Kafka's distribution start these classes.
 pub(super) fn scripts_work(scripts: &ClientProgram, address: &str) {
+    let folder = tempfile::tempdir().unwrap();
+    let shared = share_classes(scripts, address, folder.path());
     let run = |class: &str, words: &str, input: &str| {
         let class = format!("org.apache.kafka.tools.{class}");
-        let mut command = scripts.command([&class, "--bootstrap-server", address]);
+        let mut command = scripts.command([&shared, &class, "--bootstrap-server", address]);
         printed(command.args(words.split(' ')), input)
     };
     run("TopicCommand", &format!("--create --topic {TOPIC} --partitions 3"), "");
