@@ -1,5 +1,6 @@
 //! Cluster-wide requests, and the requests that are rejected with Kafka's error codes.
 
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -11,8 +12,8 @@ use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{
     ApiVersionsRequest, BrokerId, CreateAclsRequest, CreatePartitionsRequest, DeleteAclsRequest,
-    DescribeClusterRequest, DescribeGroupsRequest, DescribeLogDirsRequest, FindCoordinatorRequest,
-    GroupId, SaslHandshakeRequest,
+    DescribeClusterRequest, DescribeGroupsRequest, DescribeLogDirsRequest, EndTxnRequest,
+    FetchRequest, FindCoordinatorRequest, GroupId, SaslHandshakeRequest,
 };
 use tokio::time::timeout;
 
@@ -143,4 +144,23 @@ async fn a_new_connection_is_served(client: &Requester, node: u32, partition: i3
     };
     // The clock is simulated, so the speed of the machine does not matter.
     timeout(Duration::from_secs(2), round_trip).await.expect("the crowd holds nobody up");
+}
+
+#[test]
+fn a_call_or_version_that_is_not_served_closes_only_its_own_connection() {
+    on_one_node_and_on_three(async |mut client| {
+        // This opens the connection to node 1 that must survive.
+        client.create_topic("bystander", 1, &[]).await;
+        let (mut first, mut second) = (client.connect(1).await, client.connect(1).await);
+        let refusals = async {
+            let call = first.call(&EndTxnRequest::default(), 3).await.unwrap_err();
+            let version = second.call(&FetchRequest::default(), 17).await.unwrap_err();
+            [call, version]
+        };
+        for error in timeout(Duration::from_secs(30), refusals).await.expect("both are closed") {
+            let closed = [ErrorKind::UnexpectedEof, ErrorKind::ConnectionReset];
+            assert!(closed.contains(&error.kind()), "{error}");
+        }
+        assert_eq!(client.described("bystander").await.error_code, 0);
+    });
 }

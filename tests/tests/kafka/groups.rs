@@ -281,3 +281,43 @@ fn later_members_of_either_protocol_leave_the_assignor_of_the_first() {
         assert_eq!((group.members.len(), &*group.assignor_name), (3, "range"), "{group:?}");
     });
 }
+
+#[test]
+fn an_eager_member_hands_a_partition_over_at_its_last_commit() {
+    on_one_node_and_on_three(async |mut client| {
+        client.create_topic("eager", 2, &[]).await;
+        let eager = || ClassicMember { assignor: "range", ..ClassicMember::new("eager") };
+        let (mut first, mut second) = (eager(), eager());
+        first.join(&mut client).await;
+        second.join(&mut client).await;
+        assert_eq!((first.owned.len(), second.owned.len()), (2, 0), "nothing is free yet");
+        assert_eq!(first.heartbeat(&mut client).await, 27);
+        for partition in std::mem::take(&mut first.owned) {
+            let last = commit(&first.id, first.generation, partition, 5);
+            assert_eq!(client.commit_offset("eager", "eager", last).await, 0);
+        }
+        first.join(&mut client).await;
+        assert_eq!(first.owned.len(), 1);
+        while second.owned.is_empty() {
+            second.join(&mut client).await;
+        }
+        let moved = 1 - first.owned[0];
+        assert_eq!(second.owned, [moved]);
+        assert_eq!(committed(&mut client, "eager", "eager", moved).await, 5);
+    });
+}
+
+#[test]
+fn groups_of_connect_schema_registry_and_streams_are_refused() {
+    on_one_node_and_on_three(async |mut client| {
+        // The last pair shows that the type alone is a reason.
+        for (kind, assignor) in
+            [("connect", "sessioned"), ("sr", "v0"), ("consumer", "stream"), ("connect", "range")]
+        {
+            let member = ClassicMember { assignor, ..ClassicMember::new("opaque") };
+            let request = member.join_request().with_protocol_type(text(kind));
+            let refused = client.ask_coordinator("opaque", request, 7).await;
+            assert_eq!(refused.error_code, 23, "{kind}, {assignor}");
+        }
+    });
+}
