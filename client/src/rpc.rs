@@ -134,7 +134,7 @@ pub(crate) fn lost_topic(name: &Arc<str>) -> Error {
 
 /// Builds the error for a node whose metadata is older than the client's.
 pub(crate) fn stale_metadata(name: &str) -> Error {
-    let message = "the node's metadata is older than what is known";
+    let message = "the node's metadata is older than the client's";
     let (code, retry) = (ErrorCode::ReplicaBehind, RetryClass::Reroute);
     Error::Refused(Arc::new(ServerError::new(code, retry, message, name)))
 }

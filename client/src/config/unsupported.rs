@@ -40,7 +40,7 @@ pub(super) const UNSUPPORTED: &[Unsupported] = &[
     Unsupported {
         names: &["heartbeat.interval.ms"],
         why: "the coordinator tells each member how often to report",
-        instead: "remove the key; session.timeout.ms is what bounds a silence",
+        instead: "remove the key; session.timeout.ms limits how long a member may be silent",
     },
     Unsupported {
         names: &["group.remote.assignor"],

@@ -55,13 +55,12 @@ impl fmt::Display for Notice {
             Self::TooSlow { group, limit } => write!(
                 f,
                 "group {group:?} has expelled this member: it worked for more than {limit:?} (max.poll.interval.ms) without asking \
-                 for records. It joins again and begins at what is committed. Raise max.poll.interval.ms, or take fewer records \
+                 for records. The member joins again and begins at the committed offsets. Raise max.poll.interval.ms, or take fewer records \
                  at once with max.poll.records"
             ),
             Self::Expelled { group } => write!(
                 f,
-                "group {group:?} has expelled this member: it was not heard for session.timeout.ms, or an operator removed it. It \
-                 joins again and begins at what is committed"
+                "group {group:?} has expelled this member: it was not heard for session.timeout.ms, or an operator removed it. The member joins again and begins at the committed offsets"
             ),
             Self::InstanceInUse { group, by } => write!(
                 f,

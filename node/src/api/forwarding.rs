@@ -177,7 +177,7 @@ pub(super) async fn pass_on(
         Err((_, error)) => {
             tracing::debug!(%id, address, error, "the leader's node did not answer");
             let message =
-                format!("the node at {address} did not answer; what was asked for may be done");
+                format!("the node at {address} did not answer; the call may have succeeded");
             whole_call(refuse(FailureCode::OutcomeUnknown, message)).into_http()
         }
     }

@@ -157,7 +157,7 @@ where
 /// Returns the failure for a missed deadline: an unknown outcome for a mutation, else expiry.
 fn late(method: Method) -> Failure {
     if method.changes {
-        refuse(FailureCode::OutcomeUnknown, "the deadline passed; what was asked for may be done")
+        refuse(FailureCode::OutcomeUnknown, "the deadline passed; the call may have succeeded")
     } else {
         refuse(FailureCode::ExpiredUnsent, "the deadline passed before there was an answer")
     }

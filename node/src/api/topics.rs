@@ -294,7 +294,7 @@ fn first_partition(token: &str) -> Result<i32, Failure> {
         last => {
             let last: Option<i32> = last.parse().ok();
             let next = last.and_then(|last| last.checked_add(1));
-            next.ok_or_else(|| invalid("page_token", "what an earlier answer gave"))
+            next.ok_or_else(|| invalid("page_token", "a token from an earlier answer"))
         }
     }
 }

@@ -32,7 +32,7 @@ impl BrokerCore {
             };
         };
         match replica.leadership().leader {
-            Some(leader) => format!("it has yet to read the catalog, which node {leader} leads"),
+            Some(leader) => format!("this node has yet to read the catalog from node {leader}"),
             None => "the catalog has no leader, which takes a majority of the nodes".to_owned(),
         }
     }

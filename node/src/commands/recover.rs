@@ -143,10 +143,10 @@ fn is_of_this_shard_alone(error: &RecoveryError) -> bool {
 fn verdict(shards: usize, done: bool) -> String {
     match (shards, done) {
         (0, _) => "Nothing to do: no shard has lost its majority and can be recovered here.".to_owned(),
-        (_, true) => "Done. Start this node: its shards elect leaders among what is left, and lost replicas are replaced once \
+        (_, true) => "Done. Start this node: its shards elect leaders among the remaining replicas, and lost replicas are replaced once \
                       their nodes run."
             .to_owned(),
-        (_, false) => "No shard was changed. What only the lost replicas had will be gone for good: look at the other nodes \
+        (_, false) => "No shard was changed. Data that only the lost replicas had will be gone for good: look at the other nodes \
                        first, then repeat the command with --accept-loss on the one that has the most."
             .to_owned(),
     }
@@ -164,7 +164,7 @@ fn show(recovery: &Recovery, names: &BTreeMap<TopicId, String>) {
     }
     match recovery.lost_up_to() {
         Some(last) => print_line!(
-            "  LOST: what a lost replica had up to entry {last}, with what was acknowledged in it"
+            "  LOST: the log that a lost replica had up to entry {last}, acknowledged writes included"
         ),
         None => print_line!(
             "  lost: nothing that is known of; a disk that is gone, or a log in doubt, may have had more"
@@ -184,8 +184,7 @@ fn reported(condition: &VoterState) -> String {
             format!("sound, stays; its log reaches {}", entry(last))
         }
         VoterState::Lost { why, last, lost_to } => {
-            let last =
-                last.map(|last| format!("; what is left of its log reaches {}", entry(&last)));
+            let last = last.map(|last| format!("; the rest of its log reaches {}", entry(&last)));
             let lost = lost_to.map(|index| format!("; it had entries up to {index}"));
             format!("lost: {why}{}{}", last.unwrap_or_default(), lost.unwrap_or_default())
         }

@@ -35,7 +35,7 @@ impl Listener {
     /// Resolves when the server task ends, which is always a failure while the listener is open.
     pub(super) async fn failed(&mut self) -> NodeError {
         let why = match (&mut self.task).await {
-            Ok(Ok(())) => "it ended".to_owned(),
+            Ok(Ok(())) => "the server ended".to_owned(),
             Ok(Err(error)) => causes(&error),
             Err(panicked) => panicked.to_string(),
         };

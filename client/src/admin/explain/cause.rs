@@ -219,10 +219,10 @@ impl Cause {
         Some(match self {
             Self::Created => "nothing to do",
             Self::Joined | Self::Left => {
-                "nothing to do: a planned change; what moved was handed over without repeated work"
+                "nothing to do: a planned change; the partitions that moved were handed over without repeated work"
             }
             Self::Away => {
-                "nothing to do, if it is restarting: its partitions wait for it until its session timeout has passed"
+                "nothing to do, if the member is restarting: its partitions wait for it until its session timeout has passed"
             }
             Self::Returned => {
                 "nothing to do: a restart under the same group.instance.id moves nothing"
@@ -240,7 +240,7 @@ impl Cause {
                 "somebody decided this; a process that still runs joins again: stop it, if it should stay out"
             }
             Self::DidNotReturn => {
-                "it announced that it would return and did not in time: see why it did not start again, or raise session.timeout.ms if a restart takes that long"
+                "the member announced that it would return and did not in time: see why it did not start again, or raise session.timeout.ms if a restart takes that long"
             }
             Self::Replaced => {
                 "expected, if the old process was being replaced; if not, two processes use the same group.instance.id: give each its own"
@@ -265,10 +265,10 @@ impl Cause {
                 "expected while a new version is rolled out; the newest member that names an assignor decides"
             }
             Self::DrainOverdue => {
-                "records since its last commit were read twice: raise drain.timeout.ms, or finish faster after a revoke (smaller max.poll.records, commit more often)"
+                "records since the old owner's last commit were read twice: raise drain.timeout.ms, or finish faster after a revoke (smaller max.poll.records, commit more often)"
             }
             Self::SlowDrain => {
-                "the new owner waited for it: finish faster after a revoke (smaller max.poll.records, a faster handler), or accept the pause"
+                "the new owner waited for the old one: finish faster after a revoke (smaller max.poll.records, a faster handler), or accept the pause"
             }
             Self::OffsetsReset => {
                 "somebody moved the offsets; take it back with: waymark group undo GROUP --to TIME"
@@ -293,19 +293,19 @@ impl Cause {
     fn about_now(self) -> Option<&'static str> {
         Some(match self {
             Self::CoordinatorChanged => {
-                "nothing to do: no member, no offset and no partition was lost by it"
+                "nothing to do: no member, no offset and no partition was lost by the change"
             }
             Self::CrashLoop => {
                 "the process starts and dies again and again: stop restarting it, read its log from the first failure, and mend that"
             }
             Self::SlowProgress => {
-                "it will be expelled soon: raise max.poll.interval.ms, or make the batch smaller (max.poll.records), or the handler faster"
+                "the member will be expelled soon: raise max.poll.interval.ms, or make the batch smaller (max.poll.records), or the handler faster"
             }
             Self::GoingSilent => {
-                "it will be expelled soon: see whether its process is paused, starved or cut off"
+                "the member will be expelled soon: see whether its process is paused, starved or cut off"
             }
             Self::Draining => {
-                "wait: past its deadline it is fenced and the new owner begins at the last committed offset"
+                "wait: past its deadline the old owner is fenced and the new owner begins at the last committed offset"
             }
             Self::IdleMembers => {
                 "there are more members than partitions: stop some, or give the topics more partitions"

@@ -104,7 +104,7 @@ fn about(group: &str, error: &Error) -> Failure {
         }
         Some(ErrorCode::GroupNotEmpty) => format!(
             "group {group:?} has members; stop their processes first (see them with: waymark group members {group}), \
-             then expel what is left with: waymark group remove-member {group} --all"
+             then expel the remaining members with: waymark group remove-member {group} --all"
         ),
         _ => return Failure::from(error),
     };

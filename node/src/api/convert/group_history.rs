@@ -238,7 +238,7 @@ pub(in crate::api) fn number_after(token: &str) -> Result<u64, Failure> {
         return Ok(0);
     }
     let bad = || {
-        let message = "page_token must be what an earlier answer gave";
+        let message = "page_token must be a token from an earlier answer";
         crate::api::refusal::refuse(FailureCode::InvalidArgument, message)
     };
     let last: u64 = after.parse().map_err(|_| bad())?;

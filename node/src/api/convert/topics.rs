@@ -175,7 +175,7 @@ pub(in crate::api) fn page_after(token: &str) -> Result<&str, Failure> {
     if token.is_empty() {
         return Ok("");
     }
-    token.strip_prefix(TOKEN).ok_or_else(|| invalid("page_token", "what an earlier answer gave"))
+    token.strip_prefix(TOKEN).ok_or_else(|| invalid("page_token", "a token from an earlier answer"))
 }
 
 /// Truncates `items` to one page. Returns the token of the next page, which begins after the last

@@ -39,7 +39,7 @@ impl BrokerCore {
         problems.extend(of_replicas(&issues));
         problems.extend(of_majorities(&issues, &locations));
         if locations.get(&ShardId::CATALOG).is_none_or(|location| location.leader.is_none()) {
-            let message = "it has no leader: topics cannot be created or changed".to_owned();
+            let message = "the catalog has no leader: no topic can be made or changed".to_owned();
             problems.push(Problem { subject: "catalog".to_owned(), message });
         }
         let swaps = self.catalog(|catalog| {
@@ -56,7 +56,7 @@ impl BrokerCore {
         let starting = all.filter(|(node, ready)| !ready && !silent.contains(node));
         let problem = |(node, _): (NodeId, bool)| Problem {
             subject: format!("node {node}"),
-            message: "it is not ready: some of its replicas do not run or know no leader"
+            message: "the node is not ready: some of its replicas do not run or know no leader"
                 .to_owned(),
         };
         starting.map(problem).collect()
@@ -107,7 +107,7 @@ fn of_nodes(silent: &[NodeId], heard: &[(NodeId, Health)]) -> Vec<Problem> {
     let about =
         |node: &NodeId, message: String| Problem { subject: format!("node {node}"), message };
     let mut problems: Vec<Problem> =
-        silent.iter().map(|node| about(node, "it does not answer".to_owned())).collect();
+        silent.iter().map(|node| about(node, "the node does not answer".to_owned())).collect();
     for (node, health) in heard.iter().filter(|(node, _)| !silent.contains(node)) {
         if let Some(disk) = health.disk.as_ref().filter(|disk| disk.level != SpaceLevel::Records) {
             problems.push(about(node, format!("its disk is full: {disk}")));
@@ -144,8 +144,8 @@ fn of_majorities(
         let location = locations.get(&shard).filter(|location| location.leader.is_none())?;
         let (lost, voters) = (nodes.len(), location.voters.len());
         let message = format!(
-            "{lost} of its {voters} replicas never run again, so it elects no leader: `waymark recover`, on a node with a sound \
-             one, shows what that has kept"
+            "{lost} of its {voters} replicas never run again, so the shard elects no leader: `waymark recover`, on a node with a sound \
+             one, shows the data that remains"
         );
         let subject = format!("shard {shard}");
         let left = voters.saturating_sub(lost);
@@ -160,7 +160,7 @@ fn of_swaps(swaps: &[(ShardId, NodeId)], catching: &[CatchUpProgress]) -> Vec<Pr
         let reported =
             catching.iter().find(|learner| learner.shard == *shard && learner.node == *node);
         let how_far = reported.map_or_else(
-            || "its shard's leader has not told how far it is".to_owned(),
+            || "the shard's leader has not told the progress yet".to_owned(),
             |learner| format!("learner, {} of {} entries", learner.matched, learner.last),
         );
         let subject = format!("shard {shard} on node {node}");

@@ -31,7 +31,7 @@ impl BrokerCore {
 
 fn unfinished(inactive: Features) -> Option<Problem> {
     let message = format!(
-        "it is not finished, and {inactive} not active yet: once every node runs the new program, `waymark cluster upgrade --finish` \
+        "the upgrade is not finished, and {inactive} not active yet: once every node runs the new program, `waymark cluster upgrade --finish` \
          activates it. Until then each node may go back to its old program"
     );
     (!inactive.is_empty()).then_some(Problem { subject: "upgrade".to_owned(), message })

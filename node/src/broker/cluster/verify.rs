@@ -103,7 +103,7 @@ fn digest(seen: Result<ReplicaStatus, PeerError>) -> Result<String, Failure> {
             Err(failure(FailureCode::RangeDamaged, why))
         }
         Ok(ReplicaStatus { here: true, log_start, high_watermark, .. }) => {
-            Err(unavailable(&format!("it has {log_start}..{high_watermark} by now")))
+            Err(unavailable(&format!("the replica has {log_start}..{high_watermark} by now")))
         }
         Ok(ReplicaStatus { here: false, .. }) => Err(unavailable("the partition is not here")),
         Err(error) => Err(unavailable(&error.to_string())),

@@ -78,7 +78,7 @@ fn digest(seen: Result<Option<[u8; 16]>, PeerError>) -> Result<String, Failure> 
     let unavailable = |why: &str| failure(FailureCode::ReplicaBehind, why);
     match seen {
         Ok(Some(digest)) => Ok(digest.iter().map(|byte| format!("{byte:02x}")).collect()),
-        Ok(None) => Err(unavailable("it was not at the same entry as the others in time")),
+        Ok(None) => Err(unavailable("the replica was not at the compared entry in time")),
         Err(error) => Err(unavailable(&error.to_string())),
     }
 }

@@ -156,12 +156,11 @@ pub(crate) fn health_issues(journal: &Journal) -> Vec<HealthIssue> {
     let issue = |key: ReplicaKey| {
         let log = journal.shard(key);
         if let Some(reason) = log.doubt() {
-            let what = format!("it does not run and has to be replaced: {reason}");
+            let what = format!("the replica does not run and has to be replaced: {reason}");
             return Some(HealthIssue { shard: key.shard, what, never_runs: true });
         }
         let missing: u64 = log.holes().iter().map(|hole| hole.last - hole.first + 1).sum();
-        let what =
-            format!("damage took {missing} entries of its log; it waits for peers to give them");
+        let what = format!("damage took {missing} entries of its log; the replica waits for peers");
         (missing > 0).then_some(HealthIssue { shard: key.shard, what, never_runs: false })
     };
     journal.keys().into_iter().filter_map(issue).collect()

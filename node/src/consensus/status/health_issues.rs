@@ -59,14 +59,14 @@ pub(crate) fn health_issues(
     let reverted = replicas.reverted.lock();
     issues.extend(reverted.iter().map(|(shard, replica)| {
         let what = format!(
-            "it has seen replica {replica} lose entries which that had acknowledged; it is replaced once the shard has a majority \
+            "replica {replica} has lost entries that it had acknowledged, and is replaced once the shard has a majority \
              without it"
         );
         passes((*shard, what))
     }));
     drop(reverted);
     issues.extend(network.lacking().into_iter().map(|(shard, bytes)| {
-        passes((shard, format!("it pulls segments from its peers, {bytes} bytes are left")))
+        passes((shard, format!("the replica pulls segments from peers, {bytes} bytes are left")))
     }));
     issues.truncate(MOST);
     issues

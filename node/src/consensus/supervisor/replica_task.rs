@@ -170,7 +170,7 @@ async fn end_before(replicas: &Replicas, shard: &Shard, later: &LaterEntry) {
     let (id, replica) = (shard.id(), shard.replica());
     let program = env!("CARGO_PKG_VERSION");
     let reason = format!(
-        "it has stopped, because its program ({program}) is too old: {later}. Start this node with the program that the other \
+        "the replica has stopped, because its program ({program}) is too old: {later}. Start this node with the program that the other \
          nodes run"
     );
     tracing::error!(shard = %id, %replica, reason, "replica stopped for good");

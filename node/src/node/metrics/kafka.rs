@@ -10,7 +10,7 @@ static CONNECTIONS: Family =
     gauge("kafka_connections", "Open connections of clients that speak Kafka's protocol.");
 static REFUSED: Family = counter(
     "kafka_connections_refused",
-    "Connections closed for what came on them: another protocol, TLS, a call or version that is not served; or because \
+    "Connections closed for their input: another protocol, TLS, a call or version that is not served; or because \
      their address has too many. The log says which.",
 );
 static REQUESTS: Family = counter("kafka_requests", "Requests in Kafka's protocol, by call.");

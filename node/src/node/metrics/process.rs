@@ -24,7 +24,7 @@ pub struct ProcessUsage {
     pub most_files: Option<u64>,
 }
 
-static BUILD: Family = info("build", "What runs here: version, node id, cluster id.");
+static BUILD: Family = info("build", "The identity of this process: version, node id, cluster id.");
 static READY: Family = gauge(
     "node_ready",
     "1 while the node serves: every replica placed on it runs and knows its leader. The same as GET /health.",

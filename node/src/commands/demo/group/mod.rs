@@ -170,7 +170,7 @@ impl DemoProgress<'_> {
             if Instant::now() >= tell {
                 tell += TELL_EVERY;
                 self.screen.aside(&format!(
-                    "{:.0} s   what it had waits; the others have read {} records meanwhile",
+                    "{:.0} s   its partitions wait; the others have read {} records meanwhile",
                     began.elapsed().as_secs_f64(),
                     grouped(usize::try_from(read(self) - before).unwrap_or(usize::MAX)),
                 ));
