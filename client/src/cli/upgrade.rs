@@ -101,7 +101,8 @@ fn next_step(reported: &UpgradeOutput) -> &'static str {
     if reported.finished {
         "The upgrade is finished: every node does all that its program can."
     } else if reported.features.iter().all(|feature| feature.active || feature.supported) {
-        "Every node runs the new program, and each may still go back to its old one. `waymark cluster upgrade --finish` activates the features that are ready, for good."
+        "Every node runs the new program, and each may still go back to its old one. `waymark cluster upgrade --finish` activates \
+         the features that are ready, for good."
     } else {
         "Start the new program on the nodes that lack a feature, one after the other; each may still go back to its old one."
     }

@@ -60,7 +60,8 @@ impl fmt::Display for Notice {
             ),
             Self::Expelled { group } => write!(
                 f,
-                "group {group:?} has expelled this member: it was not heard for session.timeout.ms, or an operator removed it. The member joins again and begins at the committed offsets"
+                "group {group:?} has expelled this member: it was not heard for session.timeout.ms, or an operator removed it. \
+                 The member joins again and begins at the committed offsets"
             ),
             Self::InstanceInUse { group, by } => write!(
                 f,
