@@ -140,10 +140,9 @@ impl AppendServer {
         if streams.contains_key(&stream) {
             return Err(AppendError::Protocol("an append stream was opened twice"));
         }
-        let listener = self.host.raft(route.shard, route.to);
-        let listener = listener.ok_or(AppendError::NotHere(route))?;
+        let raft = self.host.raft(route.shard, route.to).ok_or(AppendError::NotHere(route))?;
         let (requests, queue) = mpsc::channel(self.options.append_window);
-        let task = tasks.spawn(serve_stream(stream, listener, queue, self.answers.clone()));
+        let task = tasks.spawn(serve_stream(stream, raft, queue, self.answers.clone()));
         streams.insert(stream, ReplicaStream { requests: Some(requests), task });
         Ok(())
     }
@@ -166,11 +165,11 @@ impl ReplicaStream {
 
 async fn serve_stream(
     stream: u64,
-    listener: Arc<dyn RaftRpc>,
+    raft: Arc<dyn RaftRpc>,
     requests: mpsc::Receiver<AppendEntriesRequest<C>>,
     answers: AppendAnswers,
 ) -> u64 {
-    let mut results = listener.stream_append(ReceiverStream::new(requests).boxed());
+    let mut results = raft.stream_append(ReceiverStream::new(requests).boxed());
     while let Some(result) = results.next().await {
         let (frame, last) = match result {
             Ok(answer) => {

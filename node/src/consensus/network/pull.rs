@@ -138,10 +138,10 @@ impl Pulls {
         snapshot: Snapshot,
     ) -> Result<Vote, PullError> {
         let route = running.route;
-        let listener = self.host.raft(route.shard, route.to).ok_or(PullError::NotHere)?;
+        let raft = self.host.raft(route.shard, route.to).ok_or(PullError::NotHere)?;
         loop {
             let vote = *running.vote.lock();
-            let answer = listener.install(vote, snapshot.clone()).await?;
+            let answer = raft.install(vote, snapshot.clone()).await?;
             // To the leader, the response means that everything up to the snapshot's end is
             // durable. But openraft responds immediately if that is already committed locally, and
             // committed entries may not be synced yet (S3).

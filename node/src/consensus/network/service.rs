@@ -237,9 +237,9 @@ impl Peer for PeerService {
     async fn vote(&self, request: Request<peer::VoteRequest>) -> Rpc<peer::VoteResponse> {
         let (from, request) = self.admit_member(request)?;
         let (route, pre) = (wire::route_from(request.route).map_err(malformed)?, request.pre_vote);
-        let listener = self.replica(route, from)?;
+        let raft = self.replica(route, from)?;
         let request = wire::vote_request_from(request).map_err(malformed)?;
-        let answer = listener.vote(request, pre).await.map_err(stopped)?;
+        let answer = raft.vote(request, pre).await.map_err(stopped)?;
         Ok(Response::new(wire::vote_response_to(&answer)))
     }
 
@@ -248,9 +248,9 @@ impl Peer for PeerService {
         request: Request<peer::TransferLeaderRequest>,
     ) -> Rpc<peer::TransferLeaderResponse> {
         let (from, request) = self.admit_member(request)?;
-        let listener = self.replica(wire::route_from(request.route).map_err(malformed)?, from)?;
+        let raft = self.replica(wire::route_from(request.route).map_err(malformed)?, from)?;
         let request = wire::transfer_from(request).map_err(malformed)?;
-        let answer = listener.transfer_leader(request).await.map_err(stopped)?;
+        let answer = raft.transfer_leader(request).await.map_err(stopped)?;
         Ok(Response::new(wire::transfer_response_to(&answer)))
     }
 

@@ -170,8 +170,8 @@ async fn start(node: &TestNode, manifest: Manifest) -> Raft {
     let machine = StateMachine { manifest, ..StateMachine::default() };
     let raft =
         Raft::new(RaftNode(id), config(), factory, MemoryLog::default(), machine).await.unwrap();
-    let listener: Arc<dyn RaftRpc> = Arc::new(raft.clone());
-    node.host.rafts.lock().insert(0, listener);
+    let rpc: Arc<dyn RaftRpc> = Arc::new(raft.clone());
+    node.host.rafts.lock().insert(0, rpc);
     raft
 }
 
@@ -287,17 +287,17 @@ async fn an_idle_leader_without_heartbeats_that_end_loses_its_lease() {
 async fn offered_what_its_log_has() -> Result<(), String> {
     let nodes = Nodes::start(&NetworkOptions::default());
     let follower = start(nodes.node(2), Manifest::new()).await;
-    let listener: &dyn RaftRpc = &follower;
+    let rpc: &dyn RaftRpc = &follower;
     let reported = |error: ReplicaStopped| error.to_string();
     for index in 0..=5 {
-        let answer = listener.append_entries(append(index, 10)).await.map_err(reported)?;
+        let answer = rpc.append_entries(append(index, 10)).await.map_err(reported)?;
         assert!(matches!(answer, AppendEntriesResponse::Success), "{index}: {answer:?}");
     }
     let meta = Meta { last_log_id: Some(log_id(3)), ..Meta::default() };
     let snapshot = Snapshot { meta, snapshot: Manifest::new() };
-    let answer = listener.install(leader_vote(1), snapshot).await.map_err(reported)?;
+    let answer = rpc.install(leader_vote(1), snapshot).await.map_err(reported)?;
     assert_eq!(answer.vote, leader_vote(1));
-    let answer = listener.append_entries(append(6, 10)).await.map_err(reported)?;
+    let answer = rpc.append_entries(append(6, 10)).await.map_err(reported)?;
     assert!(matches!(answer, AppendEntriesResponse::Success), "{answer:?}");
     Ok(())
 }
