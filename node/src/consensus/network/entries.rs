@@ -50,8 +50,7 @@ impl Network {
             link.call_on(true, within, request_to(asked), |mut client, request| async move {
                 client.entries(request).await
             });
-        response_from(answer.await?)
-            .map_err(|error| PeerError::Unanswered { node, reason: error.to_string() })
+        response_from(answer.await?).map_err(PeerError::malformed(node))
     }
 }
 

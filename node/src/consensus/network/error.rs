@@ -46,6 +46,13 @@ pub enum PeerError {
     },
 }
 
+impl PeerError {
+    /// An unreadable response counts as none: the request may have taken effect.
+    pub(super) fn malformed(node: NodeId) -> impl FnOnce(Malformed) -> Self {
+        move |error| Self::Unanswered { node, reason: error.to_string() }
+    }
+}
+
 /// Why a node rejects a peer's request.
 #[derive(Debug, thiserror::Error)]
 pub enum RequestRefused {
@@ -102,6 +109,8 @@ pub(super) enum HeartbeatError {
     Empty,
     #[error("the peer did not answer in time")]
     TimedOut,
+    #[error("the call ended without an answer")]
+    Dropped,
 }
 
 /// Why pulling segment files or a checkpoint from a peer failed.

@@ -16,7 +16,7 @@ use waymark_proto::peer;
 use waymark_proto::peer::heartbeat_answer::Kind;
 
 use super::append::no_room_for;
-use super::error::{AppendError, HeartbeatError, PeerError};
+use super::error::{AppendError, HeartbeatError};
 use super::link::{Beat, HeartbeatAnswer, Link};
 use super::{PeerHandler, wire};
 use crate::mutants;
@@ -30,17 +30,13 @@ impl Link {
         self: &Arc<Self>,
         heartbeat: peer::Heartbeat,
         within: Duration,
-    ) -> Result<peer::AppendAnswer, PeerError> {
+    ) -> HeartbeatAnswer {
         let beats = self.beats.get_or_init(|| gather(Arc::downgrade(self)));
-        let lost = |reason| PeerError::Unanswered { node: self.node, reason };
         let (sender, answer) = oneshot::channel();
         let beat = Beat { heartbeat, deadline: Instant::now() + within, answer: sender };
-        beats.send(beat).await.map_err(|_| lost("stopped".to_owned()))?;
-        match timeout(within, answer).await {
-            Ok(Ok(answer)) => answer.map_err(|error| lost(error.to_string())),
-            Ok(Err(_)) => Err(lost("the call failed".to_owned())),
-            Err(_) => Err(lost(format!("no answer within {within:?}"))),
-        }
+        beats.send(beat).await.map_err(|_| HeartbeatError::Dropped)?;
+        let answer = timeout(within, answer).await.map_err(|_| HeartbeatError::TimedOut)?;
+        answer.unwrap_or(Err(HeartbeatError::Dropped))
     }
 }
 
@@ -168,8 +164,8 @@ async fn answer(
     if mutants::planted!("answer-heartbeats-without-raft") {
         return Ok(wire::answer_to(&Ok(last)));
     }
-    let listener = host.raft(route.shard, route.to).ok_or(AppendError::NotHere(route))?;
-    let response = listener.append_entries(request).await?;
+    let raft = host.raft(route.shard, route.to).ok_or(AppendError::NotHere(route))?;
+    let response = raft.append_entries(request).await?;
     if response.is_conflict() && previous.is_none() {
         return Err(AppendError::Protocol("a conflict at the empty log"));
     }

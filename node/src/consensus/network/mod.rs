@@ -313,8 +313,7 @@ impl Network {
         let answer = link.call_on(large, left, request, |mut client, request| async move {
             client.propose(request).await
         });
-        outcome::propose_from(answer.await?)
-            .map_err(|error| PeerError::Unanswered { node, reason: error.to_string() })
+        outcome::propose_from(answer.await?).map_err(PeerError::malformed(node))
     }
 
     fn timeout(&self) -> Duration {

@@ -142,8 +142,7 @@ impl Network {
         if let (Some(info), Some(host)) = (answer.vitals.take(), self.links.shared.host()) {
             host.update_peer(node, wire::heartbeat_info_from(info));
         }
-        response_from(answer)
-            .map_err(|error| PeerError::Unanswered { node, reason: error.to_string() })
+        response_from(answer).map_err(PeerError::malformed(node))
     }
 
     /// Requests the read index from the node that is believed to lead the shard.

@@ -71,8 +71,7 @@ impl Network {
         let answer = link.call_on(bulk, left, request, |mut client, request| async move {
             client.positions(request).await
         });
-        response_from(answer.await?)
-            .map_err(|error| PeerError::Unanswered { node, reason: error.to_string() })
+        response_from(answer.await?).map_err(PeerError::malformed(node))
     }
 }
 

@@ -56,13 +56,8 @@ impl Shutdown {
             return;
         }
         tracing::error!(node = %self.node, reason, "this node must stop");
-        self.fatal.send_if_modified(|known| {
-            let first = known.is_none();
-            if first {
-                *known = Some(FatalError { reason, is_permanent });
-            }
-            first
-        });
+        let error = FatalError { reason, is_permanent };
+        self.fatal.send_modify(|first| *first = first.take().or(Some(error)));
     }
 
     /// Returns once the node has to stop, with the reason.

@@ -6,7 +6,8 @@ use openraft::ConfigError;
 use waymark_proto::ids::{ClusterId, NodeId};
 
 use super::disk_identity::IdentityError;
-use crate::state::Features;
+use crate::consensus::raft::types::BoxError;
+use crate::state::{CatalogCommand, Features};
 
 /// Why a node may not join its cluster.
 #[derive(Debug, thiserror::Error)]
@@ -52,9 +53,9 @@ pub enum StartError {
     #[error("the catalog refuses to {change}: {reason}")]
     CatalogRefuses {
         /// The requested change.
-        change: String,
-        /// The catalog's error message.
-        reason: String,
+        change: Box<CatalogCommand>,
+        /// The catalog's [`Refusal`](crate::state::Refusal), unless the reply was of another kind.
+        reason: BoxError,
     },
     /// Another disk has replaced this one.
     #[error(transparent)]

@@ -30,6 +30,11 @@ const MOST_PAUSES: u32 = 10;
 /// I/O errors may be transient, so they are retried for this long instead.
 const DISK_PATIENCE: Duration = Duration::from_secs(5);
 
+/// A read skipped the entry at this index.
+#[derive(Debug, thiserror::Error)]
+#[error("the log has a hole at index {0}")]
+pub(crate) struct MissingEntry(pub(crate) u64);
+
 /// Fetches locally unreadable entries from other nodes.
 #[async_trait]
 pub trait EntryRepair: Debug + Send + Sync + 'static {
@@ -95,8 +100,7 @@ impl RaftLog {
         };
         let gap = records.windows(2).find(|pair| pair[0].id.index + 1 != pair[1].id.index);
         if let Some(pair) = gap {
-            let index = pair[0].id.index;
-            return Err(io::Error::other(format!("the log has a hole after index {index}")));
+            return Err(io::Error::other(MissingEntry(pair[0].id.index + 1)));
         }
         records.into_iter().map(entry_from).collect()
     }
@@ -113,7 +117,7 @@ impl RaftLog {
                 let (Some(head), Some(last)) = (page.first(), page.last()) else { return Ok(None) };
                 let (head, end) = (head.log_id.index, last.log_id.index + 1);
                 if !first && head != next {
-                    return Err(io::Error::other(format!("the log has a hole at index {next}")));
+                    return Err(io::Error::other(MissingEntry(next)));
                 }
                 Ok(Some((stream::iter(page.into_iter().map(Ok)), (log, end, false))))
             });
@@ -160,7 +164,7 @@ impl RaftLogReader<C> for RaftLog {
         match page.first() {
             // openraft checks this in debug builds only, and a hole would be replicated for ever.
             Some(first) if first.log_id.index != start => {
-                Err(io::Error::other(format!("the log has a hole at index {start}")))
+                Err(io::Error::other(MissingEntry(start)))
             }
             _ => Ok(page),
         }

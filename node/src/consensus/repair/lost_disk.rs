@@ -17,6 +17,7 @@ use crate::consensus::node::disk_identity::{DiskIdentity, FirstIdentity};
 use crate::consensus::node::leader_client::LeaderClient;
 use crate::consensus::node::replicas::Replicas;
 use crate::consensus::node::start_error::{DiskReplaced, StartError};
+use crate::consensus::raft::types::BoxError;
 use crate::coverage_marks::mark;
 use crate::mutants;
 use crate::state::{CatalogCommand, Command, Features, Refusal, Reply};
@@ -153,7 +154,7 @@ async fn replace_voter(
                 // Another replica of the shard was replaced concurrently.
                 Reply::Refused(Refusal::NoMajorityWithout) => {}
                 reply => {
-                    let why = why(&reply);
+                    let why = why(reply).to_string();
                     tracing::error!(%shard, replica = %old, why, "a replica lost acknowledged entries, and the catalog refused to replace it");
                     return;
                 }
@@ -173,18 +174,17 @@ async fn new_incarnation(
     leaders: &LeaderClient,
     command: CatalogCommand,
 ) -> Result<u32, StartError> {
-    let change = command.to_string();
-    match ask_catalog(leaders, command).await {
+    match ask_catalog(leaders, command.clone()).await {
         Reply::Incarnation(incarnation) => Ok(incarnation),
-        reply => Err(StartError::CatalogRefuses { change, reason: why(&reply) }),
+        reply => Err(StartError::CatalogRefuses { change: Box::new(command), reason: why(reply) }),
     }
 }
 
-/// Describes a catalog reply that is not an incarnation.
-fn why(reply: &Reply) -> String {
+/// Converts a catalog reply that is not an incarnation to an error.
+fn why(reply: Reply) -> BoxError {
     match reply {
-        Reply::Refused(refusal) => refusal.to_string(),
-        _ => "it gives an answer of another kind".to_owned(),
+        Reply::Refused(refusal) => refusal.into(),
+        _ => "the reply is of another kind".into(),
     }
 }
 

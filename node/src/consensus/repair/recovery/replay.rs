@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use waymark_proto::ids::{ReplicaKey, ShardId, TopicId};
 
 use super::{OfflineNode, RecoveryError, ReplicaDefect};
+use crate::consensus::raft::log::MissingEntry;
 use crate::consensus::raft::membership::{BadMembership, RaftMembership, decode_membership};
 use crate::consensus::raft::replica_state::load;
 use crate::consensus::repair::checkpoint_restore;
@@ -71,11 +72,11 @@ pub(super) async fn replay(
     while next < end {
         let page = log.read(next, end, PAGE).await?;
         if page.is_empty() {
-            return Err(unreadable(format!("the log has no entry at index {next}").into()));
+            return Err(unreadable(MissingEntry(next).into()));
         }
         for LogEntry { id, kind, payload } in page {
             if id.index != next {
-                return Err(unreadable(format!("the log has a hole at index {next}").into()));
+                return Err(unreadable(MissingEntry(next).into()));
             }
             let at = EntryAt { index: id.index, term: id.term, leader: id.leader };
             match kind {
