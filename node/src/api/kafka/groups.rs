@@ -58,6 +58,17 @@ fn assignor(name: &str) -> Option<Assignor> {
     }
 }
 
+/// Logs why a member cannot join, because the response carries only an error code.
+fn log_unsupported_protocol(asked: &JoinGroupRequest) {
+    tracing::info!(
+        group = asked.group_id.as_str(),
+        protocol_type = asked.protocol_type.as_str(),
+        assignor = asked.protocols.first().map(|offer| offer.name.as_str()),
+        "a Kafka client cannot join: groups support only consumers with the assignors range, roundrobin, sticky and \
+         cooperative-sticky, and not Connect, Schema Registry or Streams"
+    );
+}
+
 /// Whether a member of this generation must rejoin, because it gains or loses partitions or their
 /// offsets were reset.
 fn must_join_again(reported: &MemberAssignment, generation: i32) -> bool {
@@ -135,6 +146,7 @@ impl KafkaService {
         });
         let Some((name, assignor, said)) = known.filter(|_| &*asked.protocol_type == CONSUMER)
         else {
+            log_unsupported_protocol(&asked);
             return refused(INCONSISTENT_GROUP_PROTOCOL);
         };
         let instance = asked.group_instance_id.as_ref();
