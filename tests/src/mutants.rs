@@ -97,6 +97,7 @@ pub const TABLE: &[Mutant] = &[
         Says("cut above the newest checkpoint"),
         32,
     ),
+    mutant("punched-too-wide", "G1", Profile::References, Breaks("R6"), 1),
     mutant("carry-nothing", "G1", Profile::Chaos, Says("lacks entries before index"), 1),
     mutant(
         "checkpoint-without-sync",
