@@ -3,9 +3,11 @@
 //! cannot provide are written to the segment as usual.
 
 use std::io::ErrorKind;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::BytesMut;
+use tokio::sync::OnceCell;
 
 use super::body_ref::{BodyRef, ROW};
 use super::frame::SegmentFrame;
@@ -114,7 +116,7 @@ impl ReplicaStore {
     pub(super) async fn refer(
         &self,
         key: SegmentKey,
-        file: &SegmentFile,
+        handle: &OnceCell<Arc<SegmentFile>>,
         frames: &[SegmentFrame],
         position: u64,
     ) -> Result<Referred, StoreError> {
@@ -127,6 +129,7 @@ impl ReplicaStore {
             PayloadOnDisk::Unsynced => return Ok(Referred::NotYet),
             PayloadOnDisk::Gone => return Ok(Referred::No),
         };
+        let file = handle.get_or_try_init(|| self.file_to_write(key, position)).await?;
         let is_new = match self.link(key, &payload).await {
             Link::Made => true,
             Link::Known => false,

@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use tokio::sync::OnceCell;
+
 use super::frame::pieces;
 use super::journal_bodies::{PendingRun, Referred};
 use super::partition::SegmentKey;
@@ -74,15 +76,17 @@ impl ReplicaStore {
         let Some(from) = self.known().segment(key).map(|segment| segment.written) else {
             return Ok(());
         };
-        let file = self.file_to_write(key, from).await?;
+        // The first write opens the file. There is none while the frames wait for the journal.
+        let handle = OnceCell::new();
         let (mut to, mut outcome) = (from, Ok(()));
         while outcome.is_ok() && to < end {
-            match self.write_once(key, &file, pass).await {
+            match self.write_once(key, &handle, pass).await {
                 Ok(Some(written)) => to = written,
                 Ok(None) => break,
                 Err(error) => outcome = Err(error),
             }
         }
+        let Some(file) = handle.into_inner() else { return outcome };
         let cached = self.known().segment(key).map(|segment| segment.file.clone());
         let closes = cached.is_some_and(|kept| !kept.is_some_and(|kept| Arc::ptr_eq(&kept, &file)));
         if closes && to > from {
@@ -95,7 +99,7 @@ impl ReplicaStore {
     async fn write_once(
         &self,
         key: SegmentKey,
-        file: &SegmentFile,
+        handle: &OnceCell<Arc<SegmentFile>>,
         pass: WritePass,
     ) -> Result<Option<u64>, StoreError> {
         let (mut frames, position) = {
@@ -109,13 +113,14 @@ impl ReplicaStore {
         let run = PendingRun::first(&frames, self.context.options.refer_bytes);
         frames.truncate(run.frames());
         let referred = match self.may_stay(run) {
-            true => self.refer(key, file, &frames, position).await?,
+            true => self.refer(key, handle, &frames, position).await?,
             false => Referred::No,
         };
         match referred {
             Referred::Yes => {}
             Referred::NotYet if !pass.unsynced_too => return Ok(None),
             Referred::NotYet | Referred::No => {
+                let file = handle.get_or_try_init(|| self.file_to_write(key, position)).await?;
                 let written = file.write_at(position, pieces(&frames)).await;
                 written.map_err(io_error(&self.path(key)))?;
             }
