@@ -50,7 +50,7 @@ fn promises_hold_through_short_storms(seeds: Range<u64>) {
 #[test]
 fn the_same_seed_gives_the_same_events_in_two_processes() {
     assert!(meta::repeats(&Plan::new(Profile::PowerLossAll, 2)), "a story does not repeat");
-    for seed in [STORM_WITHOUT_A_GROUP, STORM_WITH_A_GROUP] {
+    for seed in share([STORM_WITHOUT_A_GROUP, STORM_WITH_A_GROUP]) {
         let storm = Plan { seconds: 5, ..Plan::new(Profile::Swarm, seed) };
         assert_eq!(storm.has_group(), seed == STORM_WITH_A_GROUP);
         assert!(meta::repeats(&storm), "storm {seed} does not repeat");
@@ -115,7 +115,7 @@ fn a_node_that_was_away_ends_with_everything_however_often_its_pull_is_interrupt
 
 #[test]
 fn promises_hold_through_storms() {
-    for seed in 1..=LONG_STORMS {
+    for seed in share(1..=LONG_STORMS) {
         held(&Plan { seconds: mutants::STORM_SECONDS, ..Plan::new(Profile::Swarm, seed) });
     }
 }
