@@ -48,7 +48,10 @@ pub(crate) fn of(plan: &Plan) -> BTreeSet<FaultKind> {
     };
     let of_story: &[FaultKind] = match plan.profile {
         Profile::Calm => &[],
-        Profile::LeaderPartition | Profile::CatalogCut | Profile::LeaderReplaced => &[Cut],
+        Profile::LeaderPartition
+        | Profile::CatalogCut
+        | Profile::LeaderReplaced
+        | Profile::LateCommit => &[Cut],
         Profile::PowerLossAll
         | Profile::Bootstrap
         | Profile::PullInterrupted

@@ -85,6 +85,7 @@ promises_hold! {
     promises_hold_while_references_rot_and_the_power_is_cut_at_their_crash_points: References,
     replicas_in_doubt_do_not_vote_and_are_replaced_and_nothing_is_lost: JournalDoubt,
     a_node_that_is_cut_off_tells_nothing_of_a_topic_that_is_not_so: CatalogCut,
+    a_batch_that_is_committed_after_its_deadline_is_never_called_unwritten: LateCommit,
     a_batch_that_is_sent_again_late_is_stored_once_whatever_became_of_its_records_and_replicas:
         LateRetry,
     a_cluster_is_upgraded_one_node_after_the_other_and_no_replica_differs: Upgrade,

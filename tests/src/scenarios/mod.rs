@@ -7,6 +7,7 @@ pub(crate) mod faults;
 pub(crate) mod interrupted_catch_up;
 pub(crate) mod journal_corruption;
 mod journal_references;
+mod late_commits;
 pub(crate) mod late_retries;
 pub(crate) mod lost_writes;
 pub mod profile;
@@ -82,6 +83,7 @@ pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Bro
         Profile::CatalogCut => stale_catalog::run(sim),
         Profile::TopicChurn => topic_churn::run(sim),
         Profile::LeaderReplaced => replaced_leaders::run(sim),
+        Profile::LateCommit => late_commits::run(sim),
         Profile::LateRetry => late_retries::run(sim),
         Profile::GroupMoved => memory::run(sim),
         Profile::Upgrade => upgrades::run(sim),

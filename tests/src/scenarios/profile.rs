@@ -58,6 +58,8 @@ named_enum! {
         /// One node after another is cut off from its peers and queried for a topic that is being
         /// grown and deleted.
         CatalogCut = "catalog-cut",
+        /// A leader stops hearing its followers, so batches are committed after their deadlines.
+        LateCommit = "late-commit",
         /// Batches are retried after their responses were lost, their records deleted and their
         /// replicas rebuilt.
         LateRetry = "late-retry",

@@ -9,8 +9,6 @@ use std::time::Duration;
 
 use crate::calls::{Call, Span, spans};
 use crate::group_history::GroupEvent;
-use crate::links::Wrong;
-use crate::node_start::host;
 use crate::read_tokens::{CarrierRoute, carry};
 use crate::scenarios::faults::leader;
 use crate::sim_hosts::Broken;
@@ -57,10 +55,7 @@ pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
 
 /// Drops a node's incoming peer traffic first, and then its outgoing traffic too.
 fn cut_off(sim: &mut SimRun, node: u32) -> Result<(), Broken> {
-    let cause = sim.hosts.new_cause();
-    for peer in sim.hosts.nodes().filter(|peer| *peer != node) {
-        sim.hosts.break_way(&host(peer), &host(node), Wrong::Lost, cause);
-    }
+    let cause = sim.hosts.deafen(node);
     sim.pause(DEAF_MS)?;
     sim.hosts.cut_from_peers(node);
     sim.hosts.mend(cause);

@@ -20,6 +20,7 @@ use super::machine::SimMachine;
 use super::member::SimMember;
 use super::node_client::NodeClient;
 use super::operator::{self, Operator};
+use super::single_calls::SingleCalls;
 use super::{
     CLIENT_PORT, CLIENTS, KAFKA_PORT, PEER_PORT, SimCluster, journal_rot, segment_rot, settings,
     stops,
@@ -51,6 +52,11 @@ impl SimCluster {
     /// Creates a client that bootstraps from one node and stays with it until it fails.
     pub fn client_at(&self, node: u32, seed: u64) -> Box<dyn LogClient> {
         Box::new(self.beginning_at(node..=node, seed))
+    }
+
+    /// Creates a caller that sends all its calls to one node.
+    pub fn caller_at(&self, node: u32) -> SingleCalls {
+        self.caller_of(node..=node, self.seed)
     }
 
     /// Starts a node; called again after every crash.

@@ -133,6 +133,12 @@ impl SimCluster {
         WaymarkClient::new(nodes, seed, self.dial(CLIENTS, Purpose::Stream)).making(topic)
     }
 
+    fn caller_of(&self, nodes: RangeInclusive<u32>, seed: u64) -> SingleCalls {
+        let addresses = nodes.map(|node| format!("{}:{CLIENT_PORT}", host(node)));
+        let dial = Arc::new(self.dial(CLIENTS, Purpose::Client));
+        SingleCalls::new(dial, addresses.collect(), seed)
+    }
+
     /// Returns whether every node runs and no replica lags by more than `entries`.
     fn is_within(&self, entries: u64) -> bool {
         let running = self.machines.iter().map(|machine| machine.replicas().clone());
@@ -174,8 +180,6 @@ impl Clients for SimCluster {
     }
 
     fn caller(&self, seed: u64) -> SingleCalls {
-        let addresses = (1..=self.nodes()).map(|node| format!("{}:{CLIENT_PORT}", host(node)));
-        let dial = Arc::new(self.dial(CLIENTS, Purpose::Client));
-        SingleCalls::new(dial, addresses.collect(), seed)
+        self.caller_of(1..=self.nodes(), seed)
     }
 }

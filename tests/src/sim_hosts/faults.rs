@@ -37,6 +37,16 @@ impl SimHosts {
         }
     }
 
+    /// Drops the messages of a node's peers to it, until [`SimHosts::mend`] ends the returned
+    /// cause. Its own messages still arrive.
+    pub(crate) fn deafen(&mut self, node: u32) -> Cause {
+        let cause = self.new_cause();
+        for peer in self.peers(node) {
+            self.break_way(&host(peer), &host(node), Wrong::Lost, cause);
+        }
+        cause
+    }
+
     /// Reconnects a node to all hosts.
     pub fn heal(&mut self, node: u32) {
         self.heal_host(&host(node));
