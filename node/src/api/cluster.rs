@@ -11,7 +11,6 @@ use tonic::{Request, Response, Status};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::NodeId;
 use waymark_proto::v1;
-use waymark_proto::v1::cluster_service_client::ClusterServiceClient;
 use waymark_proto::v1::cluster_service_server::ClusterService;
 
 use super::Api;
@@ -27,6 +26,7 @@ use super::convert::topics::topic_ref;
 use super::convert::upgrade;
 use super::fan_out::ask_leaders;
 use super::metadata_stream;
+use super::node_clients;
 use super::refusal::{missing, refuse};
 use super::status::whole_call;
 use super::topic_refs::{MAX_ITEMS, bounded, deadline};
@@ -204,7 +204,7 @@ impl ClusterService for Api {
         let timeout_ms = request.timeout_ms;
         ask_leaders(self, &call, &request.moves, &mut results, |channel, part| async move {
             let part = part.map(|moves| v1::TransferLeadersRequest { moves, timeout_ms });
-            let answer = ClusterServiceClient::new(channel).transfer_leaders(part).await?;
+            let answer = node_clients::cluster(channel).transfer_leaders(part).await?;
             Ok(answer.into_inner().results)
         })
         .await?;

@@ -14,12 +14,12 @@ use tonic::transport::Channel;
 use tonic::{Request, Status};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::v1;
-use waymark_proto::v1::offset_service_client::OffsetServiceClient;
 
 use super::Api;
 use super::call::{CLIENT_ADDRESS, CLIENT_ID, CallContext, HOP, REQUEST_ID, REQUIRE};
 use super::convert::cluster::node_number;
 use super::forwarding::silenced;
+use super::node_clients;
 use super::refusal::refuse;
 use super::status::whole_call;
 
@@ -210,7 +210,7 @@ pub(super) async fn list_offsets_elsewhere(
     part: Request<Vec<v1::OffsetQuery>>,
 ) -> Result<Vec<v1::OffsetAnswer>, Status> {
     let part = part.map(|queries| v1::ListOffsetsRequest { queries });
-    Ok(OffsetServiceClient::new(channel).list_offsets(part).await?.into_inner().answers)
+    Ok(node_clients::offsets(channel).list_offsets(part).await?.into_inner().answers)
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `middleware`, `call`, `methods`, `features`, `status`, `refusal` | metadata of calls, deadlines, refusals |
 //! | `topic_refs` | resolving topic references |
-//! | `forwarding`, `fan_out` | forwarding a call, or its items, to the leader |
+//! | `forwarding`, `fan_out`, `node_clients` | forwarding a call, or its items, to the leader |
 //! | `logs`, `admin` | the interface to the broker |
 //! | `produce`, `produce_stream`, `receipt_order` | appending |
 //! | `fetch`, `fetch_stream`, `cursors`, `frame` | reading |
@@ -31,6 +31,7 @@ pub(crate) mod kafka;
 mod metadata_stream;
 mod methods;
 mod middleware;
+mod node_clients;
 mod offsets;
 mod produce;
 mod produce_stream;

@@ -9,7 +9,6 @@ use tonic::{Request, Response, Status};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
 use waymark_proto::v1;
-use waymark_proto::v1::offset_service_client::OffsetServiceClient;
 use waymark_proto::v1::offset_service_server::OffsetService;
 
 use super::Api;
@@ -19,6 +18,7 @@ use super::convert::fields::{count, group, optional};
 use super::convert::offsets::{commit, commit_head, commit_item, committed, offset_spec};
 use super::convert::topics::topic_ref;
 use super::fan_out::{ask_leaders, list_offsets_elsewhere};
+use super::node_clients;
 use super::refusal::{missing, refuse};
 use super::status::whole_call;
 use super::topic_refs::bounded;
@@ -47,7 +47,7 @@ impl OffsetService for Api {
         let mut answers = join_all(queries.iter().map(|query| self.epoch_ended(query))).await;
         ask_leaders(self, &call, &queries, &mut answers, |channel, part| async move {
             let part = part.map(|queries| v1::EpochEndOffsetsRequest { queries });
-            let answer = OffsetServiceClient::new(channel).epoch_end_offsets(part).await?;
+            let answer = node_clients::offsets(channel).epoch_end_offsets(part).await?;
             Ok(answer.into_inner().answers)
         })
         .await?;

@@ -27,6 +27,7 @@ use super::convert::records::{
 use super::convert::topics::topic_ref;
 use super::fan_out::ask_leaders;
 use super::logs::{Append, AppendReceipt, Batches, ReadAt};
+use super::node_clients;
 use super::refusal::{invalid, refuse};
 use super::status::whole_call;
 
@@ -60,7 +61,7 @@ impl RecordService for Api {
         let each = parts.iter().map(|part| self.append_part(&topic, part, call.deadline));
         let mut appended = join_all(each).await;
         ask_leaders(self, &call, &parts, &mut appended, |channel, parts| {
-            append_elsewhere(RecordServiceClient::new(channel), parts)
+            append_elsewhere(node_clients::records(channel), parts)
         })
         .await?;
         for (answer, (_, records)) in appended.iter_mut().zip(groups) {

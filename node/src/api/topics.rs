@@ -8,7 +8,6 @@ use tonic::{Request, Response, Status};
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::{TopicId, TopicPartition};
 use waymark_proto::v1;
-use waymark_proto::v1::topic_service_client::TopicServiceClient;
 use waymark_proto::v1::topic_service_server::TopicService;
 
 use super::Api;
@@ -20,6 +19,7 @@ use super::convert::topics::{
     topic_ref, topic_result, total,
 };
 use super::fan_out::ask_leaders;
+use super::node_clients;
 use super::refusal::invalid;
 use super::status::whole_call;
 use super::topic_refs::{bounded, deadline};
@@ -197,7 +197,7 @@ impl TopicService for Api {
         let timeout_ms = request.timeout_ms;
         ask_leaders(self, &call, &request.partitions, &mut results, |channel, part| async move {
             let part = part.map(|partitions| v1::DeleteRecordsRequest { partitions, timeout_ms });
-            let answer = TopicServiceClient::new(channel).delete_records(part).await?;
+            let answer = node_clients::topics(channel).delete_records(part).await?;
             Ok(answer.into_inner().results)
         })
         .await?;

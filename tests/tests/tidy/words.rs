@@ -150,10 +150,10 @@ pub(crate) fn check_mutants(files: &[RustFile]) -> Vec<Finding> {
 /// Responses may be as large as `transport::MAX_MESSAGE`, but a generated client rejects more than
 /// 4 MiB by default.
 pub(crate) fn check_answers(file: &RustFile) -> Vec<Finding> {
-    if !file.path().starts_with("client/src/") {
+    if !file.is_product() {
         return Vec::new();
     }
-    let made = file.code.match_indices("ServiceClient::new(");
+    let made = file.code.match_indices("ServiceClient::new(").filter(|(at, _)| !file.is_test(*at));
     let untold = made.filter(|(at, _)| {
         // Search to the end of the statement, or of the function that returns the client.
         let after = file.code[*at..].split([';', '}']).next().unwrap_or_default();
@@ -212,6 +212,8 @@ mod tests {
         let answers = |text: &str| check_answers(&RustFile::new("client/src/a.rs", text)).len();
         assert_eq!(answers("let a = AServiceClient::new(b);"), 1);
         assert_eq!(answers("let a = AServiceClient::new(b).max_decoding_message_size(C);"), 0);
+        let small = |path| check_answers(&RustFile::new(path, "AServiceClient::new(b);")).len();
+        assert_eq!((small("node/src/api/a.rs"), small("node/src/api/tests/a.rs")), (1, 0));
     }
 
     #[test]

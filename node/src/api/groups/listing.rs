@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::v1;
-use waymark_proto::v1::group_service_client::GroupServiceClient;
 
 use super::super::Api;
 use super::super::call::CallContext;
@@ -13,6 +12,7 @@ use super::super::convert::fields::{group, known, optional};
 use super::super::convert::group_history::{change, event, number_after, summary};
 use super::super::convert::topics::{cut_page, page_after, page_size, page_token};
 use super::super::fan_out::ask_every_node;
+use super::super::node_clients;
 use super::super::refusal::refuse;
 
 impl Api {
@@ -43,7 +43,7 @@ impl Api {
         let (mut silent_nodes, mut others_go_on) = (Vec::new(), false);
         if call.may_hop() {
             let others = ask_every_node(self, call, request.clone(), |channel, part| async move {
-                let answer = GroupServiceClient::new(channel).list_groups(part).await?;
+                let answer = node_clients::groups(channel).list_groups(part).await?;
                 Ok(answer.into_inner())
             });
             for (node, answered) in others.await {

@@ -12,7 +12,6 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::v1;
-use waymark_proto::v1::group_service_client::GroupServiceClient;
 use waymark_proto::v1::group_service_server::GroupService;
 
 use super::Api;
@@ -23,6 +22,7 @@ use super::convert::group_history::{description, group_lag, undescribed};
 use super::convert::groups::{refused, reported, update};
 use super::convert::offsets::{MAX_NOTE, commit_item};
 use super::fan_out::{ask_leaders, ask_other_leaders};
+use super::node_clients;
 use super::refusal::{invalid, refuse};
 use super::topic_refs::bounded;
 use crate::broker::groups::coordinator::{GroupSummary, MemberId, SharedGroups};
@@ -74,7 +74,7 @@ impl GroupService for Api {
         let mut groups = join_all(described).await;
         ask_leaders(self, &call, &names, &mut groups, |channel, part| async move {
             let part = part.map(|group_ids| v1::DescribeGroupsRequest { group_ids });
-            let answer = GroupServiceClient::new(channel).describe_groups(part).await?;
+            let answer = node_clients::groups(channel).describe_groups(part).await?;
             Ok(answer.into_inner().groups)
         })
         .await?;
@@ -95,7 +95,7 @@ impl GroupService for Api {
         let mut results = join_all(deleted).await;
         ask_leaders(self, &call, &names, &mut results, move |channel, part| async move {
             let part = part.map(|group_ids| v1::DeleteGroupsRequest { group_ids, validate_only });
-            let answer = GroupServiceClient::new(channel).delete_groups(part).await?;
+            let answer = node_clients::groups(channel).delete_groups(part).await?;
             Ok(answer.into_inner().results)
         })
         .await?;
@@ -168,7 +168,7 @@ impl GroupService for Api {
         let mut groups: Vec<v1::GroupLag> = reported.collect();
         let ask = |channel: Channel, part: Request<Vec<String>>| async move {
             let part = part.map(|group_ids| v1::GetLagRequest { group_ids, ..Default::default() });
-            let answer = GroupServiceClient::new(channel).get_lag(part).await?;
+            let answer = node_clients::groups(channel).get_lag(part).await?;
             Ok::<_, Status>(answer.into_inner().groups)
         };
         if is_paged && call.may_hop() {

@@ -19,9 +19,7 @@ use kafka_protocol::protocol::StrBytes;
 use tokio::time::{Duration, Instant, sleep};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{PartitionId, TopicPartition};
-use waymark_proto::transport::MAX_MESSAGE;
 use waymark_proto::v1::FetchOffsetsRequest;
-use waymark_proto::v1::offset_service_client::OffsetServiceClient;
 
 use super::error_codes::{
     Family, GROUP_ID_NOT_FOUND, ILLEGAL_GENERATION, NONE, OFFSET_METADATA_TOO_LARGE,
@@ -32,6 +30,7 @@ use super::other_nodes::not_reached;
 use super::{Caller, KafkaService, Unanswerable};
 use crate::api::admin::GroupCommit;
 use crate::api::convert::offsets::{MAX_METADATA, group_commit};
+use crate::api::node_clients;
 use crate::mutants;
 use crate::state::command::{CommitOffsets, Committer, OffsetCommit};
 
@@ -287,8 +286,7 @@ impl KafkaService {
     ) -> Result<Vec<GroupCommit>, Failure> {
         let node = self.parts.admin.coordinator(group).await?.node;
         let wanted = FetchOffsetsRequest { group_id: group.to_owned(), ..Default::default() };
-        let mut offsets =
-            OffsetServiceClient::new(self.channel_to(node)?).max_decoding_message_size(MAX_MESSAGE);
+        let mut offsets = node_clients::offsets(self.channel_to(node)?);
         let answer = offsets.fetch_offsets(self.in_one_hop(wanted, deadline)).await;
         let answer = answer.map_err(|status| not_reached(node, status.message()))?.into_inner();
         answer.offsets.into_iter().map(group_commit).collect()

@@ -9,7 +9,6 @@ use kafka_protocol::protocol::StrBytes;
 use tokio::time::{Duration, Instant, sleep};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, TopicPartition};
-use waymark_proto::v1::cluster_service_client::ClusterServiceClient;
 use waymark_proto::v1::{LeaderMove, TopicRef, TransferLeadersRequest};
 
 use super::error_codes::{
@@ -19,6 +18,7 @@ use super::other_nodes::not_reached;
 use super::{KafkaService, deadline};
 use crate::api::convert::cluster::node_number;
 use crate::api::convert::topics::id_bytes;
+use crate::api::node_clients;
 use crate::api::refusal::refuse;
 
 /// The election type that takes a replica which is in sync.
@@ -140,7 +140,7 @@ impl KafkaService {
             }],
             ..TransferLeadersRequest::default()
         };
-        let mut cluster = ClusterServiceClient::new(self.channel_to(leader)?);
+        let mut cluster = node_clients::cluster(self.channel_to(leader)?);
         let answer = cluster.transfer_leaders(self.in_one_hop(wanted, deadline)).await;
         let answer = answer.map_err(|status| not_reached(leader, status.message()))?.into_inner();
         match answer.results.into_iter().next().and_then(|result| result.failure) {

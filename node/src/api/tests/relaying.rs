@@ -13,6 +13,7 @@ use waymark_proto::{rpc_status, v1};
 
 use super::code_of;
 use super::network::{Served, TestNetwork};
+use crate::api::node_clients;
 use crate::mutants;
 
 /// Serves two nodes that lead these partitions. The first forwards everything else to the second.
@@ -203,4 +204,18 @@ async fn a_partition_that_is_named_twice_has_its_committed_offset_both_times() {
         v1::FetchOffsetsRequest { group_id: commit().group_id, partitions, ..Default::default() };
     let offsets = client.fetch_offsets(request).await.expect("an answer").into_inner().offsets;
     assert_eq!([offsets[0].offset, offsets[1].offset], [item.offset; 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_takes_an_answer_above_four_mebibytes_from_another() {
+    let other = TestNetwork::default().serve(1, &[0]);
+    let mut client = node_clients::offsets(other.channel);
+    let mut commit = commit();
+    commit.offsets[0].metadata = Some("m".repeat(4_000));
+    client.commit_offsets(commit.clone()).await.expect("an answer");
+    let partitions = vec![v1::PartitionRef { topic: topic(), partition: Some(0) }; 2_000];
+    let request =
+        v1::FetchOffsetsRequest { group_id: commit.group_id, partitions, ..Default::default() };
+    let answer = client.fetch_offsets(request).await.expect("an answer").into_inner();
+    assert!(prost::Message::encoded_len(&answer) > 4 << 20);
 }
