@@ -126,9 +126,11 @@ impl Driver {
     ) -> wire::ProduceRequest {
         let limits = self.shared.client.limits();
         let longest = REQUEST_BYTES.min(limits.request_bytes);
+        // The last partition may add a whole window of retries.
+        let most = limits.request_batches.saturating_sub(self.shared.window() - 1).max(1);
         let mut batches = Vec::with_capacity(line.len().min(FIRST_ROOM));
         let mut bytes = 0;
-        while bytes < longest && batches.len() < limits.request_batches {
+        while bytes < longest && batches.len() < most {
             let Some(index) = line.pop_front() else { break };
             self.partitions[index as usize].queued = false;
             let before = batches.len();

@@ -250,3 +250,16 @@ async fn the_longest_duration_is_a_valid_timeout() {
     let consumer = assigned(&fake, config()).await;
     assert_eq!(consumer.poll(Duration::MAX).await.unwrap().len(), 1);
 }
+
+#[tokio::test]
+async fn an_answer_above_four_mebibytes_is_taken() {
+    const PARTITIONS: i32 = 2_000;
+    let fake = Fake::start(PARTITIONS);
+    fake.lock().committed.extend((0..PARTITIONS).map(|partition| (("g".to_owned(), partition), 7)));
+    fake.lock().offset_metadata = Some("m".repeat(4_000));
+    let consumer = fake.client().await.consumer(ConsumerConfig::default().group_id("g")).unwrap();
+    let all =
+        consumer.committed((0..PARTITIONS).map(|partition| (TOPIC, partition))).await.unwrap();
+    let metadata = all.values().filter_map(|position| position.metadata.as_ref());
+    assert_eq!(metadata.map(String::len).sum::<usize>(), 8_000_000);
+}

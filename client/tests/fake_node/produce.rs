@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use waymark_client::{
     Acks, Client, Compression, Error, ErrorClass, Producer, ProducerConfig, ProducerRecord,
 };
-use waymark_proto::v1::{FailureCode as Code, RetryClass as Class};
+use waymark_proto::v1::{FailureCode as Code, Limits, RetryClass as Class};
 
 use crate::server::{Fake, Fault, TOPIC, base_sequence, producer, record_count};
 
@@ -230,6 +230,47 @@ async fn never_more_batches_on_the_way_than_the_window() {
     }
     tokio::time::sleep(Duration::from_millis(100)).await;
     assert!(fake.lock().arrived.len() <= 5, "{} batches", fake.lock().arrived.len());
+}
+
+async fn started_with(limits: Limits, config: ProducerConfig) -> (Fake, Producer) {
+    let fake = Fake::start(8);
+    fake.lock().limits = Some(limits);
+    let producer = fake.client().await.producer(config).await.unwrap();
+    (fake, producer)
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_window_that_a_node_tells_bounds_the_batches_on_the_way() {
+    let limits = Limits { producer_window_batches: 2, ..Limits::default() };
+    let (fake, producer) = started_with(limits, at_once().batch_size(0)).await;
+    send_each(&producer, 0..1).await;
+    fake.lock().arrived.clear();
+    fake.faults((0..5).map(|_| Fault::Swallow));
+    for _ in 0..5 {
+        drop(producer.send(record("unanswered")).await.unwrap());
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    assert_eq!(fake.lock().arrived.len(), 2);
+}
+
+/// Flushes 1,000 bytes for each of eight partitions. Returns the most batches in one request.
+async fn fullest_request(limits: Limits) -> usize {
+    let config = ProducerConfig::default().linger(Duration::from_secs(60));
+    let (fake, producer) = started_with(limits, config).await;
+    for partition in 0..8 {
+        drop(producer.send(record(&"v".repeat(1_000)).partition(partition)).await.unwrap());
+    }
+    producer.flush().await.unwrap();
+    let inner = fake.lock();
+    assert_eq!(inner.arrived.len(), 8);
+    inner.request_batches.iter().copied().max().unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_is_closed_at_the_batches_or_bytes_that_a_node_tells() {
+    assert!(fullest_request(Limits::default()).await > 3);
+    assert!(fullest_request(Limits { max_request_batches: 3, ..Limits::default() }).await <= 3);
+    assert!(fullest_request(Limits { max_request_bytes: 2_000, ..Limits::default() }).await <= 2);
 }
 
 #[tokio::test]

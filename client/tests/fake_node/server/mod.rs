@@ -67,9 +67,15 @@ pub struct Inner {
     pub arrived: Vec<(i32, Bytes)>,
     /// A larger batch is refused with this limit.
     pub max_batch_bytes: Option<usize>,
+    /// The number of batches in each request that arrived.
+    pub request_batches: Vec<usize>,
+    /// The limits that a client is told when it connects.
+    pub limits: Option<wire::Limits>,
     /// While set, batches wait unanswered.
     pub held: bool,
     pub committed: BTreeMap<(String, i32), i64>,
+    /// Returned with every committed offset.
+    pub offset_metadata: Option<String>,
     pub commit_seqs: Vec<i64>,
     /// The sequence that `commit_seq_in_line` commits must exceed.
     pub highest_seq: i64,

@@ -28,6 +28,7 @@ impl wire::produce_service_server::ProduceService for Fake {
         let (fake, mut requests) = (self.clone(), request.into_inner());
         tokio::spawn(async move {
             while let Ok(Some(request)) = requests.message().await {
+                fake.lock().request_batches.push(request.batches.len());
                 for batch in request.batches {
                     while fake.lock().held {
                         tokio::time::sleep(std::time::Duration::from_millis(1)).await;

@@ -18,7 +18,8 @@ impl wire::cluster_service_server::ClusterService for Fake {
         &self,
         _: Request<wire::GetServerInfoRequest>,
     ) -> Result<Response<wire::GetServerInfoResponse>, Status> {
-        Ok(Response::new(wire::GetServerInfoResponse::default()))
+        let limits = self.lock().limits;
+        Ok(Response::new(wire::GetServerInfoResponse { limits, ..Default::default() }))
     }
 
     type WatchMetadataStream = tokio_stream::Empty<Result<wire::GetMetadataResponse, Status>>;
@@ -160,6 +161,7 @@ impl wire::offset_service_server::OffsetService for Fake {
                 topic: asked.topic,
                 partition: asked.partition,
                 offset: inner.committed.get(&key).copied(),
+                metadata: inner.offset_metadata.clone(),
                 ..Default::default()
             }
         });
