@@ -1,17 +1,24 @@
 //! Non-fatal events that a consumer reports to the application. Never decides how to handle them.
 
 use std::fmt;
-use std::sync::Arc;
+use std::io::Write as _;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
+use tracing::subscriber::NoSubscriber;
+
 use crate::record::TopicPartition;
+
+/// Standard error belongs to the application, so the library writes one line to it at most.
+static PRINTED: Once = Once::new();
 
 /// An event that affected a consumer without stopping it. Its message describes the event and
 /// possible remedies.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Notice {
     /// The group expelled this member because the application took too long between polls. The
-    /// member rejoins on the next poll and resumes at the committed offsets.
+    /// member rejoins on the next poll and resumes at the committed offsets. A program without a
+    /// `tracing` subscriber gets the first such notice on standard error.
     TooSlow {
         /// The group.
         group: Arc<str>,
@@ -47,6 +54,22 @@ pub enum Notice {
         /// The offset at which reading resumes.
         resumes_at: i64,
     },
+}
+
+impl Notice {
+    /// Writes the notice to standard error if the program has no log in which it could appear.
+    pub(super) fn print_unless_logged(&self) {
+        if tracing::dispatcher::get_default(tracing::Dispatch::is::<NoSubscriber>) {
+            // Ignore errors: no reader is left to report them to.
+            PRINTED.call_once(|| drop(writeln!(std::io::stderr(), "waymark: {self}")));
+        }
+    }
+
+    /// Keeps the library off standard error, for a program that prints every notice itself.
+    #[cfg(feature = "cli")]
+    pub(crate) fn leave_printing_to_the_caller() {
+        PRINTED.call_once(|| {});
+    }
 }
 
 impl fmt::Display for Notice {

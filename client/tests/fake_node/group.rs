@@ -381,6 +381,15 @@ async fn the_listener_hears_that_a_slow_member_was_expelled() {
     assert_eq!(next(&consumer).await.offset, 0, "it joins again");
 }
 
+/// Runs the test above in a process of its own, whose standard error can be read.
+#[test]
+fn a_program_without_a_log_says_on_standard_error_that_it_was_too_slow() {
+    let mut program = std::process::Command::new(std::env::current_exe().unwrap());
+    program.args(["--exact", "group::the_listener_hears_that_a_slow_member_was_expelled"]);
+    let said = String::from_utf8(program.output().unwrap().stderr).unwrap();
+    assert_eq!(said.matches("Raise max.poll.interval.ms").count(), 1, "{said}");
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_fenced_member_joins_again_when_the_application_comes_for_more() {
     let fake = filled(1, 50).await;

@@ -7,7 +7,7 @@ use serde_json::Value;
 use tokio::io::AsyncWriteExt as _;
 use tokio::time::{Duration, sleep};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, eventually};
 use crate::resources::only_development_cluster;
 use crate::restarts::free_base_port;
 use crate::running::Running;
@@ -99,9 +99,22 @@ async fn a_member_whose_output_is_read_slowly_stays_in_its_group() {
     cluster.run("topic create t");
     cluster.run_with("produce t", &lines(5_000));
     let mut reader = Running::start(&cluster, "consume t --group g --session-timeout 6s");
+    let impatient = "consume t --group late --session-timeout 6s -X max.poll.interval.ms=2000";
+    let mut impatient = Running::start(&cluster, impatient);
     let first = reader.read_lines(1).await;
     // Sleep past the session timeout. The pipe fills long before that.
     sleep(Duration::from_secs(8)).await;
+    eventually("what was printed is committed while a write is blocked", async || {
+        let shown = cluster.run("offsets show g --output json");
+        let shown: Value = serde_json::from_str(&shown).unwrap();
+        let committed = shown["offsets"][0]["committed"].as_u64();
+        if matches!(committed, Some(1..5_000)) { Ok(()) } else { Err(shown) }
+    })
+    .await;
+    // A member waits for its output no longer than `max.poll.interval.ms`. The library's own
+    // warning would come first, and has a prefix.
+    let warning = impatient.read_stderr_until("Raise max.poll.interval.ms").await;
+    assert!(warning.starts_with(r#"group "late" has expelled this member"#), "{warning}");
     let rest = reader.read_lines(4_999).await;
     let expected = lines(5_000);
     assert!(first.iter().chain(&rest).map(String::as_str).eq(expected.lines()), "each line once");

@@ -39,6 +39,7 @@ pub(super) async fn run(
     }
     let (commits, quiet) = (arguments.commits(), arguments.quiet);
     let mut reader = Reader::new(client.consumer(config)?, arguments, ends);
+    Notice::leave_printing_to_the_caller();
     let printer = RebalancePrinter { printed: reader.printed.clone(), commits, quiet };
     reader.consumer.subscribe_with(subscription, printer).await?;
     let read = reader.read(context).await;

@@ -115,6 +115,10 @@ impl Membership {
         let slow = self.at_work.is_some_and(|(_, since)| since.elapsed() + self.interval >= limit);
         let notice =
             if slow { Notice::TooSlow { group, limit } } else { Notice::Expelled { group } };
+        if slow {
+            // The application would get the same records for ever, without any error.
+            notice.print_unless_logged();
+        }
         self.notify(notice);
         self.lose_everything();
         if let Some(leaving) = &mut self.leaving {
