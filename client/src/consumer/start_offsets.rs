@@ -115,7 +115,9 @@ async fn latest(
         return Ok(starts);
     }
     let began = match client.admin().describe_group(group).await {
-        // In its first generation the group begins now, whatever times the records carry.
+        // In its first generation the group begins now, whatever times the records carry. Before
+        // it, no member owns a partition, so no append time is known, and a producer's clock that
+        // runs ahead would make an old partition pass for a new one.
         Ok(group) if group.generation <= 1 => return Ok(starts),
         Ok(group) => group.created_time_ms,
         Err(error) if error.is(ErrorCode::GroupNotFound) => return Ok(starts),

@@ -144,12 +144,21 @@ async fn a_new_partition_is_read_from_its_start_although_its_timestamps_are_old(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reader_of_named_partitions_commits_the_end_at_which_it_begins() {
     let cluster = Cluster::start("").await;
-    cluster.run("topic create t");
-    cluster.run_with("produce t", "old\n");
-    let reader = format!("consume t --partition 0 --group g --commit -e {LATEST}");
-    assert_eq!(cluster.run(&reader), "");
-    cluster.run_with("produce t", "between\n");
-    assert_eq!(cluster.run(&reader), "between\n");
+    cluster.run("topic create t --partitions 2");
+    let read = |partition: i32| {
+        cluster.run(&format!("consume t --partition {partition} --group g --commit -e {LATEST}"))
+    };
+    cluster.run_with("produce t -p 0", "old\n");
+    cluster.run_with("produce t -p 1", "old\n");
+    assert_eq!(read(0), "");
+    cluster.run_with("produce t -p 0", "between\n");
+    assert_eq!(read(0), "between\n");
+    assert_eq!(read(1), "", "it existed when the group began");
+    // Without a member, a partition that is added later needs its start committed.
+    cluster.run("topic alter t --partitions 3");
+    cluster.run_with("produce t -p 2", "new\n");
+    cluster.run("offsets commit g t --partition 2 --to beginning");
+    assert_eq!(read(2), "new\n");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
