@@ -8,6 +8,7 @@ use waymark_client::cli::{self, Call, Exit, Output};
 use waymark_client::{Dial, ErrorCode as Code};
 use waymark_proto::v1::RetryClass as Class;
 
+use crate::connecting::BootstrapOnlyDial;
 use crate::server::{Fake, Fault, TOPIC};
 
 #[derive(Debug, Parser)]
@@ -64,6 +65,23 @@ async fn lines_come_back_as_they_were_sent() {
     let (exit, out, _) = waymark(&fake, &["consume", TOPIC, "-e"]).await;
     assert_eq!(exit, Exit::Done);
     assert_eq!(out, "first\n\nthird\r\nlast without line feed\n");
+}
+
+#[tokio::test]
+async fn a_whole_file_is_one_record_and_a_separator_replaces_the_line_feed() {
+    let fake = Fake::start(1);
+    let file = Lines::new(b"a\nb\0c\n");
+    for options in [["--input", "whole"], ["--record-separator", "\\0"]] {
+        let words = [&["produce", TOPIC, file.path()][..], &options].concat();
+        let (exit, _, error) = waymark(&fake, &words).await;
+        assert_eq!((exit, error.as_str()), (Exit::Done, ""));
+    }
+    let (_, out, _) = waymark(&fake, &["consume", TOPIC, "-e", "-f", "<%v>"]).await;
+    assert_eq!(out, "<a\nb\0c\n><a\nb><c\n>");
+    let both = ["produce", TOPIC, file.path(), "--input", "whole", "--record-separator", ","];
+    let (exit, _, error) = waymark(&fake, &both).await;
+    assert_eq!(exit, Exit::Unusable);
+    assert!(error.contains("is for --input lines"), "{error}");
 }
 
 #[tokio::test]
@@ -201,6 +219,16 @@ async fn silence_is_told_from_refusal() {
     let (exit, _, error) = run(&words, fake.config().dial).await;
     assert_eq!(exit, Exit::Unreachable, "{error}");
     assert!(error.contains("--bootstrap"), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_cannot_be_reached_is_not_blamed_on_the_bootstrap_address() {
+    let fake = Fake::start(1);
+    let lines = Lines::new(b"a\n");
+    let words = ["produce", TOPIC, lines.path(), "--bootstrap", "bootstrap:1"];
+    let (exit, _, error) = run(&words, Arc::new(BootstrapOnlyDial(fake.config().dial))).await;
+    assert_eq!(exit, Exit::Unreachable, "{error}");
+    assert!(error.contains("waymark cluster health") && !error.contains("--bootstrap"), "{error}");
 }
 
 #[tokio::test]

@@ -20,7 +20,7 @@ impl Dial for SilentDial {
 
 /// Reaches the fake at every address but the one that it advertises.
 #[derive(Debug)]
-struct BootstrapOnlyDial(Arc<dyn Dial>);
+pub(crate) struct BootstrapOnlyDial(pub(crate) Arc<dyn Dial>);
 
 impl Dial for BootstrapOnlyDial {
     fn connect(&self, address: &str) -> Connecting {

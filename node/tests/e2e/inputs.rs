@@ -76,6 +76,18 @@ async fn a_topic_copied_by_a_pipe_is_the_same() {
     assert_eq!(copied.len(), 60);
     assert_eq!(copied, content(&cluster, "from"));
     assert!(copied.iter().all(|copy| copy["headers"].as_array().is_some_and(|all| all.len() != 1)));
+    assert_a_time_without_a_zone_is_local(&cluster, "to");
+}
+
+/// Reads the second half of what [`fill`] wrote, by the time two hours east of Greenwich.
+fn assert_a_time_without_a_zone_is_local(cluster: &Cluster, topic: &str) {
+    let mut reader = Command::new(Program::Current.path());
+    reader.args(["consume", topic, "-e", "--output", "json"]);
+    reader.args(["--from", "time:2023-11-15 00:13:20.030"]).env("TZ", "EET-2");
+    let ran = reader.env("WAYMARK_BOOTSTRAP", cluster.addresses().join(",")).output().unwrap();
+    let note = String::from_utf8_lossy(&ran.stderr);
+    assert!(note.contains("is local time: 2023-11-15T00:13:20.030+02:00"), "{note}");
+    assert_eq!(String::from_utf8_lossy(&ran.stdout).lines().count(), 30, "{note}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

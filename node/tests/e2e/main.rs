@@ -34,5 +34,6 @@ mod running;
 mod short_topics;
 mod shutdown;
 mod startup;
+mod unreachable;
 mod upgrade;
 mod wires;

@@ -199,6 +199,19 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn little_of_a_huge_record_is_read_before_it_is_refused() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        file.as_file().set_len(64 << 20).unwrap();
+        for end in [by("\n"), by("-\0"), RecordEnd::OfInput] {
+            let mut input = RecordInput::open(file.path(), end, 1_000).await.unwrap();
+            input.next().await.unwrap_err();
+            assert!(input.read < 1_010, "{} bytes were kept", input.read);
+            let taken = input.reader.into_inner().into_std().await.stream_position().unwrap();
+            assert!(taken <= READ_AHEAD as u64, "{taken} bytes were read");
+        }
+    }
+
+    #[tokio::test]
     async fn lines_in_utf_16_are_refused_with_the_command_that_converts_them() {
         let little: Vec<u8> = "c-7,open\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
         let big: Vec<u8> = "c-7,open\n".encode_utf16().flat_map(u16::to_be_bytes).collect();
