@@ -8,6 +8,7 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
@@ -243,6 +244,19 @@ impl Cluster {
         drop(child.stdin.take());
         let status = wait_for_exit(&mut child, &format!("node {node} stops")).await;
         assert!(status.success(), "node {node} ended with {status}");
+    }
+
+    /// Repeats a signal until a node has ended, and returns how it ended.
+    pub(crate) async fn signal_until_ended(&mut self, node: u32, signal: Signal) -> ExitStatus {
+        let at = self.at(node);
+        let child = self.children[at].as_mut().unwrap();
+        let status = eventually(&format!("node {node} ends"), async || {
+            kill_process(Pid::from_child(child), signal).unwrap();
+            child.try_wait().unwrap().ok_or("it still runs")
+        })
+        .await;
+        self.children[at] = None;
+        status
     }
 
     /// Waits until a node that refuses to run has ended, and returns the last line of its log.

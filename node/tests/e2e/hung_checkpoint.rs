@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
+use rustix::process::Signal;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
@@ -27,19 +28,19 @@ async fn write_to_each_partition(client: &Client, topic: &str) {
     }
 }
 
-/// Waits until node 1 has the segments of `topics` topics, and returns them.
-async fn segments_of(cluster: &Cluster, topics: i32) -> Vec<PathBuf> {
-    eventually("node 1 has a segment for each partition", async || {
-        let files: Vec<_> = cluster.files(1, ".log").into_iter().map(|(path, _)| path).collect();
+/// Waits until a node has the segments of `topics` topics, and returns them.
+async fn segments_of(cluster: &Cluster, node: u32, topics: i32) -> Vec<PathBuf> {
+    eventually("the node has a segment for each partition", async || {
+        let files: Vec<_> = cluster.files(node, ".log").into_iter().map(|(path, _)| path).collect();
         if i32::try_from(files.len()) == Ok(topics * PARTITIONS) { Ok(files) } else { Err(files) }
     })
     .await
 }
 
-/// A checkpoint of node 1 hangs until the returned process is dropped.
-async fn hang_a_checkpoint(cluster: &Cluster, client: &Client) -> Option<Child> {
+/// A checkpoint of the node hangs until the returned process is dropped.
+async fn hang_a_checkpoint(cluster: &Cluster, node: u32, client: &Client) -> Option<Child> {
     write_to_each_partition(client, TOPIC).await;
-    let segment = segments_of(cluster, 1).await.remove(0);
+    let segment = segments_of(cluster, node, 1).await.remove(0);
     sleep(SETTLE).await;
     let file = segment.ancestors().nth(2).unwrap().join("checkpoint.new");
     let mut command = Command::new("python3");
@@ -56,28 +57,34 @@ async fn hang_a_checkpoint(cluster: &Cluster, client: &Client) -> Option<Child> 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_topic_that_comes_and_goes_during_one_checkpoint_stops_no_node() {
     let (mut cluster, client) = Cluster::start(SETTINGS).await.with_topic(PARTITIONS).await;
-    let Some(lease) = hang_a_checkpoint(&cluster, &client).await else {
+    let Some(lease) = hang_a_checkpoint(&cluster, 1, &client).await else {
         return eprintln!("skipped: it takes Python and a file system with leases");
     };
     client.admin().create_topic(NewTopic::new("short").partitions(PARTITIONS)).await.unwrap();
     write_to_each_partition(&client, "short").await;
-    segments_of(&cluster, 2).await;
+    segments_of(&cluster, 1, 2).await;
     client.admin().delete_topics(["short"]).await.unwrap().remove(0).unwrap();
     sleep(SETTLE).await;
     drop(lease);
     // This checkpoint removes the topic's folders, and the next one must not miss them.
-    segments_of(&cluster, 1).await;
+    segments_of(&cluster, 1, 1).await;
     write_to_each_partition(&client, TOPIC).await;
     sleep(SETTLE).await;
     cluster.ready().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_whose_disk_call_hangs_ends_all_the_same() {
+async fn a_node_whose_disk_call_hangs_ends_all_the_same_and_at_once_on_a_second_signal() {
     let (mut cluster, client) = Cluster::start(SETTINGS).await.with_topic(PARTITIONS).await;
-    let Some(_lease) = hang_a_checkpoint(&cluster, &client).await else {
+    let Some(lease) = hang_a_checkpoint(&cluster, 2, &client).await else {
         return eprintln!("skipped: it takes Python and a file system with leases");
     };
+    assert_eq!(cluster.signal_until_ended(2, Signal::TERM).await.code(), Some(143));
+    assert!(cluster.log(2).contains("asked to stop again"));
+    drop(lease);
+    cluster.boot(2);
+    cluster.ready().await;
+    let _lease = hang_a_checkpoint(&cluster, 1, &client).await.expect("a second lease");
     cluster.stop(1).await;
     assert!(cluster.log(1).contains("stopping without the last checkpoints"));
 }

@@ -74,6 +74,20 @@ fn entry(index: u64) -> Entry {
     Entry { log_id, payload: EntryPayload::Normal(Payload(command)) }
 }
 
+#[tokio::test]
+async fn a_replica_stops_at_an_entry_of_an_unknown_kind_and_names_it() {
+    let _sound = mutants::disabled();
+    let folder = tempfile::tempdir().unwrap();
+    let (_log, mut machine) = open(&folder).await;
+    // Format 1 with an empty field 500, as a later program might write it.
+    let later = Payload(vec![1, 0xa2, 0x1f, 0].into());
+    let entries = [entry(0), Entry { payload: EntryPayload::Normal(later), ..entry(1) }, entry(2)];
+    let error = machine.apply(stream::iter(entries.map(|it| Ok((it, None))))).await.unwrap_err();
+    assert!(error.to_string().contains("index 1: command kind 500"), "{error}");
+    let (applied, _) = machine.applied_state().await.unwrap();
+    assert_eq!(applied.map(|id| id.index), Some(0));
+}
+
 /// Appends ten entries, applies five, checkpoints and restarts. Returns the applied index and the
 /// snapshot's index.
 async fn believed_after_a_restart() -> (Option<u64>, Option<u64>) {

@@ -27,8 +27,34 @@ pub(super) fn cached_flush(folder: &File) -> usize {
 
 pub(super) fn syncfs_tells(folder: &File) -> bool {
     let release = rustix::system::uname().release().to_string_lossy().into_owned();
-    let mut stats = release.split(['.', '-']).map(|number| number.parse::<u32>().unwrap_or(0));
-    let version = (stats.next().unwrap_or(0), stats.next().unwrap_or(0));
-    let kind = rustix::fs::fstatfs(folder).map(|about| about.f_type);
-    version >= SYNCFS_TELLS && kind.is_ok_and(|kind| kind != OVERLAYFS)
+    rustix::fs::fstatfs(folder).is_ok_and(|about| syncfs_tells_on(&release, about.f_type))
+}
+
+/// Returns whether `syncfs` reports write errors on this release of Linux and kind of file system.
+fn syncfs_tells_on(release: &str, kind: i64) -> bool {
+    let mut numbers = release.split(['.', '-']).map(|number| number.parse::<u32>().unwrap_or(0));
+    let version = (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0));
+    version >= SYNCFS_TELLS && kind != OVERLAYFS
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const EXT4: i64 = 0xef53;
+
+    #[test]
+    fn syncfs_is_trusted_from_linux_5_8_on() {
+        for release in ["5.8.0", "5.8-rc1", "5.10.0-28-amd64", "6.1.0"] {
+            assert!(syncfs_tells_on(release, EXT4), "{release}");
+        }
+        for release in ["5.7.19", "4.18.0-513.el8.x86_64", "unknown", ""] {
+            assert!(!syncfs_tells_on(release, EXT4), "{release}");
+        }
+    }
+
+    #[test]
+    fn syncfs_is_never_trusted_on_overlayfs() {
+        assert!(!syncfs_tells_on("6.1.0", OVERLAYFS));
+    }
 }

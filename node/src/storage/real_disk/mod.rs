@@ -408,6 +408,18 @@ mod tests {
         RealDisk::open(root.path()).unwrap();
     }
 
+    /// A project quota takes privileges to set, so this shows only what is asked.
+    #[tokio::test]
+    async fn free_space_is_asked_of_the_folder_and_not_of_a_file_in_it() {
+        let parent = tempfile::tempdir().unwrap();
+        let root = parent.path().join("data");
+        let disk = RealDisk::open(&root).unwrap();
+        std::fs::remove_file(root.join(LOCK_FILE)).unwrap();
+        disk.space().await.expect("no file is asked by its name");
+        std::fs::rename(&root, parent.path().join("moved")).unwrap();
+        disk.space().await.expect_err("the open lock file would still answer");
+    }
+
     #[tokio::test]
     async fn what_is_written_is_read_back() {
         let root = tempfile::tempdir().unwrap();
