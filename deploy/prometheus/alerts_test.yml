@@ -96,3 +96,147 @@ tests:
       - expr: sum by (group) (clamp_min(deriv(waymark_group_committed_offset[5m]), 0))
         eval_time: 12m
         exp_samples: [{ labels: '{group="g"}', value: 0 }]
+
+  - name: a node stops answering
+    interval: 1m
+    input_series:
+      - { series: 'up{job="waymark", instance="a"}', values: '1x10 0x10' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkNodeDown"}', value: 1 }]
+
+  - name: a node runs and stops serving
+    interval: 1m
+    input_series:
+      - { series: 'waymark_node_ready{instance="a"}', values: '1x10 0x10' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkNodeNotReady"}', value: 1 }]
+
+  - name: a partition loses its leader
+    interval: 1m
+    input_series:
+      - { series: 'waymark_partitions_offline{instance="a"}', values: '0x10 1x10' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkOfflinePartitions"}', value: 1 }]
+
+  - name: a replica stops keeping up
+    interval: 1m
+    input_series:
+      - { series: 'waymark_partitions_under_replicated{instance="a"}', values: '0x10 1x10' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkUnderReplicatedPartitions"}', value: 1 }]
+
+  - name: a follower comes back with an older disk
+    interval: 1m
+    input_series:
+      - { series: 'waymark_raft_reversions_total{instance="a"}', values: '0x10 1x10' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkAcknowledgedEntriesLost"}', value: 1 }]
+
+  - name: a disk fills to nine tenths
+    interval: 1m
+    input_series:
+      - { series: 'waymark_disk_free_bytes{instance="a"}', values: '20x10 10x10' }
+      - { series: 'waymark_disk_size_bytes{instance="a"}', values: '100x21' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkDiskNearlyFull"}', value: 1 }]
+
+  - name: a half empty disk begins to fill steadily
+    interval: 1m
+    input_series:
+      - { series: 'waymark_disk_free_bytes{instance="a"}', values: '5000x60 5000-10x120' }
+      - { series: 'waymark_disk_size_bytes{instance="a"}', values: '10000x181' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 59m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 3h
+        exp_samples: [{ labels: '{alertname="WaymarkDiskFullSoon"}', value: 1 }]
+
+  - name: a disk has no room for records
+    interval: 1m
+    input_series:
+      - { series: 'waymark_disk_room{instance="a"}', values: '1x10 0x10' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkDiskFull"}', value: 1 }]
+
+  - name: journal syncs go from milliseconds to most of a second
+    interval: 1m
+    input_series:
+      - { series: 'waymark_journal_sync_duration_seconds_bucket{instance="a", le="0.01"}', values: '0+100x10 1000x10' }
+      - { series: 'waymark_journal_sync_duration_seconds_bucket{instance="a", le="1"}', values: '0+100x21' }
+      - { series: 'waymark_journal_sync_duration_seconds_bucket{instance="a", le="+Inf"}', values: '0+100x21' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkJournalSyncSlow"}', value: 1 }]
+
+  - name: a checkpoint fails
+    interval: 1m
+    input_series:
+      - { series: 'waymark_checkpoint_failures_total{instance="a"}', values: '0x10 1x10' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkCheckpointsFail"}', value: 1 }]
+
+  - name: a node finds its journal damaged
+    interval: 1m
+    input_series:
+      - { series: 'waymark_journal_damaged_parts_total{instance="a"}', values: '0x10 1x10' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkJournalDamaged"}', value: 1 }]
+
+  - name: damage takes the last vote of a replica
+    interval: 1m
+    input_series:
+      - { series: 'waymark_doubtful_replicas{instance="a"}', values: '0x10 1x10' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkReplicaDoubtful"}', value: 1 }]
+
+  - name: damaged bytes stay damaged
+    interval: 1m
+    input_series:
+      - { series: 'waymark_damaged_ranges_open{instance="a"}', values: '0x10 1x10' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkDamageNotRepaired"}', value: 1 }]
+
+  - name: producers outrun a disk
+    interval: 1m
+    input_series:
+      - { series: 'waymark_admission_refusals_total{instance="a"}', values: '0x10 5+5x10' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkRefusesBatches"}', value: 1 }]

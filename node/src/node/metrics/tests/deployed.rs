@@ -9,6 +9,7 @@ use super::page::{Declared, Page};
 
 const DASHBOARD: &str = include_str!("../../../../../deploy/grafana/waymark.json");
 const ALERTS: &str = include_str!("../../../../../deploy/prometheus/alerts.yml");
+const SITUATIONS: &str = include_str!("../../../../../deploy/prometheus/alerts_test.yml");
 const SCRAPE: &str = include_str!("../../../../../deploy/prometheus/prometheus.yml");
 
 /// Returns all names in `text` that have our metric prefix.
@@ -52,6 +53,14 @@ async fn the_dashboard_shows_every_family_and_nothing_else() {
     let alerted = names(ALERTS);
     let unknown: Vec<&String> = alerted.iter().filter(|name| !exported.contains(name)).collect();
     assert!(unknown.is_empty() && !alerted.is_empty(), "alerts on what no node has: {unknown:?}");
+}
+
+#[test]
+fn every_alert_has_a_situation_in_which_it_must_fire() {
+    let alerts = ALERTS.lines().filter_map(|line| line.trim().strip_prefix("- alert: "));
+    let fires = |alert: &&str| SITUATIONS.contains(&format!("alertname=\"{alert}\"}}', value: 1"));
+    let (tried, untried): (Vec<&str>, Vec<&str>) = alerts.partition(fires);
+    assert!(untried.is_empty() && !tried.is_empty(), "alerts_test.yml never sees {untried:?}");
 }
 
 /// Gauges that, like counters, decrease only on a reset.
