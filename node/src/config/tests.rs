@@ -3,6 +3,8 @@
 use super::*;
 
 const SHIPPED: &str = include_str!("../../../deploy/node.toml");
+/// Every setting of the first release, with its default. Never changes.
+const FIRST_RELEASE: &str = include_str!("../../tests/data/first-release.toml");
 
 fn parse(text: &str) -> Result<Config, ConfigError> {
     Config::parse(text, [])
@@ -47,6 +49,11 @@ fn every_default_is_legal() {
             assert_eq!(parse(&text), Ok(Config::default()), "{text}");
         }
     }
+}
+
+#[test]
+fn the_file_that_the_first_release_shipped_is_accepted() {
+    parse(FIRST_RELEASE).unwrap();
 }
 
 #[test]
