@@ -3,12 +3,11 @@
 //! constant and every planted bug compiles to nothing. The bugs themselves are located where they
 //! would really occur, behind `mutants::planted!("its-name")`.
 //!
-//! One bug at a time is active, for the whole process. A test that plants one must therefore not
-//! run concurrently with others in its process: hold the guard `Planted`, which serialises all
-//! planting tests.
+//! A bug is planted for one thread, so tests that run side by side do not see each other's bugs. A
+//! test that runs the product on more threads lets each of them inherit its switch.
 
 #[cfg(any(test, feature = "mutants"))]
-pub use switch::{Disabled, Planted, disabled, plant};
+pub use switch::{Planted, inherit, plant};
 
 /// Returns whether the named bug is planted. Always use this macro, so that a search for it lists
 /// all planted bugs.
@@ -37,63 +36,55 @@ pub fn is_active(name: &str) -> bool {
 
 #[cfg(any(test, feature = "mutants"))]
 mod switch {
-    use std::sync::atomic::{AtomicBool, Ordering};
+    use std::cell::RefCell;
+    use std::sync::Arc;
 
-    use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
+    use parking_lot::RwLock;
 
-    /// Whether any bug is planted. The check runs on every write, so this fast path avoids a lock.
-    static ANY: AtomicBool = AtomicBool::new(false);
-    /// The bug planted now; written only by the holder of [`TURN`]'s write half.
-    static NAME: RwLock<Option<&'static str>> = RwLock::new(None);
-    /// Held exclusively by a planting test, and shared by tests that need all bugs disabled.
-    static TURN: RwLock<()> = RwLock::new(());
+    /// The name of the planted bug, if there is one.
+    type Switch = Arc<RwLock<Option<&'static str>>>;
 
-    /// Plants a bug until the guard is dropped. Waits for other tests that plant or disable bugs.
+    thread_local! {
+        static SWITCH: RefCell<Switch> = RefCell::default();
+    }
+
+    /// Plants a bug on this thread, and on those that inherit from it, until the guard is dropped.
     pub fn plant(name: &'static str) -> Planted {
-        let turn = TURN.write();
-        set(Some(name));
-        Planted { _turn: turn }
+        let planted = Planted { name, switch: SWITCH.with_borrow(Arc::clone) };
+        planted.set_active(true);
+        planted
     }
 
-    /// Keeps all bugs disabled until the guard is dropped, for tests that share a process with
-    /// planting tests.
-    pub fn disabled() -> Disabled {
-        Disabled { _turn: TURN.read() }
-    }
-
-    /// A guard that keeps all bugs disabled. Tests hold it across awaits on purpose.
-    #[derive(Debug)]
-    #[must_use = "bugs are disabled only while this lives"]
-    pub struct Disabled {
-        _turn: RwLockReadGuard<'static, ()>,
+    /// Returns a function that makes the thread which calls it see the bugs of this thread, now and
+    /// later.
+    pub fn inherit() -> impl Fn() + Send + Sync + 'static {
+        let switch = SWITCH.with_borrow(Arc::clone);
+        move || SWITCH.set(Arc::clone(&switch))
     }
 
     pub(super) fn is_planted(name: &str) -> bool {
-        ANY.load(Ordering::Relaxed) && *NAME.read() == Some(name)
-    }
-
-    fn set(name: Option<&'static str>) {
-        *NAME.write() = name;
-        ANY.store(name.is_some(), Ordering::SeqCst);
+        // A destructor may ask while its thread ends.
+        SWITCH.try_with(|switch| *switch.borrow().read() == Some(name)).unwrap_or(false)
     }
 
     /// A guard that removes the planted bug when dropped.
     #[derive(Debug)]
     #[must_use = "the bug is planted only while this lives"]
     pub struct Planted {
-        _turn: RwLockWriteGuard<'static, ()>,
+        name: &'static str,
+        switch: Switch,
     }
 
     impl Planted {
-        /// Enables or disables the bug without releasing the guard.
+        /// Enables or disables the bug.
         pub fn set_active(&self, active: bool) {
-            ANY.store(active, Ordering::SeqCst);
+            *self.switch.write() = active.then_some(self.name);
         }
     }
 
     impl Drop for Planted {
         fn drop(&mut self) {
-            set(None);
+            self.set_active(false);
         }
     }
 }

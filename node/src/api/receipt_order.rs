@@ -128,7 +128,6 @@ mod tests {
         fn receipts_of_a_partition_leave_in_order_each_under_its_tag(
             batches in prop::collection::vec((0..3i32, any::<u32>()), 0..60)
         ) {
-            let _clean = mutants::disabled();
             run(&batches)?;
         }
     }

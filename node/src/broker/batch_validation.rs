@@ -128,7 +128,6 @@ mod tests {
 
     #[test]
     fn a_good_batch_passes_and_every_changed_covered_byte_is_corrupt() {
-        let _clean = mutants::disabled();
         assert_eq!(code(&batch()), None);
         assert_eq!(first_covered_byte_that_may_change(), None);
     }
@@ -142,7 +141,6 @@ mod tests {
     /// Fixes up the length, format and checksum, so that the input reaches the header parser.
     #[test]
     fn no_bytes_make_the_validation_panic() {
-        let _clean = mutants::disabled();
         fuzz!().for_each(|bytes: &[u8]| {
             let _ = check(&Bytes::copy_from_slice(bytes));
             let mut whole = vec![0; LENGTH_EXCLUDES];
@@ -165,7 +163,6 @@ mod tests {
 
     #[test]
     fn bytes_that_are_not_one_whole_batch_are_corrupt() {
-        let _clean = mutants::disabled();
         let good = batch();
         let corrupt = Some(FailureCode::CorruptBatch);
         assert_eq!(code(&Bytes::new()), corrupt);
@@ -179,7 +176,6 @@ mod tests {
 
     #[test]
     fn a_header_against_the_rules_is_invalid_and_not_corrupt() {
-        let _clean = mutants::disabled();
         let invalid = Some(FailureCode::InvalidBatch);
         assert_eq!(code(&changed(57, &2_i32.to_be_bytes())), invalid, "two records, last offset 0");
         assert_eq!(code(&changed(57, &0_i32.to_be_bytes())), invalid, "no records");
@@ -194,7 +190,6 @@ mod tests {
 
     #[test]
     fn records_may_be_as_far_ahead_as_the_topic_says_and_no_more() {
-        let _clean = mutants::disabled();
         let header = check(&changed(35, &3_600_500_i64.to_be_bytes())).unwrap();
         let hour = 3_600_000;
         assert_eq!(check_time(&header, 500, hour), Ok(()));
@@ -206,7 +201,6 @@ mod tests {
 
     #[test]
     fn the_leaders_time_replaces_the_records_own() {
-        let _clean = mutants::disabled();
         let stamped = stamp_time(&batch(), 99);
         assert!(fits_its_crc(&stamped));
         assert_eq!(decode(stamped).unwrap()[0].timestamp_ms, 99);

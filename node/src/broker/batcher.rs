@@ -412,7 +412,6 @@ mod tests {
 
     #[tokio::test]
     async fn batches_of_a_partition_stand_together_in_the_order_in_which_they_came() {
-        let _secluded = mutants::disabled();
         assert_eq!(ordered(), [20, 40, 10, 30]);
     }
 

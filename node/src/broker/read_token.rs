@@ -96,7 +96,6 @@ mod tests {
 
     #[test]
     fn a_read_is_new_enough_once_everything_behind_the_tokens_is_applied() {
-        let _sound = mutants::disabled();
         assert_eq!(new_enough(), [false, false, true]);
     }
 

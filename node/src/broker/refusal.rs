@@ -234,7 +234,6 @@ mod tests {
         let reported = |leader| unproposed(&ProposeError::NotLeader { shard, leader });
         assert_eq!(reported(Some(NodeId(3))).message, "shard 7 is led by node 3");
         assert!(reported(None).message.contains("does not know yet who does"));
-        let _clean = mutants::disabled();
         assert_eq!(message_of_another_offset(), "another offset was expected: it is 6 now");
     }
 

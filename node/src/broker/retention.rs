@@ -297,7 +297,6 @@ mod tests {
 
     #[test]
     fn a_majority_of_clocks_decides_what_is_old() {
-        let _clean = mutants::disabled();
         assert!(a_clock_ahead_deletes_nothing_that_is_not_old());
         assert_eq!(agreed_clock(5, &reported(&[9, 1]), 3), Some(5));
         assert_eq!(agreed_clock(5, &reported(&[]), 1), Some(5));
@@ -321,7 +320,6 @@ mod tests {
 
     #[test]
     fn the_newest_segment_goes_by_age_alone() {
-        let _clean = mutants::disabled();
         assert!(what_was_just_written_stays());
         let parts = segments(&[(10, 1), (10, 2)]);
         let start = |bytes, ms| {
@@ -339,7 +337,6 @@ mod tests {
 
     #[test]
     fn what_is_held_stays_however_old_and_large() {
-        let _clean = mutants::disabled();
         assert!(what_a_group_has_not_read_stays());
     }
 
@@ -351,7 +348,6 @@ mod tests {
 
     #[test]
     fn beyond_its_limit_what_is_held_goes_oldest_first() {
-        let _clean = mutants::disabled();
         let parts = segments(&[(100, 1), (100, 2), (100, 3), (100, 1_000)]);
         let start = |floor, limit| {
             let settings =
@@ -376,7 +372,6 @@ mod tests {
 
     #[test]
     fn oldest_segments_go_while_what_is_left_reaches_the_limit() {
-        let _clean = mutants::disabled();
         let parts = segments(&[(100, 0), (100, 0), (100, 0), (5, 0)]);
         let start =
             |limit| new_log_start(&parts, unheld_from(0), &settings(Some(limit), None), None);
@@ -389,7 +384,6 @@ mod tests {
 
     #[test]
     fn a_segment_that_is_not_old_keeps_older_ones_behind_it_only() {
-        let _clean = mutants::disabled();
         let parts = segments(&[(1, 10), (1, 90), (1, 20), (1, 100)]);
         let start = new_log_start(&parts, unheld_from(0), &settings(None, Some(50)), Some(100));
         assert_eq!(start, Some(10), "a run from the oldest on, without gaps");
@@ -397,14 +391,12 @@ mod tests {
 
     #[test]
     fn without_an_agreed_clock_nothing_is_old() {
-        let _clean = mutants::disabled();
         let parts = segments(&[(1, 10), (1, 90)]);
         assert_eq!(new_log_start(&parts, unheld_from(0), &settings(None, Some(0)), None), None);
     }
 
     #[test]
     fn what_lies_below_the_log_start_counts_no_more() {
-        let _clean = mutants::disabled();
         let parts = segments(&[(100, 0), (100, 0), (5, 0)]);
         assert_eq!(new_log_start(&parts, unheld_from(10), &settings(Some(6), None), None), None);
     }
@@ -419,7 +411,6 @@ mod tests {
             clock in proptest::option::of(0..2_000_i64),
             floor in proptest::option::of(0..120_i64),
         ) {
-            let _clean = mutants::disabled();
             let all = segments(&parts);
             let settings = settings(bytes, ms);
             let log = LogBounds { start: from, floor };

@@ -43,7 +43,6 @@ pub(crate) fn judge(rule: impl Fn(usize, usize) -> bool) {
     let sizes = || (1..=7).flat_map(|of| (0..=of).map(move |some| (some, of)));
     let wrong = || sizes().find(|(some, of)| rule(*some, *of) != (2 * some > *of));
     {
-        let _sound = mutants::disabled();
         assert_eq!(wrong(), None, "so many, of so many");
     }
     let _planted = mutants::plant("half-is-a-majority");
@@ -70,7 +69,6 @@ mod tests {
 
     #[test]
     fn while_a_membership_changes_both_sets_need_a_majority() {
-        let _sound = mutants::disabled();
         let (old, new) = (vec![1, 2, 3], vec![1, 2, 4]);
         assert!(in_each(&[old.clone(), new.clone()], |member| *member < 3));
         assert!(!in_each(&[old, new], |member| [1, 3].contains(member)));

@@ -272,7 +272,6 @@ mod tests {
 
     #[test]
     fn a_late_commit_of_the_same_member_does_not_undo_a_newer_one() {
-        let _alone = mutants::disabled();
         let mut offsets = Offsets::default();
         assert_eq!(offsets.commit(named("m", 2, 20), &FREE), [Ok(())]);
         assert_eq!(offsets.commit(named("m", 1, 10), &FREE), [Err(Refusal::Superseded)]);
@@ -283,7 +282,6 @@ mod tests {
 
     #[test]
     fn a_commit_without_sequence_does_not_reopen_older_sequences() {
-        let _alone = mutants::disabled();
         let mut offsets = Offsets::default();
         offsets.commit(named("m", 5, 50), &FREE);
         assert_eq!(offsets.commit(named("m", 0, 60), &FREE), [Ok(())]);
@@ -307,7 +305,6 @@ mod tests {
 
     #[test]
     fn a_late_repeat_does_not_undo_the_commit_of_another_consumer() {
-        let _alone = mutants::disabled();
         assert_eq!(after_a_late_repeat(), Some(20));
     }
 
@@ -319,7 +316,6 @@ mod tests {
 
     #[test]
     fn a_consumer_whose_clock_is_behind_is_told_what_to_be_above() {
-        let _alone = mutants::disabled();
         let mut offsets = Offsets::default();
         assert_eq!(offsets.commit(in_line("m", 900, 1), &FREE), [Ok(())]);
         let behind = Err(Refusal::SequenceBehind { actual: 900 });
@@ -331,7 +327,6 @@ mod tests {
 
     #[test]
     fn numbers_of_who_is_not_in_line_keep_nobody_out() {
-        let _alone = mutants::disabled();
         let mut offsets = Offsets::default();
         offsets.commit(named("m", i64::MAX, 1), &FREE);
         assert_eq!(offsets.commit(in_line("n", 7, 2), &FREE), [Ok(())]);
@@ -339,7 +334,6 @@ mod tests {
 
     #[test]
     fn an_operators_word_is_not_undone_by_a_late_commit() {
-        let _alone = mutants::disabled();
         let mut offsets = Offsets::default();
         offsets.commit(in_line("m", 5, 50), &FREE);
         offsets.put("g", at(0), Some(10), 1);
@@ -349,7 +343,6 @@ mod tests {
 
     #[test]
     fn commits_from_outside_are_not_ordered_by_sequence() {
-        let _alone = mutants::disabled();
         let mut offsets = Offsets::default();
         offsets.commit(by(None, 100, vec![item(0, 50)]), &FREE);
         assert_eq!(offsets.commit(by(None, 1, vec![item(0, 60)]), &FREE), [Ok(())]);
@@ -357,7 +350,6 @@ mod tests {
 
     #[test]
     fn one_refusal_keeps_all_others_out() {
-        let _alone = mutants::disabled();
         let mut offsets = Offsets::default();
         let condition = OffsetCommit { expected_offset: Some(3), ..item(1, 4) };
         let items = vec![item(0, 1), condition];
@@ -372,7 +364,6 @@ mod tests {
 
     #[test]
     fn a_superseded_item_does_not_keep_the_others_out() {
-        let _alone = mutants::disabled();
         let mut offsets = Offsets::default();
         offsets.commit(named("m", 9, 90), &FREE);
         let verdicts = offsets.commit(by(Some("m"), 5, vec![item(0, 50), item(1, 51)]), &FREE);
@@ -381,7 +372,6 @@ mod tests {
 
     #[test]
     fn a_fencing_epoch_never_falls() {
-        let _alone = mutants::disabled();
         let mut offsets = Offsets::default();
         let fenced = |epoch, offset| OffsetCommit { fencing_epoch: epoch, ..item(0, offset) };
         offsets.commit(by(None, 0, vec![fenced(Some(7), 1)]), &FREE);
@@ -393,7 +383,6 @@ mod tests {
 
     #[test]
     fn an_exact_repeat_of_a_conditional_commit_is_fine() {
-        let _alone = mutants::disabled();
         let mut offsets = Offsets::default();
         offsets.commit(named("m", 1, 1), &FREE);
         let conditional = OffsetCommit { expected_offset: Some(1), ..item(0, 2) };
@@ -407,7 +396,6 @@ mod tests {
 
     #[test]
     fn forgetting_leaves_no_empty_group() {
-        let _alone = mutants::disabled();
         let mut offsets = Offsets::default();
         offsets.commit(by(None, 0, vec![item(0, 1), item(1, 1)]), &FREE);
         assert_eq!(offsets.delete("g", &[at(0), at(5)]), 1);

@@ -336,7 +336,6 @@ mod tests {
 
     #[test]
     fn the_first_batch_begins_a_segment_and_the_next_ones_fill_it() {
-        let _alone = mutants::disabled();
         let mut partition = Partition::new(settings(), 4);
         assert!(append(&mut partition, 100, 0).starts_segment);
         assert!(!append(&mut partition, 100, 999).starts_segment);
@@ -346,7 +345,6 @@ mod tests {
 
     #[test]
     fn a_segment_rolls_by_entry_time_in_either_direction() {
-        let _alone = mutants::disabled();
         let mut partition = Partition::new(settings(), 4);
         append(&mut partition, 61, 5_000);
         assert!(append(&mut partition, 61, 6_000).starts_segment);
@@ -356,7 +354,6 @@ mod tests {
 
     #[test]
     fn a_batch_over_the_limit_or_at_another_offset_is_refused() {
-        let _alone = mutants::disabled();
         let mut partition = Partition::new(settings(), 0);
         let refused = partition.append(&item(batch(None, 1, 201)), &at(0, 0)).unwrap_err();
         assert_eq!(refused, Refusal::BatchTooLarge { limit: 200 });
@@ -368,7 +365,6 @@ mod tests {
 
     #[test]
     fn a_repeat_of_a_conditional_append_gets_the_original_receipt() {
-        let _alone = mutants::disabled();
         let mut partition = Partition::new(settings(), 0);
         let sent = batch(Some(SequenceStart { producer: 7, epoch: 0, first: 0 }), 2, 90);
         let conditional = ProduceItem { expected_base_offset: Some(0), ..item(sent) };
@@ -381,7 +377,6 @@ mod tests {
 
     #[test]
     fn epochs_end_where_the_next_one_with_records_begins() {
-        let _alone = mutants::disabled();
         let mut partition = Partition::new(settings(), 10);
         for leaders in [10, 10, 12, 13] {
             partition.append(&item(batch(None, 5, 61)), &at(0, leaders)).unwrap();
@@ -397,7 +392,6 @@ mod tests {
 
     #[test]
     fn a_log_start_only_rises_and_drops_the_epochs_below_it() {
-        let _alone = mutants::disabled();
         let mut partition = Partition::new(settings(), 0);
         for leaders in [0, 1, 2] {
             partition.append(&item(batch(None, 5, 61)), &at(0, leaders)).unwrap();

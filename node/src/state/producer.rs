@@ -170,7 +170,6 @@ fn backward(later: i32, earlier: i32) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mutants;
 
     fn sent(epoch: i16, first: i32, count: i32) -> BatchSequence {
         BatchSequence { producer_id: 1, epoch, first, count }
@@ -195,14 +194,12 @@ mod tests {
 
     #[test]
     fn an_unknown_producer_must_start_at_zero() {
-        let _alone = mutants::disabled();
         assert_eq!(check(None, sent(0, 0, 1)), Ok(SequenceVerdict::Append));
         assert_eq!(check(None, sent(0, 1, 1)), Err(Refusal::UnknownProducer));
     }
 
     #[test]
     fn a_newer_epoch_must_start_at_zero_and_an_older_one_is_fenced() {
-        let _alone = mutants::disabled();
         let producer = after(&[(0, 2)]);
         assert_eq!(check(Some(&producer), sent(4, 0, 1)), Ok(SequenceVerdict::Append));
         assert_eq!(check(Some(&producer), sent(4, 2, 1)), Err(Refusal::UnknownProducer));
@@ -211,7 +208,6 @@ mod tests {
 
     #[test]
     fn an_exact_repeat_in_the_window_finds_the_original() {
-        let _alone = mutants::disabled();
         let producer = after(&[(0, 2), (2, 3), (5, 1)]);
         let original = SequenceVerdict::Duplicate(remembered(2, 3));
         assert_eq!(check(Some(&producer), sent(3, 2, 3)), Ok(original));
@@ -219,14 +215,12 @@ mod tests {
 
     #[test]
     fn a_repeat_older_than_the_window_is_a_duplicate_without_offset() {
-        let _alone = mutants::disabled();
         let producer = after(&[(0, 2), (2, 1), (3, 1), (4, 1), (5, 1), (6, 1)]);
         assert_eq!(check(Some(&producer), sent(3, 0, 2)), Err(Refusal::DuplicateSequence));
     }
 
     #[test]
     fn a_gap_and_a_batch_cut_otherwise_are_out_of_order() {
-        let _alone = mutants::disabled();
         let producer = after(&[(0, 2), (2, 3)]);
         let gap = Err(Refusal::OutOfOrderSequence { expected: 5 });
         assert_eq!(check(Some(&producer), sent(3, 6, 1)), gap);
@@ -236,7 +230,6 @@ mod tests {
 
     #[test]
     fn a_sequence_before_the_start_of_the_epoch_is_a_gap_not_a_duplicate() {
-        let _alone = mutants::disabled();
         let producer = after(&[(0, 2), (2, 1), (3, 1), (4, 1), (5, 1), (6, 1)]);
         let far_ahead = sent(3, i32::MAX - 10, 1);
         assert_eq!(
@@ -247,7 +240,6 @@ mod tests {
 
     #[test]
     fn sequences_go_on_at_zero_after_the_largest() {
-        let _alone = mutants::disabled();
         let mut producer = after(&[(0, 1)]);
         producer.batches = VecDeque::from([remembered(i32::MAX - 1, 2)]);
         producer.appended_in_epoch = RING;

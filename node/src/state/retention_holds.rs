@@ -108,7 +108,6 @@ mod tests {
 
     #[test]
     fn a_named_group_holds_all_until_it_tells_otherwise() {
-        let _alone = mutants::disabled();
         let mut partition = partition(&["a", "b"]);
         assert_eq!(partition.hold_floor(), Some(0));
         assert_eq!(partition.set_floor(&hold("a", 7), false), Ok(true));
@@ -121,7 +120,6 @@ mod tests {
 
     #[test]
     fn a_floor_rises_and_is_lowered_only_on_purpose() {
-        let _alone = mutants::disabled();
         let mut partition = partition(&["a"]);
         partition.set_floor(&hold("a", 3), true).unwrap();
         assert_eq!(partition.hold_floor(), Some(0), "there is nothing lower");
@@ -136,7 +134,6 @@ mod tests {
 
     #[test]
     fn a_deposed_coordinator_cannot_raise_what_its_successor_has_lowered() {
-        let _alone = mutants::disabled();
         let mut partition = partition(&["a"]);
         let of_term = |floor, term| Hold { term, ..hold("a", floor) };
         assert_eq!(partition.set_floor(&of_term(9, 2), false), Ok(true));
@@ -151,7 +148,6 @@ mod tests {
 
     #[test]
     fn a_floor_beyond_the_end_holds_what_comes_next() {
-        let _alone = mutants::disabled();
         let mut partition = partition(&["a"]);
         partition.set_floor(&hold("a", 1_000), false).unwrap();
         assert_eq!(partition.hold_floor(), Some(20));
@@ -159,7 +155,6 @@ mod tests {
 
     #[test]
     fn a_group_that_is_not_named_holds_nothing_and_its_floor_is_forgotten() {
-        let _alone = mutants::disabled();
         let mut partition = partition(&["a"]);
         assert!(partition.set_floor(&hold("b", 5), false).is_err());
         assert_eq!(partition.set_floor(&hold("b", 5), true), Ok(false));
@@ -173,7 +168,6 @@ mod tests {
 
     #[test]
     fn retention_that_saw_a_higher_floor_removes_nothing() {
-        let _alone = mutants::disabled();
         let mut partition = partition(&["a"]);
         partition.set_floor(&hold("a", 12), false).unwrap();
         partition.set_floor(&hold("a", 4), true).unwrap();

@@ -44,7 +44,6 @@ async fn given_by_a_blind_disk() -> Option<usize> {
 
 #[tokio::test(start_paused = true)]
 async fn a_log_waits_for_a_disk_that_cannot_be_read_for_a_moment() {
-    let _sound = mutants::disabled();
     assert_eq!(given_by_a_blind_disk().await, Some(10));
 }
 

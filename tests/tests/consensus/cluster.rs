@@ -149,7 +149,7 @@ impl Cluster {
 
     /// Starts a node on the disk of another one.
     pub(crate) fn start_as(&mut self, node: u32, disk_of: u32) -> Result<(), StartError> {
-        let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+        let runtime = runtime();
         let notes = Arc::new(Notes::default());
         let folder = self.folder(disk_of);
         let address = &self.configured[node as usize - 1].peer_address;
@@ -341,4 +341,11 @@ pub(crate) fn offset_commit(key: i32, offset: i64) -> Command {
         commit_seq: 0,
         commit_time_ms: 1,
     })
+}
+
+/// Creates a runtime whose threads see the bugs that the test plants.
+pub(crate) fn runtime() -> Runtime {
+    let mut builder = Builder::new_multi_thread();
+    builder.worker_threads(1).on_thread_start(waymark_node::mutants::inherit());
+    builder.enable_all().build().unwrap()
 }

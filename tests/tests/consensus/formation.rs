@@ -11,7 +11,6 @@ use crate::cluster::{Cluster, options};
 
 #[test]
 fn a_single_node_founds_a_cluster_and_serves() {
-    let _sound = mutants::disabled();
     let cluster = Cluster::running(1, options());
     let committed = cluster.commit(ShardId(1), 1, 42).unwrap();
     assert_eq!((committed.durable_replicas, committed.replicas), (1, 1));
@@ -20,7 +19,6 @@ fn a_single_node_founds_a_cluster_and_serves() {
 
 #[test]
 fn every_node_leads_its_share_of_a_new_cluster() {
-    let _sound = mutants::disabled();
     let cluster = Cluster::running(3, options());
     for shard in 0..=3 {
         cluster.wait("a leader where it is preferred", |cluster| {
@@ -31,7 +29,6 @@ fn every_node_leads_its_share_of_a_new_cluster() {
 
 #[test]
 fn a_disk_of_another_node_is_refused() {
-    let _sound = mutants::disabled();
     let mut cluster = Cluster::running(3, options());
     cluster.kill(2);
     cluster.kill(3);
@@ -60,7 +57,6 @@ fn why_it_stops(cluster: &Cluster, node: u32, within: Duration) -> Option<String
 
 #[test]
 fn a_disk_of_another_cluster_stops_its_node_and_nobody_else() {
-    let _sound = mutants::disabled();
     let mut cluster = Cluster::running(3, options());
     let ours = (*cluster.nodes[&1].consensus.cluster_id().borrow()).unwrap();
     for node in 1..=3 {
@@ -96,7 +92,6 @@ fn applied_when_first_ready() -> u64 {
 
 #[test]
 fn a_leader_is_ready_only_after_an_entry_of_its_own_term() {
-    let _sound = mutants::disabled();
     assert!(applied_when_first_ready() >= 1);
 }
 

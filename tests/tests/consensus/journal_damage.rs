@@ -61,7 +61,6 @@ fn rot_payloads(cluster: &Cluster) -> usize {
 
 #[test]
 fn entries_that_damage_took_are_fetched_before_the_replica_runs() {
-    let _sound = mutants::disabled();
     let mut cluster = with_a_node_down();
     let hurt = rot_payloads(&cluster);
     assert!(hurt > 5, "{hurt} flushes hurt");
@@ -83,7 +82,6 @@ fn entries_that_damage_took_are_fetched_before_the_replica_runs() {
 
 #[test]
 fn a_replica_waits_for_a_peer_that_has_what_it_lacks() {
-    let _sound = mutants::disabled();
     let mut cluster = with_a_node_down();
     rot_payloads(&cluster);
     cluster.kill(1);
@@ -134,7 +132,6 @@ fn run_in_doubt() -> (Cluster, Vec<ShardId>) {
 
 #[test]
 fn a_replica_whose_vote_is_in_doubt_comes_back_under_another_id_and_the_others_serve() {
-    let _sound = mutants::disabled();
     let (mut cluster, old) = run_in_doubt();
     assert_eq!(old, []);
     let is_back = |cluster: &Cluster| {
@@ -168,7 +165,6 @@ fn rot_the_newest_payload(cluster: &Cluster, node: u32) {
 
 #[test]
 fn a_read_that_meets_damage_fetches_the_entry_and_the_leader_leads_on() {
-    let _sound = mutants::disabled();
     let mut cluster = Cluster::of(3, options());
     cluster.journal.cache_bytes = 0;
     for node in 1..=3 {

@@ -63,7 +63,6 @@ impl StoreBuilder<C, RaftLog, StateMachine, TempDir> for Stores {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn log_and_state_machine_pass_the_suite_of_the_consensus_library() {
-    let _sound = mutants::disabled();
     Suite::<C, RaftLog, StateMachine, Stores, TempDir>::test_all(Stores).await.unwrap();
 }
 
@@ -76,7 +75,6 @@ fn entry(index: u64) -> Entry {
 
 #[tokio::test]
 async fn a_replica_stops_at_an_entry_of_an_unknown_kind_and_names_it() {
-    let _sound = mutants::disabled();
     let folder = tempfile::tempdir().unwrap();
     let (_log, mut machine) = open(&folder).await;
     // Format 1 with an empty field 500, as a later program might write it.
@@ -114,7 +112,6 @@ async fn believed_after_a_restart() -> (Option<u64>, Option<u64>) {
 
 #[tokio::test]
 async fn a_restart_believes_the_checkpoint_and_nothing_above() {
-    let _sound = mutants::disabled();
     assert_eq!(believed_after_a_restart().await, (Some(4), Some(4)));
 }
 
@@ -144,7 +141,6 @@ async fn checkpoint_overtakes_the_journal() -> bool {
 
 #[tokio::test]
 async fn a_checkpoint_waits_for_the_journal() {
-    let _sound = mutants::disabled();
     assert!(!checkpoint_overtakes_the_journal().await);
 }
 
@@ -171,14 +167,12 @@ async fn ends() -> (bool, bool) {
 
 #[tokio::test]
 async fn a_replica_has_ended_once_nothing_is_applied_any_more() {
-    let _sound = mutants::disabled();
     assert_eq!(ends().await, (false, true));
 }
 
 /// A stopped replica and its restarted successor must not write rows concurrently.
 #[tokio::test]
 async fn a_replica_has_ended_once_nobody_writes_a_checkpoint_of_it_any_more() {
-    let _sound = mutants::disabled();
     let folder = tempfile::tempdir().unwrap();
     let (_log, mut machine) = open(&folder).await;
     machine.apply(stream::iter((0..3).map(|at| Ok((entry(at), None))))).await.unwrap();

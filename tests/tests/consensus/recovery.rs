@@ -37,7 +37,7 @@ fn recover(
     let gone: BTreeSet<NodeId> = gone.iter().map(|node| NodeId(*node)).collect();
     let folder = cluster.folder(node);
     // The journal's flusher is a task of its own.
-    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let runtime = crate::cluster::runtime();
     runtime.block_on(async {
         let disk = Arc::new(RealDisk::open(folder).unwrap());
         let identity = Identity::load(disk.as_ref()).await.unwrap().unwrap();
@@ -133,7 +133,6 @@ fn takes_commits(cluster: &Cluster) -> bool {
 #[test]
 fn a_shard_whose_other_replicas_are_both_in_doubt_goes_on_with_the_sound_one_once_somebody_says_so()
 {
-    let _sound = mutants::disabled();
     let mut cluster = with_two_in_doubt(|_| ());
     cluster.block_on(async { tokio::time::sleep(Duration::from_secs(2)).await });
     assert!(!takes_commits(&cluster), "a shard without a majority takes commits");
@@ -161,7 +160,6 @@ fn a_shard_whose_other_replicas_are_both_in_doubt_goes_on_with_the_sound_one_onc
 
 #[test]
 fn nodes_that_are_gone_are_left_behind_when_somebody_says_so_and_come_back_empty() {
-    let _sound = mutants::disabled();
     let mut cluster = full();
     for node in 1..=3 {
         cluster.kill(node);
@@ -185,7 +183,6 @@ fn nodes_that_are_gone_are_left_behind_when_somebody_says_so_and_come_back_empty
 
 #[test]
 fn what_only_the_lost_replicas_had_is_told_before_it_is_given_up() {
-    let _sound = mutants::disabled();
     let cluster = with_two_in_doubt(|cluster| {
         cluster.kill(1);
         for key in KEYS..2 * KEYS {
@@ -202,7 +199,6 @@ fn what_only_the_lost_replicas_had_is_told_before_it_is_given_up() {
 
 #[test]
 fn a_shard_is_recovered_where_the_newest_of_its_sound_replicas_is() {
-    let _sound = mutants::disabled();
     let mut cluster = Cluster::running(5, options());
     cluster.kill(1);
     // Every node has a replica of the catalog.
@@ -245,7 +241,6 @@ fn well_shards_are_recovered() -> bool {
 
 #[test]
 fn a_shard_that_can_elect_a_leader_is_never_recovered() {
-    let _sound = mutants::disabled();
     assert!(!well_shards_are_recovered());
 }
 

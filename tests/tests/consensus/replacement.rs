@@ -58,7 +58,6 @@ fn wait_for_everywhere(cluster: &Cluster, offset: i64) {
 
 #[test]
 fn disks_may_be_lost_one_after_the_other_and_nothing_is() {
-    let _sound = mutants::disabled();
     let mut cluster = Cluster::running(3, options());
     commit_everywhere(&cluster, 1);
     // The bootstrap node last: it must not bootstrap again.
@@ -86,7 +85,6 @@ fn disks_may_be_lost_one_after_the_other_and_nothing_is() {
 
 #[test]
 fn a_node_that_comes_back_may_be_restarted_at_any_time() {
-    let _sound = mutants::disabled();
     let mut cluster = Cluster::running(3, options());
     commit_everywhere(&cluster, 1);
     cluster.kill(3);
@@ -104,7 +102,6 @@ fn a_node_that_comes_back_may_be_restarted_at_any_time() {
 
 #[test]
 fn without_a_quorum_nothing_is_replaced() {
-    let _sound = mutants::disabled();
     let mut cluster = Cluster::running(3, options());
     commit_everywhere(&cluster, 1);
     for lost in [2, 3] {
@@ -136,7 +133,6 @@ fn incarnation_after_a_loss() -> u32 {
 
 #[test]
 fn a_replica_that_lost_its_votes_runs_under_another_id() {
-    let _sound = mutants::disabled();
     assert_eq!(incarnation_after_a_loss(), 1);
 }
 
@@ -165,7 +161,6 @@ fn swapped_without_having_caught_up() -> usize {
 
 #[test]
 fn a_replica_becomes_a_voter_only_once_it_has_caught_up() {
-    let _sound = mutants::disabled();
     assert_eq!(swapped_without_having_caught_up(), 0);
 }
 
@@ -194,7 +189,6 @@ fn why_the_old_disk_stops() -> Option<String> {
 
 #[test]
 fn a_disk_that_was_taken_for_lost_does_not_run_again() {
-    let _sound = mutants::disabled();
     let why = why_the_old_disk_stops().unwrap();
     assert!(why.contains("has had another disk") && why.contains("node.data"), "{why}");
 }

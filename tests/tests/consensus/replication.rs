@@ -13,7 +13,6 @@ const SHARD: ShardId = ShardId(1);
 
 #[test]
 fn what_was_acknowledged_survives_its_leader_and_a_restart_of_all() {
-    let _sound = mutants::disabled();
     let mut cluster = Cluster::running(3, options());
     for key in 0..20 {
         let committed = cluster.commit(SHARD, key, 1).unwrap();
@@ -43,7 +42,6 @@ fn what_was_acknowledged_survives_its_leader_and_a_restart_of_all() {
 
 #[test]
 fn a_laggard_takes_the_manifest_when_the_log_is_gone() {
-    let _sound = mutants::disabled();
     let mut cluster = Cluster::of(3, options());
     cluster.options.checkpoint_bytes = 20_000;
     cluster.options.catchup_log_bytes = 0;
@@ -71,7 +69,6 @@ fn a_laggard_takes_the_manifest_when_the_log_is_gone() {
 
 #[test]
 fn a_leadership_goes_back_to_its_preferred_node() {
-    let _sound = mutants::disabled();
     let mut cluster = Cluster::running(3, options());
     cluster.wait("shard 1 led by node 1", |cluster| cluster.leader(SHARD) == Some(1));
     cluster.kill(1);
@@ -83,7 +80,6 @@ fn a_leadership_goes_back_to_its_preferred_node() {
 
 #[test]
 fn a_transfer_loses_no_proposal() {
-    let _sound = mutants::disabled();
     let cluster = Cluster::running(3, options());
     cluster.wait("shard 1 led by node 1", |cluster| cluster.leader(SHARD) == Some(1));
     let leader = cluster.nodes[&1].consensus.shard(SHARD).unwrap();
@@ -94,7 +90,6 @@ fn a_transfer_loses_no_proposal() {
 
 #[test]
 fn without_a_quorum_a_proposal_is_never_acknowledged() {
-    let _sound = mutants::disabled();
     let mut cluster = Cluster::running(3, options());
     cluster.kill(2);
     cluster.kill(3);
@@ -130,7 +125,6 @@ fn told_alone() -> String {
 #[test]
 fn a_leader_that_nobody_follows_does_not_keep_its_callers_until_their_time_is_over() {
     {
-        let _sound = mutants::disabled();
         let reported = told_alone();
         assert!(reported.contains("no quorum has answered"), "{reported}");
     }

@@ -51,7 +51,6 @@ fn disks_need(cluster: &Cluster, features: Features) -> bool {
 
 #[test]
 fn a_fresh_cluster_begins_with_what_all_its_programs_know() {
-    let _sound = mutants::disabled();
     let cluster = Cluster::running(3, options());
     cluster.wait("every node knows what is active", |cluster| {
         (1..=3).all(|node| active(cluster, node) == Features::all())
@@ -61,7 +60,6 @@ fn a_fresh_cluster_begins_with_what_all_its_programs_know() {
 
 #[test]
 fn an_upgrade_is_finished_once_every_program_is_new_and_every_disk_says_so() {
-    let _sound = mutants::disabled();
     let mut cluster = with_an_older_program();
     let refused = finish(&cluster).unwrap_err();
     assert!(matches!(refused, UpgradeError::TooOld { node: NodeId(3), .. }), "{refused}");
@@ -97,7 +95,6 @@ fn waits_for_every_disk() -> bool {
 
 #[test]
 fn features_are_not_active_before_every_disk_says_that_it_needs_them() {
-    let _sound = mutants::disabled();
     assert!(waits_for_every_disk());
 }
 
@@ -130,7 +127,6 @@ const LONG: Duration = Duration::from_secs(8);
 
 #[test]
 fn a_cluster_that_needs_features_keeps_older_programs_out_also_on_empty_disks() {
-    let _sound = mutants::disabled();
     assert!(keeps_an_older_program_out());
 }
 

@@ -277,7 +277,6 @@ fn hurt_all(seeds: std::ops::Range<u64>, kind: Hurt) -> Result<DamageReport, Str
 
 #[test]
 fn a_flipped_bit_is_named_mended_or_keeps_a_replica_from_running() {
-    let _secluded = mutants::disabled();
     let said = hurt_all(0..200, Hurt::Bit).unwrap();
     println!("{said:?}");
     assert!(said.damaged > 40 && said.mended > 40 && said.doubtful > 0, "{said:?}");
@@ -285,7 +284,6 @@ fn a_flipped_bit_is_named_mended_or_keeps_a_replica_from_running() {
 
 #[test]
 fn lost_blocks_are_named_mended_or_keep_replicas_from_running() {
-    let _secluded = mutants::disabled();
     for count in [1, 2, 5] {
         let said = hurt_all(0..120, Hurt::Blocks(count)).unwrap();
         println!("{count} blocks: {said:?}");
@@ -295,7 +293,6 @@ fn lost_blocks_are_named_mended_or_keep_replicas_from_running() {
 
 #[test]
 fn a_lost_file_keeps_replicas_from_running_and_is_never_taken_for_the_whole() {
-    let _secluded = mutants::disabled();
     let said = hurt_all(0..120, Hurt::File).unwrap();
     println!("{said:?}");
     assert!(said.damaged > 30 && said.doubtful > 30, "{said:?}");
@@ -333,7 +330,6 @@ async fn named(seed: u64) -> Result<bool, String> {
 
 #[test]
 fn damage_is_named_by_file_and_offset() {
-    let _secluded = mutants::disabled();
     let reported = (0..200).filter(|seed| match play(named(*seed)) {
         Ok(reported) => reported,
         Err(what) => panic!("seed {seed}: {what}"),
@@ -344,7 +340,6 @@ fn damage_is_named_by_file_and_offset() {
 
 #[test]
 fn an_unreadable_entry_is_written_anew_and_read_again() {
-    let _secluded = mutants::disabled();
     play(async {
         let disk = SimDisk::new(1);
         let options = JournalOptions { cache_bytes: 0, ..JournalRun::new(1, false).options };

@@ -396,13 +396,11 @@ fn search(seeds: std::ops::Range<u64>, with_io_errors: bool) -> Option<(u64, Str
 
 #[test]
 fn what_was_acknowledged_survives_every_kind_of_crash() {
-    let _secluded = mutants::disabled();
     assert_eq!(search(0..300, false), None);
 }
 
 #[test]
 fn a_failed_sync_never_passes_for_durable() {
-    let _secluded = mutants::disabled();
     assert_eq!(search(1000..1300, true), None);
 }
 
@@ -443,7 +441,6 @@ async fn at_rest(seed: u64) -> (SimDisk, JournalOptions, Model) {
 
 #[test]
 fn a_rotten_entry_is_reported_to_its_reader() {
-    let _secluded = mutants::disabled();
     play(async {
         let disk = SimDisk::new(1);
         let options = JournalOptions { cache_bytes: 0, ..JournalRun::new(1, false).options };
@@ -463,7 +460,6 @@ fn a_rotten_entry_is_reported_to_its_reader() {
 
 #[test]
 fn a_failed_flush_fails_everything_after_it() {
-    let _secluded = mutants::disabled();
     play(async {
         let disk = SimDisk::new(1);
         let options = JournalRun::new(1, false).options;
@@ -541,7 +537,6 @@ async fn makes_names_durable() -> bool {
 
 #[test]
 fn a_file_is_used_only_once_its_name_is_durable() {
-    let _secluded = mutants::disabled();
     assert!(play(makes_names_durable()));
 }
 
@@ -567,7 +562,6 @@ async fn given_for_a_hundred(copies_on_write: bool) -> u64 {
 
 #[test]
 fn a_journal_grows_without_writing_its_files_twice_where_their_space_can_be_reserved() {
-    let _secluded = mutants::disabled();
     assert!(play(given_for_a_hundred(false)) <= 110);
     assert!(play(given_for_a_hundred(true)) >= 180, "nobody knows whether there is room");
 }
@@ -607,7 +601,6 @@ async fn goes_on_in_files_held_back() -> bool {
 
 #[test]
 fn a_journal_on_a_full_disk_goes_on_in_files_that_it_held_back() {
-    let _secluded = mutants::disabled();
     assert!(play(goes_on_in_files_held_back()));
 }
 
@@ -619,7 +612,6 @@ fn a_journal_that_holds_no_file_back_is_caught() {
 
 #[test]
 fn a_journal_on_a_full_disk_waits_for_room() {
-    let _secluded = mutants::disabled();
     assert!(play(waits_for_room(false)));
     assert!(play(waits_for_room(true)));
 }
@@ -633,7 +625,6 @@ fn a_journal_that_ends_on_a_full_disk_is_caught() {
 
 #[test]
 fn a_journal_on_a_full_disk_can_be_shut_down_and_opened_again_with_what_was_synced() {
-    let _secluded = mutants::disabled();
     play(async {
         let (disk, options, model) = at_rest(3).await;
         let journal = open(&disk, &options).await.unwrap();
@@ -729,7 +720,6 @@ fn newer(all: bool) -> Option<JournalError> {
 
 #[test]
 fn a_journal_of_a_newer_version_is_refused_by_name_and_version_and_left_as_it_was() {
-    let _secluded = mutants::disabled();
     for all in [false, true] {
         let error = newer(all).unwrap();
         assert!(matches!(error, JournalError::Newer { found: 2, known: 1, .. }), "{error}");
@@ -771,7 +761,6 @@ fn lost(loss: Loss, expected: Expected) -> Option<JournalError> {
 
 #[test]
 fn a_journal_that_is_gone_is_not_recreated() {
-    let _secluded = mutants::disabled();
     for loss in [Loss::Emptied, Loss::Zeroed] {
         for expected in [Expected::Existing, Expected::Id(2)] {
             let error = lost(loss, expected).unwrap();
@@ -790,7 +779,6 @@ fn a_lost_journal_that_is_recreated_is_caught() {
 
 #[test]
 fn a_journal_that_is_not_this_disk_s_own_is_refused() {
-    let _secluded = mutants::disabled();
     play(async {
         let (disk, options, _) = at_rest(3).await;
         let expected = Expected::Id(4);
@@ -806,7 +794,6 @@ fn a_journal_that_is_not_this_disk_s_own_is_refused() {
 
 #[test]
 fn a_journal_on_a_read_only_file_system_is_refused_and_one_that_turns_so_has_failed() {
-    let _secluded = mutants::disabled();
     play(async {
         let (disk, options, _) = at_rest(4).await;
         disk.set_faults(Faults { read_only: true, ..Faults::default() });

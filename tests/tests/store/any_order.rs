@@ -251,7 +251,6 @@ fn search(seeds: u64) -> Result<(), String> {
 
 #[test]
 fn a_replica_is_of_one_age_whatever_failed_and_in_whichever_order() {
-    let _sound = mutants::disabled();
     search(1000).unwrap();
 }
 

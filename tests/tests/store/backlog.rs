@@ -46,16 +46,13 @@ fn ends_during_a_backlog(other: impl AsyncFnOnce(&ShardStore, &Logs)) -> bool {
 #[test]
 fn another_shard_gets_room_while_a_backlog_is_applied() {
     let gets_room = || ends_during_a_backlog(async |shard, _| shard.make_room().await);
-    let sound = mutants::disabled();
     assert!(gets_room());
-    drop(sound);
     let _planted = mutants::plant("room-not-in-turn");
     assert!(!gets_room());
 }
 
 #[test]
 fn a_checkpoint_is_written_while_a_backlog_is_applied() {
-    let _sound = mutants::disabled();
     assert!(ends_during_a_backlog(async |shard, logs| {
         shard.write_checkpoint(logs.cut(1)).await.unwrap();
     }));

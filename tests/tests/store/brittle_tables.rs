@@ -91,7 +91,6 @@ fn keeps_all_rows() -> bool {
 
 #[test]
 fn a_checkpoint_after_the_tables_were_made_anew_lacks_no_row() {
-    let _sound = mutants::disabled();
     assert!(keeps_all_rows());
 }
 

@@ -133,13 +133,11 @@ const WHERE_A_NAME_IS_LOST: u64 = 3_000;
 
 #[test]
 fn a_restart_finds_a_checkpoint_that_was_asked_for_and_all_that_it_names() {
-    let _sound = mutants::disabled();
     search(300, 0.0).unwrap();
 }
 
 #[test]
 fn a_sync_that_failed_is_never_believed_by_a_later_checkpoint() {
-    let _sound = mutants::disabled();
     search(300, 0.05).unwrap();
 }
 
@@ -176,7 +174,6 @@ fn space_that_is_never_given_back_is_caught() {
 
 #[test]
 fn the_disk_is_let_go_with_the_last_handle_of_the_store() {
-    let _sound = mutants::disabled();
     simulated(async {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(1));
         let tables = Arc::new(MemoryTables::default());
@@ -195,7 +192,6 @@ fn the_disk_is_let_go_with_the_last_handle_of_the_store() {
 /// The kernel reports an error to only one sync of a file; the next sync succeeds.
 #[test]
 fn a_sync_that_failed_ahead_of_a_checkpoint_forbids_it() {
-    let _secluded = mutants::disabled();
     simulated(async {
         let disk = SimDisk::new(1);
         let (_store, shard) = open(&disk).await.unwrap();
@@ -247,7 +243,6 @@ fn many_segments_are_synced_one_by_one_where_a_sync_of_all_hides_failures() {
 
 #[test]
 fn a_segment_whose_handle_is_not_kept_is_synced_before_it_is_closed() {
-    let _sound = mutants::disabled();
     for (open_files, is_synced) in [(0, true), (1, false)] {
         simulated(async {
             let disk = SimDisk::new(1);

@@ -54,7 +54,6 @@ fn serves_rot() -> bool {
 
 #[test]
 fn a_read_never_gives_out_rotten_bytes() {
-    let _sound = mutants::disabled();
     assert!(!serves_rot());
 }
 
@@ -95,7 +94,6 @@ const CORRUPTIONS: [(&str, FileDamage); 4] = [
 
 #[test]
 fn a_damaged_segment_is_known_at_start_refused_and_repaired_from_a_sound_replica() {
-    let _sound = mutants::disabled();
     for (name, corrupt) in CORRUPTIONS {
         for number in [0, 1] {
             simulated(async {
@@ -138,7 +136,6 @@ fn a_start_that_skips_the_checksum_is_caught() {
 
 #[test]
 fn a_segment_that_is_missing_is_known_and_still_missing_until_it_is_repaired() {
-    let _sound = mutants::disabled();
     simulated(async {
         let (disk, other) = (SimDisk::new(1), SimDisk::new(2));
         drop(stored(&disk).await);
@@ -155,7 +152,6 @@ fn a_segment_that_is_missing_is_known_and_still_missing_until_it_is_repaired() {
 
 #[test]
 fn a_repair_keeps_what_is_appended_meanwhile() {
-    let _sound = mutants::disabled();
     simulated(async {
         let (disk, other) = (SimDisk::new(1), SimDisk::new(2));
         let (_store, shard, mut logs) = stored(&disk).await;
@@ -185,7 +181,6 @@ fn a_repair_keeps_what_is_appended_meanwhile() {
 
 #[test]
 fn the_power_may_go_at_any_moment_of_a_repair() {
-    let _sound = mutants::disabled();
     for calls in 0..60 {
         for mode in Crash::ALL {
             simulated(async {
@@ -235,7 +230,6 @@ fn spreads() -> bool {
 
 #[test]
 fn a_replica_never_gives_damage_to_another_one() {
-    let _sound = mutants::disabled();
     assert!(!spreads());
 }
 
@@ -264,7 +258,6 @@ fn takes_anything() -> bool {
 
 #[test]
 fn a_repair_takes_only_what_was_written() {
-    let _sound = mutants::disabled();
     assert!(!takes_anything());
 }
 
@@ -276,7 +269,6 @@ fn a_repair_that_does_not_verify_is_caught() {
 
 #[test]
 fn a_scrub_finds_what_nobody_reads_and_mends_the_checkpoint_by_itself() {
-    let _sound = mutants::disabled();
     simulated(async {
         let disk = SimDisk::new(1);
         let scrubbing = StoreOptions { scrub_bytes_per_second: 1 << 20, ..options() };
@@ -293,7 +285,6 @@ fn a_scrub_finds_what_nobody_reads_and_mends_the_checkpoint_by_itself() {
 
 #[test]
 fn a_damaged_checkpoint_is_not_believed() {
-    let _sound = mutants::disabled();
     simulated(async {
         let disk = SimDisk::new(1);
         drop(stored(&disk).await);
@@ -307,7 +298,6 @@ fn a_damaged_checkpoint_is_not_believed() {
 
 #[test]
 fn a_replica_without_a_checkpoint_takes_a_peers_and_keeps_what_it_has() {
-    let _sound = mutants::disabled();
     simulated(async {
         let (disk, other) = (SimDisk::new(1), SimDisk::new(2));
         drop(stored(&disk).await);
@@ -337,7 +327,6 @@ fn a_replica_without_a_checkpoint_takes_a_peers_and_keeps_what_it_has() {
 
 #[test]
 fn a_frame_that_was_written_to_another_place_is_noticed_though_its_checksum_is_right() {
-    let _sound = mutants::disabled();
     simulated(async {
         let disk = SimDisk::new(1);
         let (_store, shard, logs) = stored(&disk).await;

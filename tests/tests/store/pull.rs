@@ -218,7 +218,6 @@ fn search(seeds: u64) -> Result<(), String> {
 
 #[test]
 fn a_laggard_finds_the_manifest_that_it_installed_whatever_the_power_does() {
-    let _sound = mutants::disabled();
     search(300).unwrap();
 }
 
@@ -236,7 +235,6 @@ fn what_an_earlier_life_pulled_without_a_durable_name_is_caught() {
 
 #[test]
 fn a_manifest_is_not_installed_before_all_of_it_is_here() {
-    let _sound = mutants::disabled();
     simulated(async {
         let (_source_store, source) = open(&SimDisk::new(1)).await.unwrap();
         let (_store, follower) = open(&SimDisk::new(2)).await.unwrap();
@@ -296,7 +294,6 @@ fn left_of_an_interrupted_pull() -> (u64, u64, u64) {
 
 #[test]
 fn a_pull_goes_on_where_a_crash_of_the_puller_interrupted_it() {
-    let _sound = mutants::disabled();
     let (all, part, left) = left_of_an_interrupted_pull();
     assert!(part < all && left == part, "{all}, {part}, {left}");
 }
@@ -314,7 +311,6 @@ async fn digest(shard: &ShardStore, log: &Log, to: i64) -> [u8; 16] {
 
 #[test]
 fn a_digest_is_of_the_bytes_and_not_of_how_they_came() {
-    let _sound = mutants::disabled();
     simulated(async {
         let (_one_store, one) = open(&SimDisk::new(1)).await.unwrap();
         let (_other_store, other) = open(&SimDisk::new(2)).await.unwrap();
@@ -336,7 +332,6 @@ fn a_digest_is_of_the_bytes_and_not_of_how_they_came() {
 #[test]
 fn a_digest_of_much_leaves_others_their_turns() {
     const BATCHES: u8 = 16;
-    let _sound = mutants::disabled();
     simulated(async {
         let (_store, shard) = open(&SimDisk::new(1)).await.unwrap();
         let mut logs = Logs::default();
@@ -380,7 +375,6 @@ fn gives_a_digest_of_less() -> bool {
 
 #[test]
 fn a_replica_that_lags_gives_no_digest_of_what_it_has_not() {
-    let _sound = mutants::disabled();
     assert!(!gives_a_digest_of_less());
 }
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::time::sleep;
-use waymark_node::mutants;
 use waymark_node::storage::shard_store::StoreOptions;
 use waymark_tests::disk::{Faults, SimDisk};
 
@@ -49,7 +48,6 @@ fn holds_only_what_is_needed(disk: &SimDisk) -> Result<(), String> {
 
 #[test]
 fn short_retention_gives_space_back_from_files_that_it_shares_with_long_retention() {
-    let _sound = mutants::disabled();
     simulated(async {
         let disk = SimDisk::new(1);
         let (life, mut logs) = sharing_files(&disk, unhurried()).await;

@@ -215,7 +215,6 @@ fn search(seeds: u64) -> Result<(), String> {
 
 #[test]
 fn a_restart_finds_all_batches_wherever_they_stand() {
-    let _sound = mutants::disabled();
     search(200).unwrap();
 }
 
@@ -257,9 +256,7 @@ fn blocks_that_are_given_back_though_a_body_begins_in_them_are_caught() {
 
 /// Asserts that a scenario passes, and that it fails once `bug` is planted.
 pub(crate) fn fails_only_with(bug: &'static str, scenario: impl Fn() -> Result<(), String>) {
-    let sound = mutants::disabled();
     scenario().unwrap();
-    drop(sound);
     let _planted = mutants::plant(bug);
     scenario().unwrap_err();
 }
@@ -415,7 +412,6 @@ fn segments_references_and_journal_files_share_one_limit_of_handles() {
 
 #[test]
 fn only_reads_that_miss_the_cache_of_the_journal_are_counted() {
-    let _sound = mutants::disabled();
     simulated(async {
         let life = Life::start(&SimDisk::new(1), referring()).await.unwrap();
         let mut logs = Logs::default();
@@ -432,7 +428,6 @@ fn only_reads_that_miss_the_cache_of_the_journal_are_counted() {
 
 #[test]
 fn a_consumer_reads_each_body_from_disk_once_even_after_a_restart() {
-    let _sound = mutants::disabled();
     simulated(async {
         let disk = SimDisk::new(1);
         let (_before, logs) = with_batches(&disk, referring(), 3).await;
@@ -488,14 +483,12 @@ fn one_flipped_bit_in_a_body_is_never_served() {
 
 #[test]
 fn rot_in_a_reference_or_between_two_holes_is_repaired_from_a_peer() {
-    let _sound = mutants::disabled();
     simulated(rot_is_repaired(".refs", |_| 10)).unwrap();
     simulated(rot_is_repaired(".log", |_| 680)).unwrap();
 }
 
 #[test]
 fn the_disk_has_room_again_once_segments_have_left_and_only_then() {
-    let _sound = mutants::disabled();
     simulated(async {
         let disk = SimDisk::new(1);
         let (life, mut logs) = with_batches(&disk, referring(), 120).await;
@@ -525,7 +518,6 @@ fn a_view_from_above_opens_no_more_journal_files_than_it_may() {
         })
     };
     let sound = {
-        let _sound = mutants::disabled();
         open()
     };
     let _planted = mutants::plant("linked-files-stay-open");
@@ -534,7 +526,6 @@ fn a_view_from_above_opens_no_more_journal_files_than_it_may() {
 
 #[test]
 fn a_body_that_rots_is_damage_to_its_batch_and_is_repaired_from_a_peer() {
-    let _sound = mutants::disabled();
     simulated(async {
         let (disk, other) = (SimDisk::new(1), SimDisk::new(2));
         let (life, logs) = with_batches(&disk, referring(), 60).await;
@@ -648,7 +639,6 @@ fn a_name_that_earlier_batches_need_outlives_a_later_one_that_has_moved() {
 
 /// Removes the matching files while the node runs, and checks that the store keeps working.
 fn goes_on_without(lost: impl Fn(&str) -> bool) {
-    let _sound = mutants::disabled();
     simulated(async {
         let disk = SimDisk::new(1);
         // Each read opens its files.
@@ -679,7 +669,6 @@ fn a_segment_that_lost_its_journal_files_holds_nothing_up() {
 
 #[test]
 fn a_replica_without_a_checkpoint_needs_nothing_that_it_refers_to() {
-    let _sound = mutants::disabled();
     simulated(async {
         let disk = SimDisk::new(1);
         let (life, logs) = with_batches(&disk, referring(), 30).await;
@@ -696,7 +685,6 @@ fn a_replica_without_a_checkpoint_needs_nothing_that_it_refers_to() {
 
 #[test]
 fn references_behind_the_end_of_a_peers_checkpoint_are_gone() {
-    let _sound = mutants::disabled();
     simulated(async {
         let disk = SimDisk::new(1);
         let (life, mut logs) = with_batches(&disk, referring(), 1).await;

@@ -132,7 +132,6 @@ async fn set_identity(disk: &SimDisk, identity: &StoredIdentity) {
 
 #[test]
 fn a_disk_of_another_node_is_refused_before_anything_is_written() {
-    let _sound = mutants::disabled();
     simulated(async {
         let disk = used_disk(1).await;
         names(&refusal(&disk, 2).await, &["belongs to node 1", "node.data", "node.id"]);
@@ -142,7 +141,6 @@ fn a_disk_of_another_node_is_refused_before_anything_is_written() {
 
 #[test]
 fn an_identity_of_a_newer_version_is_refused_by_version() {
-    let _sound = mutants::disabled();
     simulated(async {
         let disk = used_disk(1).await;
         let ours = identity(&disk).await;
@@ -158,7 +156,6 @@ fn an_identity_of_a_newer_version_is_refused_by_version() {
 
 #[test]
 fn an_identity_of_format_one_is_named_its_journal_by_the_next_start() {
-    let _sound = mutants::disabled();
     simulated(async {
         let disk = used_disk(1).await;
         let ours = identity(&disk).await;
@@ -186,7 +183,6 @@ fn without_journal() -> (String, bool) {
 
 #[test]
 fn a_node_whose_journal_was_emptied_does_not_run_on_under_its_old_replica_ids() {
-    let _sound = mutants::disabled();
     let (text, unchanged) = without_journal();
     names(&text, &["\"journal\"", "voted and acknowledged", "never an older copy", "replaced"]);
     assert!(unchanged);
@@ -200,7 +196,6 @@ fn a_node_that_recreates_a_lost_journal_is_caught() {
 
 #[test]
 fn the_journal_of_another_node_in_its_place_is_refused() {
-    let _sound = mutants::disabled();
     simulated(async {
         let (disk, other) = (used_disk(1).await, used_disk(2).await);
         remove_journal(&disk).await;
@@ -213,7 +208,6 @@ fn the_journal_of_another_node_in_its_place_is_refused() {
 
 #[test]
 fn a_disk_that_lost_its_identity_is_not_taken_for_an_empty_one() {
-    let _sound = mutants::disabled();
     simulated(async {
         let disk = used_disk(1).await;
         let attached = disk.attach();
@@ -230,7 +224,6 @@ fn a_disk_that_lost_its_identity_is_not_taken_for_an_empty_one() {
 
 #[test]
 fn a_disk_that_cannot_be_written_is_refused() {
-    let _sound = mutants::disabled();
     simulated(async {
         let disk = used_disk(1).await;
         disk.set_faults(Faults { read_only: true, ..Faults::default() });

@@ -63,7 +63,6 @@ fn goes_on_after_a_short_topic() -> bool {
 
 #[test]
 fn a_topic_that_comes_and_goes_during_a_checkpoint_is_not_in_the_way_of_the_next_one() {
-    let _sound = mutants::disabled();
     assert!(goes_on_after_a_short_topic());
 }
 
@@ -75,7 +74,6 @@ fn a_sync_of_what_was_removed_is_caught() {
 
 #[test]
 fn a_topic_may_go_while_a_lost_disk_is_filled_again() {
-    let _sound = mutants::disabled();
     simulated(async {
         let (_source_store, source) = open(&SimDisk::new(1)).await.unwrap();
         let disk = SimDisk::new(2);
@@ -148,7 +146,6 @@ async fn lose_all(disk: &SimDisk, segments: Vec<String>) {
 
 #[test]
 fn a_file_that_is_missing_while_its_topic_exists_is_damage_and_is_repaired() {
-    let _sound = mutants::disabled();
     assert_eq!(known_after_a_loss(&lose_the_first), 1, "nothing is written to it any more");
     assert_eq!(known_after_a_loss(&lose_the_last), 1, "it is written on");
     assert_eq!(known_after_a_loss(&lose_all), 2, "with its folder");
@@ -162,7 +159,6 @@ fn a_missing_file_that_is_passed_over_is_caught() {
 
 #[test]
 fn a_file_that_goes_after_it_was_pulled_is_pulled_again() {
-    let _sound = mutants::disabled();
     simulated(async {
         let (_source_store, source) = open(&SimDisk::new(1)).await.unwrap();
         let disk = SimDisk::new(2);
@@ -214,7 +210,6 @@ fn comes_back() -> bool {
 
 #[test]
 fn a_replica_that_was_removed_stays_away_though_somebody_still_pulls_for_it() {
-    let _sound = mutants::disabled();
     assert!(!comes_back());
 }
 
@@ -253,7 +248,6 @@ fn keeps_what_the_log_brings_again() -> bool {
 
 #[test]
 fn what_a_pull_was_to_throw_away_stays_once_the_log_has_brought_it() {
-    let _sound = mutants::disabled();
     assert!(keeps_what_the_log_brings_again());
 }
 
@@ -265,7 +259,6 @@ fn a_removal_of_what_the_log_has_brought_again_is_caught() {
 
 #[test]
 fn a_repair_of_a_topic_that_goes_meanwhile_leaves_nothing_behind() {
-    let _sound = mutants::disabled();
     simulated(async {
         let disk = SimDisk::new(1);
         let (_store, shard) = open(&disk).await.unwrap();

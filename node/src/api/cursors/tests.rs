@@ -25,7 +25,6 @@ fn opened(numbers: &[i32], credit: i64) -> Cursors {
 
 #[test]
 fn nothing_is_read_without_credit() {
-    let _clean = mutants::disabled();
     let mut cursors = opened(&[1], 0);
     assert_eq!(cursors.take(), None);
     cursors.apply(Control { credit: 5, ..Control::default() });
@@ -242,7 +241,6 @@ fn run(steps: Vec<Step>) -> Result<(), TestCaseError> {
 proptest! {
     #[test]
     fn never_more_than_the_credit_and_one_batch_and_never_a_removed_cursor(steps in steps()) {
-        let _clean = mutants::disabled();
         run(steps)?;
     }
 }

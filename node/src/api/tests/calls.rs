@@ -84,7 +84,6 @@ async fn asks_a_node_without_a_quorum(level: Option<v1::ConsistencyLevel>) -> Op
 
 #[tokio::test(start_paused = true)]
 async fn metadata_of_a_topic_is_as_new_as_it_was_asked_for() {
-    let _clean = mutants::disabled();
     assert!(asks_a_node_without_a_quorum(None).await.is_some());
     assert!(asks_a_node_without_a_quorum(Some(v1::ConsistencyLevel::Linearizable)).await.is_some());
     assert_eq!(asks_a_node_without_a_quorum(Some(v1::ConsistencyLevel::Any)).await, None);

@@ -12,7 +12,6 @@ use waymark_proto::v1::fetch_service_client::FetchServiceClient;
 
 use super::fake::TOPIC;
 use super::network::{Served, TestNetwork};
-use crate::mutants;
 
 fn position(partition: i32, offset: i64) -> v1::FetchPosition {
     v1::FetchPosition {
@@ -54,7 +53,6 @@ async fn fetch(node: &Served, request: v1::FetchRequest) -> Vec<v1::CursorData> 
 
 #[tokio::test(start_paused = true)]
 async fn a_long_poll_ends_when_something_is_appended() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0, 1]);
     let request = v1::FetchRequest {
         max_wait_ms: Some(30_000),
@@ -70,7 +68,6 @@ async fn a_long_poll_ends_when_something_is_appended() {
 
 #[tokio::test(start_paused = true)]
 async fn a_long_poll_without_news_ends_at_its_time_and_reads_only_twice() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0]);
     let begun = Instant::now();
     let data = fetch(&node, polling(vec![position(0, 0)])).await;
@@ -81,7 +78,6 @@ async fn a_long_poll_without_news_ends_at_its_time_and_reads_only_twice() {
 
 #[tokio::test(start_paused = true)]
 async fn a_long_poll_waits_for_the_bytes_that_it_asks_for() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0]);
     node.fake.put(0, &sized(10));
     let request = v1::FetchRequest {
@@ -97,7 +93,6 @@ async fn a_long_poll_waits_for_the_bytes_that_it_asks_for() {
 
 #[tokio::test(start_paused = true)]
 async fn a_failure_is_its_positions_alone() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0]);
     node.fake.put(0, &sized(10));
     let nameless = v1::FetchPosition { offset: None, ..position(0, 0) };
@@ -110,7 +105,6 @@ async fn a_failure_is_its_positions_alone() {
 
 #[tokio::test(start_paused = true)]
 async fn the_first_batch_is_whole_and_one_that_never_fits_says_what_it_needs() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0]);
     node.fake.put(0, &sized(3_000));
     node.fake.put(0, &sized(3_000));
@@ -172,7 +166,6 @@ fn bytes(frames: &[v1::FetchFrame]) -> usize {
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_sends_no_more_than_its_credit_and_one_batch() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0]);
     node.fake.put_many(0, 10, &sized(1_000));
     let mut stream = Stream::open(&node, reading(vec![add(1, 0, 0)], 2_500)).await;
@@ -185,7 +178,6 @@ async fn a_stream_sends_no_more_than_its_credit_and_one_batch() {
 
 #[tokio::test(start_paused = true)]
 async fn an_append_wakes_the_stream_at_once() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0]);
     let mut stream = Stream::open(&node, reading(vec![add(1, 0, 0)], 10_000)).await;
     let frame = stream.frame().await;
@@ -199,7 +191,6 @@ async fn an_append_wakes_the_stream_at_once() {
 
 #[tokio::test(start_paused = true)]
 async fn after_a_seek_is_applied_nothing_of_the_old_cursor_comes() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0]);
     node.fake.put_many(0, 100, &sized(1_000));
     let first = v1::FetchControl {
@@ -228,7 +219,6 @@ async fn after_a_seek_is_applied_nothing_of_the_old_cursor_comes() {
 
 #[tokio::test(start_paused = true)]
 async fn an_idle_stream_tells_where_its_partitions_stand_every_five_seconds() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0, 1]);
     let mut stream = Stream::open(&node, reading(vec![add(1, 0, 0), add(2, 1, 0)], 100)).await;
     stream.frame().await;
@@ -242,7 +232,6 @@ async fn an_idle_stream_tells_where_its_partitions_stand_every_five_seconds() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lost_leadership_ends_its_cursor_and_not_the_stream() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0, 1]);
     let mut stream = Stream::open(&node, reading(vec![add(1, 0, 0), add(2, 1, 0)], 10_000)).await;
     stream.frame().await;
@@ -257,7 +246,6 @@ async fn a_lost_leadership_ends_its_cursor_and_not_the_stream() {
 
 #[tokio::test(start_paused = true)]
 async fn a_bad_cursor_fails_alone() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0]);
     node.fake.put(0, &sized(10));
     let nameless = v1::CursorAdd { cursor: 2, ..v1::CursorAdd::default() };
@@ -271,7 +259,6 @@ async fn a_bad_cursor_fails_alone() {
 
 #[tokio::test(start_paused = true)]
 async fn ten_thousand_cursors_wake_only_for_what_changed() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0, 1]);
     let adds = (0..10_000).map(|cursor| add(cursor, 0, 0)).collect();
     let mut stream = Stream::open(&node, reading(adds, 1 << 30)).await;
@@ -288,7 +275,6 @@ fn patient(min_bytes: i32) -> v1::FetchControl {
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_waits_for_the_bytes_that_it_asks_for() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0, 1]);
     let mut stream = Stream::open(&node, patient(25)).await;
     assert_eq!(stream.frame().await.data.len(), 2, "where the cursors stand is told at once");
@@ -302,7 +288,6 @@ async fn a_stream_waits_for_the_bytes_that_it_asks_for() {
 
 #[tokio::test(start_paused = true)]
 async fn what_a_stream_holds_back_comes_at_its_time() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0, 1]);
     let mut stream = Stream::open(&node, patient(1_000)).await;
     stream.frame().await;
@@ -314,7 +299,6 @@ async fn what_a_stream_holds_back_comes_at_its_time() {
 
 #[tokio::test(start_paused = true)]
 async fn what_a_stream_holds_back_of_a_cursor_comes_before_its_end_is_confirmed() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0, 1]);
     let mut stream = Stream::open(&node, patient(1_000)).await;
     stream.frame().await;
@@ -336,7 +320,6 @@ fn wanted(level: v1::ConsistencyLevel) -> Option<v1::Consistency> {
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_was_replaced_serves_only_who_does_not_ask_for_more_than_it_has() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0]);
     node.fake.put(0, &sized(10));
     node.fake.replace_unnoticed();

@@ -689,7 +689,6 @@ async fn code_of_a_commit_by_a_former_owner() -> i16 {
 #[tokio::test(start_paused = true)]
 async fn a_commit_by_a_former_owner_is_refused_and_a_planted_success_is_caught() {
     {
-        let _clean = mutants::disabled();
         assert_eq!(code_of_a_commit_by_a_former_owner().await, 27);
     }
     let _planted = mutants::plant("kafka-not-owner-is-success");

@@ -11,7 +11,6 @@ use waymark_proto::v1::produce_service_client::ProduceServiceClient;
 
 use super::fake::TOPIC;
 use super::network::{Served, TestNetwork};
-use crate::mutants;
 
 pub(super) fn batch(tag: i64, partition: i32) -> v1::ProduceBatch {
     v1::ProduceBatch {
@@ -42,7 +41,6 @@ fn outcomes(receipts: &[v1::BatchReceipt]) -> Vec<(i64, Result<i64, FailureCode>
 
 #[tokio::test(start_paused = true)]
 async fn receipts_come_in_the_order_of_the_batches_whatever_finishes_first() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0, 1]);
     node.fake.delay_appends(&[300, 100, 200]);
     let batches = vec![batch(5, 0), batch(6, 1), batch(7, 0)];
@@ -53,7 +51,6 @@ async fn receipts_come_in_the_order_of_the_batches_whatever_finishes_first() {
 
 #[tokio::test(start_paused = true)]
 async fn a_bad_batch_fails_alone_and_stops_what_follows_it_in_its_partition() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0, 1]);
     let nameless = v1::ProduceBatch { partition: None, ..batch(1, 0) };
     let empty = v1::ProduceBatch { batch: Bytes::new(), ..batch(2, 0) };
@@ -72,7 +69,6 @@ async fn a_bad_batch_fails_alone_and_stops_what_follows_it_in_its_partition() {
 
 #[tokio::test(start_paused = true)]
 async fn a_batch_that_the_node_does_not_take_stops_what_follows_it_in_its_partition() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0]);
     let batches = vec![batch(1, 2), batch(2, 2), batch(3, 0)];
     let receipts = produce(&node, batches).await;
@@ -98,7 +94,6 @@ async fn stream_of(
 
 #[tokio::test(start_paused = true)]
 async fn half_close_flushes_and_receipts_of_a_partition_come_in_order_under_their_tags() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0, 1]);
     node.fake.delay_appends(&[500, 100, 50, 300]);
     let requests =
@@ -114,7 +109,6 @@ async fn half_close_flushes_and_receipts_of_a_partition_come_in_order_under_thei
 
 #[tokio::test(start_paused = true)]
 async fn outcomes_known_together_travel_together() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0]);
     node.fake.delay_appends(&[100; 50]);
     let requests = (0..50).map(|tag| request(vec![batch(tag, 0)])).collect();
@@ -125,7 +119,6 @@ async fn outcomes_known_together_travel_together() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_outlives_the_failure_of_a_batch_and_of_a_whole_message() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0]);
     let unknown = Failure::new(FailureCode::OutcomeUnknown, "the leader was lost");
     node.fake.refuse_append(vec![Some(unknown)]);
@@ -145,7 +138,6 @@ async fn a_stream_outlives_the_failure_of_a_batch_and_of_a_whole_message() {
 
 #[tokio::test(start_paused = true)]
 async fn a_message_beyond_the_limit_ends_the_stream_with_its_code_after_the_receipts() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0]);
     node.fake.delay_appends(&[200]);
     let monster = v1::ProduceBatch { batch: Bytes::from(vec![0; 34 << 20]), ..batch(2, 0) };
@@ -162,7 +154,6 @@ async fn a_message_beyond_the_limit_ends_the_stream_with_its_code_after_the_rece
 
 #[tokio::test(start_paused = true)]
 async fn a_node_about_to_stop_says_so_and_still_acknowledges() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0]);
     let (sender, requests) = mpsc::channel(4);
     let mut client = ProduceServiceClient::new(node.channel);
@@ -178,7 +169,6 @@ async fn a_node_about_to_stop_says_so_and_still_acknowledges() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_with_its_window_full_stops_reading_until_something_is_decided() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0]);
     node.fake.delay_appends(&[1_000; 12]);
     // Twelve requests of 8 MiB against a window of 64 MiB.
@@ -199,7 +189,6 @@ async fn a_stream_with_its_window_full_stops_reading_until_something_is_decided(
 
 #[tokio::test(start_paused = true)]
 async fn a_refusal_on_a_stream_does_not_overtake_the_receipts_of_its_partition() {
-    let _clean = mutants::disabled();
     let node = TestNetwork::default().serve(1, &[0, 1]);
     node.fake.delay_appends(&[500]);
     let empty = v1::ProduceBatch { batch: Bytes::new(), ..batch(2, 0) };

@@ -180,7 +180,6 @@ async fn answer_of_a_leader_that_is_cut_off() -> (Duration, Option<i32>) {
 
 #[tokio::test(start_paused = true)]
 async fn whoever_passes_a_call_on_does_not_wait_for_a_node_that_is_cut_off() {
-    let _clean = mutants::disabled();
     let (after, code) = answer_of_a_leader_that_is_cut_off().await;
     assert_eq!(code, Some(v1::FailureCode::OutcomeUnknown.into()));
     assert!(after < Duration::from_secs(5), "{after:?}");

@@ -32,7 +32,6 @@ async fn is_acknowledged_before_the_disk_has_it() -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn an_append_is_told_once_the_disk_has_it_and_not_before() {
-    let _clean = mutants::disabled();
     assert!(!is_acknowledged_before_the_disk_has_it().await);
 }
 
@@ -44,7 +43,6 @@ async fn the_stalled_disk_catches_an_ack_before_the_commit() {
 
 #[tokio::test(start_paused = true)]
 async fn segments_that_cannot_be_synced_stop_the_node() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     assert_eq!(fixture.base_of(to(0, batch(2, None))).await, Ok(0));
     fixture.disk.fail_syncs();
@@ -55,7 +53,6 @@ async fn segments_that_cannot_be_synced_stop_the_node() {
 
 #[tokio::test(start_paused = true)]
 async fn batches_of_all_partitions_that_wait_travel_in_one_entry_in_order() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     fixture.disk.stall(true);
     let first = fixture.broker.append(to(0, batch(1, None))).expect("taken");
@@ -78,7 +75,6 @@ async fn batches_of_all_partitions_that_wait_travel_in_one_entry_in_order() {
 
 #[tokio::test(start_paused = true)]
 async fn a_batch_expires_unsent_in_the_queue_and_is_unknown_on_its_way() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     fixture.disk.stall(true);
     let sent = fixture.broker.append(within(MOMENT, to(0, batch(1, None)))).expect("taken");
@@ -101,7 +97,6 @@ async fn a_batch_expires_unsent_in_the_queue_and_is_unknown_on_its_way() {
 
 #[tokio::test(start_paused = true)]
 async fn a_batch_whose_caller_is_gone_is_appended_unless_its_time_is_over() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     fixture.disk.stall(true);
     drop(fixture.broker.append(to(0, batch(1, None))).expect("taken"));
@@ -115,7 +110,6 @@ async fn a_batch_whose_caller_is_gone_is_appended_unless_its_time_is_over() {
 
 #[tokio::test(start_paused = true)]
 async fn too_many_bytes_are_refused_with_a_pause_and_given_back_with_the_outcome() {
-    let _clean = mutants::disabled();
     let big = || sized(1, 4_000, None);
     let options = BrokerOptions { pending_bytes: 10_000, ..limits() };
     let fixture = BrokerFixture::with(options, &[]).await;
@@ -134,7 +128,6 @@ async fn too_many_bytes_are_refused_with_a_pause_and_given_back_with_the_outcome
 
 #[tokio::test(start_paused = true)]
 async fn what_waits_for_the_journal_and_for_segments_counts_as_waiting() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     let core = &fixture.broker.core;
     fixture.disk.stall(true);
@@ -154,7 +147,6 @@ async fn what_waits_for_the_journal_and_for_segments_counts_as_waiting() {
 
 #[tokio::test(start_paused = true)]
 async fn a_reader_at_the_end_wakes_for_its_own_partition_alone() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     let marks = |partition| fixture.broker.marks(at(partition)).expect("led here");
     let mut here = fixture.broker.changed(at(0), marks(0));

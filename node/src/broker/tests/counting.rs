@@ -10,11 +10,9 @@ use super::fixture::{
 use crate::broker::BrokerOptions;
 use crate::broker::admin::TopicAdmin as _;
 use crate::broker::logs::RecordLogs as _;
-use crate::mutants;
 
 #[tokio::test(start_paused = true)]
 async fn appends_and_reads_are_counted_by_topic_and_repeats_once() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     let first = batch(3, Some(ProducerStamp { id: 4, epoch: 0, base_sequence: 0 }));
     assert_eq!(fixture.base_of(to(0, first.clone())).await, Ok(0));
@@ -36,7 +34,6 @@ async fn appends_and_reads_are_counted_by_topic_and_repeats_once() {
 
 #[tokio::test(start_paused = true)]
 async fn refusals_are_counted_by_code() {
-    let _clean = mutants::disabled();
     let options = BrokerOptions { pending_bytes: 10_000, ..limits() };
     let fixture = BrokerFixture::with(options, &[]).await;
     fixture.disk.stall(true);
@@ -57,7 +54,6 @@ async fn refusals_are_counted_by_code() {
 
 #[tokio::test(start_paused = true)]
 async fn a_reader_that_waits_is_counted_while_it_does_and_timed_when_it_ends() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     let seen = fixture.broker.marks(at(0)).expect("it leads");
     let stats = fixture.broker.stats();
@@ -77,7 +73,6 @@ async fn a_reader_that_waits_is_counted_while_it_does_and_timed_when_it_ends() {
 
 #[tokio::test(start_paused = true)]
 async fn partition_stats_describe_the_led_partitions() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     assert_eq!(fixture.base_of(to(2, batch(3, None))).await, Ok(0));
     let stats = fixture.broker.partition_stats();

@@ -38,7 +38,6 @@ async fn refuses_records() -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn a_full_node_takes_no_records() {
-    let _clean = mutants::disabled();
     assert!(refuses_records().await);
 }
 
@@ -50,7 +49,6 @@ async fn a_full_node_that_takes_records_is_caught() {
 
 #[tokio::test(start_paused = true)]
 async fn the_refusal_names_node_folder_free_bytes_and_mark_and_may_be_repeated() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     with_free(&fixture, 300 << 20).await;
     let before = fixture.shard().applied_index();
@@ -65,7 +63,6 @@ async fn the_refusal_names_node_folder_free_bytes_and_mark_and_may_be_repeated()
 
 #[tokio::test(start_paused = true)]
 async fn room_comes_back_by_itself_with_some_to_spare() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     assert_eq!(code(&fixture).await, Ok(0));
     with_free(&fixture, LAST_MARK - 1).await;
@@ -78,7 +75,6 @@ async fn room_comes_back_by_itself_with_some_to_spare() {
 
 #[tokio::test(start_paused = true)]
 async fn reads_commits_and_changes_of_topics_go_on_without_room_for_records() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     assert_eq!(code(&fixture).await, Ok(0));
     with_free(&fixture, LAST_MARK).await;
@@ -91,7 +87,6 @@ async fn reads_commits_and_changes_of_topics_go_on_without_room_for_records() {
 
 #[tokio::test(start_paused = true)]
 async fn retention_goes_on_without_room_for_records() {
-    let _clean = mutants::disabled();
     let limits = BrokerOptions { retention_interval: Duration::from_secs(60), ..limits() };
     let configs = [("retention.bytes", "0"), ("segment.bytes", "65536")];
     let fixture = BrokerFixture::with(limits, &configs).await;
@@ -108,7 +103,6 @@ async fn retention_goes_on_without_room_for_records() {
 
 #[tokio::test(start_paused = true)]
 async fn the_full_node_is_a_problem_of_the_cluster() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     with_free(&fixture, 300 << 20).await;
     let problems = fixture.broker.core.problems().await.expect("a catalog");

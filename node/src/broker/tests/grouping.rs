@@ -132,7 +132,6 @@ async fn live(fixture: &BrokerFixture, members: &[&str], time: Duration) {
 
 #[tokio::test(start_paused = true)]
 async fn a_partition_moves_with_the_offset_at_which_its_owner_stopped() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     let first = join(&fixture, "a").await;
     assert_eq!(first.assigned.len(), 4);
@@ -182,7 +181,6 @@ async fn answers_to_repeats() -> Vec<Result<Vec<Option<FailureCode>>, FailureCod
 
 #[tokio::test(start_paused = true)]
 async fn a_message_that_comes_again_is_answered_as_the_first_time() {
-    let _clean = mutants::disabled();
     assert_eq!(answers_to_repeats().await, vec![Ok(vec![None, None]); 6]);
 }
 
@@ -197,7 +195,6 @@ async fn a_refusal_of_what_was_done_already_is_caught() {
 
 #[tokio::test(start_paused = true)]
 async fn who_was_expelled_has_not_left() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     let reported = join(&fixture, "a").await;
     let (actor, note) = (Actor::default(), String::new());
@@ -209,7 +206,6 @@ async fn who_was_expelled_has_not_left() {
 
 #[tokio::test(start_paused = true)]
 async fn an_owner_that_is_late_is_fenced_and_the_next_one_begins_at_the_last_commit() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     let reported = join(&fixture, "a").await;
     let all = (0..4).map(|number| position(at(number), 5)).collect();
@@ -227,7 +223,6 @@ async fn an_owner_that_is_late_is_fenced_and_the_next_one_begins_at_the_last_com
 
 #[tokio::test(start_paused = true)]
 async fn who_is_not_a_member_does_not_commit_while_there_are_members() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     assert_eq!(commit(&fixture, outside(), vec![position(at(0), 1)]).await, Ok(vec![None]));
     join(&fixture, "a").await;
@@ -239,7 +234,6 @@ async fn who_is_not_a_member_does_not_commit_while_there_are_members() {
 
 #[tokio::test(start_paused = true)]
 async fn a_new_coordinator_loses_no_member_and_starts_no_rebalance() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     let reported = join(&fixture, "a").await;
     sleep(SESSION / 2).await;
@@ -262,7 +256,6 @@ fn says_it_reads(name: &str, epoch: i32) -> MemberUpdate {
 
 #[tokio::test(start_paused = true)]
 async fn a_topic_that_is_unsubscribed_is_finished_by_its_last_reader() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     let joined = join(&fixture, "a").await;
     let reported =
@@ -294,7 +287,6 @@ async fn a_topic_that_is_unsubscribed_is_finished_by_its_last_reader() {
 
 #[tokio::test(start_paused = true)]
 async fn a_topic_that_is_deleted_leaves_nothing_to_finish() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     let joined = join(&fixture, "a").await;
     send(&fixture, says_it_reads("returns", joined.generation)).await.expect("heard");
@@ -305,7 +297,6 @@ async fn a_topic_that_is_deleted_leaves_nothing_to_finish() {
 
 #[tokio::test(start_paused = true)]
 async fn a_join_that_is_repeated_changes_nothing() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     let once = join(&fixture, "a").await;
     let twice = join(&fixture, "a").await;
@@ -314,7 +305,6 @@ async fn a_join_that_is_repeated_changes_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn new_partitions_and_topics_that_match_are_picked_up() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     let pattern = Subscription { names: BTreeSet::new(), pattern: "ord.*".to_owned() };
     let update = MemberUpdate { subscription: Some(pattern), ..says("a", None) };
@@ -327,7 +317,6 @@ async fn new_partitions_and_topics_that_match_are_picked_up() {
 
 #[tokio::test(start_paused = true)]
 async fn partitions_added_just_before_a_static_member_returns_get_an_owner() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     let joins = |id: &str| MemberUpdate {
         instance: Some("worker".to_owned()),
@@ -365,7 +354,6 @@ async fn generations_of_members_that_differ() -> i32 {
 #[tokio::test(start_paused = true)]
 async fn members_that_name_different_assignors_do_not_share_out_at_every_heartbeat() {
     {
-        let _clean = mutants::disabled();
         assert_eq!(generations_of_members_that_differ().await, 0);
     }
     let _bug = mutants::plant("each-heartbeat-reassigns");
@@ -374,7 +362,6 @@ async fn members_that_name_different_assignors_do_not_share_out_at_every_heartbe
 
 #[tokio::test(start_paused = true)]
 async fn a_kafka_member_sets_the_assignor_only_of_an_empty_group() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     let after = async |update, assignor, assignor_only_if_first| {
         let update = MemberUpdate { assignor: Some(assignor), assignor_only_if_first, ..update };
@@ -407,7 +394,6 @@ const CAUSES: [EventKind; 13] = [
 /// Twelve things happen to a group, and each leaves the event that names its cause.
 #[tokio::test(start_paused = true)]
 async fn each_of_twelve_causes_is_told_by_its_own_name() {
-    let _clean = mutants::disabled();
     let mut fixture = BrokerFixture::start().await;
     let mut reported = join(&fixture, "a").await;
     // 1, 2: a member joins, and leaves.
@@ -470,7 +456,6 @@ async fn each_of_twelve_causes_is_told_by_its_own_name() {
 
 #[tokio::test(start_paused = true)]
 async fn a_live_reset_restarts_all_members_and_fences_what_they_had_in_hand() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     let reported = join(&fixture, "a").await;
     let all: Vec<OffsetCommit> = (0..4).map(|number| position(at(number), 40)).collect();
@@ -490,7 +475,6 @@ async fn a_live_reset_restarts_all_members_and_fences_what_they_had_in_hand() {
 
 #[tokio::test(start_paused = true)]
 async fn a_reset_gives_no_partition_away_before_its_owner_has_given_it_up() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     join(&fixture, "a").await;
     join(&fixture, "b").await;
@@ -511,7 +495,6 @@ async fn a_reset_gives_no_partition_away_before_its_owner_has_given_it_up() {
 
 #[tokio::test(start_paused = true)]
 async fn a_group_that_was_idle_for_thirty_days_resumes_where_it_was() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     let reported = join(&fixture, "a").await;
     commit_as(&fixture, "a", reported.generation, vec![position(at(0), 7)]).await;
@@ -523,7 +506,6 @@ async fn a_group_that_was_idle_for_thirty_days_resumes_where_it_was() {
 
 #[tokio::test(start_paused = true)]
 async fn where_a_retention_is_set_an_expiry_is_announced_before_it_comes() {
-    let _clean = mutants::disabled();
     let day = Duration::from_secs(24 * 3600);
     let limits = BrokerOptions { offset_retention: Some(8 * day), ..limits() };
     let fixture = BrokerFixture::with(limits, &[]).await;
@@ -548,7 +530,6 @@ async fn where_a_retention_is_set_an_expiry_is_announced_before_it_comes() {
 
 #[tokio::test(start_paused = true)]
 async fn lag_in_time_is_the_age_of_the_oldest_unread_record() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     for minute in 0..3 {
         fixture.clock.set(NOON + minute * 60_000);

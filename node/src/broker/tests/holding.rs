@@ -62,7 +62,6 @@ async fn retention_waits_for_commits() -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn records_go_once_the_group_has_committed_them() {
-    let _clean = mutants::disabled();
     assert!(retention_waits_for_commits().await);
 }
 
@@ -74,7 +73,6 @@ async fn a_planted_hold_that_is_ignored_loses_unread_records() {
 
 #[tokio::test(start_paused = true)]
 async fn a_position_says_whether_it_is_held() {
-    let _clean = mutants::disabled();
     let fixture = full(&[]).await;
     assert!(is_held(&fixture, 0).await);
     commit(&fixture, 5).await;
@@ -86,7 +84,6 @@ async fn a_position_says_whether_it_is_held() {
 
 #[tokio::test(start_paused = true)]
 async fn no_more_is_held_than_the_topic_allows() {
-    let _clean = mutants::disabled();
     let fixture = full(&[("retention.hold.max.bytes", "100000")]).await;
     assert_eq!(
         log_start(&fixture),
@@ -97,7 +94,6 @@ async fn no_more_is_held_than_the_topic_allows() {
 
 #[tokio::test(start_paused = true)]
 async fn a_reset_lowers_the_floor_before_it_commits() {
-    let _clean = mutants::disabled();
     let fixture = full(&[("retention.bytes", "-1")]).await;
     commit(&fixture, 7).await;
     assert_eq!((floor(&fixture, at(0)), floor(&fixture, at(1))), (Some(7), Some(0)));
@@ -115,7 +111,6 @@ async fn a_reset_lowers_the_floor_before_it_commits() {
 
 #[tokio::test(start_paused = true)]
 async fn floors_follow_commits_through_a_restart_and_back_when_they_are_deleted() {
-    let _clean = mutants::disabled();
     let fixture = full(&[("retention.bytes", "-1")]).await;
     commit(&fixture, 7).await;
     let fixture = fixture.restart().await;

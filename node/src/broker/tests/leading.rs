@@ -32,7 +32,6 @@ async fn reported(fixture: &BrokerFixture) -> Vec<i32> {
 
 #[tokio::test(start_paused = true)]
 async fn every_leadership_raises_the_epoch_by_one_wherever_it_is_told() {
-    let _clean = mutants::disabled();
     let mut fixture = BrokerFixture::start().await;
     for epoch in 0..3 {
         assert_eq!(reported(&fixture).await, [epoch; 6]);
@@ -52,7 +51,6 @@ async fn every_leadership_raises_the_epoch_by_one_wherever_it_is_told() {
 
 #[tokio::test(start_paused = true)]
 async fn a_caller_with_an_old_epoch_learns_the_new_one() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     fixture.append(to(0, batch(2, None))).await.expect("appended");
     let fixture = fixture.restart().await;
@@ -67,7 +65,6 @@ async fn a_caller_with_an_old_epoch_learns_the_new_one() {
 
 #[tokio::test(start_paused = true)]
 async fn a_reader_whose_last_batch_is_not_in_this_log_is_told() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     fixture.append(to(0, batch(2, None))).await.expect("appended");
     let fixture = fixture.restart().await;

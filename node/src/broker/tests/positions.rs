@@ -7,7 +7,6 @@ use tokio::time::{Instant, sleep};
 use super::fixture::{BrokerFixture, MOMENT, NOON, PATIENCE, at, batch, limits, sized, to};
 use crate::broker::admin::OffsetAdmin as _;
 use crate::broker::cluster::Position;
-use crate::mutants;
 
 async fn position(fixture: &BrokerFixture, partition: i32, offset: i64) -> Option<Position> {
     let asked = [(at(partition), offset)];
@@ -36,7 +35,6 @@ async fn are_the_append_times_told(fixture: &BrokerFixture) {
 
 #[tokio::test(start_paused = true)]
 async fn a_record_is_as_old_as_its_append_and_not_as_its_producer_says() {
-    let _clean = mutants::disabled();
     let fixture = with_three_batches(&[]).await;
     are_the_append_times_told(&fixture).await;
     // The check above read from memory; the next one reads from the segment file.
@@ -49,7 +47,6 @@ async fn a_record_is_as_old_as_its_append_and_not_as_its_producer_says() {
 
 #[tokio::test(start_paused = true)]
 async fn at_the_end_there_is_no_record_and_none_can_be_lost() {
-    let _clean = mutants::disabled();
     let fixture = with_three_batches(&[]).await;
     for (partition, offset, end) in [(0, 6, 6), (0, 9, 6), (1, 0, 0)] {
         let reported = position(&fixture, partition, offset).await.expect("led here");
@@ -64,7 +61,6 @@ async fn at_the_end_there_is_no_record_and_none_can_be_lost() {
 
 #[tokio::test(start_paused = true)]
 async fn an_offset_that_is_gone_is_told_with_the_first_record_that_is_not() {
-    let _clean = mutants::disabled();
     let fixture = with_three_batches(&[]).await;
     let deleted = fixture.broker.delete_records(at(0), Some(3), Instant::now() + PATIENCE).await;
     assert_eq!(deleted, Ok(3));
@@ -80,7 +76,6 @@ async fn an_offset_that_is_gone_is_told_with_the_first_record_that_is_not() {
 /// Records carry the time of noon, whenever they are appended.
 #[tokio::test(start_paused = true)]
 async fn a_record_is_lost_when_its_topic_keeps_it_no_longer() {
-    let _clean = mutants::disabled();
     let fixture = with_three_batches(&[("retention.ms", "600000")]).await;
     fixture.clock.set(NOON + 240_000);
     let reported = position(&fixture, 0, 0).await.expect("led here");
@@ -92,7 +87,6 @@ async fn a_record_is_lost_when_its_topic_keeps_it_no_longer() {
 
 #[tokio::test(start_paused = true)]
 async fn a_partition_that_grows_loses_records_by_its_size() {
-    let _clean = mutants::disabled();
     let configs = [("retention.bytes", "300000"), ("segment.bytes", "65536")];
     let fixture = BrokerFixture::with(limits(), &configs).await;
     let mut last = None;

@@ -31,7 +31,6 @@ async fn is_shown_what_is_not_committed() -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn nothing_above_the_high_watermark_is_shown() {
-    let _clean = mutants::disabled();
     assert!(!is_shown_what_is_not_committed().await);
 }
 
@@ -43,7 +42,6 @@ async fn the_stalled_disk_catches_a_read_above_the_watermark() {
 
 #[tokio::test(start_paused = true)]
 async fn what_is_read_is_what_was_sent_but_for_its_place() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     let sent = batch(3, None);
     fixture.append(to(0, sent.clone())).await.expect("appended");
@@ -60,7 +58,6 @@ async fn what_is_read_is_what_was_sent_but_for_its_place() {
 
 #[tokio::test(start_paused = true)]
 async fn outside_of_the_log_the_legal_range_is_told() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     fixture.append(to(0, batch(5, None))).await.expect("appended");
     let deleted = fixture.broker.delete_records(at(0), Some(2), Instant::now() + PATIENCE).await;
@@ -79,7 +76,6 @@ async fn outside_of_the_log_the_legal_range_is_told() {
 
 #[tokio::test(start_paused = true)]
 async fn ends_are_found_by_name_and_by_time() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     fixture.append(to(0, batch(4, None))).await.expect("appended");
     let find = async |offset_spec| {
@@ -113,7 +109,6 @@ async fn after_a_deletion() -> BrokerFixture {
 
 #[tokio::test(start_paused = true)]
 async fn the_largest_timestamp_is_found_among_the_records_that_remain() {
-    let _clean = mutants::disabled();
     let fixture = after_a_deletion().await;
     let found = fixture.broker.find_offset(at(0), OffsetSpec::MaxTimestamp, None).await;
     assert_eq!(found.expect("found").offset, Some(5));
@@ -132,7 +127,6 @@ async fn found_after_a_deletion(minutes: &[i64]) -> Vec<Option<i64>> {
 
 #[tokio::test(start_paused = true)]
 async fn a_time_before_the_log_s_start_stands_at_the_first_record_that_is_there() {
-    let _clean = mutants::disabled();
     let found = found_after_a_deletion(&[-90, 0, 2, 3, 5, 7]).await;
     assert_eq!(found, [Some(3), Some(3), Some(3), Some(4), Some(5), None]);
 }
@@ -157,7 +151,6 @@ async fn read_from_a_blind_disk() -> (RetryClass, bool) {
 
 #[tokio::test(start_paused = true)]
 async fn what_the_disk_cannot_read_now_is_asked_for_again() {
-    let _clean = mutants::disabled();
     assert_eq!(read_from_a_blind_disk().await, (RetryClass::Reroute, true));
 }
 
@@ -188,7 +181,6 @@ async fn starts_on_a_disk_that_wakes_up() -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn a_replica_waits_for_a_disk_that_cannot_be_read_yet() {
-    let _clean = mutants::disabled();
     assert!(starts_on_a_disk_that_wakes_up().await);
 }
 

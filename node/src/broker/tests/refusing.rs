@@ -7,7 +7,6 @@ use waymark_proto::ids::{PartitionId, TopicId, TopicPartition};
 
 use super::fixture::{BrokerFixture, batch, from, limits, sized, to};
 use crate::broker::logs::{Append, ReadAt};
-use crate::mutants;
 
 async fn refusal(fixture: &BrokerFixture, append: Append) -> Failure {
     fixture.append(append).await.expect_err("it must be refused")
@@ -28,7 +27,6 @@ fn forged(location: usize, bytes: &[u8]) -> Bytes {
 
 #[tokio::test(start_paused = true)]
 async fn bad_batches_are_refused_each_for_its_own_reason() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::with(limits(), &[("max.message.bytes", "1000")]).await;
     let code = async |batch| refusal(&fixture, to(0, batch)).await.code;
     let good = batch(1, None);
@@ -47,7 +45,6 @@ async fn bad_batches_are_refused_each_for_its_own_reason() {
 
 #[tokio::test(start_paused = true)]
 async fn where_the_leaders_time_counts_the_records_own_does_not() {
-    let _clean = mutants::disabled();
     let fixture =
         BrokerFixture::with(limits(), &[("message.timestamp.type", "LogAppendTime")]).await;
     let future = forged(35, &i64::MAX.to_be_bytes());
@@ -62,7 +59,6 @@ async fn where_the_leaders_time_counts_the_records_own_does_not() {
 
 #[tokio::test(start_paused = true)]
 async fn a_producers_sequence_decides_and_the_original_receipt_comes_back() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     assert_eq!(fixture.base_of(to(0, sent(1, 0, 2))).await, Ok(0));
     let again = fixture.append(to(0, sent(1, 0, 2))).await.expect("the same batch");
@@ -82,7 +78,6 @@ async fn a_producers_sequence_decides_and_the_original_receipt_comes_back() {
 
 #[tokio::test(start_paused = true)]
 async fn a_repeat_of_a_batch_on_its_way_shares_its_outcome() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     let (one, two) =
         futures::join!(fixture.append(to(0, sent(1, 0, 2))), fixture.append(to(0, sent(1, 0, 2))));
@@ -93,7 +88,6 @@ async fn a_repeat_of_a_batch_on_its_way_shares_its_outcome() {
 
 #[tokio::test(start_paused = true)]
 async fn conditions_and_places_that_do_not_hold_are_told_apart() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await;
     let conditional =
         |offset| Append { expected_base_offset: Some(offset), ..to(0, batch(1, None)) };
@@ -115,7 +109,6 @@ async fn conditions_and_places_that_do_not_hold_are_told_apart() {
 /// The catalog replica is opened by a task that has not been polled yet.
 #[tokio::test(start_paused = true)]
 async fn a_node_that_was_started_again_says_what_it_waits_for() {
-    let _clean = mutants::disabled();
     let fixture = BrokerFixture::start().await.stop().await.start().await;
     let failure = refusal(&fixture, to(0, batch(1, None))).await;
     assert_eq!(failure.code, FailureCode::NoLeader);
@@ -125,7 +118,6 @@ async fn a_node_that_was_started_again_says_what_it_waits_for() {
 
 #[tokio::test(start_paused = true)]
 async fn a_topic_says_how_far_ahead_of_the_leaders_clock_its_records_may_be() {
-    let _clean = mutants::disabled();
     let fixture =
         BrokerFixture::with(limits(), &[("message.timestamp.after.max.ms", "1000")]).await;
     let stamped = |ahead: i64| forged(35, &(super::fixture::NOON + ahead).to_be_bytes());

@@ -23,7 +23,6 @@ async fn is_appended_though_called_unsent() -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn a_batch_that_may_still_be_appended_is_never_called_unwritten() {
-    let _clean = mutants::disabled();
     assert!(!is_appended_though_called_unsent().await);
 }
 
@@ -43,7 +42,6 @@ async fn is_appended_elsewhere() -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn a_batch_for_one_offset_is_appended_there_or_nowhere() {
-    let _clean = mutants::disabled();
     assert!(!is_appended_elsewhere().await);
 }
 
@@ -70,7 +68,6 @@ async fn is_appended_again_once_deleted(restarted: bool) -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn a_repeat_is_known_though_its_records_are_gone_and_the_node_began_anew() {
-    let _clean = mutants::disabled();
     for restarted in [false, true] {
         assert!(!is_appended_again_once_deleted(restarted).await, "restarted: {restarted}");
     }

@@ -7,7 +7,6 @@ use tokio::time::sleep;
 use super::fixture::{BrokerFixture, NOON, at, limits, timed, to};
 use crate::broker::BrokerOptions;
 use crate::broker::logs::RecordLogs as _;
-use crate::mutants;
 
 const NO_TIME: i64 = -1;
 const A_MINUTE_MS: i64 = 60_000;
@@ -16,7 +15,6 @@ const A_LOOK: Duration = Duration::from_secs(61);
 
 #[tokio::test(start_paused = true)]
 async fn records_without_a_time_are_as_old_as_their_append() {
-    let _clean = mutants::disabled();
     let limits = BrokerOptions { retention_interval: Duration::from_secs(60), ..limits() };
     let fixture =
         BrokerFixture::with(limits, &[("retention.ms", "600000"), ("segment.bytes", "65536")])

@@ -180,7 +180,6 @@ mod tests {
 
     #[test]
     fn a_topic_waits_for_the_clusters_own_shards() {
-        let _secluded = mutants::disabled();
         assert_eq!(has_pool(&bootstrapped([]), 1), None);
         assert_eq!(has_pool(&catalog_with(&[]), 1), Some(true));
         assert_eq!(has_pool(&catalog_with(&[]), 3), Some(false), "a topic needs others");

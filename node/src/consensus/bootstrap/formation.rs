@@ -310,7 +310,6 @@ mod tests {
     fn a_majority_of_the_nodes_says_whose_cluster_they_are() {
         majority::judge(|ours, of| reachable(ours, 0, of) == ClusterMatch::Ours);
         majority::judge(|left, of| reachable(0, of - left, of) != ClusterMatch::Foreign);
-        let _sound = mutants::disabled();
         assert_eq!(reachable(1, 1, 3), ClusterMatch::Unclear, "the third one has not answered");
     }
 }

@@ -137,7 +137,6 @@ mod tests {
 
     #[test]
     fn room_ends_at_each_mark() {
-        let _sound = mutants::disabled();
         use SpaceLevel::{Entries, Nothing, Records};
         assert_eq!(
             levels(&[161, 160, 159, 80, 79, 0]),
@@ -152,7 +151,6 @@ mod tests {
 
     #[test]
     fn room_is_back_only_with_some_to_spare() {
-        let _sound = mutants::disabled();
         use SpaceLevel::{Entries, Nothing, Records};
         assert!(a_disk_at_its_mark_crosses_it_once());
         assert_eq!(levels(&[159, 169, 170]), [Entries, Entries, Records]);
@@ -167,7 +165,6 @@ mod tests {
 
     #[test]
     fn marks_of_nothing_are_never_met() {
-        let _sound = mutants::disabled();
         assert_eq!(level(SpaceLevel::Records, 0, &marks(0, 0)), SpaceLevel::Records);
     }
 

@@ -106,7 +106,6 @@ mod tests {
 
     #[test]
     fn a_leader_below_its_last_mark_writes_none_itself() {
-        let _sound = mutants::disabled();
         assert!(a_full_leader_s_records_wait_for_the_next_one());
         let low = of_first(3, &[(1, SpaceLevel::Entries)]);
         assert_eq!(low, WriteAdmission::Open, "what is left is for the time until it has moved");

@@ -338,7 +338,6 @@ mod tests {
 
     #[test]
     fn only_who_has_the_entry_behind_a_gap_may_fill_it() {
-        let _secluded = mutants::disabled();
         assert_eq!(judged(Some(id(3, 7)), &[(2, 5), (3, 6)]), Ok(2));
         assert_eq!(judged(Some(id(3, 7)), &[(2, 5)]), Ok(1), "the rest in another answer");
         assert!(judged(Some(id(4, 7)), &[(2, 5), (3, 6)]).is_err());
@@ -353,7 +352,6 @@ mod tests {
 
     #[test]
     fn what_does_not_follow_is_refused() {
-        let _secluded = mutants::disabled();
         for given in [
             &[][..],
             &[(2, 6)],
@@ -368,7 +366,6 @@ mod tests {
 
     #[test]
     fn an_entry_that_is_its_own_anchor_must_be_that_entry() {
-        let _secluded = mutants::disabled();
         let wanted = EntriesRequest { shard: ShardId(1), from: 7, to: 8, anchor: id(3, 7) };
         let given =
             |term| EntriesResponse { at_anchor: Some(id(3, 7)), entries: entries(&[(term, 7)]) };

@@ -189,7 +189,6 @@ mod tests {
 
     #[test]
     fn the_log_keeps_a_margin_and_whatever_follows_a_manifest_that_is_pulled() {
-        let _sound = mutants::disabled();
         assert_eq!(purged_at(100, None), None);
         assert_eq!(purged_at(550, None), Some(40));
         assert_eq!(purged_at(550, Some(20)), Some(20));

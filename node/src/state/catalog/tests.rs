@@ -239,7 +239,6 @@ fn a_second_voter_is_replaced() -> [bool; 2] {
 
 #[test]
 fn a_voter_is_replaced_only_while_its_shard_has_a_majority_without_it() {
-    let _sound = mutants::disabled();
     assert_eq!(a_second_voter_is_replaced(), [false; 2]);
     let mut catalog = bootstrapped();
     catalog.apply(replace(2, on(3, 1), true)).unwrap();
@@ -256,7 +255,6 @@ fn a_voter_is_replaced_only_while_its_shard_has_a_majority_without_it() {
 
 #[test]
 fn a_majority_that_does_not_run_spares_nobody() {
-    let _sound = mutants::disabled();
     let catalog = bootstrapped();
     for shard in [ShardId(0), ShardId(2)] {
         assert!(catalog.can_spare(shard, NodeId(3), |_| true));

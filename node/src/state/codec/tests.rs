@@ -92,7 +92,6 @@ fn waits_for_its_feature() -> bool {
 
 #[test]
 fn an_entry_of_a_feature_is_not_written_before_the_feature_is_active() {
-    let _alone = mutants::disabled();
     assert!(waits_for_its_feature());
 }
 

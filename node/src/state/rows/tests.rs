@@ -41,7 +41,6 @@ proptest! {
         log in arbitrary::log(arbitrary::command()),
         drain_every in 1_usize..20,
     ) {
-        let _alone = mutants::disabled();
         let mut state = ShardState::new(ShardId::CATALOG);
         let mut table = Table::new();
         for (number, (at, command)) in log.into_iter().enumerate() {
@@ -65,7 +64,6 @@ proptest! {
         log in arbitrary::log(arbitrary::command()),
         cut in any::<prop::sample::Index>(),
     ) {
-        let _alone = mutants::disabled();
         let mut original = ShardState::new(ShardId::CATALOG);
         let mut table = Table::new();
         let cut = cut.index(log.len());
@@ -83,7 +81,6 @@ proptest! {
 
     #[test]
     fn drained_rows_are_sorted_and_each_key_comes_once(log in arbitrary::log(arbitrary::command())) {
-        let _alone = mutants::disabled();
         let mut state = ShardState::new(ShardId::CATALOG);
         for (at, command) in log {
             state.apply(at, command);
@@ -166,7 +163,6 @@ fn later_commits_are_kept() -> bool {
 
 #[test]
 fn each_commit_of_a_group_reaches_the_rows() {
-    let _alone = mutants::disabled();
     assert!(later_commits_are_kept());
 }
 

@@ -15,7 +15,6 @@ use proptest::test_runner::TestRunner;
 use waymark_proto::ids::{NodeId, ReplicaId, ShardId};
 
 use super::arbitrary;
-use crate::mutants;
 use crate::state::feature::Features;
 use crate::state::reply::Effect;
 use crate::state::shard::{EntryAt, ShardState};
@@ -83,7 +82,6 @@ fn read(line: &str) -> Recorded {
 
 #[test]
 fn the_entries_of_the_first_release_do_what_they_did_there() {
-    let _alone = mutants::disabled();
     let mut entries = 0;
     for log in FIRST_RELEASE.split("\n\n") {
         let mut state = ShardState::new(ShardId::CATALOG);
@@ -109,7 +107,6 @@ fn line(at: EntryAt, changed: u32, command: &[u8]) -> String {
 #[test]
 #[ignore = "records what this program does, once for each release"]
 fn record_what_the_entries_of_this_program_do() {
-    let _alone = mutants::disabled();
     let mut runner = TestRunner::deterministic();
     let logs = arbitrary::log(arbitrary::command());
     let mut record = || {

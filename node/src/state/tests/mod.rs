@@ -80,14 +80,12 @@ fn runner() -> TestRunner {
 
 #[test]
 fn a_random_log_appends_once_and_in_order() {
-    let _alone = mutants::disabled();
     let logs = arbitrary::log(arbitrary::produce());
     runner().run(&logs, appends_are_once_and_in_order).unwrap();
 }
 
 #[test]
 fn random_commits_of_one_member_never_go_back() {
-    let _alone = mutants::disabled();
     let sequences = prop::collection::vec(1_i64..9, 0..20);
     runner().run(&sequences, commits_of_a_member_never_go_back).unwrap();
 }
@@ -136,13 +134,11 @@ fn what_is_held_stays(log: LogEntries) -> TestCaseResult {
 
 #[test]
 fn in_a_random_log_what_is_held_stays() {
-    let _alone = mutants::disabled();
     runner().run(&arbitrary::log(arbitrary::command()), what_is_held_stays).unwrap();
 }
 
 #[test]
 fn a_topic_that_was_deleted_is_neither_opened_late_nor_created_again() {
-    let _alone = mutants::disabled();
     let mut state = ShardState::new(ShardId::CATALOG);
     let at = |index| EntryAt { index, term: 1, leader: Default::default() };
     let create = || arbitrary::create(arbitrary::topic(1), "a", 1);
@@ -162,7 +158,6 @@ fn a_topic_that_was_deleted_is_neither_opened_late_nor_created_again() {
 proptest! {
     #[test]
     fn equal_logs_give_equal_states_effects_and_rows(log in arbitrary::log(arbitrary::command())) {
-        let _alone = mutants::disabled();
         let mut states = [ShardState::new(ShardId::CATALOG), ShardState::new(ShardId::CATALOG)];
         for (at, command) in log {
             // One replica has the command at hand, the other reads it from its log.
@@ -223,7 +218,6 @@ fn is_stopped_by_later_entries() -> bool {
 
 #[test]
 fn an_entry_of_a_later_program_changes_nothing_and_is_no_verdict() {
-    let _alone = mutants::disabled();
     assert!(is_stopped_by_later_entries());
 }
 

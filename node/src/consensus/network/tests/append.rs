@@ -38,7 +38,6 @@ async fn answers(way: &mut ShardNetwork, requests: Vec<AppendEntriesRequest<C>>)
 
 #[tokio::test(start_paused = true)]
 async fn answers_keep_the_order_of_the_requests_and_end_with_them() {
-    let _sound = mutants::disabled();
     let (_nodes, target, mut way) = start(&NetworkOptions::default(), 5).await;
     let answers = answers(&mut way, (0..500).map(|index| append(index, 100)).collect()).await;
     let indexes = answers.into_iter().map(|answer| answer.unwrap().unwrap().unwrap().index);
@@ -63,7 +62,6 @@ async fn reversions_after_appends() -> Vec<(u64, u64)> {
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_that_lacks_what_it_acknowledged_is_told_of_once() {
-    let _sound = mutants::disabled();
     assert_eq!(reversions_after_appends().await, [(9, 7)]);
 }
 
@@ -84,7 +82,6 @@ async fn a_stream_that_never_ends_is_noticed() {
 
 #[tokio::test(start_paused = true)]
 async fn the_window_bounds_what_is_in_flight() {
-    let _sound = mutants::disabled();
     let (_nodes, target, mut way) = start(&NetworkOptions::default(), 5).await;
     target.open.send_replace(false);
     let input = stream::iter((0..500).map(|index| append(index, 100)));
@@ -97,7 +94,6 @@ async fn the_window_bounds_what_is_in_flight() {
 
 #[tokio::test(start_paused = true)]
 async fn the_window_counts_bytes_and_always_lets_one_request_through() {
-    let _sound = mutants::disabled();
     let options = NetworkOptions { append_window_bytes: 1000, ..NetworkOptions::default() };
     let (_nodes, target, mut way) = start(&options, 5).await;
     target.open.send_replace(false);
@@ -136,7 +132,6 @@ async fn reached_without_answers() -> usize {
 
 #[tokio::test(start_paused = true)]
 async fn all_shards_together_send_a_node_little_more_than_may_wait_there() {
-    let _sound = mutants::disabled();
     let reached = reached_without_answers().await;
     assert!((2..=4).contains(&reached), "{reached}");
 }
@@ -167,33 +162,28 @@ async fn reached(shard: u32, requests: Vec<AppendEntriesRequest<C>>) -> (usize, 
 
 #[tokio::test(start_paused = true)]
 async fn a_commit_without_entries_travels_with_the_next_entries() {
-    let _sound = mutants::disabled();
     let requests = vec![append(0, 10), heartbeat(0), heartbeat(0), append(1, 10)];
     assert_eq!(reached(5, requests).await, (2, 2));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_commit_without_entries_goes_alone_when_none_follow() {
-    let _sound = mutants::disabled();
     assert_eq!(reached(5, vec![append(0, 10), heartbeat(0), heartbeat(0)]).await, (1, 2));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_commit_of_the_catalog_is_never_held() {
-    let _sound = mutants::disabled();
     let requests = vec![append(0, 10), heartbeat(0), heartbeat(0)];
     assert_eq!(reached(ShardId::CATALOG.0, requests).await, (3, 3));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_question_where_the_log_ends_is_never_held() {
-    let _sound = mutants::disabled();
     assert_eq!(reached(5, vec![heartbeat(0)]).await, (1, 1));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_commit_that_is_held_leaves_before_the_stream_ends() {
-    let _sound = mutants::disabled();
     let (_nodes, target, mut way) = start(&NetworkOptions::default(), 5).await;
     assert_eq!(answers(&mut way, vec![append(0, 10), heartbeat(0)]).await.len(), 2);
     assert_eq!(target.taken.load(SeqCst), 2);
@@ -201,7 +191,6 @@ async fn a_commit_that_is_held_leaves_before_the_stream_ends() {
 
 #[tokio::test(start_paused = true)]
 async fn dropping_the_output_stops_the_reading_of_the_input() {
-    let _sound = mutants::disabled();
     let (_nodes, target, mut way) = start(&NetworkOptions::default(), 5).await;
     target.open.send_replace(false);
     let (sender, input) = mpsc::channel(1);
@@ -215,7 +204,6 @@ async fn dropping_the_output_stops_the_reading_of_the_input() {
 
 #[tokio::test(start_paused = true)]
 async fn a_blocked_shard_does_not_stop_another() {
-    let _sound = mutants::disabled();
     let (nodes, blocked, mut slow) = start(&NetworkOptions::default(), 5).await;
     nodes.node(2).replica(6);
     blocked.open.send_replace(false);
@@ -229,7 +217,6 @@ async fn a_blocked_shard_does_not_stop_another() {
 
 #[tokio::test(start_paused = true)]
 async fn a_silent_replica_is_unreachable_but_an_idle_stream_lives() {
-    let _sound = mutants::disabled();
     let (_nodes, target, mut way) = start(&NetworkOptions::default(), 5).await;
     let (sender, input) = mpsc::channel(1);
     let mut output = way.stream_append(ReceiverStream::new(input), option()).await.unwrap();
@@ -245,7 +232,6 @@ async fn a_silent_replica_is_unreachable_but_an_idle_stream_lives() {
 
 #[tokio::test(start_paused = true)]
 async fn a_broken_connection_ends_every_stream_and_the_next_one_reconnects() {
-    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     for shard in [5, 6] {
         nodes.node(2).replica(shard).open.send_replace(false);
@@ -275,7 +261,6 @@ async fn a_broken_connection_ends_every_stream_and_the_next_one_reconnects() {
 
 #[tokio::test(start_paused = true)]
 async fn a_replica_that_is_not_there_or_has_stopped_is_unreachable() {
-    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     nodes.node(2).replica(6).stopped.store(true, SeqCst);
     for shard in [5, 6] {
@@ -300,7 +285,6 @@ async fn taken_by_a_full_node() -> usize {
 
 #[tokio::test(start_paused = true)]
 async fn a_full_node_refuses_entries_before_raft_sees_them() {
-    let _sound = mutants::disabled();
     assert_eq!(taken_by_a_full_node().await, 0);
 }
 
@@ -312,7 +296,6 @@ async fn a_full_node_that_takes_entries_is_noticed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_full_node_goes_on_answering_its_leader_and_takes_entries_once_it_has_room() {
-    let _sound = mutants::disabled();
     let (nodes, _, mut way) = start(&NetworkOptions::default(), 5).await;
     let full = &nodes.node(2).host.full;
     full.store(true, SeqCst);
@@ -327,7 +310,6 @@ async fn a_full_node_goes_on_answering_its_leader_and_takes_entries_once_it_has_
 
 #[tokio::test(start_paused = true)]
 async fn one_connection_carries_the_appends_of_all_shards() {
-    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     for shard in 0..50 {
         nodes.node(2).replica(shard);
@@ -339,7 +321,6 @@ async fn one_connection_carries_the_appends_of_all_shards() {
 
 #[tokio::test(start_paused = true)]
 async fn an_unreachable_peer_is_told_only_after_the_input_was_read() {
-    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     nodes.wires.listeners.lock().remove(&address(2));
     let mut way = nodes.node(1).towards(2, 5, false).await;

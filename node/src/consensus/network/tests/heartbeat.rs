@@ -21,7 +21,6 @@ async fn beat(nodes: &Nodes, shard: u32) -> HeartbeatAnswer {
 
 #[tokio::test(start_paused = true)]
 async fn heartbeats_of_many_shards_become_one_call() {
-    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     for shard in 0..200 {
         nodes.node(2).replica(shard);
@@ -36,7 +35,6 @@ async fn heartbeats_of_many_shards_become_one_call() {
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_shard_delays_no_other_heartbeat() {
-    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     nodes.node(2).replica(0).open.send_replace(false);
     nodes.node(2).replica(1);
@@ -60,7 +58,6 @@ async fn conflict_is_seen() -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn a_heartbeat_is_answered_by_its_replica() {
-    let _sound = mutants::disabled();
     assert!(conflict_is_seen().await);
 }
 
@@ -76,7 +73,6 @@ async fn reversions_after_heartbeats() -> Vec<(u64, u64)> {
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_that_lacks_what_a_heartbeat_names_has_lost_it() {
-    let _sound = mutants::disabled();
     assert_eq!(reversions_after_heartbeats().await, [(4, 4)]);
 }
 
@@ -94,7 +90,6 @@ async fn a_heartbeat_answered_without_raft_is_noticed() {
 
 #[tokio::test(start_paused = true)]
 async fn votes_and_transfers_reach_the_replica() {
-    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     nodes.node(2).replica(0);
     let mut way = nodes.node(1).towards(2, 0, false).await;
@@ -109,7 +104,6 @@ async fn votes_and_transfers_reach_the_replica() {
 
 #[tokio::test(start_paused = true)]
 async fn an_unreachable_or_unfit_replica_never_grants_a_pre_vote() {
-    let _sound = mutants::disabled();
     let mut nodes = Nodes::start(&NetworkOptions::default());
     let request = || VoteRequest::new(leader_vote(3), None);
     let mut way = nodes.node(1).towards(2, 0, false).await;

@@ -7,13 +7,11 @@ use openraft::raft::VoteRequest;
 
 use super::super::PeerError;
 use super::*;
-use crate::mutants;
 
 const OTHER: ClusterId = ClusterId([9; 16]);
 
 #[tokio::test(start_paused = true)]
 async fn an_empty_node_says_hello_and_takes_the_cluster_of_the_bootstrap_node() {
-    let _sound = mutants::disabled();
     let nodes = Nodes::of_clusters(&NetworkOptions::default(), [None; 3]);
     let network = &nodes.node(1).network;
     let hello = network.hello(NodeId(2)).await.unwrap();
@@ -26,7 +24,6 @@ async fn an_empty_node_says_hello_and_takes_the_cluster_of_the_bootstrap_node() 
 
 #[tokio::test(start_paused = true)]
 async fn a_node_of_another_cluster_is_refused_in_clear_words() {
-    let _sound = mutants::disabled();
     let clusters = [Some(CLUSTER), Some(OTHER), None];
     let nodes = Nodes::of_clusters(&NetworkOptions::default(), clusters);
     nodes.node(2).replica(0);
@@ -45,7 +42,6 @@ async fn a_node_of_another_cluster_is_refused_in_clear_words() {
 
 #[tokio::test(start_paused = true)]
 async fn a_node_without_a_cluster_takes_no_part_in_raft() {
-    let _sound = mutants::disabled();
     let nodes = Nodes::of_clusters(&NetworkOptions::default(), [Some(CLUSTER), None, None]);
     nodes.node(2).replica(0);
     let mut way = nodes.node(1).towards(2, 0, false).await;
@@ -55,7 +51,6 @@ async fn a_node_without_a_cluster_takes_no_part_in_raft() {
 
 #[tokio::test(start_paused = true)]
 async fn a_replica_that_was_replaced_is_refused_by_every_call() {
-    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     let asked = nodes.node(2).replica(0);
     let ask = async |kind: &str| {
@@ -82,7 +77,6 @@ async fn a_replica_that_was_replaced_is_refused_by_every_call() {
 
 #[tokio::test(start_paused = true)]
 async fn another_node_at_the_configured_address_is_refused() {
-    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     {
         let mut listeners = nodes.wires.listeners.lock();
@@ -95,7 +89,6 @@ async fn another_node_at_the_configured_address_is_refused() {
 
 #[tokio::test(start_paused = true)]
 async fn a_proposal_takes_one_hop_and_brings_its_outcome_back() {
-    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     let network = &nodes.node(1).network;
     let deadline = Instant::now() + Duration::from_secs(5);
@@ -111,7 +104,6 @@ async fn a_proposal_takes_one_hop_and_brings_its_outcome_back() {
 
 #[tokio::test(start_paused = true)]
 async fn a_proposal_that_was_never_sent_says_so() {
-    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     nodes.wires.listeners.lock().remove(&address(2));
     let network = &nodes.node(1).network;

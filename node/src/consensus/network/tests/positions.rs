@@ -4,7 +4,6 @@ use waymark_proto::ids::{PartitionId, TopicId};
 
 use super::super::{MOST_POSITIONS, PeerError};
 use super::*;
-use crate::mutants;
 
 /// Builds a response whose leader epoch identifies the node.
 pub(super) fn all_at_epoch(node: u32, asked: &[(TopicPartition, i64)]) -> Vec<OffsetStatus> {
@@ -23,7 +22,6 @@ pub(super) fn all_at_epoch(node: u32, asked: &[(TopicPartition, i64)]) -> Vec<Of
 
 #[tokio::test(start_paused = true)]
 async fn a_node_answers_for_as_many_offsets_as_a_question_may_have() {
-    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     let network = &nodes.node(1).network;
     let deadline = Instant::now() + Duration::from_secs(1);

@@ -204,7 +204,6 @@ async fn applied_everywhere(rafts: &[Raft]) {
 
 #[tokio::test(start_paused = true)]
 async fn three_replicas_replicate_and_an_idle_leader_keeps_its_lease() {
-    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     let rafts = three(&nodes).await;
     let written = future::join_all((0..500).map(|_| write(&rafts[0], 10_000))).await;
@@ -217,7 +216,6 @@ async fn three_replicas_replicate_and_an_idle_leader_keeps_its_lease() {
 
 #[tokio::test(start_paused = true)]
 async fn broken_connections_cost_neither_the_leader_nor_an_entry() {
-    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     let rafts = three(&nodes).await;
     for _ in 0..20 {
@@ -241,7 +239,6 @@ async fn broken_connections_cost_neither_the_leader_nor_an_entry() {
 
 #[tokio::test(start_paused = true)]
 async fn leadership_moves_by_a_transfer() {
-    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     let rafts = three(&nodes).await;
     rafts[0].trigger().transfer_leader(RaftNode(replica(2))).await.unwrap();
@@ -251,7 +248,6 @@ async fn leadership_moves_by_a_transfer() {
 
 #[tokio::test(start_paused = true)]
 async fn a_late_replica_pulls_a_manifest_and_goes_on_from_there() {
-    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     let files = nodes.node(1).give_files(FakeFiles::holding(&[(0, 600_000)]));
     let pulled = nodes.node(2).give_files(FakeFiles::default());
@@ -304,7 +300,6 @@ async fn offered_what_its_log_has() -> Result<(), String> {
 
 #[tokio::test(start_paused = true)]
 async fn a_manifest_of_which_the_log_has_come_to_hold_all_is_not_installed() {
-    let _sound = mutants::disabled();
     assert_eq!(offered_what_its_log_has().await, Ok(()));
 }
 

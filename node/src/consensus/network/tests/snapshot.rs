@@ -44,7 +44,6 @@ fn slow_pull() -> (Nodes, Arc<FakeFiles>, Arc<FakeFiles>) {
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_pulls_what_it_lacks_and_then_installs() {
-    let _sound = mutants::disabled();
     // The first segment is half there.
     let mut half = FakeFiles::holding(&SEGMENTS[..1]);
     half.segments.get_mut().get_mut(&0).unwrap().truncate(300_000);
@@ -72,7 +71,6 @@ async fn installs_without_its_disk() -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_is_installed_once_what_the_log_had_before_it_is_on_disk() {
-    let _sound = mutants::disabled();
     assert!(!installs_without_its_disk().await);
 }
 
@@ -84,7 +82,6 @@ async fn an_install_that_does_not_wait_for_the_disk_is_caught() {
 
 #[tokio::test(start_paused = true)]
 async fn a_full_node_pulls_nothing() {
-    let _sound = mutants::disabled();
     let (nodes, source, target) = pull_into(FakeFiles::default());
     nodes.node(2).host.full.store(true, SeqCst);
     send(&nodes, 1, source.manifest()).await.expect_err("there is no room for it");
@@ -96,7 +93,6 @@ async fn a_full_node_pulls_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_pull_survives_the_loss_of_its_source() {
-    let _sound = mutants::disabled();
     let (nodes, leader, target) = pull_into(FakeFiles::default());
     *leader.gives.lock() = Some(600_000);
     let other = nodes.node(3).give_files(FakeFiles::holding(&SEGMENTS));
@@ -107,7 +103,6 @@ async fn a_pull_survives_the_loss_of_its_source() {
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_whose_segment_is_rotten_does_not_hold_the_pull_for_ever() {
-    let _sound = mutants::disabled();
     let (nodes, leader, target) = pull_into(FakeFiles::default());
     leader.segments.lock().get_mut(&0).unwrap()[7] ^= 1;
     let other = nodes.node(3).give_files(FakeFiles::holding(&SEGMENTS));
@@ -117,7 +112,6 @@ async fn a_leader_whose_segment_is_rotten_does_not_hold_the_pull_for_ever() {
 
 #[tokio::test(start_paused = true)]
 async fn a_second_call_joins_the_pull_and_the_newest_vote_installs() {
-    let _sound = mutants::disabled();
     let (nodes, source, _) = slow_pull();
     let target = nodes.node(2).replica(0);
     let late = async {
@@ -133,7 +127,6 @@ async fn a_second_call_joins_the_pull_and_the_newest_vote_installs() {
 
 #[tokio::test(start_paused = true)]
 async fn a_pull_outlives_its_caller() {
-    let _sound = mutants::disabled();
     let (nodes, source, _) = slow_pull();
     let target = nodes.node(2).replica(0);
     let call = send(&nodes, 1, source.manifest());
@@ -146,7 +139,6 @@ async fn a_pull_outlives_its_caller() {
 
 #[tokio::test(start_paused = true)]
 async fn another_manifest_replaces_the_pull_and_keeps_what_was_pulled() {
-    let _sound = mutants::disabled();
     let (nodes, source, files) = slow_pull();
     let target = nodes.node(2).replica(0);
     let newer = FakeFiles::holding(&SEGMENTS[..2]).manifest();
@@ -178,7 +170,6 @@ async fn pulled_while_the_log_grows_by(bytes: u64) -> (bool, usize) {
 
 #[tokio::test(start_paused = true)]
 async fn what_a_pull_needs_is_kept_while_it_lasts_and_the_log_grows_no_more_than_it_may() {
-    let _sound = mutants::disabled();
     let most = NetworkOptions::default().pull_catchup_log_bytes;
     assert_eq!(pulled_while_the_log_grows_by(most).await, (true, 1));
     assert_eq!(pulled_while_the_log_grows_by(most + 1).await, (false, 1));
@@ -186,7 +177,6 @@ async fn what_a_pull_needs_is_kept_while_it_lasts_and_the_log_grows_no_more_than
 
 #[tokio::test(start_paused = true)]
 async fn a_pull_that_moves_nothing_is_given_up_as_unreachable() {
-    let _sound = mutants::disabled();
     let nodes = Nodes::start(&NetworkOptions::default());
     let manifest = FakeFiles::holding(&SEGMENTS).manifest();
     nodes.node(1).give_files(FakeFiles::default());
@@ -201,7 +191,6 @@ async fn a_pull_that_moves_nothing_is_given_up_as_unreachable() {
 
 #[tokio::test(start_paused = true)]
 async fn openraft_s_cancel_ends_the_call_at_once() {
-    let _sound = mutants::disabled();
     let (nodes, source, _) = slow_pull();
     let mut way = nodes.node(1).towards(2, 0, false).await;
     let cancel = async {

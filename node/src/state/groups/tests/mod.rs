@@ -479,7 +479,6 @@ fn runner() -> TestRunner {
 
 #[test]
 fn random_lives_of_a_group_keep_every_promise() {
-    let _alone = mutants::disabled();
     runner().run(&lives(), a_life_keeps_every_promise).unwrap();
 }
 

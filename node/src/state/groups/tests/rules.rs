@@ -31,7 +31,6 @@ fn kinds(life: &GroupModel) -> Vec<EventKind> {
 
 #[test]
 fn a_member_that_keeps_its_partitions_commits_on_while_others_join() {
-    let _alone = mutants::disabled();
     let mut life = GroupModel::with_members(&[1]);
     life.join(2, false);
     life.join(3, false);
@@ -42,7 +41,6 @@ fn a_member_that_keeps_its_partitions_commits_on_while_others_join() {
 
 #[test]
 fn what_nobody_reads_any_more_is_its_owners_until_that_has_given_it_up() {
-    let _alone = mutants::disabled();
     let mut life = unsubscribed();
     let unread = |life: &GroupModel| -> Vec<TopicPartition> {
         let holdings = life.group().unwrap().holdings.keys();
@@ -69,7 +67,6 @@ fn what_nobody_reads_any_more_is_its_owners_until_that_has_given_it_up() {
 
 #[test]
 fn who_reads_an_unread_topic_next_starts_where_its_last_owner_stops() {
-    let _alone = mutants::disabled();
     let mut life = unsubscribed();
     life.join(2, true);
     let unread = TopicPartition { topic: topic(2), partition: PartitionId(0) };
@@ -87,7 +84,6 @@ fn who_reads_an_unread_topic_next_starts_where_its_last_owner_stops() {
 
 #[test]
 fn of_a_topic_that_is_gone_or_moved_back_nothing_is_left_to_finish() {
-    let _alone = mutants::disabled();
     let mut life = GroupModel::new();
     life.join(1, true);
     life.join(1, false);
@@ -106,7 +102,6 @@ fn of_a_topic_that_is_gone_or_moved_back_nothing_is_left_to_finish() {
 
 #[test]
 fn a_reset_of_an_old_log_hands_over_at_once_and_one_in_place_leaves_an_owner_its_time() {
-    let _alone = mutants::disabled();
     for (in_place, owner) in [(false, "c"), (true, "b")] {
         let mut life = GroupModel::with_members(&[1]);
         life.join(2, false);
@@ -129,7 +124,6 @@ fn a_reset_of_an_old_log_hands_over_at_once_and_one_in_place_leaves_an_owner_its
 
 #[test]
 fn who_is_late_with_what_nobody_reads_loses_it() {
-    let _alone = mutants::disabled();
     let mut life = unsubscribed();
     life.step(GroupStep::Overdue).unwrap();
     assert_eq!(life.group().unwrap().held_by("b").count(), 3);
@@ -139,7 +133,6 @@ fn who_is_late_with_what_nobody_reads_loses_it() {
 
 #[test]
 fn an_instance_id_outlives_its_process_and_moves_nobody_else() {
-    let _alone = mutants::disabled();
     let mut life = GroupModel::with_members(&[0, 1]);
     settle(&mut life).unwrap();
     let held = |life: &GroupModel, who: &str| -> Vec<TopicPartition> {
@@ -160,7 +153,6 @@ fn an_instance_id_outlives_its_process_and_moves_nobody_else() {
 
 #[test]
 fn an_instance_id_in_use_is_refused_unless_it_may_be_taken_over() {
-    let _alone = mutants::disabled();
     let mut life = GroupModel::with_members(&[0]);
     let mut second = life.join_of("a2", false);
     second.instance = Some("seat".to_owned());
@@ -174,7 +166,6 @@ fn an_instance_id_in_use_is_refused_unless_it_may_be_taken_over() {
 
 #[test]
 fn a_group_that_is_made_again_goes_on_above_its_old_fencing_epochs() {
-    let _alone = mutants::disabled();
     let mut life = GroupModel::with_members(&[1, 2]);
     let fence = |life: &GroupModel| {
         let group = life.group().unwrap();
@@ -192,7 +183,6 @@ fn a_group_that_is_made_again_goes_on_above_its_old_fencing_epochs() {
 
 #[test]
 fn an_offset_expires_only_when_announced_and_due_and_nobody_came() {
-    let _alone = mutants::disabled();
     let mut life = GroupModel::new();
     life.step(GroupStep::Reset { partition: 0, to: 5, in_place: true }).unwrap();
     life.change(GroupChange::Expire);
@@ -213,7 +203,6 @@ fn an_offset_expires_only_when_announced_and_due_and_nobody_came() {
 
 #[test]
 fn a_reset_fences_what_was_in_hand_and_an_undo_puts_it_back() {
-    let _alone = mutants::disabled();
     let mut life = GroupModel::with_members(&[1]);
     life.commit(1, 7, false).unwrap();
     let stood = life.model.clone();
@@ -249,7 +238,6 @@ fn after_a_late_reset() -> Option<i64> {
 
 #[test]
 fn a_late_repeat_of_a_reset_moves_nothing() {
-    let _alone = mutants::disabled();
     assert_eq!(after_a_late_reset(), Some(8));
 }
 
@@ -261,7 +249,6 @@ fn a_late_repeat_of_a_reset_that_moves_is_caught() {
 
 #[test]
 fn many_commits_are_folded_and_an_undo_into_a_fold_replays_rather_than_skips() {
-    let _alone = mutants::disabled();
     let mut life = GroupModel::with_members(&[1]);
     let mut stood = Vec::new();
     for _ in 0..200 {
@@ -282,7 +269,6 @@ fn many_commits_are_folded_and_an_undo_into_a_fold_replays_rather_than_skips() {
 
 #[test]
 fn a_deleted_topic_comes_back_neither_with_a_late_join_nor_with_a_late_commit() {
-    let _alone = mutants::disabled();
     let mut life = GroupModel::new();
     life.step(GroupStep::Reset { partition: 0, to: 5, in_place: true }).unwrap();
     life.apply(Command::ForgetTopic { topic: topic(1) });
@@ -300,7 +286,6 @@ fn a_deleted_topic_comes_back_neither_with_a_late_join_nor_with_a_late_commit() 
 
 #[test]
 fn a_fact_tells_the_generation_that_the_group_had_after_it() {
-    let _alone = mutants::disabled();
     let mut life = GroupModel::with_members(&[1]);
     let generation = life.group().unwrap().generation;
     let mut release = life.release(1, true, 5).unwrap();
@@ -314,7 +299,6 @@ fn a_fact_tells_the_generation_that_the_group_had_after_it() {
 
 #[test]
 fn a_partition_that_a_commit_names_twice_has_moved_once() {
-    let _alone = mutants::disabled();
     let mut life = GroupModel::with_members(&[1]);
     let mut release = life.release(1, true, 5).unwrap();
     release.partitions.clear();
@@ -328,7 +312,6 @@ fn a_partition_that_a_commit_names_twice_has_moved_once() {
 
 #[test]
 fn a_replaced_static_member_is_fenced_when_it_commits() {
-    let _alone = mutants::disabled();
     let mut life = GroupModel::with_members(&[0]);
     let mut second = life.join_of("a2", false);
     (second.instance, second.takes_over) = (Some("seat".to_owned()), true);

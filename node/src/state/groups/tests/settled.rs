@@ -46,7 +46,6 @@ fn go_on(life: &mut GroupModel, processed: i64) {
 
 #[test]
 fn a_release_is_known_whatever_its_next_owner_and_operators_did_since() {
-    let _alone = mutants::disabled();
     assert!(is_known_after(|_, _| {}));
     assert!(is_known_after(|life, _| go_on(life, 4)));
     assert!(is_known_after(|life, at| {
@@ -65,7 +64,6 @@ fn a_release_that_is_not_known_again_is_caught() {
 
 #[test]
 fn an_owner_that_stopped_where_it_began_has_left_no_fact_and_is_known_all_the_same() {
-    let _alone = mutants::disabled();
     let mut life = asked_back();
     let release = life.release(1, false, 0).unwrap();
     let item = release.offsets[0].clone();
@@ -77,7 +75,6 @@ fn an_owner_that_stopped_where_it_began_has_left_no_fact_and_is_known_all_the_sa
 
 #[test]
 fn where_an_owner_stopped_that_was_late_is_not_where_it_left() {
-    let _alone = mutants::disabled();
     let mut life = asked_back();
     let release = life.release(1, false, 5).unwrap();
     let item = release.offsets[0].clone();
@@ -90,7 +87,6 @@ fn where_an_owner_stopped_that_was_late_is_not_where_it_left() {
 
 #[test]
 fn what_the_ledger_has_dropped_is_not_known() {
-    let _alone = mutants::disabled();
     let many = |life: &mut GroupModel, at: TopicPartition| {
         for turn in 0..ledger::MOST + 2 {
             life.change(reset_of(at, i64::from(turn % 2 == 0), true));
@@ -101,7 +97,6 @@ fn what_the_ledger_has_dropped_is_not_known() {
 
 #[test]
 fn who_left_is_known_to_have_left_and_who_was_expelled_is_not() {
-    let _alone = mutants::disabled();
     let mut life = GroupModel::with_members(&[1, 2, 3]);
     life.step(GroupStep::Leave { who: 1, to_return: false, processed: 1 }).unwrap();
     life.step(GroupStep::Expel { who: 2 }).unwrap();
@@ -114,7 +109,6 @@ fn who_left_is_known_to_have_left_and_who_was_expelled_is_not() {
 
 #[test]
 fn who_left_to_return_and_did_not_is_known_to_have_left() {
-    let _alone = mutants::disabled();
     let mut life = GroupModel::with_members(&[0, 1]);
     life.step(GroupStep::Leave { who: 0, to_return: true, processed: 1 }).unwrap();
     let members = vec![(MEMBERS[0].into(), ExpelCause::DidNotReturn, 9)];
@@ -124,7 +118,6 @@ fn who_left_to_return_and_did_not_is_known_to_have_left() {
 
 #[test]
 fn a_partition_that_came_back_does_not_hide_where_it_was_left_before() {
-    let _alone = mutants::disabled();
     let mut life = asked_back();
     let release = life.release(1, false, 0).unwrap();
     life.change(GroupChange::Release(release.clone()));
@@ -137,7 +130,6 @@ fn a_partition_that_came_back_does_not_hide_where_it_was_left_before() {
 
 #[test]
 fn a_partition_that_comes_back_at_once_was_left_where_its_owner_stopped() {
-    let _alone = mutants::disabled();
     let mut life = asked_back();
     let release = life.release(1, false, 5).unwrap();
     let (item, epoch) = (release.offsets[0].clone(), release.member_epoch);

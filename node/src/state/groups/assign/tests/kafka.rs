@@ -70,19 +70,16 @@ fn differing(assignor: Assignor, theirs: impl Fn(&Case) -> &Named) -> Vec<usize>
 
 #[test]
 fn range_answers_as_kafkas_does() {
-    let _alone = mutants::disabled();
     assert_eq!(differing(Assignor::Range, |case| &case.range), NONE);
 }
 
 #[test]
 fn round_robin_answers_as_kafkas_does() {
-    let _alone = mutants::disabled();
     assert_eq!(differing(Assignor::RoundRobin, |case| &case.roundrobin), NONE);
 }
 
 #[test]
 fn static_members_come_first_in_the_order_of_their_instances() {
-    let _alone = mutants::disabled();
     let mut group = GroupUnderTest::of_topics(&[4]).with_all(4, 0..1);
     let ids: Vec<MemberId> = group.members.keys().cloned().collect();
     for (id, instance) in [(&ids[3], "a"), (&ids[1], "b")] {
@@ -97,7 +94,6 @@ fn static_members_come_first_in_the_order_of_their_instances() {
 
 #[test]
 fn members_are_compared_as_java_compares_strings() {
-    let _alone = mutants::disabled();
     let group = GroupUnderTest::of_topics(&[1]).with("\u{ff61}", [0]).with("\u{1f600}", [0]);
     assert_eq!(&*group.by(Assignor::Range)[&at(0, 0)], "\u{1f600}");
 }

@@ -132,19 +132,16 @@ fn runner(cases: u32) -> TestRunner {
 
 #[test]
 fn no_assignment_is_more_balanced_or_moves_less() {
-    let _alone = mutants::disabled();
     runner(1_000).run(&small(), |group| nothing_is_better(&group)).unwrap();
 }
 
 #[test]
 fn in_larger_groups_no_chain_of_moves_balances_more_or_saves_a_move() {
-    let _alone = mutants::disabled();
     runner(300).run(&group(9, 8, 9), |group| no_chain_of_moves_is_better(&group)).unwrap();
 }
 
 #[test]
 fn kafkas_assignors_give_every_subscribed_partition_to_a_subscriber() {
-    let _alone = mutants::disabled();
     let legal = |group: GroupUnderTest| {
         prop_assert!(group.is_legal(&group.by(Assignor::Range)));
         prop_assert!(group.is_legal(&group.by(Assignor::RoundRobin)));

@@ -1,7 +1,6 @@
 //! Sticky assignor scenarios: joins, leaves, crashes, growth, and very large groups.
 
 use super::*;
-use crate::mutants;
 
 fn spread(group: &GroupUnderTest, assignment: &Assignment) -> usize {
     let loads = group.loads(assignment);
@@ -28,7 +27,6 @@ fn assignors_are_known_by_name() {
 
 #[test]
 fn an_empty_group_gets_nothing() {
-    let _alone = mutants::disabled();
     let group = GroupUnderTest::of_topics(&[3, 0]);
     assert_eq!(group.sticky(), Assignment::new());
     assert_eq!(group.clone().with("a", []).sticky(), Assignment::new());
@@ -37,14 +35,12 @@ fn an_empty_group_gets_nothing() {
 
 #[test]
 fn a_settled_group_stays_as_it_is() {
-    let _alone = mutants::disabled();
     let group = GroupUnderTest::of_topics(&[7, 5]).with_all(5, 0..2).settled();
     assert_eq!(group.sticky(), group.owners);
 }
 
 #[test]
 fn who_joins_gets_a_share_and_nothing_else_moves() {
-    let _alone = mutants::disabled();
     let group =
         GroupUnderTest::of_topics(&[12, 12]).with_all(3, 0..2).settled().with("new", [0, 1]);
     let assignment = group.sticky();
@@ -54,7 +50,6 @@ fn who_joins_gets_a_share_and_nothing_else_moves() {
 
 #[test]
 fn who_leaves_gives_its_share_to_all_and_nothing_else_moves() {
-    let _alone = mutants::disabled();
     let group =
         GroupUnderTest::of_topics(&[12, 12]).with_all(4, 0..2).settled().without(&member(2));
     let assignment = group.sticky();
@@ -64,7 +59,6 @@ fn who_leaves_gives_its_share_to_all_and_nothing_else_moves() {
 
 #[test]
 fn a_topic_that_grows_moves_nothing() {
-    let _alone = mutants::disabled();
     let mut group = GroupUnderTest::of_topics(&[6]).with_all(4, 0..1).settled();
     group.topics.get_mut(&topic(0)).expect("there").partitions = 11;
     let assignment = group.sticky();
@@ -74,14 +68,12 @@ fn a_topic_that_grows_moves_nothing() {
 
 #[test]
 fn each_topic_is_spread_when_a_group_starts() {
-    let _alone = mutants::disabled();
     let group = GroupUnderTest::of_topics(&[4, 4, 4, 4]).with_all(4, 0..4);
     assert_eq!(heaviest(&group.sticky()), 1);
 }
 
 #[test]
 fn each_topic_is_spread_when_one_member_becomes_two() {
-    let _alone = mutants::disabled();
     let group = GroupUnderTest::of_topics(&[10, 2]).with("a", [0, 1]).settled().with("b", [0, 1]);
     let assignment = group.sticky();
     assert_eq!(heaviest(&assignment), 5);
@@ -90,7 +82,6 @@ fn each_topic_is_spread_when_one_member_becomes_two() {
 
 #[test]
 fn a_chain_of_moves_relieves_a_member_that_cannot_give_to_the_idle_one() {
-    let _alone = mutants::disabled();
     let mut group =
         GroupUnderTest::of_topics(&[2, 2]).with("a", [0]).with("b", [0, 1]).with("c", [1]);
     group.owners = [(at(0, 0), "a"), (at(0, 1), "a"), (at(1, 0), "b"), (at(1, 1), "b")]
@@ -105,7 +96,6 @@ fn a_chain_of_moves_relieves_a_member_that_cannot_give_to_the_idle_one() {
 
 #[test]
 fn owners_that_left_or_never_were_legal_are_no_owners() {
-    let _alone = mutants::disabled();
     let mut group = GroupUnderTest::of_topics(&[2]).with("a", [0]).with("b", []);
     group.owners = [(at(0, 0), "gone"), (at(0, 1), "b"), (at(0, 2), "a"), (at(5, 0), "a")]
         .map(|(at, owner)| (at, owner.into()))
@@ -115,7 +105,6 @@ fn owners_that_left_or_never_were_legal_are_no_owners() {
 
 #[test]
 fn a_thousand_members_share_ten_thousand_partitions() {
-    let _alone = mutants::disabled();
     let group = GroupUnderTest::of_topics(&[100; 100]).with_all(1_000, 0..100);
     let fresh = group.sticky();
     assert_eq!((spread(&group, &fresh), heaviest(&fresh)), (0, 1));
@@ -127,7 +116,6 @@ fn a_thousand_members_share_ten_thousand_partitions() {
 
 #[test]
 fn a_thousand_members_of_all_kinds_share_ten_thousand_partitions() {
-    let _alone = mutants::disabled();
     let several =
         |number: usize| (0..100).filter(move |topic| (number * 7 + topic * number) % 13 < 6);
     let group = (0..1_000).fold(GroupUnderTest::of_topics(&[100; 100]), |group, number| {
@@ -142,7 +130,6 @@ fn a_thousand_members_of_all_kinds_share_ten_thousand_partitions() {
 
 #[test]
 fn two_members_share_ten_thousand_topics() {
-    let _alone = mutants::disabled();
     let group = GroupUnderTest::of_topics(&[1; 10_000]).with_all(1, 0..10_000).settled();
     let group = group.with(&member(1), 0..10_000);
     let assignment = group.sticky();
