@@ -179,7 +179,7 @@ def check_kafka_addresses(title, hosts):
 
 
 def serve_and_restart(title, network, hosts, command, is_ready, which):
-    """A cluster that is founded though names come late, serves, and goes on while each of its nodes restarts."""
+    """A cluster that is formed though names come late, serves, and goes on while each of its nodes restarts."""
     for host in hosts:
         host.start(command)
     time.sleep(1)
@@ -201,7 +201,7 @@ def serve_and_restart(title, network, hosts, command, is_ready, which):
         check_kafka_addresses(title, hosts)
     for host in hosts:
         host.stop(which)
-    print(f"{title}: founded, served, and restarted node by node")
+    print(f"{title}: formed, served, and restarted node by node")
 
 
 def image():

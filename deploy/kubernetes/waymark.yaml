@@ -77,7 +77,7 @@ spec:
   # Node 1 is pod 1.
   ordinals:
     start: 1
-  # A cluster is founded once all of its nodes run.
+  # A cluster is formed once all of its nodes run.
   podManagementPolicy: Parallel
   minReadySeconds: 10
   selector:

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use crate::coverage_table::{self, ENOUGH, TOLD_ENOUGH};
+use crate::coverage_table::{self, ENOUGH, ENOUGH_OF_A_SCENARIO};
 use crate::outcome::Outcome;
 use crate::plan::Plan;
 use crate::process::{EndedRun, Simulation, for_each};
@@ -160,7 +160,7 @@ impl Sum {
     fn has_tested(&self) -> bool {
         let storms = (self.storms >= ENOUGH).then(|| coverage_table::never(&self.counts));
         let runs = |profile: &Profile| self.profiles.get(profile.name()).copied().unwrap_or(0);
-        let reported = Profile::ALL.iter().all(|profile| runs(profile) >= TOLD_ENOUGH);
+        let reported = Profile::ALL.iter().all(|profile| runs(profile) >= ENOUGH_OF_A_SCENARIO);
         let stories = reported.then(|| coverage_table::never_in_stories(&self.counts));
         let missing: Vec<String> = storms.into_iter().chain(stories).flatten().collect();
         if !missing.is_empty() {

@@ -23,7 +23,7 @@ use crate::swarm::{
 pub const ENOUGH: usize = 40;
 
 /// Number of runs per scenario after which every scenario counter must be above zero.
-pub const TOLD_ENOUGH: usize = 4;
+pub const ENOUGH_OF_A_SCENARIO: usize = 4;
 
 /// Formats the counts of faults, states and settings.
 #[must_use]

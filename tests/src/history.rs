@@ -61,7 +61,7 @@ pub enum Event {
     /// A reader received corrupt bytes; `what` is the client's error message.
     DamageGiven { what: String },
     /// A request got two responses, because the client or a relay repeated it.
-    ToldAgain(RepeatedAnswer),
+    AnsweredAgain(RepeatedAnswer),
     /// An event of the run's consumer group.
     Group(GroupEvent),
 }

@@ -61,7 +61,7 @@ pub fn run(
     cluster.drawn().iter().for_each(|value| counters.count(value));
     let played = play(plan, &mut sim);
     let repeated = cluster.repeated_answers().into_iter();
-    repeated.for_each(|answer| sim.history.record(Event::ToldAgain(answer)));
+    repeated.for_each(|answer| sim.history.record(Event::AnsweredAgain(answer)));
     let mut broken = None;
     let mut violations = match played {
         Ok(reached) => {

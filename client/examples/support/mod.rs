@@ -16,7 +16,7 @@ pub(crate) type Outcome<T = ()> = std::result::Result<T, Box<dyn Error + Send + 
 const LOCAL: &str = "127.0.0.1:7001";
 /// An example takes seconds, so a run this long is stuck.
 const LIMIT: Duration = Duration::from_secs(120);
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Runs an example, and reports a failure in one sentence.
 pub(crate) async fn run(example: impl Future<Output = Outcome>) -> ExitCode {
@@ -63,7 +63,7 @@ pub(crate) async fn until(what: &str, holds: impl Fn() -> bool) -> Outcome {
         if Instant::now() > deadline {
             return Err(format!("{what}: waited for in vain").into());
         }
-        sleep(LOOK_AGAIN).await;
+        sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }

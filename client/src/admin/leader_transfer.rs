@@ -12,7 +12,7 @@ use crate::error::Result;
 use crate::record::TopicPartition;
 
 /// The polling interval while a leader change propagates.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Admin {
     /// Transfers each of a node's leaderships to the in-sync node that leads the fewest partitions.
@@ -70,7 +70,7 @@ impl Admin {
             if about.is_none_or(|about| about.leader.is_some_and(|leader| leader != node)) {
                 return Ok(true);
             }
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(false)
     }

@@ -144,7 +144,7 @@ pub enum DeleteRecordsBefore {
 /// A node's identity and version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerInfo {
-    /// The cluster; `None` before it was founded.
+    /// The cluster; `None` before it was formed.
     pub cluster_id: Option<ClusterId>,
     /// The node that answered.
     pub node_id: i32,
@@ -155,7 +155,7 @@ pub struct ServerInfo {
 /// The cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterDescription {
-    /// Its id; `None` before it was founded.
+    /// Its id; `None` before it was formed.
     pub cluster_id: Option<ClusterId>,
     /// Its nodes.
     pub nodes: Vec<NodeDescription>,

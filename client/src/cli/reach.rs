@@ -10,7 +10,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::client::Client;
 use crate::producer::{Delay, Producer};
 
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Reports each unreachable address once, until the handle is dropped.
 pub(super) fn warn_unreachable(client: &Client) -> AbortOnDropHandle<()> {
@@ -18,7 +18,7 @@ pub(super) fn warn_unreachable(client: &Client) -> AbortOnDropHandle<()> {
     AbortOnDropHandle::new(tokio::spawn(async move {
         let mut reported = BTreeSet::new();
         loop {
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             for sentence in client.unreachable_addresses() {
                 if !reported.contains(&sentence) {
                     print_note!("{sentence}");
@@ -35,7 +35,7 @@ pub(super) fn warn_delays(producer: &Producer) -> AbortOnDropHandle<()> {
     AbortOnDropHandle::new(tokio::spawn(async move {
         let mut reported = HashSet::new();
         loop {
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             for delay in producer.delays() {
                 // Deduplicate by kind: the message may vary, for example with disk usage.
                 let kind = delay.last.as_ref().map(|error| (discriminant(error), error.code()));

@@ -1,4 +1,4 @@
-# The cluster keeps the nodes with which it was founded: choose the number once.
+# The cluster keeps the nodes with which it was formed: choose the number once.
 nodes: 3
 
 image:

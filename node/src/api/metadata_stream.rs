@@ -39,8 +39,8 @@ async fn watch(api: Api, request: v1::WatchMetadataRequest, out: Messages) {
         version.mark_unchanged();
         match api.metadata(request.topics.clone(), request.all_topics).await {
             Ok(whole) => {
-                if let Some(news) = reported.news(whole)
-                    && out.send(Ok(news)).await.is_err()
+                if let Some(changes) = reported.changes_in(whole)
+                    && out.send(Ok(changes)).await.is_err()
                 {
                     return;
                 }
@@ -77,28 +77,31 @@ struct SentMetadata {
 impl SentMetadata {
     /// Returns the changes since the last message, or `None` if there are none. A deleted topic is
     /// reported once, as not found.
-    fn news(&mut self, mut whole: v1::GetMetadataResponse) -> Option<v1::GetMetadataResponse> {
+    fn changes_in(
+        &mut self,
+        mut whole: v1::GetMetadataResponse,
+    ) -> Option<v1::GetMetadataResponse> {
         let mut gone = std::mem::take(&mut self.topics);
-        let mut news = Vec::new();
+        let mut changes = Vec::new();
         for topic in whole.topics {
             let key = (topic.name.clone(), topic.topic_id.clone());
             if gone.remove(&key).as_ref() != Some(&topic) {
-                news.push(topic.clone());
+                changes.push(topic.clone());
             }
             self.topics.insert(key, topic);
         }
         let dead = gone.into_values().filter(|topic| topic.failure.is_none());
-        news.extend(dead.map(|topic| v1::TopicMetadata {
+        changes.extend(dead.map(|topic| v1::TopicMetadata {
             partitions: Vec::new(),
             failure: Some(not_found(&topic.name)),
             ..topic
         }));
         let same_nodes = self.nodes.as_ref() == Some(&whole.nodes);
-        if same_nodes && news.is_empty() {
+        if same_nodes && changes.is_empty() {
             return None;
         }
         self.nodes = Some(whole.nodes.clone());
-        whole.topics = news;
+        whole.topics = changes;
         Some(whole)
     }
 }
@@ -128,23 +131,25 @@ mod tests {
     #[test]
     fn the_first_message_is_the_whole_and_the_next_only_what_changed() {
         let mut reported = SentMetadata::default();
-        let first = reported.news(metadata(vec![topic("a", 1), topic("b", 1)])).expect("the whole");
+        let first =
+            reported.changes_in(metadata(vec![topic("a", 1), topic("b", 1)])).expect("the whole");
         assert_eq!(first.topics.len(), 2);
-        assert_eq!(reported.news(metadata(vec![topic("a", 1), topic("b", 1)])), None);
-        let next =
-            reported.news(metadata(vec![topic("a", 1), topic("b", 2)])).expect("a new leader");
+        assert_eq!(reported.changes_in(metadata(vec![topic("a", 1), topic("b", 1)])), None);
+        let next = reported
+            .changes_in(metadata(vec![topic("a", 1), topic("b", 2)]))
+            .expect("a new leader");
         assert_eq!(next.topics, [topic("b", 2)]);
     }
 
     #[test]
     fn a_deleted_topic_is_told_once() {
         let mut reported = SentMetadata::default();
-        reported.news(metadata(vec![topic("a", 1)]));
-        let gone = reported.news(metadata(Vec::new())).expect("the deletion");
+        reported.changes_in(metadata(vec![topic("a", 1)]));
+        let gone = reported.changes_in(metadata(Vec::new())).expect("the deletion");
         assert_eq!(
             gone.topics[0].failure.as_ref().map(v1::Failure::code),
             Some(v1::FailureCode::TopicNotFound)
         );
-        assert_eq!(reported.news(metadata(Vec::new())), None);
+        assert_eq!(reported.changes_in(metadata(Vec::new())), None);
     }
 }

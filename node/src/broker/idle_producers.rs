@@ -12,7 +12,7 @@ use crate::state::Command;
 
 /// The number of checks per idle timeout. Expiring producers a little late is cheaper than writing
 /// an entry to every idle shard every few minutes.
-const LOOKS_PER_IDLE_TIME: u32 = 24;
+const CHECKS_PER_IDLE_TIME: u32 = 24;
 
 /// Proposes to expire the shard's idle producers, if a check is due.
 pub(super) async fn forget(
@@ -23,7 +23,7 @@ pub(super) async fn forget(
 ) {
     let last = *seen.entry(shard.id()).or_insert_with(Instant::now);
     let empty = shard.read(|state| state.partitions().next().is_none());
-    if empty || last.elapsed() < idle / LOOKS_PER_IDLE_TIME {
+    if empty || last.elapsed() < idle / CHECKS_PER_IDLE_TIME {
         return;
     }
     let idle_ms = i64::try_from(idle.as_millis()).unwrap_or(i64::MAX);

@@ -15,7 +15,7 @@ use super::{CommandFailure, process, run_async};
 const DEFAULT_PORT: u16 = 7001;
 const DEFAULT_NODES: u16 = 3;
 const READY_WITHIN: Duration = Duration::from_secs(60);
-const LOOK_AFTER: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Initial and maximum backoff before a crashed node is restarted.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
@@ -89,7 +89,7 @@ async fn serve(cluster: &mut LocalCluster) -> Result<(), CommandFailure> {
     print_line!("\nCtrl-C stops all nodes.");
     let mut restarts: BTreeMap<u32, Restart> = BTreeMap::new();
     loop {
-        sleep(LOOK_AFTER).await;
+        sleep(POLL_INTERVAL).await;
         for (id, status) in cluster.fallen() {
             let why = cluster.obituary(id, status);
             if !cluster.is_running() {

@@ -16,9 +16,9 @@ const READY: &str = "";
 /// The service name for liveness.
 const LIVE: &str = "live";
 /// The polling interval while not ready. Kept short, because callers are waiting for readiness.
-const LOOK_SOON: Duration = Duration::from_millis(10);
+const UNREADY_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The polling interval while ready. A brief loss of a leader need not be reported at once.
-const LOOK_AGAIN: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Reports the node as live but not ready. Call this before the listener opens, because the default
 /// status is serving.
@@ -41,7 +41,7 @@ pub(super) async fn report(
                 set_serving(&reporter, ready).await;
                 reported = ready;
             }
-            sleep(if ready { LOOK_AGAIN } else { LOOK_SOON }).await;
+            sleep(if ready { POLL_INTERVAL } else { UNREADY_POLL_INTERVAL }).await;
         }
     };
     draining.run_until_cancelled(following).await;

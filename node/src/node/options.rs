@@ -27,12 +27,12 @@ pub(super) fn nodes(config: &Config) -> Vec<ConfiguredNode> {
 /// Returns the advertised Kafka address of each node that has one.
 pub(super) fn kafka_addresses(config: &Config) -> BTreeMap<NodeId, HostPort> {
     let listed = config.listed_nodes().into_iter();
-    let told = listed.filter_map(|node| {
+    let advertised = listed.filter_map(|node| {
         let (host, port) = node.kafka.rsplit_once(':')?;
         let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
         Some((NodeId(node.id), HostPort { host, port: port.parse().ok()? }))
     });
-    told.collect()
+    advertised.collect()
 }
 
 pub(super) fn journal(config: &Config, random: &Random, expected: Expected) -> JournalOptions {

@@ -225,7 +225,7 @@ impl ShardState {
         let group = entry.group.clone();
         match self.groups.change(at.leader_id(), entry) {
             Ok(changed) => {
-                effects.extend(changed.news.then_some(Effect::GroupChanged(group)));
+                effects.extend(changed.notifies.then_some(Effect::GroupChanged(group)));
                 Reply::Group(changed)
             }
             Err(refusal) => Reply::Refused(refusal),

@@ -25,7 +25,7 @@ pub(crate) const NODES: u32 = 3;
 pub(crate) const TOPIC: &str = "orders";
 /// Timeout sized for a debug build on a busy machine; a healthy cluster needs a fraction of it.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
-pub(crate) const LOOK_AGAIN: Duration = Duration::from_millis(50);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const LAST_LINES: usize = 25;
 
 /// Low free-space thresholds: build machines are short of disk, and tests write little. Uses the
@@ -284,7 +284,7 @@ impl Cluster {
                     break;
                 }
                 assert!(Instant::now() < deadline, "node {node} is not ready");
-                sleep(LOOK_AGAIN).await;
+                sleep(POLL_INTERVAL).await;
             }
         }
     }
@@ -356,7 +356,7 @@ pub(crate) async fn eventually<T, E: Debug>(
             Ok(found) => return found,
             Err(seen) => assert!(Instant::now() < deadline, "never: {what}, but {seen:?}"),
         }
-        sleep(LOOK_AGAIN).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use tokio::process::Command;
 use tokio::time::sleep;
 
-use crate::cluster::{Cluster, LOOK_AGAIN, Program};
+use crate::cluster::{Cluster, POLL_INTERVAL, Program};
 
 const PAGE: &str = include_str!("../../../docs/operating.md");
 
@@ -46,7 +46,7 @@ pub(crate) async fn operate(
             cluster.boot(node);
             std::fs::remove_file(&asked).unwrap();
         }
-        sleep(LOOK_AGAIN).await;
+        sleep(POLL_INTERVAL).await;
     };
     assert!(ended.success(), "{ended}: {commands}");
 }

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 use waymark_proto::stored::StoredIdentity;
 
-use crate::cluster::{LOOK_AGAIN, PATIENCE, serves, wait_for_exit};
+use crate::cluster::{PATIENCE, POLL_INTERVAL, serves, wait_for_exit};
 use crate::resources::{Turn, free_ports};
 
 /// Size of a journal flush header, which ends with its checksum.
@@ -47,7 +47,7 @@ impl Process {
             let ended = self.child.try_wait().unwrap();
             assert!(ended.is_none(), "the node ended by itself: {ended:?}");
             assert!(Instant::now() < deadline, "the node is not ready");
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 

@@ -6,7 +6,7 @@ use std::thread;
 
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::cluster::LOOK_AGAIN;
+use crate::cluster::POLL_INTERVAL;
 
 /// Two debug-build clusters, which mostly wait, saturate two cores. More clusters would only slow
 /// each other down.
@@ -33,7 +33,7 @@ impl Turn {
                     return Self(held);
                 }
             }
-            thread::sleep(LOOK_AGAIN);
+            thread::sleep(POLL_INTERVAL);
         }
     }
 }

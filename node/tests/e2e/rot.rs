@@ -6,7 +6,7 @@ use std::path::Path;
 
 use tokio::time::sleep;
 
-use crate::cluster::{Cluster, LOOK_AGAIN, assert_replicas_identical, eventually};
+use crate::cluster::{Cluster, POLL_INTERVAL, assert_replicas_identical, eventually};
 use crate::delivery_log::Ledger;
 
 /// Settings that write segments quickly and scrub them immediately.
@@ -39,7 +39,7 @@ async fn segments_and_a_checkpoint_that_rot_are_repaired_while_records_flow() {
     let sending = ledger.send(&producer, 0..RECORDS);
     let rotting = async {
         ledger.reaches(RECORDS / 3).await;
-        sleep(LOOK_AGAIN * 20).await;
+        sleep(POLL_INTERVAL * 20).await;
         let (segment, len) = cluster.files(2, ".log").pop().unwrap();
         flip(&segment, len / 3);
         wait_until_repaired(&cluster, 2, 1).await;

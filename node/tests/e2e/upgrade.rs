@@ -12,7 +12,7 @@ use waymark_client::{
     OffsetReset, ProducerRecord, ResetTo,
 };
 
-use crate::cluster::{Cluster, LOOK_AGAIN, Program, assert_replicas_identical, eventually};
+use crate::cluster::{Cluster, POLL_INTERVAL, Program, assert_replicas_identical, eventually};
 use crate::delivery_log::Ledger;
 use crate::resources::only_development_cluster;
 use crate::restarts::free_base_port;
@@ -58,7 +58,7 @@ impl Administration {
     async fn wait_for_rounds(&self, rounds: u32) {
         let end = self.rounds.load(Ordering::Relaxed) + rounds;
         while self.rounds.load(Ordering::Relaxed) < end {
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 

@@ -43,8 +43,8 @@ const PATIENCE: Duration = Duration::from_secs(300);
 const PATIENCE_PER_SECOND: Duration = Duration::from_secs(10);
 /// Consecutive watchdog checks, one per real second, that may see the same step. A step takes
 /// milliseconds. Tasks that never go idle stop simulated time, which only real time can detect.
-const MOST_LOOKS_IN_VAIN: u32 = 30;
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+const MAX_IDLE_CHECKS: u32 = 30;
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs the real nodes and clients on a simulated network, disk and clock, under faults that follow
 /// from a seed, and checks what was promised. The same seed gives the same run.
@@ -297,14 +297,14 @@ fn watch(patience: Duration) {
     std::thread::spawn(move || {
         let (mut waited, mut seen, mut in_vain) = (Duration::ZERO, None, 0);
         // Count sleeps instead of reading the clock: a suspended process is not a slow one.
-        while waited < patience && in_vain < MOST_LOOKS_IN_VAIN {
-            std::thread::sleep(LOOK_AGAIN);
-            waited += LOOK_AGAIN;
+        while waited < patience && in_vain < MAX_IDLE_CHECKS {
+            std::thread::sleep(POLL_INTERVAL);
+            waited += POLL_INTERVAL;
             let step = deterministic_libc::step_under_way();
             in_vain = if step.is_some() && step == seen { in_vain + 1 } else { 0 };
             seen = step;
         }
-        let why = if in_vain < MOST_LOOKS_IN_VAIN {
+        let why = if in_vain < MAX_IDLE_CHECKS {
             format!("no end after {waited:?} of real time")
         } else {
             let about = "a task spins, two wake each other for ever, or a lock is held twice";

@@ -18,7 +18,7 @@ use crate::named_enum::named_enum;
 
 /// A node with a damaged identity must refuse to start within this time.
 const REFUSES_WITHIN: Duration = Duration::from_secs(30);
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The free bytes left on a full majority. With these runs' settings, that is too little for
 /// records but enough for other writes.
 const LEFT_OF_A_MAJORITY: u64 = 144 << 20;
@@ -289,7 +289,7 @@ fn fill(cluster: &mut ChaosCluster, nodes: Vec<u32>, free: u64) -> io::Result<Un
 async fn refuses(cluster: &mut ChaosCluster, node: u32, why: &str) -> io::Result<()> {
     let refused = async {
         while cluster.machine(node).ended()?.is_none() {
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(cluster.machine(node).last_words(3))
     };

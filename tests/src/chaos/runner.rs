@@ -31,7 +31,7 @@ const CALM_MS: (u64, u64) = (200, 5_000);
 /// Even a debug build on a busy machine bootstraps and recovers in a fraction of this time.
 const PATIENCE: Duration = Duration::from_secs(120);
 /// The polling interval while waiting for the clients to finish.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The polling interval while waiting for the cluster to recover.
 const ASK_AGAIN: Duration = Duration::from_millis(500);
 const LAST_WORDS: usize = 12;
@@ -107,7 +107,7 @@ pub(super) async fn run(
     load.end();
     in_time("a client still waits, without a deadline", async {
         while !load.has_ended() {
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
     })
     .await?;

@@ -184,7 +184,7 @@ pub(super) const EXPECTED: &[(&str, &[Expected])] = &[
         "waymark_node::consensus::repair::lost_disk",
         &[
             expected("this disk is empty", LOST, "disks are lost"),
-            expected("takes the place of the lost one", LOST, "disks are lost"),
+            expected("replaces the lost disk", LOST, "disks are lost"),
             expected("so it is to be replaced", LOST, "journals rot"),
             expected("replacement postponed", LOST, "a disk lies while another node is silent"),
             expected("the catalog does not answer yet", ALWAYS, "there is no quorum yet"),

@@ -17,7 +17,7 @@ use crate::workload::SETTLE;
 
 /// Steps between two comparisons of an active shard. Copying a state costs more than all other
 /// checks of a step.
-const LOOKS_BETWEEN: u64 = 1_000;
+const CHECKS_BETWEEN: u64 = 1_000;
 /// Length of the excerpt shown where two states differ, in characters.
 const SHOWN: usize = 160;
 /// Characters of the excerpt that precede the first difference.
@@ -39,7 +39,7 @@ impl StateChecker {
         for snapshot in snapshots {
             let Some(at) = snapshot.raft_status.applied else { continue };
             let known = self.last.get(&snapshot.shard);
-            if known.is_some_and(|(when, seen)| self.looks < when + LOOKS_BETWEEN || *seen == at) {
+            if known.is_some_and(|(when, seen)| self.looks < when + CHECKS_BETWEEN || *seen == at) {
                 continue;
             }
             let same = |other: &&ReplicaSnapshot| {
@@ -171,7 +171,7 @@ mod tests {
         states.compare(&[snapshot(1, 2, 7), snapshot(2, 2, 7)]);
         let later = || [snapshot(1, 2, 8), snapshot(2, 1, 8)];
         assert_eq!(states.compare(&later()), [""; 0]);
-        states.looks = LOOKS_BETWEEN;
+        states.looks = CHECKS_BETWEEN;
         assert_eq!(states.compare(&later()).len(), 1);
     }
 }

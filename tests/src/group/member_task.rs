@@ -25,7 +25,7 @@ const WORK_MS: u64 = 25;
 /// Retry delay after an error.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 /// Interval at which a hanging member checks whether to resume.
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// A coordinator's timers may jump this far undetected, so that it overestimates elapsed time.
 const UNNOTICED: Duration = Duration::from_secs(2);
 /// Delay between leaving and exiting, which lets the connections close.
@@ -107,7 +107,7 @@ impl MemberTask {
         sleep(Duration::from_millis(self.random.random_range(0..WORK_MS))).await;
         while self.member_host.stuck.load(Ordering::SeqCst) {
             self.member_host.hangs.store(true, Ordering::SeqCst);
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
         self.member_host.hangs.store(false, Ordering::SeqCst);
         let took_too_long = begun.elapsed() + UNNOTICED >= self.longest_work;

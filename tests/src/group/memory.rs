@@ -33,7 +33,7 @@ const CHECKPOINTED: Duration = Duration::from_secs(4);
 /// Number of past times to query.
 const MOMENTS: usize = 12;
 /// Longer than the interval between expiry checks.
-const LOOKED_AT: Duration = Duration::from_secs(15);
+const PAST_A_CHECK: Duration = Duration::from_secs(15);
 
 /// Every fact that the ledger ever reported for the partition, by time.
 type FactsByTime = BTreeMap<i64, Fact>;
@@ -122,7 +122,7 @@ fn let_expire(sim: &mut SimRun) -> Result<(), Broken> {
     let mut left = Vec::new();
     for by_ms in [retention_ms * 4 / 5, retention_ms / 2] {
         sim.hosts.nodes().for_each(|node| sim.cluster.leap(node, by_ms));
-        sim.hosts.run_for(LOOKED_AT)?;
+        sim.hosts.run_for(PAST_A_CHECK)?;
         left.push(ask(sim, async |operator| operator.committed().await)?.len());
     }
     match *left {

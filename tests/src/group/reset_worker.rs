@@ -19,7 +19,7 @@ use crate::sim_cluster::operator::Operator;
 use crate::sim_run::SimRun;
 
 /// Poll interval for new orders.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Queue capacity; further orders are dropped.
 const MOST_WAITING: usize = 4;
 
@@ -59,7 +59,7 @@ impl ResetWorker {
         sim.hosts.client(async move {
             loop {
                 let Some(order) = orders.take() else {
-                    sleep(LOOK_AGAIN).await;
+                    sleep(POLL_INTERVAL).await;
                     continue;
                 };
                 reset_handle.carry_out(order).await;

@@ -10,7 +10,7 @@ use crate::history::Event;
 
 pub(super) fn check(events: &[Event]) -> Vec<String> {
     let reported = events.iter().filter_map(|event| match event {
-        Event::ToldAgain(reported) => Some(reported),
+        Event::AnsweredAgain(reported) => Some(reported),
         _ => None,
     });
     let denied = reported.filter(|answer| is_denied(answer));
@@ -44,7 +44,7 @@ mod tests {
         first: Option<FailureCode>,
         again: Option<FailureCode>,
     ) -> usize {
-        check(&[Event::ToldAgain(RepeatedAnswer { ask, first, again })]).len()
+        check(&[Event::AnsweredAgain(RepeatedAnswer { ask, first, again })]).len()
     }
 
     #[test]

@@ -28,7 +28,7 @@ use super::repeats::CallObserver;
 use crate::counters::reached;
 
 /// Interval at which a lost call checks whether the fault has ended.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 type Failed = Box<dyn Error + Send + Sync>;
 type CallBody = UnsyncBoxBody<Bytes, Failed>;
 
@@ -167,7 +167,7 @@ impl Relay {
     /// Waits until the fault ends, then fails the call.
     async fn silence(&self) -> Failed {
         while self.faults.lock().chance(&self.from, &self.to) > 0 {
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
         "the call was lost".into()
     }

@@ -17,7 +17,7 @@ named_enum! {
         /// times.
         PowerLossAll = "power-loss-all",
         /// Nodes crash and lose power during bootstrap and the creation of the first topic.
-        Bootstrap = "birth",
+        Bootstrap = "bootstrap",
         /// Random faults in sequence, without waiting for recovery in between.
         Chaos = "chaos",
         /// Under load, bits flip in the journal of one stopped node, or in different entries on

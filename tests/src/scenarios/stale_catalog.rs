@@ -23,7 +23,7 @@ const CUTS: usize = 3;
 /// Time for committed entries to reach all nodes.
 const SPREAD: Duration = Duration::from_secs(1);
 /// Poll interval while waiting for the cut.
-const LOOKS_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Time after each change in which a stale response can be observed, in milliseconds.
 const BELIEVED_MS: Range<u64> = 100..1_500;
 
@@ -86,7 +86,7 @@ async fn change(
         admin.make(topic, 1).await?;
         progress.is_made.store(true, Ordering::SeqCst);
         while !is_set(&progress.is_cut) {
-            sleep(LOOKS_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
         admin.grow(topic, 3).await?;
         sleep(believed).await;

@@ -15,7 +15,7 @@ use crate::log_client::LogClient;
 use crate::sim_run::SimRun;
 
 /// Poll interval for new operations.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Queue capacity; further operations are dropped.
 const MOST: usize = 32;
 
@@ -65,7 +65,7 @@ impl AdminQueue {
         sim.hosts.client(async move {
             while let Some(next) = operations.next() {
                 let Some(operation) = next else {
-                    sleep(LOOK_AGAIN).await;
+                    sleep(POLL_INTERVAL).await;
                     continue;
                 };
                 match operation.run(client.as_mut()).await {

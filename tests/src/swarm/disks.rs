@@ -11,8 +11,8 @@ use crate::sim_run::SimRun;
 pub(crate) const LIES_LOST: &str = "lies-lost";
 
 /// Number and interval of checks for a moment at which a lying disk may lose its data.
-const LOOKS: u32 = 300;
-const LOOK_AGAIN: Duration = Duration::from_millis(2);
+const POLLS: u32 = 300;
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 impl FaultState {
     pub(super) fn spoil(
@@ -59,7 +59,7 @@ impl FaultState {
     /// Makes a disk lie about syncs, if all other disks are honest and caught up.
     pub(super) fn begin_lies(&mut self, node: u32, sim: &mut SimRun) -> Option<ActiveFault> {
         self.may_lose(sim).then(|| self.spoil(node, sim, DiskCondition::Lies))??;
-        Some(ActiveFault::Lies { node, looks: LOOKS })
+        Some(ActiveFault::Lies { node, looks: POLLS })
     }
 
     /// Ends a disk's lying. Drops the falsely synced data if all other nodes have it, and otherwise
@@ -73,7 +73,7 @@ impl FaultState {
         let is_quiet = self.down.is_empty() && !sim.cluster.has_rot();
         let loses = is_quiet && sim.cluster.expose_lies(node);
         if !loses && looks > 0 {
-            return Some((LOOK_AGAIN, ActiveFault::Lies { node, looks: looks - 1 }));
+            return Some((POLL_INTERVAL, ActiveFault::Lies { node, looks: looks - 1 }));
         }
         self.disks.remove(&node);
         if loses {

@@ -17,7 +17,7 @@ const PRODUCERS: u32 = 3;
 const BURST: u64 = 160;
 /// Maximum bursts per run, limited because all records must be read back.
 const MOST: u64 = 5;
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The overload producers of a run. Clones share the state.
 #[derive(Debug, Clone, Default)]
@@ -43,7 +43,7 @@ impl Flood {
                 let mut sent = 0;
                 while !own.over.load(Ordering::SeqCst) {
                     if sent == own.wanted.load(Ordering::SeqCst) {
-                        sleep(LOOK_AGAIN).await;
+                        sleep(POLL_INTERVAL).await;
                         continue;
                     }
                     let partition = (first + sent) % u64::from(partitions);

@@ -115,7 +115,7 @@ async fn hurt(disk: &SimDisk, hurt: Hurt, rng: &mut StdRng) -> Option<String> {
 }
 
 /// Fills a log's holes from the model, like a peer that has the anchor entry.
-async fn mend(log: &ShardLog, model: &ModelLog) -> Result<usize, String> {
+async fn fill_holes(log: &ShardLog, model: &ModelLog) -> Result<usize, String> {
     let mut mended = 0;
     for hole in log.holes() {
         let at_anchor = model.entries.get(&hole.anchor.index).map(|entry| entry.id);
@@ -128,7 +128,7 @@ async fn mend(log: &ShardLog, model: &ModelLog) -> Result<usize, String> {
             return Err(format!("{hole:?} is larger than what was lost"));
         }
         mended += lost.len();
-        log.mend(lost).await.map_err(|error| error.to_string())?;
+        log.fill_holes(lost).await.map_err(|error| error.to_string())?;
     }
     Ok(mended)
 }
@@ -147,7 +147,7 @@ async fn climb(
             return if log.doubt().is_some() {
                 Ok(None)
             } else {
-                Ok(Some(mend(&log, model).await?))
+                Ok(Some(fill_holes(&log, model).await?))
             };
         };
         let fit = log.covered_by(checkpoint).await.map_err(|error| error.to_string())?;
@@ -158,7 +158,7 @@ async fn climb(
             return Ok(None);
         }
     }
-    Ok(Some(mend(&log, model).await?))
+    Ok(Some(fill_holes(&log, model).await?))
 }
 
 async fn same(log: &ShardLog, model: &ModelLog) -> Result<(), String> {
@@ -355,9 +355,9 @@ fn an_unreadable_entry_is_written_anew_and_read_again() {
         log.read(0, 1, 1).await.unwrap_err();
         let mut other = entry.clone();
         other.id.term += 1;
-        let refused = log.mend(vec![other]).await;
+        let refused = log.fill_holes(vec![other]).await;
         assert!(matches!(refused, Err(JournalError::Missing { from: 0, .. })), "{refused:?}");
-        log.mend(vec![entry.clone()]).await.unwrap();
+        log.fill_holes(vec![entry.clone()]).await.unwrap();
         assert_eq!(log.read(0, 1, 1).await.unwrap(), std::slice::from_ref(&entry));
         assert_eq!(journal.stats().mended.get(), 1);
         journal.shutdown().await;

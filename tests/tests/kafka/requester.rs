@@ -27,7 +27,7 @@ use waymark_tests::sim_cluster::SimCluster;
 use waymark_tests::sim_cluster::kafka::KafkaConnection;
 
 const PATIENCE: Duration = Duration::from_secs(30);
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub(crate) const NOT_LEADER: i16 = 6;
 /// The coordinator of a group is loading, not available, or another node.
 const NOT_READY: [i16; 3] = [14, 15, 16];
@@ -165,7 +165,7 @@ impl Requester {
                 Ok(connection) => return connection,
                 Err(error) => assert!(Instant::now() < until, "node {node}: {error}"),
             }
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -201,7 +201,7 @@ impl Requester {
             match answer.topics[0].error_code {
                 0 | TOPIC_EXISTS => break,
                 // The cluster is still bootstrapping.
-                7 | -1 => sleep(LOOK_AGAIN).await,
+                7 | -1 => sleep(POLL_INTERVAL).await,
                 code => panic!("{name}: error {code}, {:?}", answer.topics[0].error_message),
             }
         }
@@ -230,7 +230,7 @@ impl Requester {
                 return (u32::try_from(found.leader_id.0).unwrap(), found.leader_epoch);
             }
             assert!(Instant::now() < until, "nobody leads {topic}/{partition}: {told:?}");
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -249,7 +249,7 @@ impl Requester {
             if told.error_code != NOT_LEADER {
                 return told;
             }
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -269,7 +269,7 @@ impl Requester {
             if data.error_code != NOT_LEADER {
                 return data;
             }
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -297,7 +297,7 @@ impl Requester {
             if !answer.code().is_some_and(|code| NOT_READY.contains(&code)) {
                 return answer;
             }
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -312,7 +312,7 @@ impl Requester {
                 return u32::try_from(found.node_id.0).unwrap();
             }
             assert!(Instant::now() < until, "nobody coordinates {group}: {found:?}");
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }

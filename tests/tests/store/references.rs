@@ -517,9 +517,7 @@ fn a_view_from_above_opens_no_more_journal_files_than_it_may() {
             disk.open_files()
         })
     };
-    let sound = {
-        open()
-    };
+    let sound = { open() };
     let _planted = mutants::plant("linked-files-stay-open");
     assert!(open() > sound + 3, "handles that are never closed are caught");
 }

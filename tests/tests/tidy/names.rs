@@ -9,7 +9,7 @@ use crate::source::{Finding, RustFile, TextFile, is_ident};
 pub(crate) const SAFETY: &str = "docs/safety.md";
 /// The maximum number of types with the same name; more make a search useless.
 const DEFINITIONS: usize = 2;
-/// Private metaphors that must not appear in the names of files and types.
+/// Private metaphors that must not appear in the names of files, types and constants.
 const BANNED: [&str; 12] = [
     "door", "desk", "office", "place", "spot", "told", "stand", "look", "seat", "peril", "deed",
     "tale",
@@ -82,13 +82,19 @@ fn types(file: &RustFile) -> impl Iterator<Item = (&str, usize)> {
     })
 }
 
-/// Finds banned words in the names of files and types.
+/// Finds banned words in the names of files, types and constants.
 pub(crate) fn check_words(file: &RustFile) -> Vec<Finding> {
     let stem = file.path().trim_end_matches(".rs");
     let path = stem.split(['/', '_']).map(|word| (word.to_owned(), 0));
     let types = types(file)
         .flat_map(|(name, offset)| words_of(name).into_iter().map(move |word| (word, offset)));
-    let banned = path.chain(types).filter(|(word, _)| BANNED.contains(&word.as_str()));
+    let constants = file.words("const").flat_map(|offset| {
+        let name = file.code[offset + "const".len()..].trim_start();
+        let end = name.find(|c: char| !c.is_ascii_uppercase() && c != '_').unwrap_or(name.len());
+        name[..end].split('_').map(move |word| (word.to_ascii_lowercase(), offset))
+    });
+    let banned =
+        path.chain(types).chain(constants).filter(|(word, _)| BANNED.contains(&word.as_str()));
     banned
         .map(|(word, offset)| {
             let cure = format!("`{word}` says nothing to a newcomer: use the field's own term");
@@ -159,10 +165,11 @@ mod tests {
     }
 
     #[test]
-    fn a_private_metaphor_is_found_in_files_and_types() {
+    fn a_private_metaphor_is_found_in_files_types_and_constants() {
         let findings = |path: &str, text: &str| check_words(&RustFile::new(path, text)).len();
         assert_eq!(findings("node/src/listener.rs", "struct OpenListener;"), 0);
         assert_eq!(findings("node/src/door.rs", "struct OpenDoor;"), 2);
+        assert_eq!(findings("node/src/listener.rs", "const LOOK_AGAIN: u8 = 1;"), 1);
     }
 
     #[test]

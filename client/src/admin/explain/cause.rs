@@ -296,7 +296,7 @@ impl Cause {
                 "nothing to do: no member, no offset and no partition was lost by the change"
             }
             Self::CrashLoop => {
-                "the process starts and dies again and again: stop restarting it, read its log from the first failure, and mend that"
+                "the process starts and dies again and again: stop restarting it, read its log from the first failure, and fix that"
             }
             Self::SlowProgress => {
                 "the member will be expelled soon: raise max.poll.interval.ms, or make the batch smaller (max.poll.records), or the handler faster"

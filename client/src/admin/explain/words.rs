@@ -51,7 +51,7 @@ pub(crate) fn count(number: impl Into<i128>, noun: &str) -> String {
 
 /// Lists partitions by topic: `orders/0,1,2 and trades/4`. A long list becomes a count.
 pub(crate) fn partitions(all: &[TopicPartition]) -> String {
-    const TOLD: usize = 8;
+    const LISTED: usize = 8;
     let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     for at in all {
         topics.entry(&at.topic).or_default().push(at.partition);
@@ -59,7 +59,7 @@ pub(crate) fn partitions(all: &[TopicPartition]) -> String {
     let reported = topics.into_iter().map(|(topic, mut numbers)| {
         numbers.sort_unstable();
         numbers.dedup();
-        if numbers.len() > TOLD {
+        if numbers.len() > LISTED {
             return format!("{} of {topic}", count(numbers.len() as i128, "partition"));
         }
         let numbers: Vec<String> = numbers.iter().map(ToString::to_string).collect();

@@ -17,7 +17,7 @@ use crate::rpc::{partition_ref, topic_ref};
 use crate::server_error::check;
 
 /// The maximum number of attempts when concurrent resets interfere.
-const LOOKS: u32 = 3;
+const MAX_ATTEMPTS: u32 = 3;
 
 /// The target position of a reset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -234,7 +234,7 @@ impl Admin {
         if dry_run {
             return send(None).await;
         }
-        let (mut left, mut perhaps_moved) = (LOOKS, false);
+        let (mut left, mut perhaps_moved) = (MAX_ATTEMPTS, false);
         loop {
             let reported = |error: Error| if perhaps_moved { error.after_unknown() } else { error };
             let seen = self.seen(group).await.map_err(reported)?;

@@ -18,7 +18,7 @@ use crate::error::{Error, ErrorCode};
 use crate::record::{ConsumerRecord, OffsetAndMetadata, TopicPartition};
 
 /// The poll timeout, after which the end condition and the commit timer are checked.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 /// Bytes written per flush: a pipe's capacity, so that little is printed twice if the pipe's reader
 /// stops.
 const HANDED_ON: usize = 64 << 10;
@@ -86,7 +86,7 @@ impl Reader {
         tokio::pin!(abandoned);
         while !self.is_finished() {
             let records = tokio::select! {
-                records = self.consumer.poll(LOOK) => records?,
+                records = self.consumer.poll(POLL_TIMEOUT) => records?,
                 () = &mut abandoned => return Err(Failure::from(io::Error::from(ErrorKind::BrokenPipe))),
                 () = context.interrupt.cancelled() => return Ok(()),
             };

@@ -33,7 +33,7 @@ use keys::Split;
 /// The time allowed for in-flight records to be acknowledged after an interrupt.
 const LAST_ACKS: Duration = Duration::from_secs(5);
 /// The number of records between progress updates: responsive, yet cheap.
-const LOOK_EVERY: u64 = 256;
+const PROGRESS_EVERY: u64 = 256;
 /// A byte takes at most six bytes in JSON, as `\u0000`. `JSON_ROOM` allows for field names and
 /// numbers.
 const JSON_BYTE: usize = 6;
@@ -229,7 +229,7 @@ async fn send_all(
         };
         let Some(bytes) = bytes else { return Ok(()) };
         progress.set_position(input.read);
-        if number % LOOK_EVERY == 0 {
+        if number % PROGRESS_EVERY == 0 {
             progress.set_message(format!("{} acknowledged", sender.tally.records()));
         }
         let unusable = |why| {

@@ -56,7 +56,7 @@ impl Membership {
     /// Adds owned partitions whose start offsets are resolved. Fetching starts after the listener
     /// has been notified.
     pub(super) fn start(&mut self, starts: Starts) {
-        let mut news = Vec::new();
+        let mut partitions = Vec::new();
         for (key, fencing_epoch, start) in starts {
             let Some(holding) = self.member.holdings.get_mut(&key).filter(|holding| {
                 holding.fencing_epoch == fencing_epoch && holding.phase == HoldingPhase::Starting
@@ -70,10 +70,10 @@ impl Membership {
                 state.cannot_start(&holding.at, error);
             }
             (holding.phase, holding.reported) = (HoldingPhase::Announcing, true);
-            news.push((key, holding.owned()));
+            partitions.push((key, holding.owned()));
         }
         self.note_starting();
-        self.listener_queue.push(Hook::Assigned, news);
+        self.listener_queue.push(Hook::Assigned, partitions);
         self.notify_fetcher();
     }
 
@@ -232,14 +232,14 @@ impl Membership {
 
     /// Stops records and commits of lost partitions, and notifies the listener.
     pub(super) fn lost(&mut self, gone: Vec<Holding>) {
-        let mut news = Vec::new();
+        let mut partitions = Vec::new();
         for holding in gone {
             self.core.shared.lock().remove_partition(&holding.at);
             if holding.reported {
-                news.push((holding.key, holding.owned()));
+                partitions.push((holding.key, holding.owned()));
             }
         }
-        self.listener_queue.push(Hook::Lost, news);
+        self.listener_queue.push(Hook::Lost, partitions);
         self.notify_fetcher();
     }
 

@@ -17,7 +17,7 @@ pub(super) enum FinishedWork {
     Found(Result<Arc<str>>),
     /// Start offsets of partitions that had no committed offset.
     Located(Vec<(Key, i64, Result<i64>)>),
-    Told(ListenerCall),
+    Notified(ListenerCall),
     Flushed(Vec<(Key, OwnedPartition)>),
     Left(Result<()>),
     Nothing,

@@ -157,7 +157,7 @@ impl Membership {
         match done {
             FinishedWork::Found(found) => self.handle_coordinator(found),
             FinishedWork::Located(starts) => self.start(starts),
-            FinishedWork::Told(call) => {
+            FinishedWork::Notified(call) => {
                 self.listener_queue.done();
                 self.reported(call);
             }
@@ -231,7 +231,7 @@ impl Membership {
                 NextCall::Nothing => return,
                 NextCall::Done(call) => self.reported(call),
                 NextCall::Run(running) => {
-                    self.work.push(Box::pin(async move { FinishedWork::Told(running.await) }));
+                    self.work.push(Box::pin(async move { FinishedWork::Notified(running.await) }));
                 }
             }
         }

@@ -250,7 +250,7 @@ pub(in crate::api) fn phase(phase: GroupPhase) -> v1::GroupState {
     match phase {
         GroupPhase::Empty => v1::GroupState::Empty,
         GroupPhase::Stable => v1::GroupState::Stable,
-        GroupPhase::Moving => v1::GroupState::Moving,
+        GroupPhase::Reconciling => v1::GroupState::Moving,
     }
 }
 

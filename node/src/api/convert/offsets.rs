@@ -126,21 +126,21 @@ pub(in crate::api) fn committed(name: String, stored: GroupCommit) -> v1::Commit
 }
 
 /// Parses a committed offset from another node's response.
-pub(in crate::api) fn group_commit(told: v1::CommittedOffset) -> Result<GroupCommit, Failure> {
-    if let Some(failure) = told.failure {
+pub(in crate::api) fn group_commit(committed: v1::CommittedOffset) -> Result<GroupCommit, Failure> {
+    if let Some(failure) = committed.failure {
         return Err(refuse(failure.code(), failure.message));
     }
-    let topic = told.topic.ok_or_else(|| missing("topic"))?;
+    let topic = committed.topic.ok_or_else(|| missing("topic"))?;
     Ok(GroupCommit {
         at: TopicPartition {
             topic: topic_id("topic", &topic.topic_id)?,
-            partition: partition("partition", told.partition)?,
+            partition: partition("partition", committed.partition)?,
         },
-        offset: told.offset.ok_or_else(|| missing("offset"))?,
-        leader_epoch: told.leader_epoch,
-        metadata: told.metadata,
-        commit_time_ms: told.commit_time_ms,
-        fencing_epoch: told.fencing_epoch,
+        offset: committed.offset.ok_or_else(|| missing("offset"))?,
+        leader_epoch: committed.leader_epoch,
+        metadata: committed.metadata,
+        commit_time_ms: committed.commit_time_ms,
+        fencing_epoch: committed.fencing_epoch,
     })
 }
 

@@ -39,7 +39,7 @@ const SEVERAL: i16 = 8;
 const WITHIN: Duration = Duration::from_secs(5);
 /// Maximum time to wait for a coordinator to become available.
 const FOUND_WITHIN: Duration = Duration::from_secs(3);
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The requested partitions, by topic.
 type Asked = Vec<(TopicName, Vec<i32>)>;
@@ -269,10 +269,10 @@ impl KafkaService {
             match stored {
                 Ok(stored) => return Ok(stored),
                 Err(_) if mutants::planted!("kafka-unread-is-none") => return Ok(Vec::new()),
-                Err(failure) if Instant::now() + LOOK_AGAIN >= deadline => {
+                Err(failure) if Instant::now() + POLL_INTERVAL >= deadline => {
                     return Err(unreadable(group, &failure));
                 }
-                Err(_) => sleep(LOOK_AGAIN).await,
+                Err(_) => sleep(POLL_INTERVAL).await,
             }
         }
     }

@@ -123,14 +123,14 @@ impl KafkaService {
             ("auto.create.topics.enable", self.parts.creates_topics.to_string()),
             ("node.id", self.parts.node.to_string()),
         ];
-        let told = all.into_iter().map(|(name, value)| {
+        let described = all.into_iter().map(|(name, value)| {
             DescribeConfigsResourceResult::default()
                 .with_name(text(name))
                 .with_value(Some(StrBytes::from_string(value)))
                 .with_read_only(true)
                 .with_config_source(OF_THE_FILE)
         });
-        told.collect()
+        described.collect()
     }
 
     /// Changes the settings that are named, and leaves the others.

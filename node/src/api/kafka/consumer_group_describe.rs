@@ -29,7 +29,7 @@ fn state(phase: GroupPhase) -> &'static str {
     match phase {
         GroupPhase::Empty => "Empty",
         GroupPhase::Stable => "Stable",
-        GroupPhase::Moving => "Reconciling",
+        GroupPhase::Reconciling => "Reconciling",
     }
 }
 

@@ -41,7 +41,7 @@ pub(super) struct MemberView {
     subscription: Subscription,
     /// The partitions that the member last reported as owned, plus those sent to it since.
     may_own: BTreeSet<TopicPartition>,
-    told: BTreeSet<TopicPartition>,
+    announced: BTreeSet<TopicPartition>,
     /// Number of heartbeats that have not acknowledged a pending revocation.
     unanswered: u32,
 }
@@ -118,18 +118,18 @@ impl KafkaService {
         };
         let waits = after.assigned.iter().any(must_give_up);
         let epoch = if waits { epoch } else { after.generation };
-        let told: BTreeSet<TopicPartition> = kept(&after, epoch).map(|held| held.at).collect();
-        let is_news = says_all(asked) || told != view.told;
+        let announced: BTreeSet<TopicPartition> = kept(&after, epoch).map(|held| held.at).collect();
+        let has_changed = says_all(asked) || announced != view.announced;
         let answer = ConsumerGroupHeartbeatResponse::default()
             .with_member_epoch(epoch)
             .with_heartbeat_interval_ms(after.heartbeat_ms)
-            .with_assignment(is_news.then(|| by_topic(&told)));
-        let may_own = view.may_own.union(&told).copied().collect();
+            .with_assignment(has_changed.then(|| by_topic(&announced)));
+        let may_own = view.may_own.union(&announced).copied().collect();
         let unanswered = if waits { view.unanswered + 1 } else { 0 };
         self.consumers.record(
             group,
             member,
-            MemberView { epoch, may_own, told, unanswered, ..view },
+            MemberView { epoch, may_own, announced, unanswered, ..view },
         );
         Ok(answer)
     }
@@ -156,7 +156,8 @@ impl KafkaService {
             view.subscription.pattern = pattern.to_string();
         }
         if let Some(owned) = &asked.topic_partitions {
-            view.may_own = view.told.iter().copied().chain(owned.iter().flat_map(named)).collect();
+            view.may_own =
+                view.announced.iter().copied().chain(owned.iter().flat_map(named)).collect();
             view.unanswered = 0;
         }
         Ok(view)

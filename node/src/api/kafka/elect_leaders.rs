@@ -28,7 +28,7 @@ const WOULD_LOSE_RECORDS: &str = "an unclean election would lose acknowledged re
 /// First version with a top-level error code.
 const WHOLE_FAILS: i16 = 1;
 /// Retry interval while nodes disagree about the current leader.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl KafkaService {
     pub(super) async fn elect_leaders(
@@ -114,7 +114,7 @@ impl KafkaService {
                     if matches!(failure.code, FailureCode::NotLeader | FailureCode::NoLeader)
                         && Instant::now() < deadline =>
                 {
-                    sleep(LOOK_AGAIN).await;
+                    sleep(POLL_INTERVAL).await;
                 }
                 transferred => return transferred.map(|()| election),
             }

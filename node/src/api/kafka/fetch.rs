@@ -28,7 +28,7 @@ use crate::storage::pieces::Pieces;
 const ZSTD: i16 = 10;
 /// First version that addresses topics by id.
 const BY_ID: i16 = 13;
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum bytes per response, whatever the request allows. The first batch is always whole.
 const LARGEST: usize = 64 << 20;
 /// Partitions that one request reads concurrently, so that their disk accesses overlap.
@@ -94,7 +94,7 @@ impl KafkaService {
         let read = self.gather(&mut session, limits).await;
         let mut answer = FetchResponse { session_id: session.number, ..FetchResponse::default() };
         for (number, read) in read {
-            if session.is_news(number, &read) {
+            if session.has_changed(number, &read) {
                 answer.add(&session.partition(number).name, read);
             }
         }
@@ -234,7 +234,7 @@ impl KafkaService {
                     session.read_next_time(number);
                 } else {
                     // The leader has no quorum. Poll, because nothing signals its return.
-                    session.read_after(number, sleep(LOOK_AGAIN).boxed());
+                    session.read_after(number, sleep(POLL_INTERVAL).boxed());
                 }
                 refused
             }
@@ -258,9 +258,9 @@ impl KafkaService {
     ) -> Option<FetchedPartition> {
         let end = self.parts.admin.epoch_end(at, asked.last_fetched_epoch, None).await.ok()??;
         let marks = self.parts.logs.marks(at)?;
-        let mut told = FetchedPartition::at(asked.partition, marks, Pieces::default());
-        told.diverging = Some((end.epoch, end.end_offset));
-        Some(told)
+        let mut fetched = FetchedPartition::at(asked.partition, marks, Pieces::default());
+        fetched.diverging = Some((end.epoch, end.end_offset));
+        Some(fetched)
     }
 }
 

@@ -99,7 +99,7 @@ pub(super) struct ReadPartition {
     /// A future in `changes` is watching the partition.
     is_awaited: bool,
     /// The log start and high watermark last sent to the client.
-    told: Option<(i64, i64)>,
+    last_sent: Option<(i64, i64)>,
 }
 
 /// The partitions of one session and the schedule of their reads.
@@ -153,7 +153,7 @@ impl FetchSession {
         match self.partitions.get_mut(number) {
             Some(known) => {
                 // A re-added partition is new to the client, which needs its watermarks again.
-                known.told = known.told.filter(|_| known.is_read);
+                known.last_sent = known.last_sent.filter(|_| known.is_read);
                 (known.asked, known.is_read) = (asked, true);
             }
             None => self.partitions.push(ReadPartition {
@@ -162,7 +162,7 @@ impl FetchSession {
                 is_read: true,
                 is_due: false,
                 is_awaited: false,
-                told: None,
+                last_sent: None,
             }),
         }
         self.mark_due(number);
@@ -233,10 +233,10 @@ impl FetchSession {
     }
 
     /// Whether a result must be sent. A session's first response includes every partition.
-    pub(super) fn is_news(&mut self, number: usize, read: &FetchedPartition) -> bool {
+    pub(super) fn has_changed(&mut self, number: usize, read: &FetchedPartition) -> bool {
         let now = (read.log_start, read.high_watermark);
-        let is_told = self.partitions[number].told.replace(now) == Some(now);
-        self.epoch <= FIRST_EPOCH || !is_told || read.must_be_sent()
+        let was_sent = self.partitions[number].last_sent.replace(now) == Some(now);
+        self.epoch <= FIRST_EPOCH || !was_sent || read.must_be_sent()
     }
 }
 
@@ -315,10 +315,10 @@ mod tests {
         let mut session = FetchSession { epoch: 1, ..FetchSession::default() };
         let nothing = FetchedPartition::at(4, Watermarks::default(), Bytes::new().into());
         begun(&mut session, &[4]);
-        assert!(session.is_news(0, &nothing) && !session.is_news(0, &nothing));
+        assert!(session.has_changed(0, &nothing) && !session.has_changed(0, &nothing));
         session.begin(Vec::new(), &[ForgottenTopic::default().with_partitions(vec![4])]);
         begun(&mut session, &[4]);
-        assert!(session.is_news(0, &nothing));
+        assert!(session.has_changed(0, &nothing));
     }
 
     #[test]
@@ -329,11 +329,14 @@ mod tests {
             let marks = Watermarks { log_start: 0, high_watermark, leader_epoch: 1 };
             FetchedPartition::at(4, marks, Bytes::from_static(records).into())
         };
-        assert!(session.is_news(0, &at(5, b"")) && session.is_news(0, &at(5, b"")), "at first");
+        assert!(
+            session.has_changed(0, &at(5, b"")) && session.has_changed(0, &at(5, b"")),
+            "at first"
+        );
         session.epoch = 1;
-        assert!(!session.is_news(0, &at(5, b"")));
-        assert!(session.is_news(0, &at(5, b"records")));
-        assert!(session.is_news(0, &at(6, b"")));
-        assert!(session.is_news(0, &FetchedPartition::refused(4, 6)));
+        assert!(!session.has_changed(0, &at(5, b"")));
+        assert!(session.has_changed(0, &at(5, b"records")));
+        assert!(session.has_changed(0, &at(6, b"")));
+        assert!(session.has_changed(0, &FetchedPartition::refused(4, 6)));
     }
 }

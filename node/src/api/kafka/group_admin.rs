@@ -39,7 +39,7 @@ fn state(phase: GroupPhase) -> &'static str {
     match phase {
         GroupPhase::Empty => "Empty",
         GroupPhase::Stable => "Stable",
-        GroupPhase::Moving => "PreparingRebalance",
+        GroupPhase::Reconciling => "PreparingRebalance",
     }
 }
 

@@ -19,17 +19,17 @@ pub(super) struct RefusalLog(Mutex<HashMap<IpAddr, Instant>>);
 impl RefusalLog {
     /// Returns whether to log a refusal of this address and, if so, records it as logged.
     pub(super) fn is_new(&self, address: IpAddr, now: Instant) -> bool {
-        let mut told = self.0.lock();
-        if told.len() >= MOST {
-            told.retain(|_, at| now.saturating_duration_since(*at) < QUIET);
+        let mut logged = self.0.lock();
+        if logged.len() >= MOST {
+            logged.retain(|_, at| now.saturating_duration_since(*at) < QUIET);
         }
-        let last = told.get(&address);
+        let last = logged.get(&address);
         let is_new = last.is_none_or(|at| now.saturating_duration_since(*at) >= QUIET);
-        let is_told = is_new && told.len() < MOST;
-        if is_told {
-            told.insert(address, now);
+        let is_logged = is_new && logged.len() < MOST;
+        if is_logged {
+            logged.insert(address, now);
         }
-        is_told
+        is_logged
     }
 }
 
@@ -44,8 +44,9 @@ mod tests {
         assert!(log.is_new(address(0), begun));
         assert!(!log.is_new(address(0), begun + QUIET / 2));
         assert!(log.is_new(address(0), begun + QUIET));
-        let told = (0..5_000).filter(|number| log.is_new(address(*number), begun + QUIET)).count();
-        assert_eq!(told, MOST - 1);
+        let logged =
+            (0..5_000).filter(|number| log.is_new(address(*number), begun + QUIET)).count();
+        assert_eq!(logged, MOST - 1);
         assert!(log.is_new(address(9_999), begun + 2 * QUIET));
     }
 }

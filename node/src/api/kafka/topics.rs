@@ -65,13 +65,13 @@ fn change(timeout_ms: i32, validate_only: bool) -> ConfigOperation {
 
 /// Returns all settings of a topic, including defaults.
 fn settings_of_new(topic: &Topic) -> Vec<CreatableTopicConfigs> {
-    let told = topic_settings(topic, false).map(|setting| {
+    let described = topic_settings(topic, false).map(|setting| {
         CreatableTopicConfigs::default()
             .with_name(setting.name)
             .with_value(setting.value)
             .with_config_source(setting.config_source)
     });
-    told.collect()
+    described.collect()
 }
 
 impl KafkaService {

@@ -107,7 +107,7 @@ pub enum GroupPhase {
     /// Every partition is with its intended owner.
     Stable,
     /// Some partitions are being handed off.
-    Moving,
+    Reconciling,
 }
 
 /// An entry in a list of groups.

@@ -242,7 +242,7 @@ pub(super) fn no_group() -> Failure {
 pub(super) fn phase(group: &Group) -> GroupPhase {
     match (group.members.is_empty(), group.is_moving()) {
         (true, _) => GroupPhase::Empty,
-        (false, true) => GroupPhase::Moving,
+        (false, true) => GroupPhase::Reconciling,
         (false, false) => GroupPhase::Stable,
     }
 }

@@ -69,8 +69,8 @@ pub(super) struct Measured {
 
 impl Measured {
     /// Returns the partitions that will soon lose unread records and have had no warning yet.
-    fn warn_of_news_in(&mut self, lag: &GroupLag) -> Vec<(TopicPartition, i64)> {
-        let mut news = Vec::new();
+    fn new_warnings(&mut self, lag: &GroupLag) -> Vec<(TopicPartition, i64)> {
+        let mut warnings = Vec::new();
         for partition in &lag.partitions {
             let key = (lag.group.clone(), partition.at);
             match partition.loss_in_ms {
@@ -79,14 +79,14 @@ impl Measured {
                         && partition.behind_ms.is_none_or(|behind| behind >= left) =>
                 {
                     if self.warned.insert(key) {
-                        news.push((partition.at, left));
+                        warnings.push((partition.at, left));
                     }
                 }
                 Some(left) if left < 2 * WARN_WITHIN_MS => {}
                 _ => drop(self.warned.remove(&key)),
             }
         }
-        news
+        warnings
     }
 }
 
@@ -106,7 +106,7 @@ pub(in crate::broker) async fn measure(core: &BrokerCore) {
             measured.samples.retain(|name, _| last.contains_key(name));
             measured.warned.retain(|(name, _)| last.contains_key(name));
             for (group, lag) in &last {
-                for (at, left_ms) in measured.warn_of_news_in(lag) {
+                for (at, left_ms) in measured.new_warnings(lag) {
                     let topic = core.topic_name(at.topic).unwrap_or_default();
                     let partition = at.partition.0;
                     tracing::warn!(
@@ -294,14 +294,14 @@ mod tests {
     fn a_group_that_keeps_up_with_a_topic_of_short_retention_is_not_warned_of() {
         let mut known = Measured::default();
         let minutes = |minutes: i64| Some(minutes * 60_000);
-        assert!(known.warn_of_news_in(&measured(minutes(29), minutes(1))).is_empty());
-        assert_eq!(known.warn_of_news_in(&measured(minutes(14), minutes(16))).len(), 1);
+        assert!(known.new_warnings(&measured(minutes(29), minutes(1))).is_empty());
+        assert_eq!(known.new_warnings(&measured(minutes(14), minutes(16))).len(), 1);
     }
 
     #[test]
     fn a_loss_is_warned_of_once_before_it_comes_and_again_after_it_was_averted() {
         let mut known = Measured::default();
-        let mut warns = |loss_in_ms| !known.warn_of_news_in(&measured(loss_in_ms, None)).is_empty();
+        let mut warns = |loss_in_ms| !known.new_warnings(&measured(loss_in_ms, None)).is_empty();
         assert!(!warns(Some(WARN_WITHIN_MS + 1)));
         assert!(warns(Some(WARN_WITHIN_MS - 1)), "before anything is lost");
         assert!(!warns(Some(5)), "once");

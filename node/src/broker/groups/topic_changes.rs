@@ -34,17 +34,17 @@ struct TopicChange {
 
 impl BrokerCore {
     pub(super) async fn update_topics(&self, shard: &Shard) -> bool {
-        let mut news = self.topics_now(shard);
+        let mut changes = self.topics_now(shard);
         // The local catalog may be older than the one that a previous coordinator saw. Pass a read
         // barrier before taking a topic from any member.
-        if news.iter().any(|change| change.loses) {
+        if changes.iter().any(|change| change.loses) {
             if self.catalog_barrier(Instant::now() + PROPOSAL_TIME).await.is_ok() {
-                news = self.topics_now(shard);
+                changes = self.topics_now(shard);
             } else {
-                news.retain(|change| !change.loses);
+                changes.retain(|change| !change.loses);
             }
         }
-        for TopicChange { group, change, .. } in news {
+        for TopicChange { group, change, .. } in changes {
             if !self.change_group_now(shard, &group, change).await {
                 return false;
             }
@@ -58,7 +58,7 @@ impl BrokerCore {
         let meaning = |wanted: &Subscription| Some((wanted.clone(), self.topics_of(wanted).ok()?));
         let meanings: Meanings = wants.subscriptions.iter().filter_map(meaning).collect();
         let Ok(unwanted) = self.topics_still_there(&wants.unwanted) else { return Vec::new() };
-        shard.read(|state| news(state, &wants, &meanings, &unwanted))
+        shard.read(|state| topic_changes(state, &wants, &meanings, &unwanted))
     }
 }
 
@@ -92,7 +92,7 @@ fn wants(state: &ShardState) -> Subscriptions {
 
 /// Returns updates for the groups that are unchanged since before the catalog was read. A changed
 /// group may know topics newer than that read, so it waits for the next pass.
-fn news(
+fn topic_changes(
     state: &ShardState,
     wants: &Subscriptions,
     meanings: &Meanings,
@@ -102,11 +102,11 @@ fn news(
         wants.seen.get(*name) == Some(&(group.incarnation, group.generation))
     };
     let same = busy(state).filter(is_same);
-    same.filter_map(|(name, group)| news_of(name, group, meanings, still_there)).collect()
+    same.filter_map(|(name, group)| change_of(name, group, meanings, still_there)).collect()
 }
 
 /// Returns the update for one group, or `None` if none is needed or a subscription is unresolved.
-fn news_of(
+fn change_of(
     name: &str,
     group: &Group,
     meanings: &Meanings,
@@ -180,12 +180,12 @@ mod tests {
     }
 
     #[test]
-    fn topics_that_come_and_go_are_news_of_the_groups_that_read_them() {
+    fn topics_that_come_and_go_change_the_groups_that_read_them() {
         let mut state = ShardState::new(ShardId(1));
         join(&mut state, 1, "a", &[1]);
         let look = |topics: &[u8]| {
             let meanings = [(pattern(), meaning(topics))].into();
-            news(&state, &wants(&state), &meanings, &BTreeMap::new())
+            topic_changes(&state, &wants(&state), &meanings, &BTreeMap::new())
         };
         assert!(look(&[1]).is_empty());
         let more = look(&[1, 2]);
@@ -194,7 +194,9 @@ mod tests {
         assert_eq!((topics, members.len()), (&meaning(&[1, 2]), 1));
         assert!(matches!(&*look(&[2]), [TopicChange { loses: true, .. }]));
         // An unresolved pattern removes no topic.
-        assert!(news(&state, &wants(&state), &Meanings::new(), &BTreeMap::new()).is_empty());
+        assert!(
+            topic_changes(&state, &wants(&state), &Meanings::new(), &BTreeMap::new()).is_empty()
+        );
     }
 
     #[test]
@@ -204,6 +206,6 @@ mod tests {
         let wants = wants(&state);
         let meanings = [(pattern(), meaning(&[1]))].into();
         join(&mut state, 2, "b", &[1, 2]);
-        assert!(news(&state, &wants, &meanings, &BTreeMap::new()).is_empty());
+        assert!(topic_changes(&state, &wants, &meanings, &BTreeMap::new()).is_empty());
     }
 }

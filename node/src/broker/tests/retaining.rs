@@ -11,7 +11,7 @@ use crate::broker::logs::RecordLogs as _;
 const NO_TIME: i64 = -1;
 const A_MINUTE_MS: i64 = 60_000;
 /// Longer than the retention interval.
-const A_LOOK: Duration = Duration::from_secs(61);
+const PAST_A_CHECK: Duration = Duration::from_secs(61);
 
 #[tokio::test(start_paused = true)]
 async fn records_without_a_time_are_as_old_as_their_append() {
@@ -26,12 +26,12 @@ async fn records_without_a_time_are_as_old_as_their_append() {
             fixture.append(to(0, timed(1, 30_000, NO_TIME, None))).await.expect("appended");
         }
     }
-    sleep(A_LOOK).await;
+    sleep(PAST_A_CHECK).await;
     assert_eq!(start(), 0, "acknowledged a moment ago");
     fixture.clock.set(NOON + 11 * A_MINUTE_MS + 1);
-    sleep(A_LOOK).await;
+    sleep(PAST_A_CHECK).await;
     assert_eq!(start(), 4, "what was appended in the first two minutes is ten minutes old");
     fixture.clock.set(NOON + 12 * A_MINUTE_MS + 1);
-    sleep(A_LOOK).await;
+    sleep(PAST_A_CHECK).await;
     assert_eq!(start(), 6, "and a minute later that of the third");
 }

@@ -87,20 +87,20 @@ impl BrokerCore {
             _ => 0,
         };
         let topic = self.until_ready(topic, version, change.deadline).await?;
-        self.spread_news(change.deadline).await;
+        self.announce_catalog(change.deadline).await;
         Ok(topic)
     }
 
     /// Waits until the local catalog has applied `index`. Returns `false` on timeout.
     async fn has_applied(&self, index: u64, deadline: Instant) -> bool {
-        let mut news = self.notifier.catalog();
+        let mut catalog_changes = self.notifier.catalog();
         loop {
-            news.mark_unchanged();
+            catalog_changes.mark_unchanged();
             let shard0 = self.consensus.shard(ShardId::CATALOG);
             if shard0.and_then(|shard| shard.applied_index()) >= Some(index) {
                 return true;
             }
-            if !matches!(timeout_at(deadline, news.changed()).await, Ok(Ok(()))) {
+            if !matches!(timeout_at(deadline, catalog_changes.changed()).await, Ok(Ok(()))) {
                 return false;
             }
         }
@@ -112,13 +112,13 @@ impl BrokerCore {
         mut look: impl FnMut(&Catalog) -> Option<T>,
         deadline: Instant,
     ) -> Result<Option<T>, Failure> {
-        let mut news = self.notifier.catalog();
+        let mut catalog_changes = self.notifier.catalog();
         loop {
-            news.mark_unchanged();
+            catalog_changes.mark_unchanged();
             if let Some(seen) = self.catalog(&mut look)? {
                 return Ok(Some(seen));
             }
-            if !matches!(timeout_at(deadline, news.changed()).await, Ok(Ok(()))) {
+            if !matches!(timeout_at(deadline, catalog_changes.changed()).await, Ok(Ok(()))) {
                 return Ok(None);
             }
         }
@@ -155,7 +155,7 @@ impl BrokerCore {
     /// Waits until reachable peers have caught up with the local catalog and reported their
     /// leaderships, so that the caller's next request can use any node. Best effort: a timeout is
     /// not a failure.
-    pub(super) async fn spread_news(&self, deadline: Instant) {
+    pub(super) async fn announce_catalog(&self, deadline: Instant) {
         let deadline = deadline.min(Instant::now() + NEWS_PATIENCE);
         let catalog =
             self.consensus.shard(ShardId::CATALOG).and_then(|shard| shard.applied_index());

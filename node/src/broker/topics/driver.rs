@@ -29,23 +29,23 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Drives unfinished steps whenever this node leads the catalog. Never returns.
 pub(in crate::broker) async fn drive(core: &Arc<BrokerCore>) {
-    let mut news = core.notifier.catalog();
+    let mut catalog_changes = core.notifier.catalog();
     loop {
-        news.mark_unchanged();
+        catalog_changes.mark_unchanged();
         if core.serving(ShardId::CATALOG).is_ok() {
-            drive_while_leading(core, &mut news).await;
+            drive_while_leading(core, &mut catalog_changes).await;
         }
-        let _news_or_not = timeout(POLL_INTERVAL, news.changed()).await;
+        let _changed_or_not = timeout(POLL_INTERVAL, catalog_changes.changed()).await;
     }
 }
 
 /// Drives steps until the leadership is lost. Cancelling them is safe: the next leader repeats
 /// them.
-async fn drive_while_leading(core: &BrokerCore, news: &mut watch::Receiver<u64>) {
+async fn drive_while_leading(core: &BrokerCore, catalog_changes: &mut watch::Receiver<u64>) {
     let mut carried: BTreeSet<TopicId> = BTreeSet::new();
     let mut running = FuturesUnordered::new();
     while core.serving(ShardId::CATALOG).is_ok() {
-        news.mark_unchanged();
+        catalog_changes.mark_unchanged();
         for step in next_steps(core, &carried) {
             carried.insert(step.topic);
             running.push(carry(core, step));
@@ -54,7 +54,7 @@ async fn drive_while_leading(core: &BrokerCore, news: &mut watch::Receiver<u64>)
             Some(topic) = running.next(), if !running.is_empty() => {
                 carried.remove(&topic);
             }
-            _ = news.changed() => {}
+            _ = catalog_changes.changed() => {}
             () = sleep(POLL_INTERVAL) => {}
         }
     }

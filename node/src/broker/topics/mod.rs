@@ -83,7 +83,7 @@ impl TopicAdmin for Broker {
         let patience = change.deadline.min(Instant::now() + GONE_PATIENCE);
         let gone = |catalog: &Catalog| catalog.topic(topic.id).is_none().then_some(());
         core.catalog_shows(gone, patience).await?;
-        core.spread_news(patience).await;
+        core.announce_catalog(patience).await;
         Ok(topic)
     }
 

@@ -14,7 +14,7 @@ pub(super) const FIRST: usize = 10;
 /// Number of distinct keys of numbered records.
 const KEYS: usize = 50;
 /// The header that carries a record's index in send order.
-const PLACE: &str = "place";
+const POSITION_HEADER: &str = "place";
 
 /// Records to send, in this order.
 pub(super) struct DemoRecords {
@@ -59,8 +59,9 @@ impl DemoRecords {
     }
 
     pub(super) fn record(&self, index: usize) -> ProducerRecord {
-        let record =
-            ProducerRecord::new(TOPIC).key(self.key(index)).header(PLACE, index.to_string());
+        let record = ProducerRecord::new(TOPIC)
+            .key(self.key(index))
+            .header(POSITION_HEADER, index.to_string());
         match self.value(index) {
             Some(value) => record.value(value.clone()),
             None => record,
@@ -87,7 +88,7 @@ impl DemoRecords {
 
 /// Returns the send index from a record's header.
 pub(super) fn index(record: &waymark_client::ConsumerRecord) -> Option<usize> {
-    let header = record.headers.iter().find(|header| header.key == PLACE)?;
+    let header = record.headers.iter().find(|header| header.key == POSITION_HEADER)?;
     std::str::from_utf8(header.value.as_ref()?).ok()?.parse().ok()
 }
 

@@ -21,7 +21,7 @@ use super::tally::{DemoTally, Report};
 const PARTITIONS: i32 = 3;
 const READY_WITHIN: Duration = Duration::from_secs(30);
 const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(60);
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const CLOSE_WITHIN: Duration = Duration::from_secs(10);
 
 /// State shared between the steps.
@@ -307,7 +307,7 @@ async fn described(
                 conditions.join("; ")
             )));
         }
-        sleep(LOOK_AGAIN).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 

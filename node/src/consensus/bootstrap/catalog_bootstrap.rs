@@ -13,7 +13,7 @@ use crate::state::command::NodeEntry;
 use crate::state::{Catalog, CatalogCommand, Command, Features, Reply};
 
 /// Poll interval. Short, because it only applies during bootstrap, and clients are waiting.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const PROPOSAL_TIME: Duration = Duration::from_secs(5);
 /// The high part of producer ids has this many bits.
 const SALT_BITS: u32 = 23;
@@ -22,7 +22,7 @@ const SALT_BITS: u32 = 23;
 pub(crate) async fn complete_catalog(context: &NodeContext) {
     loop {
         let Some(shard0) = context.replicas.catalog() else {
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
             continue;
         };
         let mut leadership = shard0.watch_leadership();
@@ -31,7 +31,7 @@ pub(crate) async fn complete_catalog(context: &NodeContext) {
         if leads && add(&shard0, command).await {
             continue;
         }
-        let _changed_or_not = timeout(LOOK_AGAIN, leadership.changed()).await;
+        let _changed_or_not = timeout(POLL_INTERVAL, leadership.changed()).await;
     }
 }
 

@@ -20,7 +20,7 @@ use crate::state::{CatalogCommand, Command};
 
 const PROPOSAL_TIME: Duration = Duration::from_secs(5);
 /// Poll interval, which bounds the cost of a missed wake-up.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Length of a replica's turn: enough for an election on loopback or within a rack. Starting a
 /// whole cluster takes a few turns.
 const TURN: Duration = Duration::from_millis(40);
@@ -57,7 +57,7 @@ pub(crate) async fn report_initialized(
 ) -> Option<ShardId> {
     loop {
         let Some(replica) = replicas.get(shard) else {
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
             continue;
         };
         // Subscribe before checking, so that no change is missed.
@@ -65,7 +65,7 @@ pub(crate) async fn report_initialized(
         if replica.applied_index().is_some() {
             break;
         }
-        let _changed_or_not = timeout(LOOK_AGAIN, leadership.changed()).await;
+        let _changed_or_not = timeout(POLL_INTERVAL, leadership.changed()).await;
     }
     let command = Command::Catalog(CatalogCommand::ShardInitialized { shard });
     let deadline = Instant::now() + PROPOSAL_TIME;

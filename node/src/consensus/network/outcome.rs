@@ -144,7 +144,7 @@ fn commit_verdict_from(verdict: peer::CommitVerdict) -> Result<Result<(), Refusa
 fn group_to(changed: Changed) -> peer::GroupReply {
     peer::GroupReply {
         generation: changed.generation,
-        news: changed.news,
+        news: changed.notifies,
         offsets: changed.offsets.into_iter().map(commit_verdict_to).collect(),
         before: changed.before.into_iter().map(|offset| peer::OptionalOffset { offset }).collect(),
     }
@@ -153,7 +153,7 @@ fn group_to(changed: Changed) -> peer::GroupReply {
 fn group_from(reply: peer::GroupReply) -> Result<Changed, Malformed> {
     Ok(Changed {
         generation: reply.generation,
-        news: reply.news,
+        notifies: reply.news,
         offsets: all_from(reply.offsets, commit_verdict_from)?,
         before: reply.before.into_iter().map(|previous| previous.offset).collect(),
     })

@@ -2,11 +2,16 @@
 //! but not for the task that reads and applies entries, which may stay blocked on a disk long after
 //! the replica is gone. Never stops Raft itself.
 
+use std::io;
 use std::sync::Arc;
 
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::mutants;
+
+#[derive(Debug, thiserror::Error)]
+#[error("this replica has ended")]
+struct ReplicaEnded;
 
 /// Shutdown handle of one state machine. Clones share the same state.
 #[derive(Debug, Clone, Default)]
@@ -30,8 +35,10 @@ impl ApplyShutdown {
         }
     }
 
-    pub(crate) async fn begun(&self) {
+    /// Waits until the shutdown begins, and returns the error for the work that it aborts.
+    pub(crate) async fn aborted(&self) -> io::Error {
         self.begun.cancelled().await;
+        io::Error::other(ReplicaEnded)
     }
 
     /// Returns the guard that the state machine holds for as long as openraft owns it.

@@ -135,7 +135,7 @@ impl RaftSnapshotBuilder<C> for Builder {
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         tokio::select! {
             biased;
-            () = self.applied.shutdown.begun() => Err(io::Error::other("this replica has ended")),
+            aborted = self.applied.shutdown.aborted() => Err(aborted),
             built = self.build() => built,
         }
     }

@@ -77,7 +77,7 @@ impl RaftStateMachine<C> for StateMachine {
         };
         tokio::select! {
             biased;
-            () = self.applied.shutdown.begun() => Err(io::Error::other("this replica has ended")),
+            aborted = self.applied.shutdown.aborted() => Err(aborted),
             done = all => done,
         }
     }

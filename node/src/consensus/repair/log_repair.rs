@@ -29,7 +29,7 @@ const PATIENCE_WITH_ALL: Duration = Duration::from_secs(30);
 /// A read that hits damage waits this long for a peer, since an error would stop the replica.
 const READ_PATIENCE: Duration = Duration::from_secs(10);
 /// Poll interval for entries that journal recycling could not read.
-const LOOK_FOR_UNREADABLE: Duration = Duration::from_secs(1);
+const UNREADABLE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The condition of a replica's log after possible damage.
 #[derive(Debug, PartialEq, Eq)]
@@ -188,7 +188,7 @@ pub(crate) async fn entries_for_peer(
 /// Repairs entries that journal recycling found unreadable. Runs forever.
 pub(crate) async fn repair_unreadable(journal: &Journal, network: &Network) {
     loop {
-        sleep(LOOK_FOR_UNREADABLE).await;
+        sleep(UNREADABLE_POLL_INTERVAL).await;
         for (key, index) in journal.take_unreadable() {
             let repairer = LogRepairer::new(journal.shard(key), network.clone());
             if repairer.repair(index, index.saturating_add(1)).await.is_none() {
@@ -225,7 +225,7 @@ impl LogRepairer {
                 EntriesRequest { shard: self.shard, from, to: hole.last + 1, anchor: hole.anchor };
             let entries = self.fetch(wanted).await?;
             from = entries.last().map_or(from, |last| last.id.index + 1);
-            if let Err(error) = self.log.mend(entries).await {
+            if let Err(error) = self.log.fill_holes(entries).await {
                 tracing::warn!(shard = %self.shard, %error, "fetched entries could not be written");
                 return Err(Unfilled::NotYet);
             }
@@ -250,7 +250,7 @@ impl LogRepairer {
             match fitting(wanted, given) {
                 Ok(entries) => return Ok(entries),
                 Err(reason) => {
-                    tracing::debug!(shard = %self.shard, %node, reason, "cannot use the entries that a peer sent");
+                    tracing::debug!(shard = %self.shard, %node, %reason, "cannot use the entries that a peer sent");
                 }
             }
         }
@@ -286,24 +286,35 @@ impl EntryRepair for LogRepairer {
     }
 }
 
+/// Why a peer's entries cannot fill a gap.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+enum Mismatch {
+    #[error("the peer's log differs at the entry after the gap")]
+    OtherLog,
+    #[error("the entries are not consecutive up to the end of the gap")]
+    NotConsecutive,
+    #[error("the peer has none of the entries")]
+    Empty,
+}
+
 /// Returns a peer's entries if they are provably the lost ones.
-fn fitting(wanted: EntriesRequest, given: EntriesResponse) -> Result<Vec<LogEntry>, &'static str> {
+fn fitting(wanted: EntriesRequest, given: EntriesResponse) -> Result<Vec<LogEntry>, Mismatch> {
     let EntriesRequest { from, to, anchor, .. } = wanted;
     if given.at_anchor != Some(anchor) && !mutants::planted!("entries-unmatched") {
-        return Err("the peer's log differs at the entry after the gap");
+        return Err(Mismatch::OtherLog);
     }
     let mut before: Option<LogId> = None;
     for (next, LogEntry { id, .. }) in (from..).zip(&given.entries) {
         let ordered = before.is_none_or(|before| before < *id) && *id <= anchor;
         if id.index != next || next >= to || !ordered {
-            return Err("the entries are not consecutive up to the end of the gap");
+            return Err(Mismatch::NotConsecutive);
         }
         if next == anchor.index && *id != anchor {
-            return Err("the last one is another entry");
+            return Err(Mismatch::OtherLog);
         }
         before = Some(*id);
     }
-    if given.entries.is_empty() { Err("the peer has none") } else { Ok(given.entries) }
+    if given.entries.is_empty() { Err(Mismatch::Empty) } else { Ok(given.entries) }
 }
 
 #[cfg(test)]
@@ -330,7 +341,7 @@ mod tests {
     }
 
     /// Entries 5 and 6 are lost, entry 7 of term 3 follows.
-    fn judged(at_anchor: Option<LogId>, given: &[(u64, u64)]) -> Result<usize, &'static str> {
+    fn judged(at_anchor: Option<LogId>, given: &[(u64, u64)]) -> Result<usize, Mismatch> {
         let wanted = EntriesRequest { shard: ShardId(1), from: 5, to: 7, anchor: id(3, 7) };
         let given = EntriesResponse { at_anchor, entries: entries(given) };
         fitting(wanted, given).map(|entries| entries.len())

@@ -29,7 +29,7 @@ use crate::storage::shard_store::Store;
 const ASK_AGAIN: Duration = Duration::from_millis(500);
 const PROPOSAL_TIME: Duration = Duration::from_secs(5);
 /// While shard 0 has no known leader, the node checks at this interval whether it was replaced.
-const LOOK_AGAIN: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// A node without a heartbeat for this long may be down.
 const SILENCE: Duration = Duration::from_secs(5);
 
@@ -67,7 +67,7 @@ pub(crate) async fn rejoin(
         return Err(StartError::OfferedMeanwhile { node, cluster });
     }
     mark!("disk-admitted");
-    tracing::warn!(%node, incarnation, "this disk takes the place of the lost one: its replicas come back under new ids");
+    tracing::warn!(%node, incarnation, "this disk replaces the lost disk: its replicas start under new ids");
     Ok(())
 }
 
@@ -165,7 +165,7 @@ async fn replace_voter(
                 "a replica lost acknowledged entries, replacement postponed: its shard would have no majority"
             );
         }
-        sleep(LOOK_AGAIN).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -248,7 +248,7 @@ pub(crate) async fn until_replaced(
     patience: Duration,
 ) -> StartError {
     loop {
-        sleep(LOOK_AGAIN).await;
+        sleep(POLL_INTERVAL).await;
         let Some(shard0) = replicas.catalog() else { continue };
         if shard0.leadership().leader.is_some() {
             continue;

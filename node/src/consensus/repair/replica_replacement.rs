@@ -31,7 +31,7 @@ use crate::state::catalog::Swap;
 use crate::state::{CatalogCommand, Command, majority};
 
 /// Poll interval for pending replacements: as long as a few elections, so hardly noticeable.
-const LOOK_AGAIN: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Timeout of a membership change, which would otherwise wait forever for a quorum. The leader
 /// checks later whether it took effect.
 const CHANGE_TIME: Duration = Duration::from_secs(5);
@@ -96,7 +96,7 @@ impl ReplicaReplacer<'_> {
     pub(crate) async fn run(&self) {
         let mut replacements: BTreeMap<(ShardId, ReplicaId), Replacement> = BTreeMap::new();
         loop {
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
             let mut due: BTreeMap<ShardId, Vec<ReplicaId>> = BTreeMap::new();
             for (shard, node, swap) in swaps(self.replicas) {
                 due.entry(shard).or_default().push(ReplicaId { node, incarnation: swap.new });

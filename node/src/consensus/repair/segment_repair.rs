@@ -19,7 +19,7 @@ use crate::storage::shard_store::{
 };
 
 /// Interval between checks for damage when none is signalled.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Initial backoff after a failed repair. Doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 /// Maximum backoff.
@@ -89,10 +89,10 @@ pub(crate) async fn repair_damage(replicas: &Replicas, store: &Store, network: &
             }
         }
         let soon = later.values().map(|retry| retry.at).min();
-        let soon = soon.map_or(LOOK_AGAIN, |at| at.saturating_duration_since(Instant::now()));
+        let soon = soon.map_or(POLL_INTERVAL, |at| at.saturating_duration_since(Instant::now()));
         tokio::select! {
             () = store.until_damaged() => {}
-            () = sleep(soon.min(LOOK_AGAIN)) => {}
+            () = sleep(soon.min(POLL_INTERVAL)) => {}
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::consensus::raft::proposal::ProposeError;
 use crate::consensus::raft::types::RaftNode;
 use crate::coverage_marks::mark;
 
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Maximum lag of the target, in entries, at which proposals are paused for it. Allows for the
 /// entries in flight under load.
 const ON_THE_WAY: u64 = 256;
@@ -71,7 +71,7 @@ impl ReplicaCore {
                     return true;
                 }
             }
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::mutants;
 /// unknown. Most pauses are shorter.
 const GIVES_UP_AFTER: Duration = Duration::from_secs(3);
 /// Interval at which a pending proposal checks for quorum loss.
-const LOOK_AGAIN: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Why a proposal's outcome is unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -69,7 +69,7 @@ impl Shard {
     ) -> Result<T, OutcomeLost> {
         let since = Instant::now();
         loop {
-            let next = deadline.min(Instant::now() + LOOK_AGAIN);
+            let next = deadline.min(Instant::now() + POLL_INTERVAL);
             match timeout_at(next, &mut outcome).await {
                 Ok(outcome) => return outcome.map_err(|_| OutcomeLost::Stopped),
                 Err(_) if next == deadline => return Err(OutcomeLost::Late),

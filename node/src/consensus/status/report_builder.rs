@@ -20,7 +20,7 @@ use crate::storage::journal::Journal;
 
 /// Maximum lag of an in-sync replica, in entries. Allows for the entries in flight under load.
 const IN_SYNC: u64 = 256;
-const LOOK_AGAIN: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Builds the status report for a peer or for this node.
 pub(crate) async fn answer(
@@ -56,7 +56,7 @@ pub(crate) async fn answer(
 async fn await_catalog(replicas: &Replicas, index: u64, deadline: Instant) {
     let seen = || replicas.catalog().and_then(|shard| shard.applied_index());
     while seen() < Some(index) && Instant::now() < deadline {
-        sleep(LOOK_AGAIN).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -12,7 +12,7 @@ use crate::coverage_marks::mark;
 use crate::storage::disk::Disk;
 
 /// Poll interval.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Polls the disk's free space forever.
 pub(crate) async fn watch_disk_space(
@@ -20,7 +20,7 @@ pub(crate) async fn watch_disk_space(
     options: &DiskSpaceOptions,
     free_space: &FreeSpace,
 ) {
-    let mut looks = interval(LOOK_AGAIN);
+    let mut looks = interval(POLL_INTERVAL);
     looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut answered = true;
     loop {

@@ -26,7 +26,7 @@ use crate::state::{Catalog, Features};
 /// Replicas started at the same time: each reads its checkpoint and the end of its log.
 const STARTS_AT_ONCE: usize = 8;
 /// Interval at which the catalog is reread without a change notification.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Starts shard 0, then follows the catalog for ever.
 pub(crate) async fn supervise(context: &Arc<NodeContext>) {
@@ -47,7 +47,7 @@ pub(crate) async fn supervise(context: &Arc<NodeContext>) {
         let Some(shard0) = context.replicas.catalog() else {
             // The catalog's replica may have been replaced meanwhile.
             start_in_background(context, assignments::of_catalog(context)).await;
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
             continue;
         };
         let (assigned, newest_disk) = shard0.read(|state| {
@@ -62,7 +62,7 @@ pub(crate) async fn supervise(context: &Arc<NodeContext>) {
         match replace_catalog(context, &shard0).await {
             Ok(false) => {}
             Ok(true) => {
-                sleep(LOOK_AGAIN).await;
+                sleep(POLL_INTERVAL).await;
                 continue;
             }
             Err(error) => return context.shutdown.fail(&error),
@@ -85,7 +85,7 @@ pub(crate) async fn supervise(context: &Arc<NodeContext>) {
                 }
             }
             () = context.replicas.catalog_changed.notified() => {}
-            () = sleep(LOOK_AGAIN) => {}
+            () = sleep(POLL_INTERVAL) => {}
         }
     }
 }

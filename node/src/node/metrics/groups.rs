@@ -82,7 +82,7 @@ fn state(phase: GroupPhase) -> &'static str {
     match phase {
         GroupPhase::Empty => "empty",
         GroupPhase::Stable => "stable",
-        GroupPhase::Moving => "moving",
+        GroupPhase::Reconciling => "moving",
     }
 }
 

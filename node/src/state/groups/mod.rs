@@ -88,7 +88,7 @@ pub struct Changed {
     /// The group's generation after it.
     pub generation: i32,
     /// Whether members must be notified of the change.
-    pub news: bool,
+    pub notifies: bool,
     /// Outcome of each final offset, in order.
     pub offsets: Vec<Result<(), Refusal>>,
     /// For a reset, the previously committed offsets, in item order.
@@ -121,8 +121,8 @@ impl Groups {
         group.note_leader(leader, &when, made);
         group.generation = group.generation.saturating_add(1);
         let outcome = group.apply(&name, change, &when, &mut self.offsets);
-        let news = matches!(&outcome, Ok(changed) if changed.news);
-        if !news {
+        let notifies = matches!(&outcome, Ok(changed) if changed.notifies);
+        if !notifies {
             group.generation -= 1;
         }
         group.events.stamp(from.0, group.generation);
@@ -155,7 +155,7 @@ impl Groups {
         group.ledger.forget(|_| true);
         self.dirty.history_of(name, &mut group);
         self.dirty.groups.insert(name.to_owned());
-        Ok(Changed { news: true, ..Changed::default() })
+        Ok(Changed { notifies: true, ..Changed::default() })
     }
 
     /// Drops the offsets and facts of a deleted topic, so a new topic of the same name inherits
@@ -182,32 +182,32 @@ impl Group {
     ) -> Result<Changed, Refusal> {
         let mut changed = Changed::default();
         match what {
-            GroupChange::Join(join) => changed.news = self.join(join, change)?,
+            GroupChange::Join(join) => changed.notifies = self.join(join, change)?,
             GroupChange::Release(release) => {
                 changed.offsets = self.final_offsets(name, &release, change, offsets)?;
-                changed.news = self.release(&release.member, &release.partitions, change);
+                changed.notifies = self.release(&release.member, &release.partitions, change);
             }
             GroupChange::Leave { release, to_return } => {
                 changed.offsets = self.final_offsets(name, &release, change, offsets)?;
-                changed.news = self.leave(&release.member, to_return, change)?;
+                changed.notifies = self.leave(&release.member, to_return, change)?;
             }
             GroupChange::Expel { members, note } => {
-                changed.news = self.expel(&members, &note, change);
+                changed.notifies = self.expel(&members, &note, change);
             }
             GroupChange::Overdue { partitions } => {
-                changed.news = self.fence_late(&partitions, change);
+                changed.notifies = self.fence_late(&partitions, change);
             }
             GroupChange::Topics { seen, topics, members } => {
-                changed.news = self.set_topics(seen, topics, members, change);
+                changed.notifies = self.set_topics(seen, topics, members, change);
             }
             GroupChange::Reset(reset) => {
                 changed.before = self.reset(name, &reset, Self::restart, change, offsets)?;
-                changed.news = true;
+                changed.notifies = true;
             }
             GroupChange::ResetInPlace(reset) => {
                 let restart = Self::restart_in_place;
                 changed.before = self.reset(name, &reset, restart, change, offsets)?;
-                changed.news = true;
+                changed.notifies = true;
             }
             GroupChange::AnnounceExpiry { at_ms } => self.announce_expiry(at_ms, change),
             GroupChange::Expire => self.expire(name, change, offsets),

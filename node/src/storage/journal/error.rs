@@ -64,7 +64,7 @@ pub enum JournalError {
     },
     /// The journal holds replicas, but the data directory has no identity.
     #[error(
-        "the disk holds data but no identity, so nobody knows whose replicas the folder {DIR:?} holds. Nothing was changed: \
+        "the disk holds data but no identity, so the owner of the replicas in the folder {DIR:?} is unknown. Nothing was changed: \
          put the file \"identity\" back, or empty the whole data directory and have the node's replicas replaced"
     )]
     Unowned,

@@ -252,7 +252,7 @@ impl ShardLog {
     ///
     /// # Errors
     /// If an entry matches neither a hole nor an existing entry, or the journal has failed.
-    pub async fn mend(&self, entries: Vec<LogEntry>) -> Result<(), JournalError> {
+    pub async fn fill_holes(&self, entries: Vec<LogEntry>) -> Result<(), JournalError> {
         let stats = &self.handle.shared.stats;
         let count = entries.len() as u64;
         let mended = self.handle.shared.wait_for(|state| {
@@ -261,7 +261,7 @@ impl ShardLog {
                 if entry.payload.len() < COPY_BELOW {
                     entry.payload = Bytes::copy_from_slice(&entry.payload);
                 }
-                if !state.logs.mend(self.key, &entry) {
+                if !state.logs.fill_hole(self.key, &entry) {
                     return Err(JournalError::Missing { key: self.key, from: entry.id.index });
                 }
                 state.push_carried(self.key, FrameFact::Entry(entry));

@@ -14,9 +14,9 @@ use crate::storage::disk::DiskFile;
 use crate::storage::shard_store::StoreError;
 
 /// Size of the first read: one interval of the offset index plus the following frame.
-const FIRST_LOOK: usize = 8 << 10;
+const FIRST_READ_BYTES: usize = 8 << 10;
 /// Each read doubles in size up to this limit, because without an index the scan may be long.
-const LONGEST_LOOK: usize = 256 << 10;
+const MAX_READ_BYTES: usize = 256 << 10;
 
 impl ReplicaStore {
     /// Returns the time at which the record at `offset` was appended, by its leader's clock.
@@ -97,7 +97,7 @@ impl LastRead {
         let head = match at_hand(self) {
             Some(head) => head,
             None => {
-                self.asked = (2 * self.asked).clamp(FIRST_LOOK, LONGEST_LOOK);
+                self.asked = (2 * self.asked).clamp(FIRST_READ_BYTES, MAX_READ_BYTES);
                 let asked = left(position, to).min(self.asked);
                 self.bytes = read_chunk(&self.file, &self.path, position, asked).await?;
                 self.from = position;

@@ -14,7 +14,7 @@ use crate::storage::disk::{DiskFile, OpenMode};
 use crate::storage::shard_store::StoreError;
 
 /// Bytes per read.
-const LOOK: usize = 1 << 20;
+const READ_BYTES: usize = 1 << 20;
 
 impl FrameRun {
     /// Verifies the whole run, which must end at offset `next`. `Ok(Err(…))` is the first flaw.
@@ -24,7 +24,7 @@ impl FrameRun {
         next: i64,
         mut saw: impl FnMut(i64, u64),
     ) -> std::io::Result<Result<(), Flaw>> {
-        let mut walk = FrameReader::new(Arc::clone(file), self, LOOK);
+        let mut walk = FrameReader::new(Arc::clone(file), self, READ_BYTES);
         loop {
             match walk.step().await? {
                 FrameStep::Frame(frame) => saw(frame.location.base_offset, frame.position),

@@ -203,7 +203,7 @@ impl ReplicaStore {
         if self.known().pulling.take().is_some() {
             self.forget_note().await;
         }
-        self.remove_doomed().await;
+        self.remove_obsolete().await;
         Ok(checkpoint)
     }
 
@@ -227,10 +227,10 @@ impl ReplicaStore {
                     gone.insert(key.at);
                 }
                 Some(extents) if extents.iter().any(|extent| extent.base == key.base) => {}
-                Some(_) => known.doomed.push(PendingRemoval::Segment(key)),
+                Some(_) => known.obsolete.push(PendingRemoval::Segment(key)),
             }
         }
-        known.doomed.extend(gone.into_iter().map(PendingRemoval::Partition));
+        known.obsolete.extend(gone.into_iter().map(PendingRemoval::Partition));
     }
 
     /// Truncates the pulled files to the manifest's lengths and syncs them. A pull for a newer

@@ -12,7 +12,7 @@ use crate::storage::disk::{DiskFile as _, OpenMode};
 use crate::storage::shard_store::StoreError;
 
 /// Bytes per read: one message of a pull.
-const LOOK: usize = 256 << 10;
+const READ_BYTES: usize = 256 << 10;
 /// Maximum number of files whose last served position is cached. After an eviction, the position is
 /// found by scanning again.
 const REMEMBERED: usize = 256;
@@ -49,8 +49,11 @@ impl ReplicaStore {
         // Bytes beyond `written` belong to a pull or a write in progress, not to the segment.
         let to = Some(self.written(key)).filter(|written| *written > 0).unwrap_or(there);
         let (begin, first) = self.given_before(key, from);
-        let mut walk =
-            FrameReader::new(file, FrameRun { from: begin, to, first }, LOOK.min(most.max(1)));
+        let mut walk = FrameReader::new(
+            file,
+            FrameRun { from: begin, to, first },
+            READ_BYTES.min(most.max(1)),
+        );
         let mut given = BytesMut::new();
         loop {
             match walk.step().await.map_err(io_error(&path))? {

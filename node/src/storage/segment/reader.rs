@@ -21,7 +21,7 @@ use crate::storage::pieces::Pieces;
 use crate::storage::shard_store::{ReadBatches, SegmentInfo, StoreError};
 
 /// Minimum size of a file read.
-const LOOK: usize = 64 << 10;
+const READ_BYTES: usize = 64 << 10;
 /// Bytes of one step through a range.
 const STEP: usize = 1 << 20;
 /// A digest yields to other tasks, above all heartbeats, after this many bytes: about a tenth of a
@@ -245,12 +245,13 @@ impl ReplicaStore {
     ) -> Result<bool, StoreError> {
         let Stretch { key, offset, from, .. } = *rest;
         let path = self.path(key);
-        let mut walk = FrameReader::new(file, FrameRun { from, to, first: Some(offset) }, LOOK);
+        let mut walk =
+            FrameReader::new(file, FrameRun { from, to, first: Some(offset) }, READ_BYTES);
         loop {
             if walk.next_batch_len().is_some_and(|len| !gathered.has_room_for(len)) {
                 return Ok(false);
             }
-            walk.look_for(gathered.room().clamp(LOOK, STEP));
+            walk.look_for(gathered.room().clamp(READ_BYTES, STEP));
             match walk.step().await.map_err(io_error(&path))? {
                 FrameStep::Frame(frame) => {
                     (rest.offset, rest.from) = (frame.location.next_offset, walk.location().0);

@@ -48,20 +48,20 @@ impl ReplicaStore {
         {
             let mut known = self.known();
             let gone = self.take_unnamed(&mut known, extents);
-            known.doomed.extend(gone);
+            known.obsolete.extend(gone);
         }
-        self.remove_doomed().await;
+        self.remove_obsolete().await;
     }
 
     /// Performs the scheduled removals, unless a pull holds the files. The caller must hold `io`.
-    pub(super) async fn remove_doomed(&self) {
+    pub(super) async fn remove_obsolete(&self) {
         if self.holds.load(Ordering::SeqCst) > 0 {
             return;
         }
         // Exclude folder syncs, which would treat a missing folder as damage.
         let _naming = self.naming.lock().await;
         let disk = &self.context.disk;
-        for gone in self.take_doomed() {
+        for gone in self.take_obsolete() {
             let (path, removed) = match gone {
                 PendingRemoval::Segment(key) => {
                     let path = self.path(key);
@@ -86,22 +86,23 @@ impl ReplicaStore {
         }
     }
 
-    fn take_doomed(&self) -> Vec<PendingRemoval> {
+    fn take_obsolete(&self) -> Vec<PendingRemoval> {
         let mut known = self.known();
-        let mut doomed = std::mem::take(&mut known.doomed);
-        doomed.retain(|gone| !known.has_back(*gone) || mutants::planted!("removes-restored-files"));
-        for gone in &doomed {
+        let mut obsolete = std::mem::take(&mut known.obsolete);
+        obsolete
+            .retain(|gone| !known.has_back(*gone) || mutants::planted!("removes-restored-files"));
+        for gone in &obsolete {
             if let PendingRemoval::Partition(at) = gone
                 && !mutants::planted!("removed-folder-synced")
             {
                 known.new_names.remove(&self.partition_folder(*at));
             }
         }
-        doomed
+        obsolete
     }
 
     fn take_unnamed(&self, known: &mut ReplicaFiles, extents: &Extents) -> Vec<PendingRemoval> {
-        let mut doomed = Vec::new();
+        let mut obsolete = Vec::new();
         let ReplicaFiles { partitions, pulled, .. } = known;
         partitions.retain(|at, partition| {
             let Some(row) = extents.get(at) else {
@@ -110,7 +111,7 @@ impl ReplicaStore {
                     // A manifest that lists this partition is older than the applied state, and so
                     // obsolete.
                     pulled.retain(|key, _| key.at != *at);
-                    doomed.push(PendingRemoval::Partition(*at));
+                    obsolete.push(PendingRemoval::Partition(*at));
                 }
                 return !partition.closed;
             };
@@ -118,11 +119,11 @@ impl ReplicaStore {
                 let gone = partition.segments.pop_front();
                 self.forget_handles(gone.iter());
                 let key = |segment: Segment| SegmentKey { at: *at, base: segment.base };
-                doomed.extend(gone.map(|segment| PendingRemoval::Segment(key(segment))));
+                obsolete.extend(gone.map(|segment| PendingRemoval::Segment(key(segment))));
             }
             true
         });
-        doomed
+        obsolete
     }
 }
 

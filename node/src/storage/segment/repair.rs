@@ -18,7 +18,7 @@ use crate::storage::disk::{DiskFile, OpenMode};
 use crate::storage::shard_store::{MissingRange, StoreError};
 
 /// Bytes per local write and per request to a peer.
-const LOOK: usize = 1 << 20;
+const READ_BYTES: usize = 1 << 20;
 /// Extension of the new file until it replaces the old one. A restart removes the file, because no
 /// checkpoint lists it.
 const FRESH: &str = "repair";
@@ -115,7 +115,7 @@ impl Rebuild {
             return Ok(None);
         }
         let from_byte = self.done + self.given.len() as u64;
-        let to_byte = self.end.0.min(from_byte + LOOK as u64);
+        let to_byte = self.end.0.min(from_byte + READ_BYTES as u64);
         let SegmentKey { at, base } = self.key;
         Ok(Some(MissingRange { at, base_offset: base, from_byte, to_byte }))
     }
@@ -124,13 +124,13 @@ impl Rebuild {
     async fn copy_sound(&mut self, to: u64) -> Result<(), StoreError> {
         let Some(old) = self.old.clone() else { return Ok(()) };
         let run = FrameRun { from: self.done, to, first: self.expected };
-        let mut walk = FrameReader::new(old, run, LOOK);
+        let mut walk = FrameReader::new(old, run, READ_BYTES);
         let (mut pieces, mut gathered) = (Vec::new(), 0);
         while let Ok(FrameStep::Frame(frame)) = walk.step().await {
             gathered += frame.bytes.len();
             self.expected = Some(frame.location.next_offset);
             pieces.push(frame.bytes);
-            if gathered >= LOOK {
+            if gathered >= READ_BYTES {
                 self.write(std::mem::take(&mut pieces)).await?;
                 gathered = 0;
             }

@@ -39,7 +39,7 @@ pub(super) struct ReplicaFiles {
     /// Folders with new entries since the last checkpoint.
     pub(super) new_names: BTreeSet<String>,
     /// Obsolete files, kept while a pull holds them (S7).
-    pub(super) doomed: Vec<PendingRemoval>,
+    pub(super) obsolete: Vec<PendingRemoval>,
     pub(super) checkpoint: Option<Checkpoint>,
 }
 

@@ -15,7 +15,7 @@ use crate::storage::disk::{DiskFile as _, OpenMode};
 use crate::storage::shard_store::StoreError;
 
 /// Bytes per read.
-const LOOK: usize = 256 << 10;
+const READ_BYTES: usize = 256 << 10;
 /// A range counts as damaged after this many consecutive read errors, `PAUSE` apart.
 const ATTEMPTS: u32 = 3;
 const PAUSE: Duration = Duration::from_secs(1);
@@ -94,7 +94,7 @@ impl ReplicaStore {
         Some(known.segment(key)?.durable)
     }
 
-    /// Verifies about `LOOK` bytes. Returns whether to continue, and the position reached.
+    /// Verifies about `READ_BYTES` bytes. Returns whether to continue, and the position reached.
     async fn scrub_stretch(
         &self,
         key: SegmentKey,
@@ -117,12 +117,12 @@ impl ReplicaStore {
             self.note_damage(key, Flaw { position, end: None, offset: None, what });
             return (Ok(false), (run.from, run.first));
         }
-        let mut walk = FrameReader::new(file, run, LOOK);
+        let mut walk = FrameReader::new(file, run, READ_BYTES);
         loop {
             let outcome = match walk.step().await {
                 Ok(FrameStep::Frame(frame)) => {
                     self.saw(key, frame.location.base_offset, frame.position);
-                    if walk.location().0 - run.from < LOOK as u64 {
+                    if walk.location().0 - run.from < READ_BYTES as u64 {
                         continue;
                     }
                     Ok(true)

@@ -12,7 +12,7 @@ use super::super::cluster::ChaosCluster;
 use super::super::runner::{ask, who_ended};
 use super::progress::{PullProgress, SegmentTraffic, held};
 
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The window over which the busiest source is determined.
 const RECENTLY: Duration = Duration::from_secs(1);
 /// A lagging node whose disk gains no byte for this long has stalled.
@@ -185,7 +185,7 @@ impl<'a> Watch<'a> {
     }
 
     async fn poll(&mut self) -> io::Result<()> {
-        sleep(LOOK_AGAIN).await;
+        sleep(POLL_INTERVAL).await;
         self.pulls.scrape(self.cluster).await;
         who_ended(self.cluster)?;
         let (now, _) = held(&self.cluster.machine(self.node).data())?;

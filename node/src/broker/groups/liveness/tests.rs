@@ -182,7 +182,7 @@ proptest! {
     }
 }
 
-const LOOK: Duration = Duration::from_millis(200);
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 const SESSION: Duration = Duration::from_millis(6_000);
 const LIMITS: Limits = Limits { session_ms: 6_000, processing_ms: 300_000, drain_ms: 30_000 };
 
@@ -190,7 +190,7 @@ const LIMITS: Limits = Limits { session_ms: 6_000, processing_ms: 300_000, drain
 fn until_due(watch: &mut Watch, heartbeats: usize) -> (Due, usize) {
     let (mut taken, mut heard) = (0, 0);
     for look in 1.. {
-        watch.now += LOOK;
+        watch.now += CHECK_INTERVAL;
         if look % 10 == 0 && heard < heartbeats {
             watch.heartbeat("a", None);
             heard += 1;
@@ -213,9 +213,9 @@ fn a_group_that_lives_is_looked_at_once_a_session_and_a_silent_member_still_goes
     let began = watch.now;
     let (due, taken) = until_due(&mut watch, 50);
     // The last heartbeat arrived after 100 s; the session timeout spans 30 checks.
-    let silent = LOOK * 31;
+    let silent = CHECK_INTERVAL * 31;
     assert_eq!(watch.now - began, Duration::from_secs(100) + silent);
-    assert!(silent > SESSION && silent - SESSION <= LOOK);
+    assert!(silent > SESSION && silent - SESSION <= CHECK_INTERVAL);
     assert_eq!(due.expelled, [("a".into(), ExpelCause::Heartbeat, millis(silent))]);
     assert!(taken <= 30, "{taken} looks in 106 s of a session of 6 s");
 }
@@ -225,11 +225,11 @@ fn who_begins_to_work_between_looks_is_found_stuck_on_time() {
     let mut watch = Watch::new();
     watch.join("a", Limits { session_ms: 60_000, processing_ms: 1_000, drain_ms: 1_000 });
     watch.check();
-    watch.now += LOOK / 2;
+    watch.now += CHECK_INTERVAL / 2;
     watch.heartbeat("a", Some(1));
     let began = watch.now;
     let (due, _) = until_due(&mut watch, 0);
-    assert!(watch.now - began <= Duration::from_secs(1) + LOOK);
+    assert!(watch.now - began <= Duration::from_secs(1) + CHECK_INTERVAL);
     assert_eq!(due.expelled[0].1, ExpelCause::Progress);
 }
 

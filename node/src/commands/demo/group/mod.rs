@@ -30,7 +30,7 @@ use member::{DemoMember, SESSION, SharedChecker};
 
 /// Time that members keep reading between two membership changes.
 const READ_ON: Duration = Duration::from_millis(1200);
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Time allowed for a killed member's in-flight commit to arrive.
 const ON_THE_WAY: Duration = Duration::from_millis(1500);
 /// Interval between progress lines while waiting for the session timeout.
@@ -175,7 +175,7 @@ impl DemoProgress<'_> {
                     grouped(usize::try_from(read(self) - before).unwrap_or(usize::MAX)),
                 ));
             }
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
         Err(CommandFailure("the group does not notice that a member is gone".to_owned()))
     }
@@ -201,7 +201,7 @@ impl DemoProgress<'_> {
         let deadline = Instant::now() + READ_WITHIN;
         // Records not read by the deadline count as lost.
         while !self.checker.lock().is_at(&ends) && Instant::now() < deadline {
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(ends)
     }
@@ -213,7 +213,7 @@ impl DemoProgress<'_> {
             if let Some(group) = self.is_settled(self.members.len()).await? {
                 return Ok(group);
             }
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
         let within = SETTLED_WITHIN.as_secs();
         Err(CommandFailure(format!("the group has not settled within {within} s")))

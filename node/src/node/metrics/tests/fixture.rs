@@ -23,7 +23,7 @@ use crate::storage::real_disk::RealDisk;
 use crate::storage::tables::MemoryTables;
 
 const PATIENCE: Duration = Duration::from_secs(60);
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(super) struct NodeFixture {
     client: SocketAddr,
@@ -93,7 +93,7 @@ impl NodeFixture {
         let fixture = Self::start().await;
         let ready = async {
             while fixture.get("/health").await.status != 200 {
-                sleep(LOOK_AGAIN).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
         timeout(PATIENCE, ready).await.expect("a node that gets ready");
@@ -130,7 +130,7 @@ impl NodeFixture {
                 if wanted(&page) {
                     return page;
                 }
-                sleep(LOOK_AGAIN).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
         timeout(PATIENCE, seen).await.expect("a page as wanted")

@@ -75,7 +75,11 @@ impl ReplicaLogs {
 
     /// Restores a missing entry, or an unreadable entry with the same id, in memory. It is durable
     /// once its new frame is flushed. Returns whether a row matched.
-    pub(in crate::storage::journal) fn mend(&mut self, key: ReplicaKey, entry: &LogEntry) -> bool {
+    pub(in crate::storage::journal) fn fill_hole(
+        &mut self,
+        key: ReplicaKey,
+        entry: &LogEntry,
+    ) -> bool {
         let LogId { term, leader, index } = entry.id;
         let Some(log) = self.replicas.get_mut(&key) else { return false };
         let known = log.id_at(index);
