@@ -12,12 +12,13 @@ use futures::{FutureExt as _, StreamExt as _};
 use kafka_protocol::messages::ApiVersionsRequest;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::decoding::{self, Lengths};
 use super::fetch_session::ConnectionSession;
 use super::memory::{Memory, RequestRoom};
+use super::pace::Pace;
 use super::response::{Frame, encoded};
 use super::versions::{CallHeader, Opening, all, of_this_call, open};
 use super::{ApiKey, Caller, KafkaService, Request, Unanswerable};
@@ -40,9 +41,6 @@ const IN_FLIGHT: usize = 64 << 20;
 const REQUESTS: usize = 1_000;
 /// A connection that is idle for this long is closed, as in Kafka.
 const IDLE: Duration = Duration::from_secs(600);
-/// A connection is closed if its client reads no response byte for this long, or takes longer to
-/// send [`FIRST_ROOM`] bytes of a request. Other connections may be waiting for the memory.
-const STALLED: Duration = Duration::from_secs(60);
 /// Maximum length of a client library's name, and of its version, in bytes.
 const LONGEST_NAME: usize = 64;
 /// The first bytes of a TLS handshake.
@@ -73,9 +71,10 @@ pub(super) async fn serve(
     while is_open || !answers.is_empty() {
         let has_room = in_flight < IN_FLIGHT && answers.len() < REQUESTS;
         tokio::select! {
-            Some((cost, _room, answer)) = answers.next(), if !answers.is_empty() => {
+            Some((cost, answer)) = answers.next(), if !answers.is_empty() => {
                 in_flight -= cost;
-                write(&mut stream, answer?).await?;
+                let holds_room = frames.holds_room() || !answers.is_empty();
+                write(&mut stream, answer?, holds_room.then_some(&service.memory)).await?;
             }
             frame = frames.next(&mut stream), if is_open && has_room => match frame? {
                 Some(ReadFrame { bytes: frame, room }) => {
@@ -95,15 +94,15 @@ pub(super) async fn serve(
                             tokio::select! {
                                 biased;
                                 answering = &mut begun => break answering,
-                                Some((cost, _room, answer)) = answers.next() => {
+                                Some((cost, answer)) = answers.next() => {
                                     in_flight -= cost;
-                                    write(&mut stream, answer?).await?;
+                                    write(&mut stream, answer?, Some(&service.memory)).await?;
                                 }
                             }
                         }
                     };
                     let answering = answering.map_err(|why| why.with_software(&software))?;
-                    let answering = answering.map(move |answer| (cost, room, answer));
+                    let answering = holding(room, answering).map(move |answer| (cost, answer));
                     if mutants::planted!("kafka-answers-the-last-first") {
                         answers.push_front(answering);
                     } else {
@@ -119,14 +118,31 @@ pub(super) async fn serve(
     Ok(())
 }
 
-/// Writes a response, if the client expects one.
-async fn write(stream: &mut (impl AsyncWrite + Unpin), answer: Option<Frame>) -> io::Result<()> {
+/// Holds a request's memory until its response is ready, however slowly the client reads it.
+async fn holding(room: RequestRoom, answering: Framed) -> Result<Option<Frame>, Unanswerable> {
+    let _room = room;
+    answering.await
+}
+
+/// Writes a response, if the client expects one. `held` is the budget of which later requests of
+/// this connection may hold a part: they cannot go on meanwhile.
+async fn write(
+    stream: &mut (impl AsyncWrite + Unpin),
+    answer: Option<Frame>,
+    held: Option<&Memory>,
+) -> Result<(), ConnectionError> {
     let Some(mut frame) = answer else { return Ok(()) };
+    let length = frame.remaining();
+    let mut pace = Pace::begin(length, 1);
     while frame.has_remaining() {
-        let written = timeout(STALLED, stream.write_buf(&mut frame)).await;
-        written.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+        match timeout_at(pace.next_check(), stream.write_buf(&mut frame)).await {
+            Ok(written) => drop(written?),
+            Err(_) => {
+                pace.check(length - frame.remaining(), held.is_some_and(Memory::is_awaited))?
+            }
+        }
     }
-    stream.flush().await
+    Ok(stream.flush().await?)
 }
 
 /// Returns a request's share of [`IN_FLIGHT`], held until its response is written. A fetch response
@@ -199,8 +215,7 @@ struct FrameReader {
     head: BytesMut,
     body: BytesMut,
     room: FrameRoom,
-    /// The deadline for the next part of the body.
-    due: Instant,
+    pace: Pace,
 }
 
 /// The state of the current frame's memory reservation.
@@ -208,9 +223,10 @@ enum FrameRoom {
     NotAsked,
     Awaited(BoxFuture<'static, RequestRoom>),
     Taken(RequestRoom),
+    NotNeeded,
 }
 
-/// A request and the memory that it holds until its response is written.
+/// A request and the memory that it holds until its response is ready.
 struct ReadFrame {
     bytes: Bytes,
     room: RequestRoom,
@@ -219,7 +235,12 @@ struct ReadFrame {
 impl FrameReader {
     fn new(memory: Memory) -> Self {
         let (head, body) = (BytesMut::new(), BytesMut::new());
-        Self { memory, head, body, room: FrameRoom::NotAsked, due: Instant::now() }
+        Self { memory, head, body, room: FrameRoom::NotAsked, pace: Pace::begin(0, FIRST_ROOM) }
+    }
+
+    /// Whether the current frame has memory. One that waits gathers it bit by bit.
+    fn holds_room(&self) -> bool {
+        matches!(self.room, FrameRoom::Awaited(_) | FrameRoom::Taken(_))
     }
 
     /// Reads the next frame, without its length prefix. Returns `None` at the end of the stream.
@@ -238,19 +259,19 @@ impl FrameReader {
             if self.body.capacity() == self.body.len() {
                 self.body.reserve(missing.min(FIRST_ROOM.max(self.body.len())));
             }
-            let parts = self.body.len() / FIRST_ROOM;
-            let read = timeout_at(self.due, read_up_to(stream, missing, &mut self.body)).await;
-            if read.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?? == 0 {
+            let read = read_up_to(stream, missing, &mut self.body);
+            let Ok(read) = timeout_at(self.pace.next_check(), read).await else {
+                self.pace.check(self.body.len(), self.holds_room() && self.memory.is_awaited())?;
+                continue;
+            };
+            if read? == 0 {
                 return Err(cut_off());
-            }
-            if self.body.len() / FIRST_ROOM > parts {
-                self.due = Instant::now() + STALLED;
             }
         }
         self.head.clear();
         let room = match std::mem::replace(&mut self.room, FrameRoom::NotAsked) {
             FrameRoom::Taken(room) => room,
-            FrameRoom::NotAsked | FrameRoom::Awaited(_) => None,
+            _ => RequestRoom::default(),
         };
         Ok(Some(ReadFrame { bytes: std::mem::take(&mut self.body).freeze(), room }))
     }
@@ -282,7 +303,7 @@ impl FrameReader {
                     format!("a request without records has {length} bytes: it cannot be right");
                 return Err(Unanswerable::Never(why));
             } else {
-                FrameRoom::Taken(None)
+                FrameRoom::NotNeeded
             };
         }
         if let FrameRoom::Awaited(room) = &mut self.room {
@@ -291,7 +312,7 @@ impl FrameReader {
         if self.body.is_empty() {
             self.body.reserve(length.min(FIRST_ROOM));
             self.body.extend_from_slice(&self.head[LENGTH..]);
-            self.due = Instant::now() + STALLED;
+            self.pace = Pace::begin(length, FIRST_ROOM);
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! The memory budget for records, shared by all connections. As in Kafka, a request waits for
-//! memory before its records are read, so its client is delayed rather than refused. A response
-//! takes only a fraction of the free memory, so that slow readers leave room for others.
+//! memory before its records are read, so its client is delayed rather than refused. Long requests
+//! and responses take only a part of their budget, so that slow clients leave room for others.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
@@ -8,12 +8,14 @@ use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, ready};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use crate::storage::pieces::Pieces;
 
 /// Request memory is counted in units of this many bytes.
 const UNIT: usize = 1 << 10;
+/// Requests above this size are long. By default, clients send at most half of it.
+const LONG: usize = 2 << 20;
 /// A response takes at most the free memory divided by this.
 const PART: i64 = 8;
 
@@ -21,21 +23,36 @@ const PART: i64 = 8;
 #[derive(Debug, Clone)]
 pub(super) struct Memory {
     requests: Arc<Semaphore>,
+    /// The part of `requests` that long requests may hold. They queue here first, so that one that
+    /// waits for another does not block the short ones behind it.
+    long_requests: Arc<Semaphore>,
+    /// Has a receiver for each request that waits.
+    waiting: watch::Sender<()>,
     /// Free bytes. Can be negative, because the first batch of a response is always whole.
     answers: Arc<AtomicI64>,
 }
 
 /// Memory reserved for a request, released on drop.
-pub(super) type RequestRoom = Option<OwnedSemaphorePermit>;
+#[derive(Debug, Default)]
+pub(super) struct RequestRoom {
+    _of_all: Option<OwnedSemaphorePermit>,
+    _of_long: Option<OwnedSemaphorePermit>,
+}
 
 impl Memory {
     /// Derives the budgets from `pending_bytes`, the limit on batches waiting for disk. Requests
     /// get half of it, but at least `longest`. Batches from gRPC clients and other leaders also
     /// count towards that limit, so a request admitted here may still have to wait.
     pub(super) fn new(pending_bytes: usize, longest: usize) -> Self {
-        let requests = (pending_bytes / 2).max(longest).div_ceil(UNIT);
+        let budget = |bytes: usize| {
+            let units = bytes.max(longest).div_ceil(UNIT);
+            Arc::new(Semaphore::new(units.min(Semaphore::MAX_PERMITS)))
+        };
+        let requests = pending_bytes / 2;
         Self {
-            requests: Arc::new(Semaphore::new(requests.min(Semaphore::MAX_PERMITS))),
+            requests: budget(requests),
+            long_requests: budget(requests / 4 * 3),
+            waiting: watch::Sender::new(()),
             answers: Arc::new(AtomicI64::new(i64::try_from(pending_bytes).unwrap_or(i64::MAX))),
         }
     }
@@ -43,11 +60,27 @@ impl Memory {
     /// Reserves memory for a request, in FIFO order.
     pub(super) fn request(&self, bytes: usize) -> BoxFuture<'static, RequestRoom> {
         let units = u32::try_from(bytes.div_ceil(UNIT)).unwrap_or(u32::MAX);
-        let all = Arc::clone(&self.requests);
-        match Arc::clone(&all).try_acquire_many_owned(units) {
-            Ok(room) => ready(Some(room)).boxed(),
-            Err(_) => all.acquire_many_owned(units).map(Result::ok).boxed(),
+        if bytes <= LONG
+            && let Ok(room) = Arc::clone(&self.requests).try_acquire_many_owned(units)
+        {
+            return ready(RequestRoom { _of_all: Some(room), _of_long: None }).boxed();
         }
+        let long = (bytes > LONG).then(|| Arc::clone(&self.long_requests));
+        let (all, waiting) = (Arc::clone(&self.requests), self.waiting.subscribe());
+        let room = async move {
+            let _waits = waiting;
+            let of_long = match long {
+                Some(long) => long.acquire_many_owned(units).await.ok(),
+                None => None,
+            };
+            RequestRoom { _of_all: all.acquire_many_owned(units).await.ok(), _of_long: of_long }
+        };
+        room.boxed()
+    }
+
+    /// Whether any request waits for memory.
+    pub(super) fn is_awaited(&self) -> bool {
+        self.waiting.receiver_count() > 0
     }
 
     /// Reserves `wanted` bytes for a response's records, capped at a fraction of the free memory.

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `listener`, `connection` | accepting connections; framing and response order |
 //! | `memory`, `address_limit` | the shared memory budget; the connection limit per address |
+//! | `pace` | when a slow client loses its connection |
 //! | `stats`, `refusal_log` | counters; rate-limited logging |
 //! | `versions` | the supported APIs and versions |
 //! | `decoding` | decoding requests from untrusted bytes |
@@ -56,6 +57,7 @@ mod metadata;
 mod metadata_cache;
 mod offsets;
 mod other_nodes;
+mod pace;
 mod pipelined_batches;
 mod produce;
 mod producers;

@@ -1,6 +1,7 @@
 //! Tests Kafka's protocol from the client's side, frame by frame, over in-memory streams.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,8 +30,9 @@ use kafka_protocol::protocol::{
     Decodable, HeaderVersion as _, Request, StrBytes, encode_request_header_into_buffer,
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
-use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep, timeout};
+use tokio_stream::wrappers::ReceiverStream;
 use uuid::Uuid;
 use waymark_proto::batch::header::field;
 use waymark_proto::failure::{Failure, FailureCode, LeaderHint};
@@ -58,6 +60,7 @@ struct Client {
     stream: DuplexStream,
     fake: Arc<Fake>,
     groups: Arc<FakeGroups>,
+    listener: mpsc::Sender<io::Result<BoxedIo>>,
     correlation: i32,
 }
 
@@ -84,10 +87,30 @@ impl Client {
             pending_bytes: 256 << 20,
             dial: Arc::new(TestNetwork::default()),
         };
-        let (stream, theirs) = tokio::io::duplex(1 << 20);
-        let incoming = tokio_stream::once(Ok(BoxedIo::new(theirs, None)));
-        let _goes_on = KafkaListener::open(parts, incoming);
-        Self { stream, fake, groups, correlation: 0 }
+        let (listener, incoming) = mpsc::channel(8);
+        let _goes_on = KafkaListener::open(parts, ReceiverStream::new(incoming));
+        Self { stream: connect(&listener, 1 << 20), fake, groups, listener, correlation: 0 }
+    }
+
+    /// Another client of the same node, whose connection buffers this many bytes.
+    fn another(&self, buffer: usize) -> Self {
+        let (fake, groups) = (self.fake.clone(), self.groups.clone());
+        let stream = connect(&self.listener, buffer);
+        Self { stream, fake, groups, listener: self.listener.clone(), correlation: 0 }
+    }
+
+    /// Sends only the length and the API key of a request, and lets the node read them.
+    async fn announce<R: Request>(&mut self, length: u32) {
+        self.stream.write_u32(length).await.expect("it listens");
+        self.stream.write_i16(R::KEY).await.expect("it listens");
+        sleep(Duration::from_millis(1)).await;
+    }
+
+    /// Returns the simulated time until a request with this many bytes of records is answered.
+    async fn wait_for_produce(&mut self, bytes: usize) -> Duration {
+        let begun = Instant::now();
+        self.call(produce(-1, &vec![0; bytes]), 9).await;
+        begun.elapsed()
     }
 
     async fn send<R: Request>(&mut self, request: &R, version: i16) {
@@ -186,6 +209,12 @@ impl Client {
     async fn fetched(&mut self, request: FetchRequest, version: i16) -> PartitionData {
         self.call(request, version).await.responses[0].partitions[0].clone()
     }
+}
+
+fn connect(listener: &mpsc::Sender<io::Result<BoxedIo>>, buffer: usize) -> DuplexStream {
+    let (stream, theirs) = tokio::io::duplex(buffer);
+    listener.try_send(Ok(BoxedIo::new(theirs, None))).expect("it listens");
+    stream
 }
 
 /// A KIP-848 heartbeat response. `assigned` is `None` if the assignment is unchanged.
@@ -302,7 +331,7 @@ async fn a_client_that_fetches_without_reading_answers_holds_one_answer() {
     for _ in 0..5 {
         client.send(&fetch(0, 1_000), 11).await;
     }
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    sleep(Duration::from_millis(500)).await;
     assert_eq!(client.fake.reads(), 1, "the others wait for the first");
     for _ in 0..5 {
         client.answer::<FetchRequest>(11).await;
@@ -424,7 +453,7 @@ async fn a_reader_at_the_end_hears_of_the_next_record_at_once_or_of_nothing_in_t
     assert_eq!((nothing.error_code, nothing.records.map(|bytes| bytes.len())), (0, Some(0)));
     assert_eq!(begun.elapsed(), Duration::from_millis(500));
     client.send(&fetch(0, 60_000), 12).await;
-    tokio::time::sleep(Duration::from_millis(100)).await;
+    sleep(Duration::from_millis(100)).await;
     client.fake.put(0, &Bytes::from_static(&BATCH));
     let answer = client.answer::<FetchRequest>(12).await;
     let records = answer.responses[0].partitions[0].records.clone();
@@ -537,13 +566,80 @@ async fn a_client_that_takes_no_answers_loses_its_connection() {
     for _ in 0..ASKED {
         client.send(&ApiVersionsRequest::default(), 3).await;
     }
-    tokio::time::sleep(Duration::from_secs(120)).await;
+    sleep(Duration::from_secs(120)).await;
     let mut answered = 0;
     while client.next().await.is_some() {
         answered += 1;
         assert!(answered < ASKED, "all of it waited in memory");
     }
     assert!(answered > 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn clients_that_announce_long_requests_and_vanish_delay_no_short_one() {
+    let mut client = Client::of_node_leading(&[0]);
+    let mut vanished = [client.another(64), client.another(64)];
+    for other in &mut vanished {
+        other.announce::<ProduceRequest>(100 << 20).await;
+    }
+    assert_eq!(client.wait_for_produce(80).await, Duration::ZERO);
+    assert!(client.wait_for_produce(3 << 20).await < Duration::from_secs(5), "2 s for each");
+    for other in &mut vanished {
+        assert_eq!(other.next().await, None);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_senders_keep_their_memory_until_another_client_waits_for_it() {
+    let mut client = Client::of_node_leading(&[0]);
+    let mut senders = Vec::new();
+    // Together they take the whole budget.
+    for _ in 0..64 {
+        let mut slow = client.another(64);
+        slow.announce::<ProduceRequest>(2 << 20).await;
+        senders.push(tokio::spawn(async move {
+            while slow.stream.write_u8(0).await.is_ok() {
+                sleep(Duration::from_secs(1)).await;
+            }
+        }));
+    }
+    sleep(Duration::from_secs(11)).await;
+    assert!(senders.iter().all(|sender| !sender.is_finished()));
+    let waited = client.wait_for_produce(80).await;
+    assert!(Duration::ZERO < waited && waited <= Duration::from_secs(2), "{waited:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_request_that_arrives_steadily_is_served_though_another_waits() {
+    let mut client = Client::of_node_leading(&[0]);
+    let mut waiting = client.another(64);
+    client.announce::<ProduceRequest>(3 << 20).await;
+    waiting.announce::<ProduceRequest>(100 << 20).await;
+    for _ in 0..10 {
+        sleep(Duration::from_millis(900)).await;
+        client.stream.write_all(&vec![0; 128 << 10]).await.expect("the node reads on");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_that_takes_no_answers_loses_the_memory_that_another_waits_for() {
+    let mut client = Client::of_node_leading(&[0]);
+    let mut deaf = client.another(64);
+    // The delay lets the node reserve the memory before the answers fill the connection.
+    client.fake.delay_appends(&[100]);
+    deaf.send(&produce(-1, &BATCH), 9).await;
+    deaf.send(&ApiVersionsRequest::default(), 3).await;
+    deaf.announce::<ProduceRequest>(100 << 20).await;
+    assert!(client.wait_for_produce(3 << 20).await < Duration::from_secs(5));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_without_records_closes_its_connection_above_8_mib() {
+    for (length, is_closed) in [(8 << 20, false), ((8 << 20) + 1, true)] {
+        let mut client = Client::of_node_leading(&[0]);
+        client.announce::<MetadataRequest>(length).await;
+        assert_eq!(client.stream.write_u8(0).await.is_err(), is_closed, "{length}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -605,7 +701,7 @@ async fn the_partitions_of_a_fetch_are_read_concurrently() {
     let mut client = Client::of_node_leading(&[0, 1, 2]);
     client.fake.stall_reads();
     client.send(&fetch_of_all_partitions(1000), 11).await;
-    tokio::time::sleep(Duration::from_millis(500)).await;
+    sleep(Duration::from_millis(500)).await;
     assert_eq!(client.fake.reads(), 3);
 }
 
@@ -673,8 +769,11 @@ async fn metadata_says_why_it_did_not_create_a_topic() {
 }
 
 async fn code_of_a_commit_by_a_former_owner() -> i16 {
-    let mut client = Client::of_node_leading(&[0]);
-    client.fake.refuse_commit(Failure::new(FailureCode::NotOwner, "the partition has moved"));
+    code_of_a_commit(&mut Client::of_node_leading(&[0]), FailureCode::NotOwner).await
+}
+
+async fn code_of_a_commit(client: &mut Client, refusal: FailureCode) -> i16 {
+    client.fake.refuse_commit(Failure::new(refusal, ""));
     let topic = OffsetCommitRequestTopic::default()
         .with_name(orders())
         .with_partitions(vec![OffsetCommitRequestPartition::default()]);
@@ -693,6 +792,16 @@ async fn a_commit_by_a_former_owner_is_refused_and_a_planted_success_is_caught()
     }
     let _planted = mutants::plant("kafka-not-owner-is-success");
     assert_eq!(code_of_a_commit_by_a_former_owner().await, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_of_the_newer_protocol_hears_that_its_epoch_is_stale_or_fenced() {
+    let mut client = Client::of_node_leading(&[0]);
+    client.groups.give("m", vec![given(0, 1)]);
+    client.heartbeat(0, Some(&[])).await;
+    assert_eq!(code_of_a_commit(&mut client, FailureCode::MemberEpochStale).await, 113);
+    client.groups.expel("m");
+    assert_eq!(client.heartbeat(1, Some(&[0])).await.error, 110);
 }
 
 #[tokio::test(start_paused = true)]
