@@ -22,7 +22,7 @@ const SESSION_MS: i32 = 30_000;
 
 /// A member of the classic protocol, driven by the test.
 #[derive(Default)]
-struct ClassicMember {
+pub(crate) struct ClassicMember {
     group: &'static str,
     topic: &'static str,
     assignor: &'static str,
@@ -34,7 +34,7 @@ struct ClassicMember {
 
 impl ClassicMember {
     /// Creates a member whose group and topic are both called `name`.
-    fn new(name: &'static str) -> Self {
+    pub(crate) fn new(name: &'static str) -> Self {
         let assignor = "cooperative-sticky";
         Self { group: name, topic: name, assignor, generation: -1, ..Self::default() }
     }
@@ -43,7 +43,7 @@ impl ClassicMember {
         GroupId(text(self.group))
     }
 
-    fn join_request(&self) -> JoinGroupRequest {
+    pub(crate) fn join_request(&self) -> JoinGroupRequest {
         let owned = TopicPartition::default()
             .with_topic(topic_name(self.topic))
             .with_partitions(self.owned.clone());

@@ -15,3 +15,4 @@ mod produce;
 mod requester;
 mod shared_cluster;
 mod topics;
+mod versions;
