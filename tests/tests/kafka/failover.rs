@@ -12,10 +12,11 @@ use waymark_tests::deterministic_libc;
 use waymark_tests::sim_cluster::SimCluster;
 use waymark_tests::sim_hosts::SimHosts;
 
-use crate::requester::{Requester, batch, topic_name};
+use crate::requester::{Requester, batch, from_offset, topic_name};
 
 const SEED: u64 = 1;
 const PATIENCE: Duration = Duration::from_secs(30);
+const FENCED_LEADER_EPOCH: i16 = 74;
 const PREFERRED_LEADER_NOT_AVAILABLE: i16 = 80;
 const ELECTION_NOT_NEEDED: i16 = 84;
 
@@ -67,6 +68,14 @@ fn the_first_answer_after_a_leader_died_names_the_next_one_in_a_newer_epoch() {
             client.produce("led", 0, batch(producer, &["it"])).await
         });
         assert_eq!((again.error_code, again.base_offset), (0, 0), "the next leader knows it");
+        let codes = own.ask(async move |mut client| {
+            client.entry_node = leader % 3 + 1;
+            let (_, next_epoch) = client.leader("led", 0).await;
+            let known = |epoch| from_offset(0, 0).with_current_leader_epoch(epoch);
+            let old = client.fetch("led", known(epoch)).await.error_code;
+            (old, client.fetch("led", known(next_epoch)).await.error_code)
+        });
+        assert_eq!(codes, (FENCED_LEADER_EPOCH, 0), "only the epoch of the next leader is taken");
     });
 }
 

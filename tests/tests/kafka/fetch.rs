@@ -62,11 +62,16 @@ fn a_reader_with_another_view_of_the_leadership_is_told() {
     on_one_node_and_on_three(async |mut client| {
         six_records(&mut client, "views").await;
         let (_, epoch) = client.leader("views", 0).await;
-        for (known, code) in [(epoch, 0), (epoch + 1, 75), (epoch - 1, 74)] {
-            if known >= 0 {
-                let wanted = from_offset(0, 0).with_current_leader_epoch(known);
-                assert_eq!(client.fetch("views", wanted).await.error_code, code, "{known}");
-            }
+        // An older epoch needs a failover, and is tested there.
+        for (known, code) in [(epoch, 0), (epoch + 1, 75)] {
+            let wanted = from_offset(0, 0).with_current_leader_epoch(known);
+            assert_eq!(client.fetch("views", wanted).await.error_code, code, "{known}");
+        }
+        for (offset, diverging) in [(6, (-1, -1)), (7, (epoch, 6))] {
+            let wanted = from_offset(0, offset).with_last_fetched_epoch(epoch);
+            let data = client.fetch("views", wanted).await;
+            let end = (data.diverging_epoch.epoch, data.diverging_epoch.end_offset);
+            assert_eq!((data.error_code, end), (0, diverging), "after reading up to {offset}");
         }
     });
 }
@@ -111,6 +116,27 @@ fn a_waiting_fetch_is_answered_by_the_next_record() {
         let records = answer.unwrap().responses[0].partitions[0].records.clone();
         let records = decode(records.unwrap()).unwrap();
         assert_eq!(records.iter().map(|record| record.offset).collect::<Vec<_>>(), [6]);
+    });
+}
+
+#[test]
+fn a_fetch_waits_until_it_has_its_least_bytes() {
+    on_one_node_and_on_three(async |mut client| {
+        client.create_topic("least", 1, &[]).await;
+        client.write("least", 0, "news").await;
+        let (leader, _) = client.leader("least", 0).await;
+        let mut reader = client.connect(leader).await;
+        let three = 3 * i32::try_from(batch(WITHOUT_SEQUENCE, &["news"]).len()).unwrap();
+        let request = fetch("least", vec![from_offset(0, 0)]);
+        let request = request.with_max_wait_ms(20_000).with_min_bytes(three);
+        let mut waiting = pin!(reader.call(&request, FETCH));
+        for _ in 0..2 {
+            assert!(timeout(Duration::from_millis(100), &mut waiting).await.is_err());
+            client.write("least", 0, "news").await;
+        }
+        let answer = timeout(Duration::from_secs(1), waiting).await.expect("the third is enough");
+        let records = answer.unwrap().responses[0].partitions[0].records.clone();
+        assert_eq!(decode(records.unwrap()).unwrap().len(), 3);
     });
 }
 

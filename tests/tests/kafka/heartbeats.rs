@@ -114,6 +114,29 @@ fn partitions_of_a_member_that_leaves_move_at_once_unless_it_is_static() {
 }
 
 #[test]
+fn a_member_of_the_first_version_is_given_its_id_if_its_assignor_is_known() {
+    on_one_node_and_on_three(async |mut client| {
+        client.create_topic("unnamed", 1, &[]).await;
+        let join = ConsumerGroupHeartbeatRequest::default()
+            .with_group_id(GroupId(text("unnamed")))
+            .with_rebalance_timeout_ms(30_000)
+            .with_subscribed_topic_names(Some(vec![topic_name("unnamed")]))
+            .with_topic_partitions(Some(vec![]));
+        let custom = join.clone().with_server_assignor(Some(text("custom")));
+        assert_eq!(client.ask_coordinator("unnamed", custom, 0).await.error_code, 112);
+        let joined = client.ask_coordinator("unnamed", join.clone(), 0).await;
+        let id = joined.member_id.unwrap();
+        assert_eq!((joined.error_code, id.is_empty()), (0, false));
+        let next = join.with_member_epoch(joined.member_epoch);
+        assert_eq!(client.ask_coordinator("unnamed", next.clone(), 0).await.error_code, 42);
+        assert_eq!(
+            client.ask_coordinator("unnamed", next.with_member_id(id), 0).await.error_code,
+            0
+        );
+    });
+}
+
+#[test]
 fn an_instance_id_is_held_by_one_member_at_a_time() {
     on_one_node_and_on_three(async |mut client| {
         client.create_topic("taken-848", 1, &[]).await;

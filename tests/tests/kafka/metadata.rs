@@ -4,7 +4,7 @@ use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use uuid::Uuid;
 
-use crate::requester::topic_name;
+use crate::requester::{fetch, from_offset, topic_name};
 use crate::shared_cluster::on_one_node_and_on_three;
 
 fn by_id(id: Uuid) -> MetadataRequest {
@@ -23,6 +23,9 @@ fn every_node_finds_a_topic_by_its_id_from_version_12_on() {
             assert_eq!((found.error_code, found.name), (0, Some(topic_name("by-id"))));
             let unknown = client.ask(node, by_id(Uuid::from_u128(1)), 12).await;
             assert_eq!(unknown.topics[0].error_code, 100);
+            let mut read = fetch("", vec![from_offset(0, 0)]);
+            read.topics[0].topic_id = Uuid::from_u128(1);
+            assert_eq!(client.ask(node, read, 13).await.responses[0].partitions[0].error_code, 100);
         }
     });
 }

@@ -11,7 +11,7 @@ use kafka_protocol::messages::{
     BrokerId, DeleteTopicsRequest, ListOffsetsRequest, OffsetForLeaderEpochRequest,
 };
 
-use crate::requester::{Requester, WITHOUT_SEQUENCE, WRITTEN_MS, batch, topic_name};
+use crate::requester::{NOT_LEADER, Requester, WITHOUT_SEQUENCE, WRITTEN_MS, batch, topic_name};
 use crate::shared_cluster::on_one_node_and_on_three;
 
 async fn offset_at(client: &mut Requester, topic: &str, time: i64) -> ListOffsetsPartitionResponse {
@@ -21,18 +21,27 @@ async fn offset_at(client: &mut Requester, topic: &str, time: i64) -> ListOffset
         ListOffsetsTopic::default().with_name(topic_name(topic)).with_partitions(vec![wanted]);
     let request =
         ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![wanted]);
-    client.ask(leader, request, 7).await.topics[0].partitions[0].clone()
+    client.ask(leader, request, 8).await.topics[0].partitions[0].clone()
 }
 
 async fn epoch_end(client: &mut Requester, topic: &str, epoch: i32) -> EpochEndOffset {
     let (leader, _) = client.leader(topic, 0).await;
+    epoch_end_at(client, leader, topic, epoch).await
+}
+
+async fn epoch_end_at(
+    client: &mut Requester,
+    node: u32,
+    topic: &str,
+    epoch: i32,
+) -> EpochEndOffset {
     let wanted = OffsetForLeaderPartition::default().with_leader_epoch(epoch);
     let wanted =
         OffsetForLeaderTopic::default().with_topic(topic_name(topic)).with_partitions(vec![wanted]);
     let request = OffsetForLeaderEpochRequest::default()
         .with_replica_id(BrokerId(-1))
         .with_topics(vec![wanted]);
-    client.ask(leader, request, 4).await.topics[0].partitions[0].clone()
+    client.ask(node, request, 4).await.topics[0].partitions[0].clone()
 }
 
 #[test]
@@ -46,6 +55,7 @@ fn offsets_are_found_by_time_and_by_the_ends_of_the_log() {
             async |client: &mut Requester, time| offset_at(client, "times", time).await.offset;
         assert_eq!(found(&mut client, -1).await, 3, "the end");
         assert_eq!(found(&mut client, -2).await, 0, "the start");
+        assert_eq!(found(&mut client, -4).await, 0, "the start of what is on local disks");
         assert_eq!(found(&mut client, -3).await, 2, "the largest time");
         assert_eq!(found(&mut client, WRITTEN_MS + 1).await, 1);
         assert_eq!(found(&mut client, WRITTEN_MS + 3).await, -1, "after the last record");
@@ -57,9 +67,13 @@ fn a_topic_that_was_made_anew_does_not_know_the_epochs_of_the_old_one() {
     on_one_node_and_on_three(async |mut client| {
         client.create_topic("anew", 1, &[]).await;
         client.write("anew", 0, "old").await;
-        let (_, epoch) = client.leader("anew", 0).await;
+        let (leader, epoch) = client.leader("anew", 0).await;
         let ended = epoch_end(&mut client, "anew", epoch).await;
         assert_eq!((ended.error_code, ended.leader_epoch, ended.end_offset), (0, epoch, 1));
+        for follower in (1..=client.nodes).filter(|node| *node != leader) {
+            let refused = epoch_end_at(&mut client, follower, "anew", epoch).await;
+            assert_eq!(refused.error_code, NOT_LEADER, "only a leader says where an epoch ends");
+        }
         let gone = DeleteTopicState::default().with_name(Some(topic_name("anew")));
         let request = DeleteTopicsRequest::default().with_timeout_ms(5_000).with_topics(vec![gone]);
         assert_eq!(client.ask(1, request, 6).await.responses[0].error_code, 0);

@@ -72,6 +72,8 @@ impl KafkaNodes {
         for told in answer.topics.iter().flat_map(|topic| &topic.partitions) {
             let Ok(partition) = u32::try_from(told.partition_index) else { continue };
             let known = self.leaders.get(&partition).map_or(i32::MIN, |leader| leader.epoch);
+            // Neither a lower epoch nor another leader in the same one is a fault: a node may lag,
+            // and a leader that is deposed before its first entry leaves its epoch to the next.
             if told.leader_epoch < known {
                 continue;
             }
