@@ -22,7 +22,7 @@ use std::thread;
 use std::time::Duration;
 
 use futures::future::join_all;
-use waymark_client::Producer;
+use waymark_client::{Client, Producer};
 
 use self::libraries::{
     AIOKAFKA, ALL, ClientProgram, GO, JAVA, JAVA_3, KAFKA_JS, KAFKA_PYTHON, KAFKA_PYTHON_2,
@@ -160,6 +160,29 @@ async fn send_until(producer: Producer, ends: Arc<AtomicBool>) -> u32 {
     sent
 }
 
+/// Kills the group's coordinator, then restarts the other nodes in order. The members read on.
+async fn restart_all_nodes(
+    cluster: &mut Cluster,
+    client: &Client,
+    members: &mut [ConsumerProcess],
+) {
+    let group = client.admin().describe_group(GROUP).await.unwrap();
+    let coordinator = u32::try_from(group.coordinator.unwrap()).unwrap();
+    cluster.kill(coordinator);
+    // Members commit what they read, so a second record needs the next coordinator.
+    for _ in 0..2 {
+        join_all(members.iter_mut().map(ConsumerProcess::reads)).await;
+    }
+    cluster.boot(coordinator);
+    cluster.ready().await;
+    for node in cluster.nodes().filter(|node| *node != coordinator) {
+        cluster.stop(node).await;
+        cluster.boot(node);
+        cluster.ready().await;
+    }
+    join_all(members.iter_mut().map(ConsumerProcess::reads)).await;
+}
+
 /// Tests start in the order of their names. This one waits longest, so its name comes first.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_group_with_members_in_five_languages_goes_on_through_restarts_and_deaths() {
@@ -168,7 +191,8 @@ async fn a_group_with_members_in_five_languages_goes_on_through_restarts_and_dea
         skipped!("nobody would be left when two members have died");
         return;
     }
-    let latecomers = installed(&[KAFKA_PYTHON, KAFKA_PYTHON_2, AIOKAFKA]);
+    let latecomers = installed(&[JAVA_3, OLDER_LIBRDKAFKA, KAFKA_PYTHON, KAFKA_PYTHON_2, AIOKAFKA]);
+    // Each of the ten members needs a partition to read.
     let (mut cluster, client) = Cluster::start_for_kafka("").await.with_topic(10).await;
     let group = MixedGroup {
         programs,
@@ -201,12 +225,7 @@ async fn a_group_with_members_in_five_languages_goes_on_through_restarts_and_dea
     };
     let mut latecomers: Vec<_> = latecomers.iter().map(start).collect();
     join_all(latecomers.iter_mut().map(ConsumerProcess::reads)).await;
-    for node in cluster.nodes() {
-        cluster.stop(node).await;
-        cluster.boot(node);
-        cluster.ready().await;
-    }
-    join_all(latecomers.iter_mut().map(ConsumerProcess::reads)).await;
+    restart_all_nodes(&mut cluster, &client, &mut latecomers).await;
     // The Kafka clients use short session timeouts, so other members take over quickly.
     for _ in 0..2 {
         members.pop().unwrap().die().await;
