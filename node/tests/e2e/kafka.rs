@@ -1,9 +1,13 @@
 //! Sends batches written by Kafka, in all five codecs, through a real cluster. They are read back
-//! unchanged, except for the base offset and leader epoch.
+//! unchanged, except for the base offset and leader epoch. The Kafka listener of that cluster
+//! counts its clients and refuses TLS.
 
 use std::path::Path;
 
 use bytes::{Bytes, BytesMut};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
 use tonic::transport::Channel;
 use waymark_proto::batch::decode;
 use waymark_proto::v1::fetch_service_client::FetchServiceClient;
@@ -13,17 +17,22 @@ use waymark_proto::v1::{
     DescribeTopicsRequest, FetchPosition, FetchRequest, ProduceBatch, ProduceRequest, TopicRef,
 };
 
-use crate::cluster::{Cluster, TOPIC, described};
+use crate::cluster::{Cluster, PATIENCE, TOPIC, described, eventually};
+use crate::metrics::scrape;
 
 const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 /// Byte range of a batch's length field. The length counts only the bytes after this range.
 const LENGTH: std::ops::Range<usize> = 8..12;
 const BASE_OFFSET: std::ops::Range<usize> = 0..8;
 const LEADER_EPOCH: std::ops::Range<usize> = 12..16;
+/// The beginning of a TLS handshake.
+const TLS_HELLO: [u8; 6] = [0x16, 3, 1, 2, 0, 1];
+/// A request for the metadata of no topics, in version 1, from a client without a name.
+const METADATA: [u8; 18] = [0, 0, 0, 14, 0, 3, 0, 1, 0, 0, 0, 1, 0xff, 0xff, 0, 0, 0, 0];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn batches_of_kafka_come_back_byte_identical_but_for_offset_and_epoch() {
-    let (cluster, client) = Cluster::start("").await.with_topic(5).await;
+    let (cluster, client) = Cluster::start_for_kafka("").await.with_topic(5).await;
     let topic_id = topic_id(cluster.connect(1)).await;
     let partitions = described(&client, |partition| partition.leader.is_some()).await;
     for (partition, codec) in partitions.iter().zip(CODECS) {
@@ -43,6 +52,29 @@ async fn batches_of_kafka_come_back_byte_identical_but_for_offset_and_epoch() {
         let together = |batches: &[Bytes]| decode(batches.concat().into()).unwrap();
         assert_eq!(together(&sent), together(&stored), "{codec}");
     }
+    the_listener_refuses_tls_and_counts_its_clients(&cluster).await;
+}
+
+async fn the_listener_refuses_tls_and_counts_its_clients(cluster: &Cluster) {
+    let addresses = cluster.kafka_addresses();
+    let first_byte_after = async |request: &[u8]| {
+        let mut stream = TcpStream::connect(addresses.split(',').next().unwrap()).await.unwrap();
+        stream.write_all(request).await.unwrap();
+        (timeout(PATIENCE, stream.read_u8()).await.unwrap(), stream)
+    };
+    let (answer, _) = first_byte_after(&TLS_HELLO).await;
+    assert!(answer.is_err(), "the connection is closed");
+    let (answer, _stays_open) = first_byte_after(&METADATA).await;
+    answer.unwrap();
+    eventually("the node counts both clients and logs the cause", async || {
+        let page = scrape(&cluster.metrics_address(1)).await;
+        let counts =
+            ["connections", "connections_refused_total", "requests_total{call=\"Metadata\"}"]
+                .map(|name| page.get(&format!("waymark_kafka_{name}")).copied());
+        let is_logged = cluster.log(1).contains("the client speaks TLS");
+        if counts == [Some(1.0); 3] && is_logged { Ok(()) } else { Err((counts, is_logged)) }
+    })
+    .await;
 }
 
 /// The batches of a segment file.

@@ -25,7 +25,7 @@ async fn get(address: &str, path: &str) -> (u16, String) {
     (status, answer.split_once("\r\n\r\n").unwrap().1.to_owned())
 }
 
-async fn scrape(address: &str) -> Series {
+pub(crate) async fn scrape(address: &str) -> Series {
     let (status, page) = get(address, "/metrics").await;
     assert_eq!(status, 200, "{page}");
     let lines = page.lines().filter(|line| !line.starts_with('#'));
