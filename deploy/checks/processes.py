@@ -1,11 +1,14 @@
 """Runs what the files of deploy/ run, as plain processes: the same command lines, environments, users, paths, probes and signals.
 
 Each host has a network namespace, a name and a read-only root with nothing but the program, the C library and its data. Hosts learn
-each other's names only after the nodes have started. Needs root and Linux namespaces, and says so where they cannot be had.
+each other's names only after the nodes have started, and one comes back from its restart with a new address. Needs root and Linux
+namespaces, and says so where they cannot be had.
 
     processes.py PROGRAM
 """
 
+import concurrent.futures
+import ctypes
 import io
 import itertools
 import os
@@ -26,6 +29,7 @@ DEPLOY = pathlib.Path(__file__).resolve().parent.parent
 PATIENCE = 60
 # Where the C library and its loader are.
 LIBRARIES = ["lib", "lib64", "usr/lib", "usr/lib64"]
+LOOPBACK = "127.0.0.1"
 
 
 def run(*words, **options):
@@ -75,6 +79,8 @@ class Host:
         self.before_stop = None
         # The port that its deployment opens to Kafka's clients.
         self.kafka_port = None
+        # Whether only clients on the same host reach that port.
+        self.is_local = False
         network.hosts.append(self)
         self.furnish(program, data)
         self.connect()
@@ -110,6 +116,25 @@ class Host:
         run("ip", "link", "set", space, "master", "bridge", "up")
         for words in ["addr add {}/24 dev eth0", "link set eth0 up", "link set lo up"]:
             run("ip", "-n", space, *words.format(self.address).split())
+
+    def change_address(self):
+        """As a pod or container that is made anew: the old address answers no more."""
+        old, self.address = self.address, f"10.0.0.{100 + self.number}"
+        for verb, address in [("del", old), ("add", self.address)]:
+            run("ip", "-n", f"host{self.number}", "addr", verb, f"{address}/24", "dev", "eth0")
+
+    def connect_to_kafka(self):
+        if not self.is_local:
+            return socket.create_connection((self.address, self.kafka_port), PATIENCE)
+
+        def from_inside():
+            with open(f"/run/netns/host{self.number}") as space:
+                assert ctypes.CDLL(None).setns(space.fileno(), 0) == 0, "the host's network cannot be entered"
+            return socket.create_connection((LOOPBACK, self.kafka_port), PATIENCE)
+
+        # Only this thread enters the host's network, and its socket stays there.
+        with concurrent.futures.ThreadPoolExecutor() as threads:
+            return threads.submit(from_inside).result()
 
     def words(self, command):
         """A command as the host's user runs it, which cannot change the root."""
@@ -157,7 +182,7 @@ def kafka_brokers(host):
     """Calls Metadata v1 for no topics, and returns the name and port of each broker."""
     # API key, version, correlation id, no client id, no topics.
     request = struct.pack(">hhihi", 3, 1, 1, -1, 0)
-    with socket.create_connection((host.address, host.kafka_port), PATIENCE) as connection:
+    with host.connect_to_kafka() as connection:
         connection.sendall(struct.pack(">i", len(request)) + request)
         with connection.makefile("rb") as stream:
             answer = io.BytesIO(stream.read(struct.unpack(">i", stream.read(4))[0]))
@@ -174,7 +199,8 @@ def check_kafka_addresses(title, hosts):
         # Metadata leaves a node out until the others have noticed that it is back.
         brokers = until_ready(title, asked, lambda host: len(listed := kafka_brokers(host)) == len(hosts) and listed)
         for host, (name, port) in zip(hosts, brokers):
-            assert name in host.names and port == host.kafka_port, f"{title}: {asked.names[0]} advertises {brokers}"
+            names = [LOOPBACK] if host.is_local else host.names
+            assert name in names and port == host.kafka_port, f"{title}: {asked.names[0]} advertises {brokers}"
     print(f"{title}: Kafka's clients reach every node at its advertised address")
 
 
@@ -191,14 +217,17 @@ def serve_and_restart(title, network, hosts, command, is_ready, which):
     first.said("waymark", "produce", "t", text="1\n2\n3\n")
     for host in hosts:
         host.stop(which)
+        if host is first and len(hosts) > 1:
+            # The others keep running, so they must resolve its name anew.
+            host.change_address()
+            network.tell_names()
         host.start(command)
         until_ready(title, host, is_ready)
         last.said("waymark", "cluster", "health", "--wait", "60s")
     # Through the last node, whoever leads: each one knows an address at which the others are reached.
     read = last.said("waymark", "consume", "t", "-e").split()
     assert sorted(read) == ["1", "2", "3"], read
-    if first.kafka_port:
-        check_kafka_addresses(title, hosts)
+    check_kafka_addresses(title, hosts)
     for host in hosts:
         host.stop(which)
     print(f"{title}: formed, served, and restarted node by node")
@@ -286,6 +315,9 @@ def unit(program):
     config = host.root / command[-1].lstrip("/")
     config.parent.mkdir()
     config.write_text((DEPLOY / "debian/node.toml").read_text())
+    address, port = re.search(r'^kafka = "(.+):(\d+)"$', config.read_text(), re.MULTILINE).groups()
+    assert address == LOOPBACK, "without authentication, a fresh installation is reached from its own machine only"
+    host.kafka_port, host.is_local = int(port), True
     is_ready = lambda host: host.call(["waymark", "probe", "ready", "--config", command[-1]]).returncode == 0
     serve_and_restart("waymark.service", network, [host], command, is_ready, signal.SIGTERM)
     host.user, service = 0, host.user
