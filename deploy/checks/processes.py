@@ -229,6 +229,8 @@ def serve_and_restart(title, network, hosts, command, is_ready, which):
     assert sorted(read) == ["1", "2", "3"], read
     check_kafka_addresses(title, hosts)
     for host in hosts:
+        # The hook would wait minutes for the nodes that have already stopped for good.
+        host.before_stop = None
         host.stop(which)
     print(f"{title}: formed, served, and restarted node by node")
 
