@@ -43,16 +43,24 @@ impl SingleCalls {
 }
 
 impl SingleCalls {
-    /// Sends a batch once.
-    ///
-    /// # Panics
-    /// If a node's address is invalid.
-    pub async fn append(&mut self, batch: &Sending) -> AppendAnswer {
+    /// Draws a node and takes its connection, which is closed unless [`Self::keep`] gets it back.
+    pub(crate) fn take_any(&mut self) -> (usize, Channel) {
         let location = self.random.random_range(0..self.nodes.len());
         let (address, connected) = &mut self.nodes[location];
         let channel = connected.take().unwrap_or_else(|| {
             channel(Arc::clone(&self.dial), address, Purpose::Client).expect("an address of a node")
         });
+        (location, channel)
+    }
+
+    /// Keeps a node's connection for the next call.
+    pub(crate) fn keep(&mut self, location: usize, channel: Channel) {
+        self.nodes[location].1 = Some(channel);
+    }
+
+    /// Sends a batch once.
+    pub async fn append(&mut self, batch: &Sending) -> AppendAnswer {
+        let (location, channel) = self.take_any();
         let mut client = RecordServiceClient::new(channel.clone());
         let mut request = Request::new(request(batch));
         request.set_timeout(ATTEMPT);
@@ -63,7 +71,7 @@ impl SingleCalls {
         };
         // A cut connection stays silent for a long time, so reconnect after an unknown outcome.
         if reported != AppendAnswer::Unknown {
-            self.nodes[location].1 = Some(channel);
+            self.keep(location, channel);
         }
         reported
     }
@@ -100,11 +108,15 @@ fn answered(answer: &AppendResponse) -> AppendAnswer {
     }
 }
 
+/// Returns the failure code that a node attached to an error status.
+pub(crate) fn code_of(status: &Status) -> Option<FailureCode> {
+    let code = status.metadata().get(CODE).and_then(|code| code.to_str().ok()?.parse().ok());
+    code.and_then(|code: i32| FailureCode::try_from(code).ok())
+}
+
 /// Interprets an error status. The outcome is unknown unless the node attached a failure code.
 fn ended(status: &Status) -> AppendAnswer {
-    let code = status.metadata().get(CODE).and_then(|code| code.to_str().ok()?.parse().ok());
-    let code = code.and_then(|code: i32| FailureCode::try_from(code).ok());
-    code.map_or(AppendAnswer::Unknown, |code| {
+    code_of(status).map_or(AppendAnswer::Unknown, |code| {
         let (code, retry) = (code.into(), code.retry().into());
         failed(&Failure { code, retry, message: status.message().to_owned(), ..Failure::default() })
     })
