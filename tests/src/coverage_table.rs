@@ -1,5 +1,6 @@
-//! The table printed after a batch: how often each fault was injected, each state reached and each
-//! setting value drawn. A count of zero means untested, even if all runs passed.
+//! The table printed after a batch: how often each fault was injected, each state reached, each
+//! setting value drawn and each request field sent. A count of zero means untested, even if all
+//! runs passed.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -13,6 +14,7 @@ use crate::drawn_settings;
 use crate::group::{DRAWN, MOVES, memory};
 use crate::net::call_faults::CALL_FAULTS;
 use crate::readers::CHANGED;
+use crate::request_fields;
 use crate::scenarios::topic_churn::SHORT_LIVED;
 use crate::sim_cluster::client_settings;
 use crate::swarm::{
@@ -25,7 +27,7 @@ pub const ENOUGH: usize = 40;
 /// Number of runs per scenario after which every scenario counter must be above zero.
 pub const ENOUGH_OF_A_SCENARIO: usize = 4;
 
-/// Formats the counts of faults, states and settings.
+/// Formats the counts of faults, states, settings and request fields.
 #[must_use]
 pub fn of(counts: &BTreeMap<String, u64>) -> String {
     let count = |name: &str| counts.get(name).copied().unwrap_or(0);
@@ -42,6 +44,10 @@ pub fn of(counts: &BTreeMap<String, u64>) -> String {
     table.push_str("setting                                               runs\n");
     for value in drawn_settings::names() {
         let _ = writeln!(table, "{value:<53} {:>4}", count(&value));
+    }
+    table.push_str("field of a request                                    sent\n");
+    for field in request_fields::names() {
+        let _ = writeln!(table, "{field:<51} {:>6}", count(&field));
     }
     table
 }
@@ -79,7 +85,13 @@ pub fn never(counts: &BTreeMap<String, u64>) -> Vec<String> {
 /// Returns the scenario counters that stayed at zero.
 #[must_use]
 pub fn never_in_stories(counts: &BTreeMap<String, u64>) -> Vec<String> {
-    those_at_zero(counts, states_of_stories().map(str::to_owned))
+    those_at_zero(counts, states_of_stories().map(str::to_owned).chain(request_fields::names()))
+}
+
+/// Returns the request fields that were never sent. Only the scenario `rare-fields` counts them.
+#[must_use]
+pub fn never_sent(counts: &BTreeMap<String, u64>) -> Vec<String> {
+    those_at_zero(counts, request_fields::names().into_iter())
 }
 
 fn those_at_zero(

@@ -72,6 +72,7 @@ pub(crate) fn of(plan: &Plan) -> BTreeSet<FaultKind> {
         Profile::References => &[Down, RecordsRot, Retention],
         Profile::DiskReplaced | Profile::TopicChurn => &[Down, Cut, DiskLost],
         Profile::LateRetry => &[Down, Cut, DiskLost, Moves, Retention],
+        Profile::RareFields => &[Down, Cut, Moves],
         Profile::DiskLies => &[Down, DiskLies],
         // Every storm ends with a node frozen, down or cut off, and its admin workload moves
         // leaders.

@@ -46,6 +46,7 @@ pub mod regressions;
 #[cfg(test)]
 mod replica_fixtures;
 pub mod replica_snapshot;
+mod request_fields;
 pub mod run_cache;
 pub mod runner;
 pub mod scenarios;

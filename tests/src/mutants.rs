@@ -136,6 +136,7 @@ pub const TABLE: &[Mutant] = &[
     ),
     mutant("kafka-unread-is-none", "G4", Profile::KafkaClients, Breaks("G4"), 5),
     mutant("condition-ignored", "G4", Profile::Calm, Breaks("G4d"), 1),
+    mutant("all-or-nothing-ignored", "G4", Profile::RareFields, Says("of a refused commit"), 1),
     mutant("ledger-forgets-its-end", "G4", Profile::GroupMoved, Breaks("G4e"), 1),
     mutant("tables-keep-old-rows", "G4", Profile::Chaos, Breaks("R8"), 7),
     mutant(

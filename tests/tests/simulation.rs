@@ -6,6 +6,7 @@
 
 use std::ops::Range;
 
+use waymark_tests::coverage_table;
 use waymark_tests::meta;
 use waymark_tests::mutants;
 use waymark_tests::outcome::Outcome;
@@ -143,6 +144,13 @@ fn a_member_that_asks_again_is_told_what_was_done_the_first_time() {
     let outcome = held(&Plan::new(Profile::GroupAskedAgain, SEED));
     let again = outcome.counts.get("call-asked-again").copied().unwrap_or(0);
     assert!(again > 0, "nothing was asked for again");
+}
+
+#[test]
+fn every_field_of_every_request_is_sent_and_those_that_guard_something_are_heeded() {
+    let outcome = held(&Plan::new(Profile::RareFields, SEED));
+    let never = coverage_table::never_sent(&outcome.counts);
+    assert!(never.is_empty(), "send these in tests/src/scenarios/rare_fields: {never:?}");
 }
 
 #[test]

@@ -11,6 +11,7 @@ mod late_commits;
 pub(crate) mod late_retries;
 pub(crate) mod lost_writes;
 pub mod profile;
+mod rare_fields;
 pub(crate) mod replaced_leaders;
 pub(crate) mod stale_catalog;
 mod storm;
@@ -33,7 +34,8 @@ pub(crate) fn run_before_load(profile: Profile, sim: &mut SimRun) -> Result<(), 
     FaultSeries { count: 6, faults, longest_pause_ms: 300 }.strike(sim)
 }
 
-/// Returns the producers' pace, which is slower in group scenarios so that members keep up.
+/// Returns the producers' pace, which is slower in group scenarios so that members keep up, and
+/// where the load is only a background.
 pub(crate) fn pace(profile: Profile) -> Pace {
     match profile {
         Profile::GroupPlanned
@@ -43,7 +45,8 @@ pub(crate) fn pace(profile: Profile) -> Pace {
         | Profile::GroupMembersLost
         | Profile::GroupReset
         | Profile::GroupChaos
-        | Profile::KafkaMembers => Pace::STEADY,
+        | Profile::KafkaMembers
+        | Profile::RareFields => Pace::STEADY,
         _ => Pace::BUSY,
     }
 }
@@ -85,6 +88,7 @@ pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Bro
         Profile::LeaderReplaced => replaced_leaders::run(sim),
         Profile::LateCommit => late_commits::run(sim),
         Profile::LateRetry => late_retries::run(sim),
+        Profile::RareFields => rare_fields::run(sim),
         Profile::GroupMoved => memory::run(sim),
         Profile::Upgrade => upgrades::run(sim),
         Profile::GroupPlanned | Profile::GroupAskedAgain => {

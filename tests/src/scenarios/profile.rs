@@ -63,6 +63,8 @@ named_enum! {
         /// Batches are retried after their responses were lost, their records deleted and their
         /// replicas rebuilt.
         LateRetry = "late-retry",
+        /// A raw gRPC caller sends every field of every request, during two faults.
+        RareFields = "rare-fields",
         /// Nodes are upgraded one at a time, one is rolled back, and the upgrade is finished.
         Upgrade = "upgrade",
         /// Topics are made, written and deleted many times a second, also while a node comes back

@@ -8,6 +8,7 @@ use super::fields::{count, group, known, optional, partition, topic_id};
 use crate::api::admin::{GroupCommit, OffsetSpec};
 use crate::api::convert::topics::id_bytes;
 use crate::api::refusal::{invalid, missing, refuse, too_large, unsupported};
+use crate::mutants;
 use crate::state::command::{CommitOffsets, Committer, OffsetCommit};
 use crate::state::groups::Actor;
 
@@ -104,7 +105,8 @@ pub(in crate::api) fn commit(
         note: request.note.clone(),
         actor,
         items,
-        all_or_nothing: request.all_or_nothing.unwrap_or(true),
+        all_or_nothing: request.all_or_nothing.unwrap_or(true)
+            && !mutants::planted!("all-or-nothing-ignored"),
         commit_seq: request.commit_seq,
         commit_time_ms: 0,
     }
