@@ -49,7 +49,7 @@ impl Tour {
             // Each call has its codes in other fields, but they all have this name.
             let shown = format!("{answer:?}");
             for rest in shown.split("error_code: ").skip(1) {
-                let code = rest.split(',').next().unwrap().parse().unwrap();
+                let code = rest.split([',', ' ']).next().unwrap().parse().unwrap();
                 assert!(code == 0 || refusals.contains(&code), "version {version}: {shown}");
             }
             last = Some(answer);
