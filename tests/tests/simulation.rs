@@ -1,10 +1,7 @@
 //! Seeded simulations of whole nodes: runs are reproducible, guarantees hold, and planted bugs are
 //! caught. Each run is a separate process, and a failure prints the command that reproduces it.
-//! Only a sample of the storms, planted bugs and regressions runs unless `WAYMARK_SIMULATION=all`
-//! is set. To run more seeds:
+//! By default only a sample runs, and `.ci/run` adds the ignored tests of [`rest`]. For more seeds:
 //! `cargo run --profile sim -p waymark-tests --bin sim -- --seeds 1..2001`.
-
-use std::ops::Range;
 
 use waymark_tests::coverage_table;
 use waymark_tests::meta;
@@ -22,16 +19,26 @@ const SEED: u64 = 1;
 const JOBS: usize = 2;
 /// Storms that are long enough for faults to overlap.
 const LONG_STORMS: u64 = 2;
+const SHORT_STORMS: u64 = 100;
 const STORM_WITHOUT_A_GROUP: u64 = 2;
 const STORM_WITH_A_GROUP: u64 = 4;
 
-/// By default, only one case in this many runs.
+/// One case in this many belongs to the sample.
 const ONE_IN: usize = 8;
 
-/// Returns all cases or a sample, depending on `WAYMARK_SIMULATION`.
-fn share<T>(all: impl IntoIterator<Item = T>) -> Vec<T> {
-    let is_all = std::env::var_os("WAYMARK_SIMULATION").is_some_and(|value| value == "all");
-    all.into_iter().step_by(if is_all { 1 } else { ONE_IN }).collect()
+/// One of the two parts of a list of cases.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Share {
+    Sample,
+    Rest,
+}
+
+impl Share {
+    fn of<T>(self, all: impl IntoIterator<Item = T>) -> Vec<T> {
+        let share = |index| if index % ONE_IN == 0 { Self::Sample } else { Self::Rest };
+        let own = all.into_iter().enumerate().filter(|(index, _)| share(*index) == self);
+        own.map(|(_, case)| case).collect()
+    }
 }
 
 fn held(plan: &Plan) -> Outcome {
@@ -41,21 +48,36 @@ fn held(plan: &Plan) -> Outcome {
     ended.outcome
 }
 
-/// Runs the shortest possible storms: the bootstrap and the final read dominate their cost.
-fn promises_hold_through_short_storms(seeds: Range<u64>) {
-    for seed in share(seeds) {
-        held(&Plan { seconds: 1, ..Plan::new(Profile::Swarm, seed) });
-    }
+fn all_hold(plans: &[Plan]) {
+    std::thread::scope(|scope| {
+        for some in plans.chunks(plans.len().div_ceil(JOBS)) {
+            scope.spawn(move || some.iter().for_each(|plan| drop(held(plan))));
+        }
+    });
+}
+
+/// Long storms, and the shortest possible ones, whose cost is the bootstrap and the final read.
+fn storms(share: Share) -> Vec<Plan> {
+    let storm = |seed, seconds| Plan { seconds, ..Plan::new(Profile::Swarm, seed) };
+    let long =
+        share.of(1..=LONG_STORMS).into_iter().map(|seed| storm(seed, mutants::STORM_SECONDS));
+    long.chain(share.of(1..=SHORT_STORMS).into_iter().map(|seed| storm(seed, 1))).collect()
+}
+
+fn regressions(share: Share) -> Vec<Plan> {
+    let all = scenarios().expect("every line is a scenario").into_iter();
+    share.of(all.filter_map(|scenario| scenario.plan))
+}
+
+fn storm_repeats(seed: u64) {
+    let storm = Plan { seconds: 5, ..Plan::new(Profile::Swarm, seed) };
+    assert_eq!(storm.has_group(), seed == STORM_WITH_A_GROUP);
+    assert!(meta::repeats(&storm), "storm {seed} does not repeat");
 }
 
 #[test]
 fn the_same_seed_gives_the_same_events_in_two_processes() {
-    assert!(meta::repeats(&Plan::new(Profile::PowerLossAll, 2)), "a story does not repeat");
-    for seed in share([STORM_WITHOUT_A_GROUP, STORM_WITH_A_GROUP]) {
-        let storm = Plan { seconds: 5, ..Plan::new(Profile::Swarm, seed) };
-        assert_eq!(storm.has_group(), seed == STORM_WITH_A_GROUP);
-        assert!(meta::repeats(&storm), "storm {seed} does not repeat");
-    }
+    storm_repeats(STORM_WITHOUT_A_GROUP);
 }
 
 #[test]
@@ -66,8 +88,12 @@ fn another_seed_gives_other_events() {
 
 /// Defines tests that check only that every guarantee holds in a scenario.
 macro_rules! promises_hold {
-    ($($test:ident: $profile:ident,)*) => {$(
+    (ignored: $($test:ident: $profile:ident,)*) => {
+        promises_hold! { $(#[ignore = "runs in .ci/run"] $test: $profile,)* }
+    };
+    ($($(#[$attribute:meta])? $test:ident: $profile:ident,)*) => {$(
         #[test]
+        $(#[$attribute])?
         fn $test() {
             held(&Plan::new(Profile::$profile, SEED));
         }
@@ -78,72 +104,10 @@ promises_hold! {
     promises_hold_without_faults: Calm,
     promises_hold_while_leaders_are_cut_off: LeaderPartition,
     promises_hold_when_all_nodes_lose_power_at_once: PowerLossAll,
-    promises_hold_after_a_bootstrap_under_faults: Bootstrap,
     promises_hold_through_any_faults_in_a_row: Chaos,
     promises_hold_for_clients_of_kafkas_protocol_too: KafkaClients,
-    promises_hold_while_disks_are_full_and_service_comes_back_with_their_room: DiskFull,
-    promises_hold_when_disks_are_lost_one_after_the_other: DiskReplaced,
-    promises_hold_while_references_rot_and_the_power_is_cut_at_their_crash_points: References,
-    replicas_in_doubt_do_not_vote_and_are_replaced_and_nothing_is_lost: JournalDoubt,
-    a_node_that_is_cut_off_tells_nothing_of_a_topic_that_is_not_so: CatalogCut,
-    a_batch_that_is_committed_after_its_deadline_is_never_called_unwritten: LateCommit,
-    a_batch_that_is_sent_again_late_is_stored_once_whatever_became_of_its_records_and_replicas:
-        LateRetry,
-    a_cluster_is_upgraded_one_node_after_the_other_and_no_replica_differs: Upgrade,
-    nodes_run_on_while_topics_come_and_go_many_times_a_second: TopicChurn,
-    readers_of_a_leader_that_was_replaced_go_on_at_the_next_one: LeaderReplaced,
-    leaders_say_so_when_a_disk_has_lost_what_it_acknowledged_and_nothing_is_lost: DiskLies,
     members_that_come_and_go_as_planned_repeat_nothing_and_miss_nothing: GroupPlanned,
-    a_coordinator_that_is_cut_off_costs_a_group_no_member_and_no_rebalance: GroupCoordinatorCut,
-    a_coordinator_that_dies_costs_a_group_no_member_and_no_rebalance: GroupCoordinatorCrash,
-    others_go_on_for_members_that_are_cut_off_or_die: GroupMembersLost,
     a_running_group_goes_on_where_an_operator_puts_it: GroupReset,
-    what_a_ledger_still_tells_is_so_after_everything_was_started_anew: GroupMoved,
-    a_groups_promises_hold_through_anything: GroupChaos,
-}
-
-#[test]
-fn what_rot_takes_of_journals_is_fetched_from_peers_and_nothing_is_lost() {
-    let outcome = held(&Plan::new(Profile::JournalRot, SEED));
-    let fetched = outcome.counts.get("entries-fetched").copied().unwrap_or(0);
-    assert!(fetched > 0, "rot took nothing that had to be fetched");
-}
-
-#[test]
-fn a_node_that_was_away_ends_with_everything_however_often_its_pull_is_interrupted() {
-    // With this seed, a crash loses the names of pulled files unless they were made durable.
-    held(&Plan::new(Profile::PullInterrupted, 2));
-}
-
-#[test]
-fn promises_hold_through_storms() {
-    for seed in share(1..=LONG_STORMS) {
-        held(&Plan { seconds: mutants::STORM_SECONDS, ..Plan::new(Profile::Swarm, seed) });
-    }
-}
-
-#[test]
-fn promises_hold_through_fifty_short_storms() {
-    promises_hold_through_short_storms(1..51);
-}
-
-#[test]
-fn promises_hold_through_fifty_more() {
-    promises_hold_through_short_storms(51..101);
-}
-
-#[test]
-fn promises_hold_while_records_and_checkpoints_rot_and_all_of_it_is_repaired() {
-    let outcome = held(&Plan::new(Profile::Rot, SEED));
-    let repaired = outcome.counts.get("repair-from-peer").copied().unwrap_or(0);
-    assert!(repaired > 0, "nothing was repaired from a peer");
-}
-
-#[test]
-fn a_member_that_asks_again_is_told_what_was_done_the_first_time() {
-    let outcome = held(&Plan::new(Profile::GroupAskedAgain, SEED));
-    let again = outcome.counts.get("call-asked-again").copied().unwrap_or(0);
-    assert!(again > 0, "nothing was asked for again");
 }
 
 #[test]
@@ -154,17 +118,100 @@ fn every_field_of_every_request_is_sent_and_those_that_guard_something_are_heede
 }
 
 #[test]
-fn the_scenarios_of_bugs_that_were_found_hold() {
-    let all = scenarios().expect("every line is a scenario").into_iter();
-    let plans = share(all.filter_map(|scenario| scenario.plan));
-    std::thread::scope(|scope| {
-        for some in plans.chunks(plans.len().div_ceil(JOBS)) {
-            scope.spawn(move || some.iter().for_each(|plan| drop(held(plan))));
-        }
-    });
+fn promises_hold_through_storms() {
+    all_hold(&storms(Share::Sample));
 }
 
 #[test]
-fn every_planted_bug_of_the_table_is_caught() {
-    assert!(mutants::hunt(&share(mutants::TABLE), JOBS), "some of them live");
+fn the_scenarios_of_bugs_that_were_found_hold() {
+    all_hold(&regressions(Share::Sample));
+}
+
+#[test]
+fn every_planted_bug_is_caught() {
+    assert!(mutants::hunt(&Share::Sample.of(mutants::TABLE), JOBS), "some of them live");
+}
+
+/// The cases outside of the sample.
+mod rest {
+    use super::*;
+
+    promises_hold! {
+        ignored:
+        promises_hold_after_a_bootstrap_under_faults: Bootstrap,
+        promises_hold_while_disks_are_full_and_service_comes_back_with_their_room: DiskFull,
+        promises_hold_when_disks_are_lost_one_after_the_other: DiskReplaced,
+        promises_hold_while_references_rot_and_the_power_is_cut_at_their_crash_points: References,
+        replicas_in_doubt_do_not_vote_and_are_replaced_and_nothing_is_lost: JournalDoubt,
+        a_node_that_is_cut_off_tells_nothing_of_a_topic_that_is_not_so: CatalogCut,
+        a_batch_that_is_committed_after_its_deadline_is_never_called_unwritten: LateCommit,
+        a_batch_that_is_sent_again_late_is_stored_once_whatever_became_of_its_records_and_replicas:
+            LateRetry,
+        a_cluster_is_upgraded_one_node_after_the_other_and_no_replica_differs: Upgrade,
+        nodes_run_on_while_topics_come_and_go_many_times_a_second: TopicChurn,
+        readers_of_a_leader_that_was_replaced_go_on_at_the_next_one: LeaderReplaced,
+        leaders_say_so_when_a_disk_has_lost_what_it_acknowledged_and_nothing_is_lost: DiskLies,
+        a_coordinator_that_is_cut_off_costs_a_group_no_member_and_no_rebalance:
+            GroupCoordinatorCut,
+        a_coordinator_that_dies_costs_a_group_no_member_and_no_rebalance: GroupCoordinatorCrash,
+        others_go_on_for_members_that_are_cut_off_or_die: GroupMembersLost,
+        what_a_ledger_still_tells_is_so_after_everything_was_started_anew: GroupMoved,
+        a_groups_promises_hold_through_anything: GroupChaos,
+    }
+
+    #[test]
+    #[ignore = "runs in .ci/run"]
+    fn what_rot_takes_of_journals_is_fetched_from_peers_and_nothing_is_lost() {
+        let outcome = held(&Plan::new(Profile::JournalRot, SEED));
+        let fetched = outcome.counts.get("entries-fetched").copied().unwrap_or(0);
+        assert!(fetched > 0, "rot took nothing that had to be fetched");
+    }
+
+    #[test]
+    #[ignore = "runs in .ci/run"]
+    fn a_node_that_was_away_ends_with_everything_however_often_its_pull_is_interrupted() {
+        // With this seed, a crash loses the names of pulled files unless they were made durable.
+        held(&Plan::new(Profile::PullInterrupted, 2));
+    }
+
+    #[test]
+    #[ignore = "runs in .ci/run"]
+    fn promises_hold_while_records_and_checkpoints_rot_and_all_of_it_is_repaired() {
+        let outcome = held(&Plan::new(Profile::Rot, SEED));
+        let repaired = outcome.counts.get("repair-from-peer").copied().unwrap_or(0);
+        assert!(repaired > 0, "nothing was repaired from a peer");
+    }
+
+    #[test]
+    #[ignore = "runs in .ci/run"]
+    fn a_member_that_asks_again_is_told_what_was_done_the_first_time() {
+        let outcome = held(&Plan::new(Profile::GroupAskedAgain, SEED));
+        let again = outcome.counts.get("call-asked-again").copied().unwrap_or(0);
+        assert!(again > 0, "nothing was asked for again");
+    }
+
+    #[test]
+    #[ignore = "runs in .ci/run"]
+    fn a_scenario_and_a_storm_with_a_group_repeat_too() {
+        assert!(meta::repeats(&Plan::new(Profile::PowerLossAll, 2)), "a story does not repeat");
+        storm_repeats(STORM_WITH_A_GROUP);
+    }
+
+    #[test]
+    #[ignore = "runs in .ci/run"]
+    fn promises_hold_through_storms() {
+        all_hold(&storms(Share::Rest));
+    }
+
+    #[test]
+    #[ignore = "runs in .ci/run"]
+    fn the_scenarios_of_bugs_that_were_found_hold() {
+        all_hold(&regressions(Share::Rest));
+    }
+
+    #[test]
+    #[ignore = "runs in .ci/run"]
+    fn every_planted_bug_is_caught() {
+        assert!(mutants::hunt(&Share::Rest.of(mutants::TABLE), JOBS), "some of them live");
+    }
 }

@@ -52,6 +52,7 @@ fn installed(libraries: &[Library]) -> Vec<ClientProgram> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "installs Kafka's clients; runs in .ci/run"]
 async fn a_program_on_any_library_works_by_a_change_of_address() {
     let folder = tempfile::tempdir().unwrap();
     let programs = installed(&ALL);
@@ -72,6 +73,7 @@ async fn a_program_on_any_library_works_by_a_change_of_address() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "installs Kafka's clients; runs in .ci/run"]
 async fn kafkas_scripts_and_kcat_do_their_daily_work() {
     let folder = tempfile::tempdir().unwrap();
     let (_cluster, address) = development_cluster(folder.path()).await;
@@ -185,6 +187,7 @@ async fn restart_all_nodes(
 
 /// Tests start in the order of their names. This one waits longest, so its name comes first.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "installs Kafka's clients; runs in .ci/run"]
 async fn a_group_with_members_in_five_languages_goes_on_through_restarts_and_deaths() {
     let programs = installed(&[JAVA, LIBRDKAFKA, GO, KAFKA_JS]);
     if programs.len() < 2 {

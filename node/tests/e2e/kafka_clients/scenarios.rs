@@ -34,6 +34,7 @@ const RECORDS: [(&str, &str); 4] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "installs Kafka's clients; runs in .ci/run"]
 async fn java_clients_go_on_through_refusals_a_live_reset_and_the_death_of_a_leader() {
     let folder = tempfile::tempdir().unwrap();
     let Some(program) = ClientProgram::install(JAVA) else { return };
