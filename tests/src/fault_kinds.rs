@@ -72,11 +72,10 @@ pub(crate) fn of(plan: &Plan) -> BTreeSet<FaultKind> {
         Profile::References => &[Down, RecordsRot, Retention],
         Profile::DiskReplaced | Profile::TopicChurn => &[Down, Cut, DiskLost],
         Profile::LateRetry => &[Down, Cut, DiskLost, Moves, Retention],
-        Profile::RareFields => &[Down, Cut, Moves],
         Profile::DiskLies => &[Down, DiskLies],
         // Every storm ends with a node frozen, down or cut off, and its admin workload moves
         // leaders.
-        Profile::Swarm => &[Down, Cut, Moves],
+        Profile::Swarm | Profile::RareFields => &[Down, Cut, Moves],
     };
     let members = plan.has_group().then_some(Members);
     let drawn = plan.classes().into_iter().flat_map(of_class).copied();
