@@ -184,24 +184,35 @@ pub(crate) async fn list_offsets(
         OffsetSpec::Latest => (wire::OffsetSpec::Latest, None),
         OffsetSpec::AtTime(time_ms) => (wire::OffsetSpec::AtTime, Some(time_ms)),
     };
+    let query = wire::OffsetQuery { spec: spec.into(), time_ms, ..Default::default() };
+    let found = query_offsets(link, partitions, query, timeout).await?;
+    let listed = found.into_iter().map(|(at, answer)| ListedOffset {
+        at,
+        offset: answer.offset,
+        timestamp_ms: answer.timestamp_ms,
+        leader_epoch: answer.leader_epoch,
+    });
+    Ok(listed.collect())
+}
+
+/// Sends the same query for each partition. Fails if one of them fails.
+pub(crate) async fn query_offsets(
+    link: &NodeLink,
+    partitions: &[TopicPartition],
+    query: wire::OffsetQuery,
+    timeout: Duration,
+) -> Result<Vec<(TopicPartition, wire::OffsetAnswer)>> {
     let query = |at: &TopicPartition| wire::OffsetQuery {
         topic: Some(topic_ref(&at.topic)),
         partition: Some(at.partition),
-        spec: spec.into(),
-        time_ms,
-        ..Default::default()
+        ..query.clone()
     };
     let queries = partitions.iter().map(query).collect();
     let call = link.call(wire::ListOffsetsRequest { queries }, timeout);
     let answer = link.answer(offset_service(link).list_offsets(call).await)?;
     let found = answer.answers.into_iter().map(|answer| {
         check(answer.failure.as_ref())?;
-        Ok(ListedOffset {
-            at: at(answer.topic.as_ref(), answer.partition)?,
-            offset: answer.offset,
-            timestamp_ms: answer.timestamp_ms,
-            leader_epoch: answer.leader_epoch,
-        })
+        Ok((at(answer.topic.as_ref(), answer.partition)?, answer))
     });
     found.collect()
 }

@@ -4,9 +4,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use waymark_proto::v1 as wire;
+
 use crate::client::Client;
 use crate::config::{ConsumerConfig, OffsetReset};
-use crate::error::{Error, ErrorCode, Result, RetryClass, ServerError};
+use crate::error::{Error, ErrorCode, Result};
 use crate::record::{OffsetAndMetadata, OffsetAndTimestamp, OffsetSpec, TopicPartition};
 use crate::retry::Repeat;
 use crate::rpc;
@@ -115,50 +117,25 @@ async fn latest(
         return Ok(starts);
     }
     let began = match client.admin().describe_group(group).await {
-        // In its first generation the group begins now, whatever times the records carry. Before
-        // it, no member owns a partition, so no append time is known, and a producer's clock that
-        // runs ahead would make an old partition pass for a new one.
-        Ok(group) if group.generation <= 1 => return Ok(starts),
+        // In its first generation the group begins now, whatever the nodes' clocks say.
+        Ok(group) if group.generation == 1 => return Ok(starts),
         Ok(group) => group.created_time_ms,
         Err(error) if error.is(ErrorCode::GroupNotFound) => return Ok(starts),
         Err(error) => return Err(error),
     };
-    let appended = first_append_times(client, group, &written).await?;
-    let others: Vec<_> = written.into_iter().filter(|at| !appended.contains_key(at)).collect();
-    let new = appended.into_iter().filter(|(_, time_ms)| *time_ms >= began);
-    starts.extend(new.map(|(at, _)| (at, 0)));
-    // Without an append time, the producer's timestamp is the best estimate.
-    let since = list(client, &others, OffsetSpec::AtTime(began)).await?;
-    starts.extend(since.into_iter().filter(|(_, first)| *first == 0));
-    Ok(starts)
-}
-
-/// Returns when offset 0 of each partition was appended, Unix ms. Only the group's lag reports an
-/// append time to readers, so the answer leaves out partitions that no member owns.
-async fn first_append_times(
-    client: &Client,
-    group: &str,
-    partitions: &[TopicPartition],
-) -> Result<BTreeMap<TopicPartition, i64>> {
-    let lag = client.admin().group_lag([group]).await?.pop();
-    let lag = lag.ok_or_else(|| Error::protocol("a group that was asked for has no answer"))??;
-    let mut times = BTreeMap::new();
-    let uncommitted = lag.partitions.into_iter().filter(|row| row.committed.is_none());
-    for partition in uncommitted.filter(|row| partitions.contains(&row.at)) {
-        let Some(records) = partition.records else {
-            // A guess could skip records, so the caller has to ask again.
-            let (code, subject) = (ErrorCode::NoLeader, partition.at.to_string());
-            let silent = ServerError::new(code, RetryClass::Retry, "no leader answered", &subject);
-            return Err(Error::Refused(Arc::new(silent)));
-        };
-        if let Some(age) =
-            partition.behind.filter(|_| records > 0 && partition.log_start == Some(0))
-        {
-            let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
-            times.insert(partition.at, lag.measured_time_ms.saturating_sub(age_ms));
+    // Only the append time tells: producers choose the timestamps of their records.
+    let spec = wire::OffsetSpec::Earliest.into();
+    let query = &wire::OffsetQuery { spec, with_append_time: true, ..Default::default() };
+    let written = &written;
+    let oldest = client.call("listing offsets", Repeat::Harmless, |link, timeout| async move {
+        rpc::query_offsets(&link, written, query.clone(), timeout).await
+    });
+    for (at, oldest) in oldest.await? {
+        if oldest.offset == Some(0) && oldest.append_time_ms >= Some(began) {
+            starts.insert(at, 0);
         }
     }
-    Ok(times)
+    Ok(starts)
 }
 
 /// Looks up each partition's first record, in offset order, at or after a time, if there is one.

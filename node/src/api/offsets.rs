@@ -250,24 +250,27 @@ impl Api {
             let offset_spec = offset_spec(query)?;
             let epoch = optional("leader_epoch", query.leader_epoch)?;
             let (topic, at) = self.named_partition(query.topic.as_ref(), query.partition).await?;
-            Ok((self.admin().find_offset(at, offset_spec, epoch).await?, topic))
-        };
-        match found.await {
-            Ok((found, topic)) => v1::OffsetAnswer {
+            let found = self.admin().find_offset(at, offset_spec, epoch).await?;
+            let append_time_ms = match found.offset.filter(|_| query.with_append_time) {
+                Some(offset) => self.admin().append_time(at, offset).await?,
+                None => None,
+            };
+            Ok(v1::OffsetAnswer {
                 topic: Some(topic_ref(&topic)),
                 partition: query.partition,
                 offset: found.offset,
                 timestamp_ms: found.timestamp_ms,
                 leader_epoch: found.leader_epoch,
+                append_time_ms,
                 failure: None,
-            },
-            Err(failure) => v1::OffsetAnswer {
-                topic: query.topic.clone(),
-                partition: query.partition,
-                failure: Some(Failure::into(failure)),
-                ..v1::OffsetAnswer::default()
-            },
-        }
+            })
+        };
+        found.await.unwrap_or_else(|failure: Failure| v1::OffsetAnswer {
+            topic: query.topic.clone(),
+            partition: query.partition,
+            failure: Some(failure.into()),
+            ..v1::OffsetAnswer::default()
+        })
     }
 
     async fn epoch_ended(&self, query: &v1::EpochQuery) -> v1::EpochAnswer {

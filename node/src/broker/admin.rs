@@ -270,6 +270,10 @@ pub trait OffsetAdmin: Send + Sync + Debug + 'static {
         leader_epoch: Option<i32>,
     ) -> Result<FoundOffset, Failure>;
 
+    /// Returns when the record at `offset` was appended, Unix ms, or `None` if the log does not
+    /// hold it. Leader only.
+    async fn append_time(&self, at: TopicPartition, offset: i64) -> Result<Option<i64>, Failure>;
+
     /// Returns the end of a leader epoch, or `None` if the epoch precedes the log start. Leader
     /// only.
     async fn epoch_end(

@@ -17,6 +17,7 @@ use crate::mutants;
 use crate::state::command::{CommitOffsets, LogStartRise};
 use crate::state::groups::Actor;
 use crate::state::{Command, Reply};
+use crate::storage::shard_store::StoreError;
 
 /// Bytes of one read while scanning a segment.
 const SCAN_BYTES: usize = 1 << 20;
@@ -62,6 +63,13 @@ impl OffsetAdmin for Broker {
                 let newest = max_timestamp(&shard, at, start, end).await?;
                 first_at(&shard, at, newest, start, end).await
             }
+        }
+    }
+
+    async fn append_time(&self, at: TopicPartition, offset: i64) -> Result<Option<i64>, Failure> {
+        match self.core.serving_known(at).await?.store().append_time(at, offset).await {
+            Err(StoreError::OutOfRange { .. }) => Ok(None),
+            time_ms => time_ms.map_err(|error| unread(&error)),
         }
     }
 

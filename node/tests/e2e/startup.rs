@@ -154,11 +154,9 @@ async fn a_reader_of_named_partitions_commits_the_end_at_which_it_begins() {
     cluster.run_with("produce t -p 0", "between\n");
     assert_eq!(read(0), "between\n");
     assert_eq!(read(1), "", "it existed when the group began");
-    // Without a member, a partition that is added later needs its start committed.
     cluster.run("topic alter t --partitions 3");
     cluster.run_with("produce t -p 2", "new\n");
-    cluster.run("offsets commit g t --partition 2 --to beginning");
-    assert_eq!(read(2), "new\n");
+    assert_eq!(read(2), "new\n", "it was added after the group began");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -362,6 +362,10 @@ impl OffsetAdmin for Fake {
         }
     }
 
+    async fn append_time(&self, _: TopicPartition, _: i64) -> Result<Option<i64>, Failure> {
+        not_here()
+    }
+
     async fn epoch_end(
         &self,
         _: TopicPartition,

@@ -105,7 +105,7 @@ fn served(data: &[v1::CursorData]) -> Vec<i32> {
 async fn query_offsets(caller: &mut FieldCaller, topic: &TopicRef) -> Checked {
     let query = v1! { OffsetQuery {
         topic: topic.clone(), partition: 1, spec: v1::OffsetSpec::AtTime, leader_epoch: AHEAD,
-        time_ms: now_ms(), isolation: caller.draw(1..3),
+        time_ms: now_ms(), isolation: caller.draw(1..3), with_append_time: true,
     } };
     caller.refused(&v1!(ListOffsetsRequest { queries: [query] }), LeaderEpochAhead).await?;
     let query =
