@@ -274,7 +274,7 @@ mod tests {
         assert_eq!(code(ProposeError::NotHere(shard)), FailureCode::NoLeader);
         assert_eq!(code(ProposeError::NoQuorum(shard)), FailureCode::NoQuorum);
         assert_eq!(code(ProposeError::ExpiredUnsent), FailureCode::ExpiredUnsent);
-        let unknown = ProposeError::OutcomeUnknown("lost".to_owned());
+        let unknown = crate::consensus::OutcomeLost::Deposed.into();
         assert_eq!(code(unknown), FailureCode::OutcomeUnknown);
         let large = unproposed(&ProposeError::TooLarge { bytes: 9, limit: 8 });
         assert_eq!((large.code, large.limit), (FailureCode::BatchTooLarge, Some(8)));

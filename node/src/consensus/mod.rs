@@ -50,11 +50,10 @@ pub use node::start_error::{StartError, StartRefusal};
 pub use node::write_admission::{DiskFull, WriteAdmission};
 pub use raft::feature_gate::FeatureGate;
 pub use raft::observer::{ApplyObserver, Leadership};
-pub use raft::proposal::{Committed, ProposeError};
+pub use raft::proposal::{Committed, OutcomeLost, ProposeError};
 pub use repair::recovery::{
     Kept, OfflineNode, Recovery, RecoveryError, ReplicaDefect, VoterState, topic_names,
 };
-pub use replica::quorum_contact::OutcomeLost;
 pub use replica::shard::{ProposalCallback, Shard};
 pub use status::raft_status::RaftStatus;
 pub use status::stats::{ReplicaStats, WaitingBytes};

@@ -9,7 +9,7 @@ use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use tokio::runtime::Builder;
-use waymark_node::storage::journal::{Hole, Journal, JournalOptions};
+use waymark_node::storage::journal::{Hole, Journal, JournalOptions, ReplicaDoubt};
 use waymark_proto::ids::{ReplicaKey, ShardId};
 
 use crate::disk::SimDisk;
@@ -99,15 +99,14 @@ pub(super) fn put_in_doubt(disks: &[SimDisk], victim: usize, seed: u64) -> Optio
 fn is_known(before: &Journal, after: &Journal, others: &[&Journal]) -> bool {
     let known = |key: ReplicaKey| {
         let (was, is) = (before.shard(key), after.shard(key));
-        let Some(reason) = is.doubt() else {
-            return (was.last(), was.vote()) == (is.last(), is.vote());
-        };
-        // If only the log tail is in doubt, the reason ends with the last doubtful index.
-        let up_to = reason.rsplit(' ').next().and_then(|word| word.parse::<u64>().ok());
-        up_to.is_none_or(|end| {
-            let all = was.last() == is.last() || was.last().is_none_or(|last| last.index <= end);
-            all && was.vote() == is.vote()
-        })
+        let (same_end, same_vote) = (was.last() == is.last(), was.vote() == is.vote());
+        match is.doubt() {
+            None => same_end && same_vote,
+            Some(ReplicaDoubt::End(end)) => {
+                same_vote && (same_end || was.last().is_none_or(|last| last.index <= end))
+            }
+            Some(_) => true,
+        }
     };
     let mut fit = holes(after);
     fit.retain(|(shard, ..)| after.doubtful().iter().all(|(key, _)| key.shard != *shard));

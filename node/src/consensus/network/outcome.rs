@@ -6,7 +6,7 @@ use waymark_proto::ids::{NodeId, ShardId, TopicId};
 use waymark_proto::peer;
 
 use super::wire::{self, Malformed};
-use crate::consensus::raft::proposal::{Committed, ProposeError};
+use crate::consensus::raft::proposal::{Committed, OutcomeLost, ProposeError};
 use crate::consensus::raft::types::{from_raft_log_id, to_raft_log_id};
 use crate::state::groups::Changed;
 use crate::state::{Receipt, Refusal, Reply};
@@ -53,7 +53,7 @@ fn failure_to(error: ProposeError) -> peer::propose_failure::Kind {
         }
         ProposeError::NoQuorum(shard) => Kind::NoQuorum(shard.0),
         ProposeError::ExpiredUnsent => Kind::ExpiredUnsent(peer::End {}),
-        ProposeError::OutcomeUnknown(why) => Kind::OutcomeUnknown(why),
+        ProposeError::OutcomeUnknown(why) => Kind::OutcomeUnknown(why.to_string()),
         ProposeError::TooLarge { bytes, limit } => Kind::TooLarge(peer::TooLarge { bytes, limit }),
         ProposeError::NotHere(shard) => Kind::NotHere(shard.0),
         // Only arises when a command is encoded, and peers send encoded commands.
@@ -69,7 +69,7 @@ fn failure_from(kind: peer::propose_failure::Kind) -> Result<ProposeError, Malfo
         }
         Kind::NoQuorum(shard) => ProposeError::NoQuorum(ShardId(shard)),
         Kind::ExpiredUnsent(_) => ProposeError::ExpiredUnsent,
-        Kind::OutcomeUnknown(why) => ProposeError::OutcomeUnknown(why),
+        Kind::OutcomeUnknown(why) => OutcomeLost::Forwarded(why).into(),
         Kind::TooLarge(peer::TooLarge { bytes, limit }) => ProposeError::TooLarge { bytes, limit },
         Kind::NotHere(shard) => ProposeError::NotHere(ShardId(shard)),
     })

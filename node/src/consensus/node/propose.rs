@@ -10,7 +10,7 @@ use waymark_proto::ids::{NodeId, ShardId};
 use super::leader_client::LeaderClient;
 use super::replicas::Replicas;
 use crate::consensus::network::PeerError;
-use crate::consensus::raft::proposal::{Committed, ProposeError};
+use crate::consensus::raft::proposal::{Committed, OutcomeLost, ProposeError};
 use crate::state::Command;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -61,7 +61,7 @@ impl LeaderClient {
     ) -> Result<Committed, ProposeError> {
         match self.network.propose(node, shard, command.clone(), deadline).await {
             Ok(outcome) => outcome,
-            Err(PeerError::Unanswered { reason, .. }) => Err(ProposeError::OutcomeUnknown(reason)),
+            Err(PeerError::Unanswered { reason, .. }) => Err(OutcomeLost::Forwarded(reason).into()),
             Err(_) => Err(ProposeError::NotLeader { shard, leader: None }),
         }
     }
@@ -90,7 +90,7 @@ mod tests {
     #[test]
     fn a_command_that_is_too_large_or_perhaps_written_is_not_retried() {
         assert!(is_final(&ProposeError::TooLarge { bytes: 9, limit: 8 }));
-        assert!(is_final(&ProposeError::OutcomeUnknown("lost".to_owned())));
+        assert!(is_final(&OutcomeLost::Deposed.into()));
         assert!(!is_final(&ProposeError::NoQuorum(ShardId::CATALOG)));
     }
 }

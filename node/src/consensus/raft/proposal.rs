@@ -1,7 +1,9 @@
 //! Outcomes of a proposal (S15): applied, certainly not written, or unknown. Never proposes.
 
+use openraft::errors::ClientWriteError;
 use waymark_proto::ids::{NodeId, ShardId};
 
+use super::types::C;
 use crate::state::Reply;
 use crate::state::feature::InactiveFeature;
 use crate::storage::raft_record::LogId;
@@ -25,7 +27,7 @@ pub enum ProposeError {
     ExpiredUnsent,
     /// Perhaps written: the deadline, a lost leadership or a failure came after the proposal.
     #[error("the outcome is unknown: {0}")]
-    OutcomeUnknown(String),
+    OutcomeUnknown(#[from] OutcomeLost),
     /// Not written: the command exceeds the journal's maximum entry size.
     #[error("a command of {bytes} bytes, at most {limit} fit the journal's files")]
     TooLarge {
@@ -40,6 +42,32 @@ pub enum ProposeError {
     /// Not written: this node does not run the shard, or is stopping.
     #[error("shard {0} does not run here")]
     NotHere(ShardId),
+}
+
+/// Why a proposal's outcome is unknown.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum OutcomeLost {
+    /// The caller's deadline has passed.
+    #[error("the deadline passed after the proposal")]
+    Late,
+    /// The deadline passed while the proposal waited for room in the replica's queue.
+    #[error("the replica is too busy")]
+    Busy,
+    /// No quorum answers this leader.
+    #[error("no quorum has answered this leader since the proposal")]
+    Abandoned,
+    /// Another leader's log has replaced the entry here. Another replica may still hold it.
+    #[error("the leadership was lost before the entry was committed")]
+    Deposed,
+    /// The replica has stopped.
+    #[error("the replica has stopped")]
+    Stopped,
+    /// openraft returned an error that no command should cause.
+    #[error(transparent)]
+    Raft(Box<ClientWriteError<C>>),
+    /// The proposal was forwarded. The text is the leader's, or that of the failed call.
+    #[error("{0}")]
+    Forwarded(String),
 }
 
 fn led_elsewhere(shard: ShardId, leader: Option<NodeId>) -> String {

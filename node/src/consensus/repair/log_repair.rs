@@ -90,7 +90,7 @@ pub(crate) async fn condition(
     if let Some(reason) = log.doubt() {
         mark!("replica-doubtful");
         tracing::error!(
-            shard = %key.shard, incarnation = key.incarnation, reason,
+            shard = %key.shard, incarnation = key.incarnation, reason = reason.to_string(),
             "this replica must not run again under its id and has to be replaced"
         );
         if mutants::planted!("doubtful-votes") {

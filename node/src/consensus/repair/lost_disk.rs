@@ -21,7 +21,7 @@ use crate::consensus::raft::types::BoxError;
 use crate::coverage_marks::mark;
 use crate::mutants;
 use crate::state::{CatalogCommand, Command, Features, Refusal, Reply};
-use crate::storage::journal::Journal;
+use crate::storage::journal::{Journal, ReplicaDoubt};
 use crate::storage::shard_store::Store;
 
 /// Retry delay. To assign an incarnation, shard 0 needs a quorum without this node, and may lack
@@ -92,11 +92,11 @@ async fn replace_one(
     leaders: &LeaderClient,
     replicas: &Replicas,
     key: ReplicaKey,
-    reason: String,
+    reason: ReplicaDoubt,
 ) -> Result<(), StartError> {
     let old = ReplicaId { node: identity.node, incarnation: key.incarnation };
     tracing::warn!(
-        shard = %key.shard, replica = %old, reason,
+        shard = %key.shard, replica = %old, reason = reason.to_string(),
         "this replica may have lost votes or acknowledged entries, so it is to be replaced"
     );
     let asked = CatalogCommand::ReplaceReplica { shard: key.shard, old, votes: false };

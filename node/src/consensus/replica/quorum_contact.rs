@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
 use super::shard::Shard;
-use crate::consensus::raft::proposal::ProposeError;
+use crate::consensus::raft::proposal::OutcomeLost;
 use crate::mutants;
 
 /// After this long without a quorum, a leader reports the outcome of its pending proposals as
@@ -17,26 +17,6 @@ use crate::mutants;
 const GIVES_UP_AFTER: Duration = Duration::from_secs(3);
 /// Interval at which a pending proposal checks for quorum loss.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-
-/// Why a proposal's outcome is unknown.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum OutcomeLost {
-    /// The caller's deadline has passed.
-    #[error("the deadline passed after the proposal")]
-    Late,
-    /// No quorum answers this leader.
-    #[error("no quorum has answered this leader since the proposal")]
-    Abandoned,
-    /// The replica has stopped.
-    #[error("the replica has stopped")]
-    Stopped,
-}
-
-impl From<OutcomeLost> for ProposeError {
-    fn from(why: OutcomeLost) -> Self {
-        Self::OutcomeUnknown(why.to_string())
-    }
-}
 
 impl Shard {
     /// Publishes whether a quorum has responded to this leader within `patience`.

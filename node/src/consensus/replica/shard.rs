@@ -21,7 +21,7 @@ use super::ack_trace::acked;
 use super::log_pins::LogPins;
 use crate::consensus::network::RaftRpc;
 use crate::consensus::raft::observer::Leadership;
-use crate::consensus::raft::proposal::{Committed, ProposeError};
+use crate::consensus::raft::proposal::{Committed, OutcomeLost, ProposeError};
 use crate::consensus::raft::replica_state::ReplicaState;
 use crate::consensus::raft::state_machine::Raft;
 use crate::consensus::raft::types::{C, LogId, OnComplete, Payload, RaftNode, from_raft_log_id};
@@ -161,7 +161,7 @@ impl Shard {
             let done: ProposalCallback = Box::new(move |outcome| drop(sender.send(outcome)));
             let handed = timeout_at(deadline, self.hand_over(command.clone(), done)).await;
             if handed.is_err() {
-                return Err(ProposeError::OutcomeUnknown("the replica is too busy".to_owned()));
+                return Err(OutcomeLost::Busy.into());
             }
             let outcome = self.outcome(receiver, deadline).await;
             let outcome = outcome.unwrap_or_else(|why| Err(why.into()));
@@ -318,10 +318,6 @@ impl ReplicaCore {
     }
 }
 
-fn stopped(why: &str) -> ProposeError {
-    ProposeError::OutcomeUnknown(why.to_owned())
-}
-
 /// Calls `done` exactly once, even if a stopping replica silently drops the proposal.
 struct PendingProposal {
     done: Option<ProposalCallback>,
@@ -333,7 +329,7 @@ impl PendingProposal {
     fn complete(mut self, outcome: Result<ClientWriteResponse<C>, ClientWriteError<C>>) {
         let Some(done) = self.done.take() else { return };
         let Some(core) = self.core.upgrade() else {
-            return done(Err(stopped("the replica has stopped")));
+            return done(Err(OutcomeLost::Stopped.into()));
         };
         done(match outcome {
             Ok(response) => {
@@ -343,10 +339,8 @@ impl PendingProposal {
                 Ok(Committed { reply: response.data, at, durable_replicas, replicas })
             }
             Err(ClientWriteError::ForwardToLeader(to)) => Err(core.forwarded(&to)),
-            Err(ClientWriteError::LogEntryDiscarded(_)) => {
-                Err(stopped("the leadership was lost before the entry was committed"))
-            }
-            Err(other) => Err(ProposeError::OutcomeUnknown(other.to_string())),
+            Err(ClientWriteError::LogEntryDiscarded(_)) => Err(OutcomeLost::Deposed.into()),
+            Err(other) => Err(OutcomeLost::Raft(Box::new(other)).into()),
         });
     }
 }
@@ -354,7 +348,7 @@ impl PendingProposal {
 impl Drop for PendingProposal {
     fn drop(&mut self) {
         if let Some(done) = self.done.take() {
-            done(Err(stopped("the replica stopped before it answered")));
+            done(Err(OutcomeLost::Stopped.into()));
         }
     }
 }

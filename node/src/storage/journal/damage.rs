@@ -33,6 +33,23 @@ pub(super) struct Lost {
     pub(super) single: bool,
 }
 
+/// Why a replica must not run under its id again (S11).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum ReplicaDoubt {
+    /// The journal has no frame of the replica, and has lost flushes.
+    #[error("damage took flushes that may have held all of it")]
+    Everything,
+    /// The vote and the last entries may be lost.
+    #[error("damage took its last vote and the end of its log")]
+    VoteAndEnd,
+    /// The vote may be lost.
+    #[error("damage took its last vote")]
+    Vote,
+    /// The last entries may be lost, up to this index.
+    #[error("damage took the end of its log, up to index {0}")]
+    End(u64),
+}
+
 /// A damaged part of the journal, as it was found when the journal was opened.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Damage {

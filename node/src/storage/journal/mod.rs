@@ -54,8 +54,8 @@ use std::time::Duration;
 
 use waymark_proto::ids::ReplicaKey;
 
-pub use self::damage::Damage;
 use self::damage::Lost;
+pub use self::damage::{Damage, ReplicaDoubt};
 pub use self::error::JournalError;
 pub use self::expected::Expected;
 use self::flusher::Flusher;
@@ -123,18 +123,17 @@ impl JournalOptions {
 
 /// Returns the reason why a replica must not run. This can apply to a replica unknown to the
 /// journal, because all of its frames may have been lost.
-fn doubt_of(logs: &ReplicaLogs, key: ReplicaKey) -> Option<String> {
+fn doubt_of(logs: &ReplicaLogs, key: ReplicaKey) -> Option<ReplicaDoubt> {
     let Some(log) = logs.replicas.get(&key) else {
         let forgot_up_to = logs.replicas.get(&NODE)?.doubt?.end?;
         let forgotten = u64::from(key.incarnation) <= forgot_up_to;
-        return forgotten.then(|| "damage took flushes that may have held all of it".to_owned());
+        return forgotten.then_some(ReplicaDoubt::Everything);
     };
     let doubt = log.doubt?;
     match (doubt.vote, doubt.end) {
-        (true, Some(_)) => Some("damage took its last vote and the end of its log".to_owned()),
-        (true, None) => Some("damage took its last vote".to_owned()),
-        (false, Some(end)) => Some(format!("damage took the end of its log, up to index {end}")),
-        (false, None) => None,
+        (true, Some(_)) => Some(ReplicaDoubt::VoteAndEnd),
+        (true, None) => Some(ReplicaDoubt::Vote),
+        (false, end) => end.map(ReplicaDoubt::End),
     }
 }
 
@@ -254,7 +253,7 @@ impl Journal {
     /// reason. They must not run under their ids again (S11 c). The list is sorted and persists
     /// across restarts until the replicas are forgotten.
     #[must_use]
-    pub fn doubtful(&self) -> Vec<(ReplicaKey, String)> {
+    pub fn doubtful(&self) -> Vec<(ReplicaKey, ReplicaDoubt)> {
         let logs = &self.handle.shared.lock().logs;
         let all = logs.replicas.keys().filter(|key| **key != NODE);
         all.filter_map(|key| Some((*key, doubt_of(logs, *key)?))).collect()

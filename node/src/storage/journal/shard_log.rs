@@ -11,7 +11,7 @@ use super::frame::{FrameFact, HEAD};
 use super::log_replay::IndexRange;
 use super::queue::{QueueState, Queued};
 use super::state::{Hole, ReplicaLog};
-use super::{FlushCallback, Handle, JournalError, doubt_of, read};
+use super::{FlushCallback, Handle, JournalError, ReplicaDoubt, doubt_of, read};
 use crate::mutants;
 use crate::storage::raft_record::{LogEntry, LogId, Vote};
 
@@ -204,7 +204,7 @@ impl ShardLog {
 
     /// Returns the reason why this replica must not run under its id again, if there is one.
     #[must_use]
-    pub fn doubt(&self) -> Option<String> {
+    pub fn doubt(&self) -> Option<ReplicaDoubt> {
         doubt_of(&self.handle.shared.lock().logs, self.key)
     }
 

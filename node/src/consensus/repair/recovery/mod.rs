@@ -25,7 +25,7 @@ use crate::consensus::raft::membership::{RaftMembership, encode_membership};
 use crate::consensus::raft::types::{BoxError, RaftNode};
 use crate::mutants;
 use crate::state::{ShardState, majority};
-use crate::storage::journal::{Journal, JournalError, ShardLog};
+use crate::storage::journal::{Journal, JournalError, ReplicaDoubt, ShardLog};
 use crate::storage::raft_record::{EntryKind, LogEntry, LogId, Vote};
 use crate::storage::shard_store::{Store, StoreError};
 
@@ -130,8 +130,8 @@ pub enum ReplicaDefect {
     #[error("the replica does not vote")]
     NotVoter,
     /// The journal's reason to doubt the vote or the end of the log.
-    #[error("{0}")]
-    InDoubt(String),
+    #[error(transparent)]
+    InDoubt(ReplicaDoubt),
     /// The first and last index of a gap in the log.
     #[error("damage took entries {0} to {1} of the log")]
     Gap(u64, u64),
