@@ -24,6 +24,9 @@ pub const STREAM_WINDOW: u32 = 16 << 20;
 pub const CONNECTION_WINDOW: u32 = 32 << 20;
 /// Largest HTTP/2 frame, bytes.
 pub const MAX_FRAME: u32 = 1 << 20;
+/// Largest HTTP/2 frame of a response, bytes. Each frame costs its sender a system call, and tonic
+/// copies the first frame of a message twice.
+const MAX_RESPONSE_FRAME: u32 = 128 << 10;
 /// Largest gRPC message that a node takes or sends, bytes: the request limit with room for its
 /// envelope.
 pub const MAX_MESSAGE: usize = 33 << 20;
@@ -214,6 +217,7 @@ pub fn channel(
         .map_err(|_| InvalidAddress { address: address.to_owned() })?
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
+        .max_frame_size(MAX_RESPONSE_FRAME)
         .http2_keep_alive_interval(purpose.ping_every())
         .keep_alive_timeout(purpose.ping_timeout())
         .keep_alive_while_idle(true);

@@ -2,12 +2,16 @@
 
 use std::time::Duration;
 
+use http::Request;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
+use tonic::body::Body;
 use tonic::service::Routes;
+use tower::util::MapRequestLayer;
 use waymark_proto::transport::{Purpose, server};
 
+use super::message_chunks::MessageChunks;
 use super::{Incoming, NodeError};
 
 /// Accepts connections until closed. Dropping it leaves the task running until the process exits.
@@ -27,7 +31,8 @@ impl Listener {
     ) -> Self {
         let closing = CancellationToken::new();
         let closed = closing.clone().cancelled_owned();
-        let serving = server(purpose).add_routes(routes);
+        let chunks = |request: Request<Body>| request.map(MessageChunks::wrap);
+        let serving = server(purpose).layer(MapRequestLayer::new(chunks)).add_routes(routes);
         let task = tokio::spawn(serving.serve_with_incoming_shutdown(incoming, closed));
         Self { name, task, closing }
     }

@@ -4,6 +4,7 @@
 
 mod health;
 mod listener;
+mod message_chunks;
 mod metrics;
 mod options;
 mod running_node;
