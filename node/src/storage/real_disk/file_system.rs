@@ -1,5 +1,5 @@
 //! Known properties of the file system under a data directory: whether it reports write errors, and
-//! whether flushes may use the page cache. Never touches a file.
+//! how journal flushes are best written. Never touches a file.
 
 use std::fs::File;
 
@@ -10,7 +10,9 @@ use std::fs::File;
 const CACHED_FLUSH: usize = 64 * 1024;
 /// Magic numbers of ext4, XFS, btrfs, ZFS and F2FS, which reserve space on a buffered write. Others
 /// may report a full disk only at the sync, which leaves the content unknown (S4, S19).
-const RESERVE_ROOM: [i64; 5] = [0xef53, 0x5846_5342, 0x9123_683e, 0x2fc1_2fc1, 0xf2f5_2010];
+const RESERVE_ROOM: [i64; 5] = [EXT4, XFS, 0x9123_683e, 0x2fc1_2fc1, 0xf2f5_2010];
+const EXT4: i64 = 0xef53;
+const XFS: i64 = 0x5846_5342;
 
 /// Before this version of Linux, `syncfs` does not report write-back errors.
 const SYNCFS_TELLS: (u32, u32) = (5, 8);
@@ -18,11 +20,21 @@ const SYNCFS_TELLS: (u32, u32) = (5, 8);
 /// underlying file system.
 const OVERLAYFS: i64 = 0x794c_7630;
 
-/// Returns the minimum size of a flush that uses the page cache in this folder.
-pub(super) fn cached_flush(folder: &File) -> usize {
-    let kind = rustix::fs::fstatfs(folder).map(|about| about.f_type);
-    let reserves = kind.is_ok_and(|kind| RESERVE_ROOM.contains(&kind));
-    if reserves { CACHED_FLUSH } else { usize::MAX }
+/// How journal flushes are written on one file system.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct FlushPolicy {
+    /// Minimum size of a flush that uses the page cache.
+    pub(super) cached_from: usize,
+    /// Whether a written block is overwritten in place, and so syncs faster than a reserved one.
+    pub(super) overwrites_in_place: bool,
+}
+
+impl FlushPolicy {
+    pub(super) fn of(folder: &File) -> Self {
+        let kind = rustix::fs::fstatfs(folder).map_or(0, |about| about.f_type);
+        let cached_from = if RESERVE_ROOM.contains(&kind) { CACHED_FLUSH } else { usize::MAX };
+        Self { cached_from, overwrites_in_place: [EXT4, XFS].contains(&kind) }
+    }
 }
 
 pub(super) fn syncfs_tells(folder: &File) -> bool {
@@ -40,8 +52,6 @@ fn syncfs_tells_on(release: &str, kind: i64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const EXT4: i64 = 0xef53;
 
     #[test]
     fn syncfs_is_trusted_from_linux_5_8_on() {

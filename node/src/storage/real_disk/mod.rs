@@ -1,36 +1,26 @@
 //! The real disk: Linux files under one folder, locked so that two processes never share it. Maps
 //! the `Disk` trait to system calls; never interprets the files.
-//!
-//! Each call that may block is one task on the runtime's blocking pool; journal flushes have a
-//! dedicated thread. Reads that hit the page cache are served inline.
 
 use std::fs::{File, OpenOptions, TryLockError};
-use std::io::{self, IoSlice, IoSliceMut};
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
+use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use async_trait::async_trait;
-use bytes::Bytes;
-use rustix::buffer::spare_capacity;
-use rustix::fs::{FallocateFlags, OFlags};
-use rustix::io::{Errno, ReadWriteFlags};
 
-use super::disk::{AlignedBuf, Allocation, Disk, DiskFile, FlushError, OpenMode, Space};
+use super::disk::{Disk, DiskFile, OpenMode, Space};
 
+mod file;
 mod file_system;
 mod flush_thread;
+mod zero_ahead;
 
-use file_system::{cached_flush, syncfs_tells};
+use file::{blocking, open_file};
+use file_system::{FlushPolicy, syncfs_tells};
 use flush_thread::FlushThread;
 
 /// Held while the process lives.
 const LOCK_FILE: &str = "LOCK";
-/// Longer reads are never tried inline: the copy would delay the thread's other tasks.
-const INLINE_READ: usize = 256 * 1024;
-/// Buffers of one vectored write; the system's limit is 1024.
-const MOST_SLICES: usize = 512;
 
 /// Files of one data directory.
 #[derive(Debug, Clone)]
@@ -39,8 +29,7 @@ pub struct RealDisk {
     /// The lock is released when the last handle is dropped.
     lock: Arc<File>,
     flushes: FlushThread,
-    /// Minimum size of a journal flush that uses the page cache.
-    cached_flush: usize,
+    policy: FlushPolicy,
     tells_of_every_failure: bool,
 }
 
@@ -61,8 +50,8 @@ impl RealDisk {
             Ok(()) => {
                 let (root, lock) = (Arc::new(root), Arc::new(lock));
                 let tells_of_every_failure = syncfs_tells(&lock);
-                let (flushes, cached_flush) = (FlushThread::start()?, cached_flush(&lock));
-                Ok(Self { root, lock, flushes, cached_flush, tells_of_every_failure })
+                let (flushes, policy) = (FlushThread::start()?, FlushPolicy::of(&lock));
+                Ok(Self { root, lock, flushes, policy, tells_of_every_failure })
             }
             Err(TryLockError::WouldBlock) => Err(io::Error::new(
                 io::ErrorKind::ResourceBusy,
@@ -86,49 +75,11 @@ impl RealDisk {
     }
 }
 
-/// Runs `call` on the blocking pool. Journal flushes use [`FlushThread`] instead.
-#[allow(clippy::disallowed_methods, reason = "the real disk is where blocking calls belong")]
-async fn blocking<T: Send + 'static>(
-    call: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> io::Result<T> {
-    match tokio::task::spawn_blocking(call).await {
-        Ok(result) => result,
-        Err(stopped) => Err(io::Error::other(stopped)),
-    }
-}
-
-fn open_file(
-    path: &Path,
-    mode: OpenMode,
-    flushes: FlushThread,
-    cached_flush: usize,
-) -> io::Result<RealFile> {
-    let mut options = OpenOptions::new();
-    options.read(true);
-    if mode != OpenMode::Read {
-        options.write(true).create(mode != OpenMode::Existing).truncate(false);
-    }
-    if mode == OpenMode::Direct {
-        options.custom_flags(OFlags::DIRECT.bits().cast_signed());
-        match options.open(path) {
-            // The file system (tmpfs, for example) has no direct I/O: use the page cache.
-            Err(error) if error.raw_os_error() == Some(Errno::INVAL.raw_os_error()) => {
-                options.custom_flags(0);
-            }
-            opened => {
-                let direct = Some(path.to_owned());
-                return Ok(RealFile::new(opened?, direct, flushes, cached_flush));
-            }
-        }
-    }
-    Ok(RealFile::new(options.open(path)?, None, flushes, cached_flush))
-}
-
 #[async_trait]
 impl Disk for RealDisk {
     async fn open(&self, path: &str, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>> {
-        let (flushes, cached_flush) = (self.flushes.clone(), self.cached_flush);
-        let open = move |path: &Path| open_file(path, mode, flushes, cached_flush);
+        let (flushes, policy) = (self.flushes.clone(), self.policy);
+        let open = move |path: &Path| open_file(path, mode, flushes, policy);
         let file = self.at(path, open).await?;
         Ok(Arc::new(file))
     }
@@ -200,203 +151,13 @@ impl Disk for RealDisk {
     }
 }
 
-/// One open file.
-#[derive(Debug, Clone)]
-struct RealFile {
-    file: Arc<File>,
-    direct: Option<Arc<DirectPath>>,
-    flushes: FlushThread,
-    cached_flush: usize,
-}
-
-/// The buffered fallback of a direct file, for when the first write shows that direct I/O does not
-/// work after all.
-#[derive(Debug)]
-struct DirectPath {
-    path: PathBuf,
-    /// Opened by the first buffered write and never changed afterwards.
-    buffered: OnceLock<File>,
-    refused: AtomicBool,
-}
-
-impl RealFile {
-    fn new(file: File, direct: Option<PathBuf>, flushes: FlushThread, cached_flush: usize) -> Self {
-        let direct = direct.map(|path| {
-            let (buffered, refused) = (OnceLock::new(), AtomicBool::new(false));
-            Arc::new(DirectPath { path, buffered, refused })
-        });
-        Self { file: Arc::new(file), direct, flushes, cached_flush }
-    }
-
-    /// Writes with direct I/O if it is `wanted` and supported, otherwise through the page cache.
-    fn write_aligned(&self, offset: u64, data: &[u8], wanted: bool) -> io::Result<()> {
-        let Some(direct) = &self.direct else { return self.file.write_all_at(data, offset) };
-        if wanted && !direct.refused.load(Ordering::Relaxed) {
-            match self.file.write_all_at(data, offset) {
-                Err(error) if error.raw_os_error() == Some(Errno::INVAL.raw_os_error()) => {
-                    direct.refused.store(true, Ordering::Relaxed);
-                }
-                result => return result,
-            }
-        }
-        let buffered = match direct.buffered.get() {
-            Some(buffered) => buffered,
-            None => {
-                let opened = OpenOptions::new().read(true).write(true).open(&direct.path)?;
-                direct.buffered.get_or_init(|| opened)
-            }
-        };
-        buffered.write_all_at(data, offset)
-    }
-
-    /// Reads without blocking. Returns `None` if the read would block.
-    fn read_inline(&self, offset: u64, len: usize) -> Option<Bytes> {
-        if len > INLINE_READ || self.direct.is_some() {
-            return None;
-        }
-        let mut buffer = vec![0; len];
-        let slices = &mut [IoSliceMut::new(&mut buffer)];
-        let read = rustix::io::preadv2(&*self.file, slices, offset, ReadWriteFlags::NOWAIT);
-        // A short read may mean the end of the file or of the cached range; the blocking path
-        // handles both.
-        (read == Ok(len)).then(|| buffer.into())
-    }
-
-    async fn blocking<T: Send + 'static>(
-        &self,
-        call: impl FnOnce(&Self) -> io::Result<T> + Send + 'static,
-    ) -> io::Result<T> {
-        let file = self.clone();
-        blocking(move || call(&file)).await
-    }
-}
-
-#[async_trait]
-impl DiskFile for RealFile {
-    async fn len(&self) -> io::Result<u64> {
-        self.blocking(|this| Ok(this.file.metadata()?.len())).await
-    }
-
-    async fn read_at(&self, offset: u64, len: usize) -> io::Result<Bytes> {
-        if let Some(bytes) = self.read_inline(offset, len) {
-            return Ok(bytes);
-        }
-        self.blocking(move |this| {
-            let mut buffer = Vec::with_capacity(len);
-            while buffer.len() < len {
-                let next = offset + buffer.len() as u64;
-                match rustix::io::pread(&*this.file, spare_capacity(&mut buffer), next) {
-                    Ok(0) => break,
-                    Ok(_) | Err(Errno::INTR) => {}
-                    Err(error) => return Err(error.into()),
-                }
-            }
-            buffer.truncate(len);
-            Ok(buffer.into())
-        })
-        .await
-    }
-
-    async fn write_at(&self, offset: u64, data: Vec<Bytes>) -> io::Result<()> {
-        self.blocking(move |this| write_vectored(&this.file, offset, &data)).await
-    }
-
-    async fn write_blocks(&self, offset: u64, data: AlignedBuf) -> (io::Result<()>, AlignedBuf) {
-        let file = self.clone();
-        let call = move || {
-            let result = file.write_aligned(offset, data.as_slice(), true);
-            Ok((result, data))
-        };
-        match blocking(call).await {
-            Ok(done) => done,
-            Err(error) => (Err(error), AlignedBuf::default()),
-        }
-    }
-
-    async fn write_blocks_and_sync(
-        &self,
-        offset: u64,
-        data: AlignedBuf,
-    ) -> (Result<(), FlushError>, AlignedBuf) {
-        let file = self.clone();
-        let call = move |data: &[u8]| {
-            let is_short = data.len() < file.cached_flush;
-            file.write_aligned(offset, data, is_short).map_err(FlushError::Write)?;
-            file.file.sync_data().map_err(FlushError::Sync)
-        };
-        self.flushes.run(data, call).await
-    }
-
-    async fn set_len(&self, len: u64) -> io::Result<()> {
-        self.blocking(move |this| this.file.set_len(len)).await
-    }
-
-    async fn grow_to(&self, len: u64) -> io::Result<()> {
-        let file = Arc::clone(&self.file);
-        blocking(move || if file.metadata()?.len() < len { file.set_len(len) } else { Ok(()) })
-            .await
-    }
-
-    async fn allocate(&self, len: u64) -> io::Result<Allocation> {
-        self.blocking(move |this| {
-            match rustix::fs::fallocate(&*this.file, FallocateFlags::empty(), 0, len) {
-                Err(Errno::OPNOTSUPP) => {
-                    this.file.set_len(len)?;
-                    Ok(Allocation::LengthOnly)
-                }
-                result => Ok(result.map(|()| Allocation::Reserved)?),
-            }
-        })
-        .await
-    }
-
-    async fn names(&self) -> io::Result<u64> {
-        self.blocking(|this| Ok(this.file.metadata()?.nlink())).await
-    }
-
-    async fn punch(&self, offset: u64, len: u64) -> io::Result<()> {
-        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-        self.blocking(move |this| Ok(rustix::fs::fallocate(&*this.file, flags, offset, len)?)).await
-    }
-
-    async fn sync(&self) -> io::Result<()> {
-        self.blocking(|this| this.file.sync_data()).await
-    }
-}
-
-/// Writes all buffers one after the other.
-fn write_vectored(file: &File, mut offset: u64, data: &[Bytes]) -> io::Result<()> {
-    let mut next = 0;
-    let mut done_of_next = 0;
-    while next < data.len() {
-        let tail = &data[next..data.len().min(next + MOST_SLICES)];
-        let slices: Vec<_> = tail
-            .iter()
-            .enumerate()
-            .map(|(at, bytes)| IoSlice::new(if at == 0 { &bytes[done_of_next..] } else { bytes }))
-            .collect();
-        let wanted: usize = slices.iter().map(|slice| slice.len()).sum();
-        let mut written = match rustix::io::pwritev(file, &slices, offset) {
-            Ok(0) if wanted > 0 => return Err(io::ErrorKind::WriteZero.into()),
-            Ok(written) => written,
-            Err(Errno::INTR) => continue,
-            Err(error) => return Err(error.into()),
-        };
-        offset += written as u64;
-        written += done_of_next;
-        while next < data.len() && written >= data[next].len() {
-            written -= data[next].len();
-            next += 1;
-        }
-        done_of_next = written;
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
+    use super::zero_ahead::AHEAD;
     use super::*;
-    use crate::storage::disk::BLOCK;
+    use crate::storage::disk::{AlignedBuf, BLOCK};
 
     #[tokio::test]
     async fn a_data_directory_has_one_owner() {
@@ -460,6 +221,25 @@ mod tests {
         assert_eq!((second.names().await.unwrap(), second.len().await.unwrap()), (1, 3 << 12));
         let all = second.read_at(0, 3 * BLOCK).await.unwrap();
         assert_eq!([all[0], all[BLOCK], all[2 * BLOCK]], [1, 0, 3]);
+    }
+
+    #[tokio::test]
+    async fn zeros_ahead_of_short_flushes_change_neither_content_nor_length() {
+        let root = tempfile::tempdir().unwrap();
+        let mut disk = RealDisk::open(root.path()).unwrap();
+        disk.policy.overwrites_in_place = true;
+        let open = async || disk.open("direct", OpenMode::Direct).await.unwrap();
+        let mut expected = vec![0; 2 * AHEAD + 16 * BLOCK];
+        open().await.allocate(expected.len() as u64).await.unwrap();
+        let file = open().await;
+        for (index, flush) in (0..17_u8).zip(expected.chunks_mut(8 * BLOCK)) {
+            flush.fill(index + 1);
+            let mut data = AlignedBuf::default();
+            data.extend_from_slice(flush);
+            let offset = u64::from(index) * flush.len() as u64;
+            file.write_blocks_and_sync(offset, data).await.0.unwrap();
+        }
+        assert!(std::fs::read(root.path().join("direct")).unwrap() == expected);
     }
 
     #[tokio::test]
