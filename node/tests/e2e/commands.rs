@@ -5,12 +5,12 @@ use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Program};
 use crate::resources::Turn;
 
 /// Runs `waymark` to completion with `words` as arguments and `lines` on standard input.
 pub(crate) fn waymark(cluster: &Cluster, words: &str, lines: &str) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_waymark"));
+    let mut command = Command::new(Program::Current.path());
     command.args(words.split(' ')).env("WAYMARK_BOOTSTRAP", cluster.addresses().join(","));
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();

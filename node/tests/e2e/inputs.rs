@@ -100,3 +100,14 @@ async fn a_topic_that_takes_small_batches_gets_them() {
     assert_eq!((&sent["records"], &sent["failed"]), (&20_000.into(), &0.into()));
     assert_eq!(cluster.run("consume t -e"), lines, "each once, in order");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_file_saved_by_windows_has_the_keys_of_any_other() {
+    let cluster = Cluster::start("").await;
+    cluster.run("topic create t");
+    cluster.run_with("produce t --key-separator ,", "\u{feff}c-7,open\nc-7,closed\n");
+    cluster.run_with("produce t --key-regex ([^,]+)$", "1,c-7\r\n");
+    assert_eq!(cluster.run("consume t -e -f %k;"), "c-7;c-7;c-7;");
+    cluster.run_with("produce t --input whole", "{\n}\n");
+    assert_eq!(cluster.run("consume t --from 3 -e -f %v;"), "{\n}\n;");
+}

@@ -28,7 +28,7 @@ const SERVICES: [&str; 6] = [
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_python_client_generated_with_stock_tools_works_against_any_node() {
     let folder = tempfile::tempdir().unwrap();
-    let python = match python_with(folder.path(), &["grpcio", "grpcio-tools"]) {
+    let python = match python_with(folder.path(), &["grpcio", "grpcio-status", "grpcio-tools"]) {
         Ok(python) => python,
         Err(why) => {
             eprintln!("skipped: Python's gRPC tools cannot be installed here: {why}");

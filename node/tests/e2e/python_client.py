@@ -2,6 +2,7 @@
 import sys
 
 import grpc
+from grpc_status import rpc_status
 from waymark.v1 import offsets_pb2 as offsets, offsets_pb2_grpc, records_pb2 as records, records_pb2_grpc
 from waymark.v1 import topics_pb2 as topics, topics_pb2_grpc, types_pb2 as types
 
@@ -24,4 +25,10 @@ assert not committed.HasField("failure") and not committed.results[0].HasField("
 found = table.FetchOffsets(offsets.FetchOffsetsRequest(
     group_id="python", partitions=[types.PartitionRef(topic=topic, partition=1)]))
 assert found.offsets[0].offset == 10, found
+try:
+    table.FetchOffsets(offsets.FetchOffsetsRequest(group_id=""))
+    sys.exit("a call without a group was answered")
+except grpc.RpcError as error:
+    status = rpc_status.from_call(error)
+    assert [detail.TypeName() for detail in status.details] == ["waymark.v1.Failure"], status
 print("read", len(read.records), "records, committed offset", found.offsets[0].offset)

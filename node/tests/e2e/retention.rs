@@ -1,11 +1,13 @@
 //! Retention deletes records, and the health report shows when they are deleted early.
 
-use waymark_client::DeleteRecordsBefore;
+use serde_json::Value;
+use waymark_client::{DeleteRecordsBefore, ProducerConfig, ProducerRecord};
 
 use crate::cluster::{Cluster, eventually};
 use crate::commands::waymark;
 
 const IN_2020_MS: i64 = 1_600_000_000_000;
+const IN_2100_MS: i64 = 4_102_444_800_000;
 const OFTEN: &str = "[broker]\nretention_interval = \"1 s\"\n";
 
 /// Waits until a command's output contains `what`.
@@ -56,4 +58,28 @@ async fn a_time_before_the_logs_start_means_the_first_record_that_is_left() {
     client.admin().delete_records([(("t", 0), before)]).await.unwrap();
     cluster.run("group reset g --to 90m");
     assert_eq!(cluster.run("consume t --group g -e").lines().next(), Some("50"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn retention_by_size_leaves_at_least_the_limit() {
+    let cluster = Cluster::start(OFTEN).await;
+    cluster.run("topic create t -c segment.bytes=65536 -c retention.bytes=70000");
+    // Each record fills a segment.
+    let record = "r".repeat(60_000);
+    (0..3).for_each(|_| drop(cluster.run_with("produce t", &record)));
+    let start = eventually("retention removes records", async || {
+        let offsets = cluster.run("offsets list t --output json");
+        let offsets: Value = serde_json::from_str(&offsets).unwrap();
+        offsets["partitions"][0]["earliest"].as_u64().filter(|start| *start > 0).ok_or(offsets)
+    });
+    assert_eq!(start.await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_topic_decides_how_far_ahead_a_timestamp_may_be() {
+    let cluster = Cluster::start("").await;
+    cluster.run(&format!("topic create t -c message.timestamp.after.max.ms={IN_2100_MS}"));
+    let producer = cluster.client().await.producer(ProducerConfig::default()).await.unwrap();
+    let record = ProducerRecord::new("t").value("v").timestamp_ms(IN_2100_MS);
+    producer.send_and_wait(record).await.unwrap();
 }

@@ -176,3 +176,11 @@ async fn a_deleted_topic_is_a_notice_and_the_last_one_is_an_error() {
     let error = timeout(PATIENCE, consumer.recv()).await.expect("an error").unwrap_err();
     assert!(matches!(&error, Error::UnknownTopic { topic, .. } if &**topic == "b"), "{error}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_time_in_seconds_is_not_taken_for_1970() {
+    let cluster = Cluster::start("").await;
+    cluster.run("topic create t");
+    cluster.run_with("produce t", "before 2100\n");
+    assert_eq!(cluster.run("consume t --from time:4102444800 -e"), "");
+}

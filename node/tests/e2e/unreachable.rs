@@ -12,9 +12,9 @@ async fn node_advertising(advertised: &str, folder: &std::path::Path) -> (Runnin
     let [client, peer, metrics] = free_ports::<3>().map(|port| format!("127.0.0.1:{port}"));
     let (data, config) = (folder.join("data"), folder.join("node.toml"));
     let settings = format!(
-        "[node]\ndata = {data:?}\n[listen]\nclient = {client:?}\npeer = {peer:?}\n\
-         [advertise]\nclient = {advertised:?}\n[metrics]\naddress = {metrics:?}\n\
-         [cluster]\nreplication = 1\n[log]\nlevel = \"error\"\n\
+        "[node]\nid = 1\ndata = {data:?}\n[listen]\nclient = {client:?}\npeer = {peer:?}\n\
+         [metrics]\naddress = {metrics:?}\n[cluster]\nreplication = 1\n\
+         [[cluster.nodes]]\nid = 1\nclient = {advertised:?}\npeer = {peer:?}\n[log]\nlevel = \"error\"\n\
          [store]\nreserve_bytes = \"64 MiB\"\nlast_reserve_bytes = \"32 MiB\"\n"
     );
     std::fs::write(&config, settings).unwrap();
