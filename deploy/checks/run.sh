@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Checks the files of deploy/ with the validators of their formats, then runs what they run, as plain processes.
-# Needs Python 3 with venv, Go, and on Debian the packages prometheus and systemd, which it installs. Says what it skips.
+# Needs Python 3 with venv, micromamba or Go, and on Debian the packages prometheus and systemd, which it installs. Says what it skips.
 # run.sh PROGRAM: the `waymark` to run.
 set -euo pipefail
 program=$(realpath "$1")
@@ -32,14 +32,21 @@ fi
 "$tools/bin/check-jsonschema" --builtin-schema vendor.compose-spec deploy/compose.yaml
 "$tools/bin/kubernetes-validate" -k 1.37 --strict --quiet deploy/kubernetes/waymark.yaml
 
-if command -v go >/dev/null; then
-    # Not optimised: it runs for a second.
-    [ -x "$tools/bin/helm" ] || GOBIN=$tools/bin go install -gcflags='all=-N -l' helm.sh/helm/v3/cmd/helm@v3.22.2
-    "$tools/bin/helm" lint --strict --quiet deploy/helm/waymark
-    deploy/kubernetes/render.sh "$tools/bin/helm" | diff deploy/kubernetes/waymark.yaml - ||
+helm=$tools/helm/bin/helm
+if [ ! -x "$helm" ]; then
+    # Building Helm takes minutes, also without optimisation.
+    if command -v micromamba >/dev/null; then
+        micromamba create --quiet --yes --prefix "$tools/helm" --override-channels --channel conda-forge kubernetes-helm=3.19.0
+    elif command -v go >/dev/null; then
+        GOBIN=$tools/helm/bin go install -gcflags='all=-N -l' helm.sh/helm/v3/cmd/helm@v3.22.2
+    fi
+fi
+if [ -x "$helm" ]; then
+    "$helm" lint --strict --quiet deploy/helm/waymark
+    deploy/kubernetes/render.sh "$helm" | diff deploy/kubernetes/waymark.yaml - ||
         { echo "deploy/kubernetes/waymark.yaml is not what the chart renders: write the output of render.sh into it" >&2; exit 1; }
 else
-    echo "Skipped: Helm's own checks need Go."
+    echo "Skipped: Helm's own checks need micromamba or Go."
 fi
 
 "$tools/bin/python" deploy/checks/processes.py "$program"

@@ -75,7 +75,17 @@ impl Consensus {
     ///
     /// # Errors
     /// When the disk belongs to another cluster or node.
-    pub async fn start(
+    pub fn start(
+        node: NodeId,
+        nodes: Vec<ConfiguredNode>,
+        options: ConsensusOptions,
+        parts: ConsensusParts,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        // Boxed, so that each program that calls it does not compile all of Raft again.
+        Box::pin(Self::open(node, nodes, options, parts))
+    }
+
+    async fn open(
         node: NodeId,
         nodes: Vec<ConfiguredNode>,
         options: ConsensusOptions,
