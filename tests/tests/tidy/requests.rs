@@ -75,7 +75,7 @@ const HEEDED: &[(&str, &str, &str)] = &[
     ("ListGroupEventsRequest", "groups/listing.rs", "group_id since_ms page_size page_token"),
     ("GetLagRequest", "groups/mod.rs", "group_ids page_size page_token"),
     ("ListOffsetsRequest", "offsets.rs", "queries"),
-    ("OffsetQuery", "offsets.rs", "topic partition leader_epoch"),
+    ("OffsetQuery", "offsets.rs", "topic partition leader_epoch with_append_time"),
     ("OffsetQuery", "convert/offsets.rs", "spec time_ms isolation"),
     ("EpochEndOffsetsRequest", "offsets.rs", "queries"),
     ("EpochQuery", "offsets.rs", "topic partition epoch leader_epoch"),
