@@ -38,10 +38,7 @@ impl Running {
     fn spawn(signal_options: &[&str], bootstrap: &str, words: &str) -> Self {
         let mut command = Command::new("env");
         command.args(signal_options).arg(Program::Current.path());
-        command.args(words.split_whitespace());
-        // Nodes of the first release refuse to start with this variable.
-        command
-            .envs([("WAYMARK_BOOTSTRAP", bootstrap)].into_iter().filter(|_| !bootstrap.is_empty()));
+        command.args(words.split_whitespace()).env("WAYMARK_BOOTSTRAP", bootstrap);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut process = command.kill_on_drop(true).spawn().unwrap();
         let input = process.stdin.take();

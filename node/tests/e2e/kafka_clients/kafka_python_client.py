@@ -15,7 +15,8 @@ signal.signal(signal.SIGTERM, lambda *_: LEAVING.set())
 
 
 def produce(address, topic, count):
-    producer = KafkaProducer(bootstrap_servers=address)
+    # Version 2.0 does not retry by default, and leaders move on a busy machine.
+    producer = KafkaProducer(bootstrap_servers=address, retries=20)
     sent = [producer.send(topic, key=b"k%d" % number, value=b"v%d" % number) for number in range(int(count))]
     for receipt in sent:
         receipt.get(30)
