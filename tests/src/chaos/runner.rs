@@ -113,8 +113,10 @@ pub(super) async fn run(
     .await?;
     let (partitions, copies) = (clients.partitions(), clients.replicas());
     let (client, seen) = (clients.client(random.random()), history.clone());
-    let reading = read_back(client, partitions, copies, seen, Arc::default(), LastError::default());
-    in_time("not every partition can be read on all replicas", reading).await?;
+    let trouble = LastError::default();
+    let reading = read_back(client, partitions, copies, seen, Arc::default(), trouble.clone());
+    let read = in_time("not every partition can be read on all replicas", reading).await;
+    read.map_err(|late| io::Error::other(format!("{late}; last error: {}", trouble.reported())))?;
     who_ended(cluster)?;
     Ok(ended(&history, &fault_counts, &stats))
 }
