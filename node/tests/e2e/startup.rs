@@ -182,5 +182,6 @@ async fn a_time_in_seconds_is_not_taken_for_1970() {
     let cluster = Cluster::start("").await;
     cluster.run("topic create t");
     cluster.run_with("produce t", "before 2100\n");
+    assert_eq!(cluster.run("consume t --from time:1700000000 -e"), "before 2100\n");
     assert_eq!(cluster.run("consume t --from time:4102444800 -e"), "");
 }

@@ -124,7 +124,7 @@ impl RealFile {
         }
     }
 
-    /// Writes a journal flush, and zeros behind it if they speed up the next ones.
+    /// Writes a journal flush, and zeros after it if they speed up the next ones.
     fn write_flush(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         let flush = offset..offset + data.len() as u64;
         let zeros = self.direct.as_ref().and_then(|direct| direct.zero_ahead.lock().flushed(flush));

@@ -155,7 +155,7 @@ impl Disk for RealDisk {
 mod tests {
     use bytes::Bytes;
 
-    use super::zero_ahead::AHEAD;
+    use super::zero_ahead::{AHEAD, unwritten_end};
     use super::*;
     use crate::storage::disk::{AlignedBuf, BLOCK};
 
@@ -224,10 +224,11 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn zeros_ahead_of_short_flushes_change_neither_content_nor_length() {
+    async fn short_flushes_write_zeros_ahead_that_change_neither_content_nor_length() {
         let root = tempfile::tempdir().unwrap();
         let mut disk = RealDisk::open(root.path()).unwrap();
-        disk.policy.overwrites_in_place = true;
+        // Only ext4 and XFS are known to show which reserved blocks were written.
+        let shows_written = std::mem::replace(&mut disk.policy.overwrites_in_place, true);
         let open = async || disk.open("direct", OpenMode::Direct).await.unwrap();
         let mut expected = vec![0; 2 * AHEAD + 16 * BLOCK];
         open().await.allocate(expected.len() as u64).await.unwrap();
@@ -239,7 +240,12 @@ mod tests {
             let offset = u64::from(index) * flush.len() as u64;
             file.write_blocks_and_sync(offset, data).await.0.unwrap();
         }
-        assert!(std::fs::read(root.path().join("direct")).unwrap() == expected);
+        let path = root.path().join("direct");
+        if shows_written {
+            let unwritten = unwritten_end(&File::open(&path).unwrap()).unwrap();
+            assert_eq!(unwritten.start, expected.len() as u64, "only zeros reach the last blocks");
+        }
+        assert!(std::fs::read(path).unwrap() == expected);
     }
 
     #[tokio::test]
