@@ -530,6 +530,8 @@ async fn a_static_member_gets_its_partitions_back_and_goes_on_where_it_was() {
     let config = || config().group_instance_id("instance-1");
     let first = subscribed(&fake, 1, config()).await;
     let read = locations(&first, 30).await;
+    // A commit that has not been sent yet would merge with the last one.
+    fake.until(|inner| !inner.commit_causes.is_empty()).await;
     let generation = fake.lock().group.generation;
     first.close(SOON).await.unwrap();
     assert_eq!(fake.lock().group.generation, generation, "its partitions are kept");
