@@ -117,9 +117,11 @@ async fn latest(
         return Ok(starts);
     }
     let began = match client.admin().describe_group(group).await {
-        // In its first generation the group begins now, whatever the nodes' clocks say.
-        Ok(group) if group.generation == 1 => return Ok(starts),
-        Ok(group) => group.created_time_ms,
+        // The group begins now, whatever the nodes' clocks say.
+        Ok(found) if found.generation == 1 && !has_offsets(client, group).await? => {
+            return Ok(starts);
+        }
+        Ok(found) => found.created_time_ms,
         Err(error) if error.is(ErrorCode::GroupNotFound) => return Ok(starts),
         Err(error) => return Err(error),
     };
@@ -136,6 +138,11 @@ async fn latest(
         }
     }
     Ok(starts)
+}
+
+/// Whether a group has committed any offset. Consumers of named partitions do so without a member.
+async fn has_offsets(client: &Client, group: &str) -> Result<bool> {
+    Ok(!committed(client, group, &[]).await?.is_empty())
 }
 
 /// Looks up each partition's first record, in offset order, at or after a time, if there is one.

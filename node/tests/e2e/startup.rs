@@ -157,6 +157,10 @@ async fn a_reader_of_named_partitions_commits_the_end_at_which_it_begins() {
     cluster.run("topic alter t --partitions 3");
     cluster.run_with("produce t -p 2", "new\n");
     assert_eq!(read(2), "new\n", "it was added after the group began");
+    cluster.run("topic alter t --partitions 4");
+    cluster.run_with("produce t -p 3", "newer\n");
+    let read_by_first_member = cluster.run(&format!("consume t --group g -e {LATEST}"));
+    assert_eq!(read_by_first_member, "newer\n");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
