@@ -93,7 +93,8 @@ pub(super) async fn run(
 ) -> io::Result<ChaosEnded> {
     let possible = possible(cluster, only)?;
     let mut random = SmallRng::seed_from_u64(seed);
-    let clients: Arc<dyn Clients> = Arc::new(RealClients { bootstrap: cluster.bootstrap() });
+    let real = Arc::new(RealClients { bootstrap: cluster.bootstrap() });
+    let clients: Arc<dyn Clients> = real.clone();
     cluster.nodes().try_for_each(|node| cluster.start(node))?;
     let mut operator = clients.client(random.random());
     in_time("the cluster did not bootstrap", prepare(&mut operator, &LastError::default())).await?;
@@ -112,11 +113,15 @@ pub(super) async fn run(
     })
     .await?;
     let (partitions, copies) = (clients.partitions(), clients.replicas());
-    let (client, seen) = (clients.client(random.random()), history.clone());
+    let (client, seen) = (real.patient(random.random(), PATIENCE), history.clone());
     let trouble = LastError::default();
     let reading = read_back(client, partitions, copies, seen, Arc::default(), trouble.clone());
-    let read = in_time("not every partition can be read on all replicas", reading).await;
-    read.map_err(|late| io::Error::other(format!("{late}; last error: {}", trouble.reported())))?;
+    // The records to read grow with the length of the run.
+    let patience = PATIENCE + time / 4;
+    timeout(patience, reading).await.map_err(|_| {
+        let what = "not every partition can be read on all replicas";
+        io::Error::other(format!("after {patience:?}: {what}; last error: {}", trouble.reported()))
+    })?;
     who_ended(cluster)?;
     Ok(ended(&history, &fault_counts, &stats))
 }

@@ -49,6 +49,8 @@ pub struct WaymarkClient {
     dial: Option<SimDial>,
     /// The topic's settings, used if this client creates it.
     topic: Vec<(&'static str, &'static str)>,
+    /// Replaces the timeouts of attempts and operations.
+    patience: Option<Duration>,
     client: Option<Client>,
     producer: Option<Producer>,
     follower: Option<Consumer>,
@@ -74,6 +76,11 @@ impl WaymarkClient {
         Self::beginning_at(bootstrap, seed, None)
     }
 
+    /// Allows each call this much time.
+    pub(super) fn waiting(self, patience: Duration) -> Self {
+        Self { patience: Some(patience), ..self }
+    }
+
     fn beginning_at(bootstrap: Vec<String>, seed: u64, dial: Option<SimDial>) -> Self {
         Self { seed, bootstrap, dial, ..Self::default() }
     }
@@ -91,6 +98,10 @@ impl WaymarkClient {
         }
         config.api_timeout = OPERATION;
         client_settings::draw("client", CLIENT_KEYS, self.seed, &mut config);
+        if let Some(patience) = self.patience {
+            config = config.request_timeout(patience);
+            config.api_timeout = patience;
+        }
         let client = Client::connect(config).await?;
         Ok(self.client.insert(client).clone())
     }

@@ -2,6 +2,7 @@
 //! never the cluster.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use waymark_proto::transport::TcpDial;
 
@@ -15,6 +16,13 @@ use crate::log_client::{Clients, LogClient};
 pub(crate) struct RealClients {
     /// The bootstrap addresses.
     pub(crate) bootstrap: Vec<String>,
+}
+
+impl RealClients {
+    /// Returns a client whose calls may each take `patience`, as comparing large replicas does.
+    pub(crate) fn patient(&self, seed: u64, patience: Duration) -> Box<dyn LogClient> {
+        Box::new(WaymarkClient::real(self.bootstrap.clone(), seed).waiting(patience))
+    }
 }
 
 impl Clients for RealClients {
