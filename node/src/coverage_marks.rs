@@ -25,6 +25,8 @@ pub const STATES: &[&str] = &[
     "disk-admitted",
     "replica-replaced",
     "stale-leader-refused",
+    "window-shrunk",
+    "idle-log-purged",
 ];
 
 /// States reached only through journal damage or a disk that loses synced writes. Scripted

@@ -32,7 +32,7 @@ const fn drawn(of: &'static str, key: &'static str, values: Values) -> Drawn {
 }
 
 /// Node settings, common to all nodes of a run.
-pub const NODE: [Drawn; 47] = [
+pub const NODE: [Drawn; 48] = [
     drawn("node", "broker.entries_in_flight", Within("1 to 8")),
     drawn("node", "broker.entry_bytes", OneOf(&["16 KiB", "64 KiB"])),
     // Longer than any clock skew, so that offsets of active groups never expire.
@@ -50,6 +50,7 @@ pub const NODE: [Drawn; 47] = [
     drawn("node", "consensus.election_min", OneOf(&["300 ms"])),
     drawn("node", "consensus.heartbeat", OneOf(&["100 ms"])),
     drawn("node", "consensus.catchup_log_bytes", Within("0 B to 256 KiB")),
+    drawn("node", "consensus.catchup_log_time", OneOf(&["5 min", "5 min", "2 s"])),
     drawn("node", "journal.cache_bytes", OneOf(&["1 MiB", "8 MiB"])),
     drawn("node", "journal.closing_flush_after", OneOf(&["20 ms", "200 ms"])),
     drawn("node", "journal.file_bytes", OneOf(&["1 MiB"])),

@@ -21,6 +21,7 @@ use super::batch_validation::stamp_time;
 use super::logs::AppendReceipt;
 use super::read_token::ReadToken;
 use super::refusal::{failure, refused, unexpected};
+use super::window::Window;
 use super::{BrokerCore, BrokerOptions};
 use crate::consensus::{Committed, ProposeError, Shard};
 use crate::mutants;
@@ -65,8 +66,7 @@ struct Queue {
     next: u64,
     /// Bytes of `waiting`.
     bytes: usize,
-    /// The number of entries in flight.
-    in_flight: usize,
+    window: Window,
     /// When the latest entry was sent.
     sent: Option<Instant>,
 }
@@ -74,11 +74,11 @@ struct Queue {
 impl Queue {
     /// Returns whether an entry should be sent now.
     fn is_due(&self, options: &BrokerOptions) -> bool {
-        if self.waiting.is_empty() || self.in_flight >= options.entries_in_flight {
+        if self.waiting.is_empty() || self.window.is_full(options) {
             return false;
         }
         let large = self.bytes >= options.entry_bytes / LARGE;
-        self.in_flight == 0 || large || self.sent.is_some_and(|sent| sent.elapsed() >= STALE)
+        self.window.is_empty() || large || self.sent.is_some_and(|sent| sent.elapsed() >= STALE)
     }
 
     /// Dequeues the batches of the next entry: at least one, unless the queue is empty.
@@ -144,15 +144,18 @@ impl ShardBatcher {
         if !queue.is_due(options) {
             return None;
         }
-        queue.in_flight += 1;
+        queue.window.sent();
         queue.sent = Some(Instant::now());
         Some(queue.take(options.entry_bytes))
     }
 
-    /// Records that an in-flight entry has completed.
-    fn landed(&self, options: &BrokerOptions) {
+    /// Records that an in-flight entry has completed. `took` is `None` if it was never proposed.
+    fn landed(&self, took: Option<Duration>, options: &BrokerOptions) {
         let mut queue = self.queue();
-        queue.in_flight -= 1;
+        match took {
+            Some(took) => queue.window.completed(took, options),
+            None => queue.window.refused(),
+        }
         if queue.is_due(options) {
             self.due.notify_one();
         }
@@ -160,7 +163,7 @@ impl ShardBatcher {
 
     /// Waits until an entry may be due.
     async fn turn(&self) {
-        let landing = self.queue().in_flight > 0;
+        let landing = !self.queue().window.is_empty();
         let due = self.due.notified();
         if landing {
             let _ = timeout(STALE, due).await;
@@ -257,7 +260,7 @@ async fn send(
     let replica = match replica {
         Ok(replica) if !items.is_empty() => replica,
         refused => {
-            batcher.landed(&core.options);
+            batcher.landed(None, &core.options);
             if let Err(failure) = refused {
                 refuse_all(core, shard, owed, &failure);
             }
@@ -266,9 +269,10 @@ async fn send(
     };
     let command = Command::Produce(Produce { append_time_ms: now_ms, items });
     let (owner, batcher) = (Arc::clone(core), Arc::clone(batcher));
+    let sent = Instant::now();
     let done = Box::new(move |outcome| {
         // Free the slot first, so that the next entry can be built while callers are notified.
-        batcher.landed(&owner.options);
+        batcher.landed(Some(sent.elapsed()), &owner.options);
         complete_batches(&owner, shard, owed, outcome);
     });
     replica.submit(command, done).await;
@@ -379,7 +383,7 @@ mod tests {
         batcher.push(waiting(20), &options);
         batcher.push(waiting(30), &options);
         assert_eq!(sizes(batcher.take(&options)), None);
-        batcher.landed(&options);
+        batcher.landed(None, &options);
         assert_eq!(sizes(batcher.take(&options)), Some(vec![20, 30]));
     }
 
@@ -432,7 +436,7 @@ mod tests {
         assert_eq!(sizes(batcher.take(&options)), Some(vec![900]), "one that is larger goes alone");
         batcher.push(waiting(400), &options);
         assert_eq!(sizes(batcher.take(&options)), None, "three are on their way");
-        batcher.landed(&options);
+        batcher.landed(None, &options);
         assert_eq!(sizes(batcher.take(&options)), Some(vec![1]), "order is kept");
     }
 }

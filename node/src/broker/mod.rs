@@ -46,6 +46,7 @@ mod routing;
 mod startup;
 mod stats;
 mod topics;
+mod window;
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -81,6 +82,8 @@ pub struct BrokerOptions {
     /// The maximum number of large entries in flight per shard. Small entries are sent one at a
     /// time, while batches accumulate for the next.
     pub entries_in_flight: usize,
+    /// A shard whose entries take longer than this to commit sends fewer of them at a time.
+    pub commit_target: Duration,
     /// The default partition count of a topic.
     pub default_partitions: i32,
     /// The default replication factor of a topic, capped at the number of nodes.

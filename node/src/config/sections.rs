@@ -164,6 +164,9 @@ section! {
         /// Bytes of entries that the journal keeps below the checkpoint. A follower that lags by
         /// less catches up from the journal; a follower that lags by more pulls segments.
         catchup_log_bytes: Size = Size::mib(64), between(Size(0), Size::gib(16));
+        /// Time for which the journal keeps entries below the checkpoint in files that are full.
+        /// Until then, the entries keep the disk space of records that retention has removed.
+        catchup_log_time: Duration = secs(300), between(ms(100), secs(365 * 86_400));
         /// Interval at which leaderships are moved back to their preferred nodes.
         balance_interval: Duration = secs(5), between(ms(100), secs(3600));
     }
@@ -225,7 +228,8 @@ section! {
         /// single batch may exceed the limit.
         entry_bytes: Size = Size::kib(512), between(Size::kib(4), Size::mib(16));
         /// Maximum number of large entries in flight per shard. Small entries are sent one at a
-        /// time, while batches accumulate for the next one.
+        /// time, while batches accumulate for the next one. A shard sends fewer entries while they
+        /// take more than half of `consensus.election_min` to commit.
         entries_in_flight: u32 = 8, between(1, 1024);
         /// Automatic creation of an unknown topic that a Kafka client asks for, if the client
         /// allows it. A misspelt name creates a topic too.

@@ -65,7 +65,7 @@ use repair::{log_repair, lost_disk, segment_repair};
 use status::report_builder;
 use supervisor::{
     disk_monitor, heartbeat_timer, journal_reclaimer, leader_balancer, peer_handler, raft_config,
-    replica_supervisor,
+    replica_supervisor, stall_detector,
 };
 
 impl Consensus {
@@ -292,7 +292,7 @@ async fn run(context: &Arc<NodeContext>) {
         disk_replaced.boxed(),
         replacer.run().boxed(),
         leader_balancer::balance(context).boxed(),
-        leader_balancer::leave_stalled_disk(context).boxed(),
+        stall_detector::leave_stalled_disk(context).boxed(),
         journal_reclaimer::reclaim(&parts.journal, replicas, options).boxed(),
         disk_space.boxed(),
         log_repair::repair_unreadable(&parts.journal, network).boxed(),

@@ -71,6 +71,8 @@ pub(super) fn broker(config: &Config) -> BrokerOptions {
         pending_bytes: broker.pending_bytes.in_memory(),
         entry_bytes: broker.entry_bytes.in_memory(),
         entries_in_flight: in_memory(broker.entries_in_flight),
+        // The window overshoots by up to a factor of two, which must not cause an election.
+        commit_target: config.consensus.election_min / 2,
         default_partitions: i32::try_from(config.cluster.partitions).unwrap_or(i32::MAX),
         default_replication: config.cluster.replication,
         shards_per_node: config.cluster.shards_per_node,
@@ -90,6 +92,7 @@ pub(super) fn consensus(config: &Config) -> ConsensusOptions {
         checkpoint_bytes: consensus.checkpoint_bytes.0,
         checkpoint_interval: consensus.checkpoint_interval,
         catchup_log_bytes: consensus.catchup_log_bytes.0,
+        catchup_log_time: consensus.catchup_log_time,
         balance_interval: consensus.balance_interval,
         shards_per_node: config.cluster.shards_per_node,
         default_replication: config.cluster.replication,

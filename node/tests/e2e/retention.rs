@@ -1,5 +1,8 @@
 //! Retention deletes records, and the health report shows when they are deleted early.
 
+use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt as _;
+
 use serde_json::Value;
 use waymark_client::{DeleteRecordsBefore, ProducerConfig, ProducerRecord};
 
@@ -73,6 +76,49 @@ async fn retention_by_size_leaves_at_least_the_limit() {
         offsets["partitions"][0]["earliest"].as_u64().filter(|start| *start > 0).ok_or(offsets)
     });
     assert_eq!(start.await, 1);
+}
+
+/// Small journal files, and every step towards free space takes a fraction of a second.
+const RECLAIMING: &str = "[journal]\nfile_bytes = \"8 MiB\"\n\
+    [store]\nrefer_bytes = \"64 KiB\"\nreclaim_interval = \"200 ms\"\n\
+    [consensus]\ncheckpoint_interval = \"200 ms\"\ncatchup_log_time = \"1 s\"\n\
+    [broker]\nretention_interval = \"200 ms\"\n";
+
+/// Returns the megabytes that a node's shards occupy. A file with several names counts once.
+fn megabytes_of_shards(cluster: &Cluster, node: u32) -> u64 {
+    let files = cluster.files(node, "").into_iter().map(|(path, _)| path);
+    let files = files.filter(|path| path.iter().any(|part| part == "shards"));
+    let blocks: BTreeMap<u64, u64> = files
+        .filter_map(|path| path.metadata().ok())
+        .map(|file| (file.ino(), file.blocks()))
+        .collect();
+    blocks.values().sum::<u64>() * 512 / 1_000_000
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_idle_cluster_frees_removed_records_that_share_files_with_others() {
+    let cluster = Cluster::start(RECLAIMING).await;
+    cluster.run("topic create brief");
+    cluster.run("topic create lasting");
+    let record = format!("{}\n", "r".repeat(500_000));
+    for _ in 0..6 {
+        cluster.run_with("produce brief", &record.repeat(11));
+        cluster.run_with("produce lasting", &record);
+    }
+    let until = async |what: &str, holds: fn(u64) -> bool| {
+        eventually(what, async || {
+            let used: Vec<u64> =
+                cluster.nodes().map(|node| megabytes_of_shards(&cluster, node)).collect();
+            if used.iter().copied().all(holds) { Ok(()) } else { Err(used) }
+        })
+        .await;
+    };
+    until("the nodes hold all records", |megabytes| megabytes >= 36).await;
+    cluster.run("topic alter brief --set retention.ms=1000");
+    // The lasting records take 3 MB, and the journal still writes to one file.
+    until("the space is free", |megabytes| megabytes <= 12).await;
+    assert_eq!(cluster.run("consume lasting --from beginning -e"), record.repeat(6));
+    assert!(!cluster.files(1, ".refs").is_empty(), "the records lay in journal files");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

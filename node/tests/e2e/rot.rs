@@ -9,9 +9,10 @@ use tokio::time::sleep;
 use crate::cluster::{Cluster, POLL_INTERVAL, assert_replicas_identical, eventually};
 use crate::delivery_log::Ledger;
 
-/// Settings that write segments quickly and scrub them immediately.
+/// Settings that write segments quickly and scrub them immediately. Without references, a flipped
+/// bit never falls into a hole.
 const EAGER: &str = "\n[store]\nsegment_write_after = \"50 ms\"\nscrub_bytes_per_second = \"64 MiB\"\n\
-    scrub_interval = \"500 ms\"\n[consensus]\ncheckpoint_interval = \"300 ms\"\n";
+    scrub_interval = \"500 ms\"\nrefer_bytes = \"0 B\"\n[consensus]\ncheckpoint_interval = \"300 ms\"\n";
 const RECORDS: u32 = 60_000;
 
 fn flip(path: &Path, at: u64) {

@@ -59,11 +59,13 @@ scrub_interval = "1 s"
 "#;
 /// Continues the last section of `SETTINGS`. The workload's batches are small, so all qualify.
 const REFERENCES: &str = "refer_bytes = \"1 B\"\nreclaim_interval = \"1 s\"\n";
+/// Without references, a flipped bit never falls into a hole of a segment.
+const NO_REFERENCES: &str = "refer_bytes = \"0 B\"\n";
 
 /// Returns the node setup for a fault run.
 pub(super) fn make(only: &[ChaosFault], references: bool) -> Make {
     if !references {
-        return Make { small_disks: 2, references, settings: SETTINGS.to_owned() };
+        return Make { small_disks: 2, references, settings: [SETTINGS, NO_REFERENCES].concat() };
     }
     // Each small body keeps a whole block of a journal file, so a small disk lasts only minutes.
     let fills = only.contains(&ChaosFault::FullDisk) || only.contains(&ChaosFault::FullMajority);

@@ -82,7 +82,7 @@ pub(super) const EXPECTED: &[(&str, &[Expected])] = &[
         ],
     ),
     (
-        "waymark_node::consensus::supervisor::leader_balancer",
+        "waymark_node::consensus::supervisor::stall_detector",
         &[expected("the journal stalls", SLOW, "disks are slow")],
     ),
     (

@@ -16,6 +16,7 @@ pub(crate) mod operator;
 pub(crate) mod real;
 mod segment_rot;
 mod settings;
+mod side_topics;
 pub mod single_calls;
 mod stops;
 pub(crate) mod translation;

@@ -77,6 +77,9 @@ fn within_ranges(start: &NodeStart, seed: u64, needs: Needs) -> BTreeMap<&'stati
         ("cluster.shards_per_node", format!("{shards}")),
         ("cluster.replication", format!("{}", replication(start.nodes, seed))),
     ]);
+    if needs.kept_logs {
+        drawn.insert("consensus.catchup_log_time", "1 d".to_owned());
+    }
     if needs.short_memory {
         drawn.insert("broker.producer_idle", FORGOTTEN_AFTER.to_owned());
     }

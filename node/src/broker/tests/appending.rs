@@ -10,6 +10,7 @@ use waymark_proto::failure::FailureCode;
 use super::fixture::{BrokerFixture, MOMENT, at, batch, from, limits, sized, to};
 use crate::broker::BrokerOptions;
 use crate::broker::logs::{Append, RecordLogs as _};
+use crate::consensus::ConsensusOptions;
 use crate::mutants;
 
 fn within(time: Duration, append: Append) -> Append {
@@ -39,6 +40,40 @@ async fn an_append_is_told_once_the_disk_has_it_and_not_before() {
 async fn the_stalled_disk_catches_an_ack_before_the_commit() {
     let _planted = mutants::plant("ack-before-commit");
     assert!(is_acknowledged_before_the_disk_has_it().await);
+}
+
+/// Saturates a disk of 256 KiB/s. Returns the longest time that a vote would wait for the journal
+/// after the first entries have shown how slow the disk is.
+async fn journal_delay_on_a_saturated_disk() -> Duration {
+    let options = BrokerOptions { entry_bytes: 16 << 10, entries_in_flight: 32, ..limits() };
+    let fixture = BrokerFixture::with(options, &[]).await;
+    fixture.disk.throttle(256 << 10);
+    let append = |_| fixture.broker.append(to(0, sized(1, 10_000, None))).expect("taken");
+    let mut outcomes: Vec<_> = (0..90).map(append).collect();
+    let later = outcomes.split_off(32);
+    assert!(join_all(outcomes).await.iter().all(Result::is_ok));
+    let mut longest = Duration::ZERO;
+    for outcome in later {
+        let asked = Instant::now();
+        if outcome.await.expect("appended").receipt.base_offset % 16 == 0 {
+            fixture.journal.barrier().await.expect("a running journal");
+            longest = longest.max(asked.elapsed());
+        }
+    }
+    longest
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_saturated_disk_delays_a_vote_by_less_than_an_election_timeout() {
+    let delay = journal_delay_on_a_saturated_disk().await;
+    assert!(delay < ConsensusOptions::default().election_max, "{delay:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_window_that_ignores_a_saturated_disk_is_caught() {
+    let _planted = mutants::plant("window-never-shrinks");
+    let delay = journal_delay_on_a_saturated_disk().await;
+    assert!(delay > ConsensusOptions::default().election_max, "{delay:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::storage::disk::{AlignedBuf, Allocation, Disk, DiskFile, OpenMode, Space};
+use crate::storage::disk::{AlignedBuf, Allocation, BLOCK, Disk, DiskFile, OpenMode, Space};
 
 const TOTAL: u64 = 1 << 40;
 
@@ -22,6 +23,8 @@ type Content = Arc<Mutex<Vec<u8>>>;
 pub(in crate::broker) struct MemoryDisk {
     files: Mutex<BTreeMap<String, Content>>,
     stalled: watch::Sender<bool>,
+    /// The time that the journal takes to write a block, in microseconds.
+    block_micros: Arc<AtomicU64>,
     /// Whether syncs outside the journal fail.
     sick: Arc<AtomicBool>,
     /// The reported free bytes, unaffected by writes.
@@ -35,6 +38,7 @@ impl MemoryDisk {
         Self {
             files: Mutex::default(),
             stalled: watch::channel(false).0,
+            block_micros: Arc::default(),
             sick: Arc::default(),
             blind: Arc::default(),
             free: AtomicU64::new(TOTAL),
@@ -49,6 +53,11 @@ impl MemoryDisk {
     /// Stalls or resumes the journal's writes.
     pub(in crate::broker) fn stall(&self, stalled: bool) {
         self.stalled.send_replace(stalled);
+    }
+
+    /// Limits the throughput of the journal's writes.
+    pub(in crate::broker) fn throttle(&self, bytes_per_second: u64) {
+        self.block_micros.store(BLOCK as u64 * 1_000_000 / bytes_per_second, Ordering::Relaxed);
     }
 
     /// Makes all later syncs of segments and checkpoints fail.
@@ -78,7 +87,8 @@ impl Disk for MemoryDisk {
         let gate = path.starts_with("journal/").then(|| self.stalled.subscribe());
         let sick = Arc::clone(&self.sick);
         let blind = path.starts_with("shards/").then(|| Arc::clone(&self.blind));
-        Ok(Arc::new(MemoryFile { content, gate, sick, blind }))
+        let block_micros = Arc::clone(&self.block_micros);
+        Ok(Arc::new(MemoryFile { content, gate, block_micros, sick, blind }))
     }
 
     async fn list(&self, dir: &str) -> io::Result<Vec<String>> {
@@ -128,6 +138,7 @@ struct MemoryFile {
     content: Content,
     /// Set only for journal files.
     gate: Option<watch::Receiver<bool>>,
+    block_micros: Arc<AtomicU64>,
     sick: Arc<AtomicBool>,
     /// Set only for replica files.
     blind: Option<Arc<AtomicBool>>,
@@ -173,6 +184,11 @@ impl DiskFile for MemoryFile {
 
     async fn write_blocks(&self, offset: u64, data: AlignedBuf) -> (io::Result<()>, AlignedBuf) {
         self.passed().await;
+        let blocks = (data.as_slice().len() / BLOCK) as u64;
+        let micros = blocks * self.block_micros.load(Ordering::Relaxed);
+        if micros > 0 {
+            tokio::time::sleep(Duration::from_micros(micros)).await;
+        }
         self.write(offset, data.as_slice());
         (Ok(()), data)
     }

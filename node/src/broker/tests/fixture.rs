@@ -63,6 +63,7 @@ pub(in crate::broker) fn limits() -> BrokerOptions {
         pending_bytes: 1 << 20,
         entry_bytes: 64 << 10,
         entries_in_flight: 4,
+        commit_target: Duration::from_millis(250),
         default_partitions: 4,
         default_replication: 1,
         shards_per_node: 1,
@@ -79,7 +80,7 @@ pub(in crate::broker) struct BrokerFixture {
     pub(in crate::broker) disk: Arc<MemoryDisk>,
     pub(in crate::broker) clock: Arc<Hands>,
     pub(in crate::broker) consensus: Consensus,
-    journal: Journal,
+    pub(in crate::broker) journal: Journal,
     store: Store,
     _upkeep: AbortOnDropHandle<()>,
 }

@@ -24,6 +24,8 @@ pub struct ConsensusOptions {
     pub checkpoint_interval: Duration,
     /// Entries kept below the checkpoint for slow followers, in journal bytes.
     pub catchup_log_bytes: u64,
+    /// How long those entries are kept, if they lie in a journal file that is full.
+    pub catchup_log_time: Duration,
     /// How often leaders are moved back to their preferred nodes.
     pub balance_interval: Duration,
     /// Shards per node in each pool.
@@ -46,6 +48,7 @@ impl Default for ConsensusOptions {
             checkpoint_bytes: 64 << 20,
             checkpoint_interval: Duration::from_secs(30),
             catchup_log_bytes: 64 << 20,
+            catchup_log_time: Duration::from_secs(300),
             balance_interval: Duration::from_secs(5),
             shards_per_node: 3,
             default_replication: 3,
@@ -61,6 +64,7 @@ impl ConsensusOptions {
             bytes: self.checkpoint_bytes,
             interval: self.checkpoint_interval,
             kept_bytes: self.catchup_log_bytes,
+            kept_time: self.catchup_log_time,
         }
     }
 }

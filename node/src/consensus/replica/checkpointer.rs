@@ -38,29 +38,37 @@ pub(crate) struct CheckpointOptions {
     pub(crate) interval: Duration,
     /// Journal bytes kept below the checkpoint for slow followers.
     pub(crate) kept_bytes: u64,
+    /// How long those bytes are kept in a journal file that is full.
+    pub(crate) kept_time: Duration,
 }
 
-/// A checkpoint's position: its index, and the bytes applied up to it.
+/// A checkpoint's position: its index, the bytes applied up to it, and its time.
 struct Mark {
     index: u64,
     bytes: u64,
+    at: Instant,
 }
 
 /// Checkpoints that the log still reaches back to.
 struct Marks {
     kept_bytes: u64,
+    kept_time: Duration,
     /// Oldest first.
     marks: VecDeque<Mark>,
 }
 
 impl Marks {
-    /// Returns the newest checkpoint up to which the log may be purged, keeping `kept_bytes` and
-    /// all entries after any manifest that is being pulled.
-    fn purgeable(&mut self, bytes: u64, pulled: Option<u64>) -> Option<u64> {
-        let limit = bytes.checked_sub(self.kept_bytes)?;
+    /// Returns the newest checkpoint up to which the log may be purged. Keeps all entries after any
+    /// manifest that is being pulled, and `kept_bytes`. If the log pins a full journal file, those
+    /// bytes expire: in an idle shard they would keep the space of removed records for ever (S7).
+    fn purgeable(&mut self, bytes: u64, pulled: Option<u64>, pins_file: bool) -> Option<u64> {
+        let expires = pins_file && !mutants::planted!("idle-log-never-purged");
         let pulled = pulled.filter(|_| !mutants::planted!("log-not-kept-for-pulls"));
-        let may_go =
-            |mark: &Mark| mark.bytes <= limit && pulled.is_none_or(|pin| mark.index <= pin);
+        let may_go = |mark: &Mark| {
+            let is_beyond = mark.bytes.saturating_add(self.kept_bytes) <= bytes;
+            let is_expired = expires && mark.at.elapsed() >= self.kept_time;
+            (is_beyond || is_expired) && pulled.is_none_or(|pin| mark.index <= pin)
+        };
         let mut upto = None;
         while self.marks.front().is_some_and(may_go) {
             upto = self.marks.pop_front().map(|mark| mark.index);
@@ -85,12 +93,12 @@ impl Checkpointer {
     pub(crate) fn new(shard: Shard, options: CheckpointOptions) -> Self {
         let last = shard.store().checkpoint().map(|checkpoint| checkpoint.applied.index);
         let mut marks = VecDeque::new();
-        marks.extend(last.map(|index| Mark { index, bytes: 0 }));
+        marks.extend(last.map(|index| Mark { index, bytes: 0, at: Instant::now() }));
         Self {
             shard,
             bytes: options.bytes.max(1),
             interval: options.interval,
-            marks: Marks { kept_bytes: options.kept_bytes, marks },
+            marks: Marks { kept_bytes: options.kept_bytes, kept_time: options.kept_time, marks },
             last,
             last_bytes: 0,
             is_failing: false,
@@ -115,6 +123,7 @@ impl Checkpointer {
             };
             due = Instant::now() + self.interval;
             if self.shard.applied_index() == self.last && !give_all_up {
+                self.purge_idle_log().await;
                 continue;
             }
             let done = self.checkpoint(give_all_up).await;
@@ -152,13 +161,26 @@ impl Checkpointer {
         );
         mark!("checkpoint");
         if self.last != Some(index) {
-            self.marks.marks.push_back(Mark { index, bytes });
+            self.marks.marks.push_back(Mark { index, bytes, at: Instant::now() });
         }
         (self.last, self.last_bytes) = (Some(index), bytes);
-        let pulled = self.shard.core.log_pins.lowest();
-        let upto = if give_all_up { Some(index) } else { self.marks.purgeable(bytes, pulled) };
+        let upto = if give_all_up { Some(index) } else { self.purgeable() };
         self.announce(index, upto).await;
         Ok(())
+    }
+
+    /// Purges the entries that have expired since the last checkpoint.
+    async fn purge_idle_log(&mut self) {
+        if let (Some(last), Some(upto)) = (self.last, self.purgeable()) {
+            mark!("idle-log-purged");
+            self.announce(last, Some(upto)).await;
+        }
+    }
+
+    fn purgeable(&mut self) -> Option<u64> {
+        let core = &self.shard.core;
+        let pins_file = core.applied.journal.shard(core.applied.key()).pins_full_file();
+        self.marks.purgeable(self.last_bytes, core.log_pins.lowest(), pins_file)
     }
 
     /// Announces the checkpoint to openraft, and only then triggers the purge.
@@ -181,10 +203,35 @@ impl Checkpointer {
 mod tests {
     use super::*;
 
-    /// Returns the purge index with a checkpoint every 100 bytes, and 150 bytes kept.
+    const KEPT_TIME: Duration = Duration::from_secs(300);
+
+    /// A checkpoint every 100 bytes, and 150 bytes kept.
+    fn marks() -> Marks {
+        let mark = |n: u64| Mark { index: n * 10, bytes: n * 100, at: Instant::now() };
+        Marks { kept_bytes: 150, kept_time: KEPT_TIME, marks: (0..=5).map(mark).collect() }
+    }
+
     fn purged_at(bytes: u64, pulled: Option<u64>) -> Option<u64> {
-        let mark = |number: u64| Mark { index: number * 10, bytes: number * 100 };
-        Marks { kept_bytes: 150, marks: (0..=5).map(mark).collect() }.purgeable(bytes, pulled)
+        marks().purgeable(bytes, pulled, true)
+    }
+
+    async fn purged_once_expired(pulled: Option<u64>, pins_file: bool) -> Option<u64> {
+        let mut marks = marks();
+        sleep(KEPT_TIME).await;
+        marks.purgeable(550, pulled, pins_file)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_margin_expires_if_it_keeps_a_journal_file_but_never_under_a_pull() {
+        assert_eq!(purged_once_expired(None, true).await, Some(50));
+        assert_eq!(purged_once_expired(None, false).await, Some(40));
+        assert_eq!(purged_once_expired(Some(20), true).await, Some(20));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_margin_that_never_expires_is_noticed() {
+        let _bug = mutants::plant("idle-log-never-purged");
+        assert_eq!(purged_once_expired(None, true).await, Some(40));
     }
 
     #[test]

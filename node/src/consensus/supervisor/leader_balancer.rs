@@ -1,6 +1,6 @@
-//! Transfers leadership: back to the catalog's preferred node after a failover (S13), away from a
-//! node whose disk stalls (S4), and immediately away from one whose disk fills up (S19). Never
-//! forces a transfer: the target must be alive and caught up.
+//! Transfers leadership: back to the catalog's preferred node after a failover (S13), and
+//! immediately away from a node whose disk fills up (S19). Never forces a transfer: the target must
+//! be alive and caught up.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -106,22 +106,6 @@ fn is_level(shard: &Shard, node: NodeId, heartbeat: Duration) -> bool {
     let close = matched.is_some_and(|entry| entry.index + 1000 >= last);
     let acked = metrics.heartbeat.as_ref().and_then(|all| all.get(id)).and_then(Option::as_ref);
     close && acked.is_some_and(|at| at.elapsed() < heartbeat * 3)
-}
-
-/// Transfers every leadership away when a journal sync takes longer than two election timeouts: the
-/// followers would be faster.
-pub(crate) async fn leave_stalled_disk(context: &NodeContext) {
-    let limit = context.options.election_max * 2;
-    loop {
-        sleep(context.options.heartbeat).await;
-        if timeout(limit, context.parts.journal.barrier()).await.is_ok() {
-            continue;
-        }
-        tracing::error!(node = %context.node, "the journal stalls, transferring leaderships to other nodes");
-        for shard in context.replicas.all() {
-            hand_over(&shard).await;
-        }
-    }
 }
 
 impl Consensus {

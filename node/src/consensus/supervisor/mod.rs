@@ -10,3 +10,4 @@ pub(crate) mod peer_handler;
 pub(crate) mod raft_config;
 pub(crate) mod replica_supervisor;
 mod replica_task;
+pub(crate) mod stall_detector;

@@ -283,11 +283,16 @@ impl Journal {
         }
     }
 
-    /// Returns the bytes that are queued but not yet durable. Admission control upstream bounds
-    /// them.
+    /// Returns the bytes that are queued but not yet durable.
     #[must_use]
     pub fn queued_bytes(&self) -> usize {
         self.handle.shared.lock().queued_bytes
+    }
+
+    /// Returns a position that rises with every completed flush.
+    #[must_use]
+    pub fn flushed_to(&self) -> impl Ord + use<> {
+        self.handle.shared.lock().durable_to
     }
 
     /// Bytes of the files that recovery would need now, spare files not counted.

@@ -26,7 +26,7 @@ pub(super) enum Queued {
 /// The state protected by the lock.
 pub(super) struct QueueState {
     pub(super) logs: ReplicaLogs,
-    /// Unbounded, because `append` cannot wait. Admission control bounds it using `queued_bytes`.
+    /// Unbounded, because `append` cannot wait. Leaders limit their entries in flight.
     pub(super) queue: VecDeque<Queued>,
     /// Bytes of the queued frames and of the flush in flight.
     pub(super) queued_bytes: usize,

@@ -94,11 +94,19 @@ impl ShardLog {
         self.with_log(|log| Some(log.kept_bytes())).unwrap_or(0)
     }
 
+    /// Whether an entry of this log keeps a file in the journal that is no longer written to.
+    #[must_use]
+    pub fn pins_full_file(&self) -> bool {
+        let state = self.handle.shared.lock();
+        let (current, _) = state.durable_to;
+        state.logs.replicas.get(&self.key).is_some_and(|log| log.has_entries_before(current))
+    }
+
     /// Appends entries. They are readable on return and durable when `done` is called. An empty log
     /// accepts any first index, unless it has a purge mark, which the entry must follow.
     ///
-    /// The queue is unbounded, because this method cannot wait: admission control checks
-    /// [`Journal::queued_bytes`](super::Journal::queued_bytes).
+    /// The queue is unbounded, because this method cannot wait: leaders limit their entries in
+    /// flight.
     ///
     /// # Errors
     /// When the entries do not follow the log's end, one exceeds a quarter of a file, or the

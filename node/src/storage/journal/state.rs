@@ -140,6 +140,11 @@ impl ReplicaLog {
         marks.contains(&file) || self.shares.contains_key(&file)
     }
 
+    /// Whether an entry of this replica lies in a file older than `file`.
+    pub(super) fn has_entries_before(&self, file: u64) -> bool {
+        self.shares.keys().next().is_some_and(|oldest| *oldest < file)
+    }
+
     /// The oldest file that holds something of this replica.
     fn oldest_file(&self) -> Option<u64> {
         let marks = [self.vote_file, self.purged_file, self.doubt_file];
