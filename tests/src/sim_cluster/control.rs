@@ -11,6 +11,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 use waymark_node::env::{Env, Random};
 use waymark_node::node::{Listeners, NodeError};
+use waymark_node::storage::journal::JournalError;
 use waymark_node::storage::tables::MemoryTables;
 use waymark_proto::ids::{PartitionId, ShardId, TopicPartition};
 use waymark_proto::transport::Purpose;
@@ -65,10 +66,10 @@ impl SimCluster {
         let config = settings::of(&start, self.seed, self.needs);
         let dial = self.dial(&host(start.node), Purpose::Peer);
         // Do this before the future runs, or the node would still appear to have just stopped.
-        let disk = machine.begin_life();
+        let mut disk = machine.begin_life();
         Box::pin(async move {
             tokio::spawn(SimMachine::skip_when_told(machine.skip.subscribe()));
-            let env = Env {
+            let mut env = Env {
                 clock: Arc::new(machine.clock.clone()),
                 random: Arc::new(Random::seeded(start.seed)),
                 disk: Arc::new(disk.clone()),
@@ -86,6 +87,16 @@ impl SimCluster {
                     // Only startup fails this way. Restart the node, as a process supervisor would.
                     Err(NodeError::Journal(error)) if error.is_full_disk() => {
                         tracing::info!(node = start.node, %error, "a node cannot start");
+                        sleep(START_AGAIN).await;
+                    }
+                    // Empty the data directory, as the error tells an operator to.
+                    Err(NodeError::Journal(error @ JournalError::Lost { .. }))
+                        if machine.has_lost_synced_data() =>
+                    {
+                        tracing::info!(node = start.node, %error, "a node gets an empty disk");
+                        machine.disk.replace();
+                        disk = machine.begin_life();
+                        env.disk = Arc::new(disk.clone());
                         sleep(START_AGAIN).await;
                     }
                     ended => break ended,

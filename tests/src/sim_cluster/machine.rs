@@ -166,6 +166,12 @@ impl SimMachine {
         self.was_exposed.store(true, Ordering::SeqCst);
     }
 
+    /// Whether the disk has dropped falsely synced data, and the node has not caught up since. That
+    /// may be every flush of the journal, if the removal of an older file did survive.
+    pub(super) fn has_lost_synced_data(&self) -> bool {
+        self.was_exposed.load(Ordering::SeqCst) && self.is_doubted()
+    }
+
     /// Decides which writes survive a power loss. A lying disk keeps everything unless it was
     /// exposed: no promise could hold if it lost data that other nodes may lack.
     pub(super) fn lose_unsynced(&self, seed: u64) {
