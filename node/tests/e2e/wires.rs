@@ -9,6 +9,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
+use crate::resources::free_ports;
+
 /// Source node and target node.
 type NodePair = (u32, u32);
 
@@ -31,8 +33,9 @@ impl Wires {
         let mut wires = BTreeMap::new();
         for (from, _) in nodes() {
             for (to, target) in nodes().filter(|(to, _)| *to != from) {
-                let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
-                let port = listener.local_addr().unwrap().port();
+                // The system might choose a port that is meant for a node that has yet to start.
+                let [port] = free_ports();
+                let listener = TcpListener::bind(("127.0.0.1", port)).await.unwrap();
                 let is_cut = watch::Sender::new(false);
                 let relay = tokio::spawn(relay(listener, *target, is_cut.subscribe()));
                 wires.insert((from, to), Wire { port, is_cut, relay: relay.abort_handle() });
