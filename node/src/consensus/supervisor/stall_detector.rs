@@ -1,5 +1,6 @@
-//! Moves leaderships away from a node whose journal stalls (S4). Never moves one to a follower that
-//! is just as slow: when all disks are saturated, elections would only add an outage.
+//! Moves leaderships away from a node whose journal stalls (S4). A hung journal gives up all of
+//! them. A slow one gives way only to a faster follower: when all disks are saturated, elections
+//! would only add an outage.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
