@@ -18,6 +18,8 @@ pub(super) struct BrokerSender {
     pub(super) incarnation: u64,
     /// Partitions with batches to send, served round-robin.
     pub(super) line: VecDeque<u32>,
+    /// Batches that were sent on the stream and have no response yet.
+    pub(super) unanswered: usize,
     /// The time of the node's last response, or of the first request after an idle period.
     pub(super) heard: Instant,
     /// The node throttles requests until this time.
@@ -33,6 +35,7 @@ impl Default for BrokerSender {
             stream: None,
             incarnation: 0,
             line: VecDeque::new(),
+            unanswered: 0,
             heard: now,
             quiet_until: now,
             draining: false,
@@ -43,7 +46,15 @@ impl Default for BrokerSender {
 /// A leader that does not respond for this long may be partitioned.
 pub(super) const SILENCE: Duration = Duration::from_secs(2);
 
+/// The unanswered batches from which a node counts as backlogged. A dozen partitions with full
+/// windows stay below it, so it never delays the records of a producer with few partitions.
+const BACKLOG: usize = 64;
+
 impl BrokerSender {
+    pub(super) fn is_backlogged(&self) -> bool {
+        self.unanswered >= BACKLOG
+    }
+
     pub(super) fn stream_id(&self, node: i32) -> StreamId {
         StreamId { node, incarnation: self.incarnation }
     }
@@ -51,6 +62,7 @@ impl BrokerSender {
     /// Records a response's arrival time, throttle and draining notice.
     pub(super) fn reported(&mut self, answer: &wire::ProduceResponse, now: Instant) {
         self.heard = now;
+        self.unanswered = self.unanswered.saturating_sub(answer.receipts.len());
         self.quiet_until = self.quiet_until.max(now + throttle(answer.throttle_ms));
         let notice = answer.notice.as_ref().map(wire::Notice::kind);
         self.draining |= notice == Some(wire::NoticeKind::Draining);

@@ -21,6 +21,14 @@ const REQUEST_BYTES: usize = 1 << 20;
 /// The largest initial capacity of a request, in batches.
 const FIRST_ROOM: usize = 64;
 
+/// A request that is being filled.
+struct Draft {
+    node: i32,
+    /// The node has many unanswered batches.
+    is_backlogged: bool,
+    batches: Vec<wire::ProduceBatch>,
+}
+
 impl Driver {
     /// Sends due batches until none remain or the transport applies back-pressure.
     pub(super) fn send_due(&mut self, now: Instant) {
@@ -45,7 +53,13 @@ impl Driver {
         if !known.line.is_empty() && self.opened(node, &mut known) {
             // Taken out of the map, so that the permit does not borrow the driver.
             if let Some(permit) = known.stream.as_ref().and_then(ProduceStream::reserve) {
-                let request = self.request(node, &mut known.line, now);
+                let draft = Draft {
+                    node,
+                    is_backlogged: known.is_backlogged(),
+                    batches: Vec::with_capacity(known.line.len().min(FIRST_ROOM)),
+                };
+                let request = self.request(draft, &mut known.line, now);
+                known.unanswered += request.batches.len();
                 sent = !request.batches.is_empty();
                 if sent {
                     permit.send(request);
@@ -111,7 +125,7 @@ impl Driver {
         };
         known.incarnation = self.next_incarnation;
         self.next_incarnation += 1;
-        (known.heard, known.draining) = (Instant::now(), false);
+        (known.heard, known.draining, known.unanswered) = (Instant::now(), false, 0);
         let stream = known.stream_id(node);
         let room = Arc::clone(&self.shared.work);
         known.stream = Some(ProduceStream::open(link, stream, self.events.clone(), room));
@@ -120,7 +134,7 @@ impl Driver {
 
     fn request(
         &mut self,
-        node: i32,
+        mut draft: Draft,
         line: &mut VecDeque<u32>,
         now: Instant,
     ) -> wire::ProduceRequest {
@@ -128,14 +142,13 @@ impl Driver {
         let longest = REQUEST_BYTES.min(limits.request_bytes);
         // The last partition may add a whole window of retries.
         let most = limits.request_batches.saturating_sub(self.shared.window() - 1).max(1);
-        let mut batches = Vec::with_capacity(line.len().min(FIRST_ROOM));
         let mut bytes = 0;
-        while bytes < longest && batches.len() < most {
+        while bytes < longest && draft.batches.len() < most {
             let Some(index) = line.pop_front() else { break };
             self.partitions[index as usize].queued = false;
-            let before = batches.len();
-            let more = self.gather(index, node, now, &mut batches);
-            bytes += batches[before..].iter().map(|batch| batch.batch.len()).sum::<usize>();
+            let before = draft.batches.len();
+            let more = self.gather(index, &mut draft, now);
+            bytes += draft.batches[before..].iter().map(|batch| batch.batch.len()).sum::<usize>();
             if more {
                 self.partitions[index as usize].queued = true;
                 line.push_back(index);
@@ -143,20 +156,15 @@ impl Driver {
         }
         let timeout = self.shared.client.config().request_timeout.as_millis();
         wire::ProduceRequest {
-            batches,
+            batches: draft.batches,
             durability: durability(self.shared.config.acks).into(),
             timeout_ms: i32::try_from(timeout).unwrap_or(i32::MAX),
         }
     }
 
     /// Adds a partition's retries, or else one new batch. Returns whether it may have more to send.
-    fn gather(
-        &mut self,
-        index: u32,
-        node: i32,
-        now: Instant,
-        batches: &mut Vec<wire::ProduceBatch>,
-    ) -> bool {
+    fn gather(&mut self, index: u32, draft: &mut Draft, now: Instant) -> bool {
+        let node = draft.node;
         let partition = &mut self.partitions[index as usize];
         if partition.sequencer.on_wire() > 0 && partition.carried_by != Some(node) {
             return false;
@@ -180,19 +188,13 @@ impl Driver {
             let repeated = again
                 .into_iter()
                 .map(|(serial, bytes)| to_wire(partition, tag(index, serial), epoch, bytes));
-            batches.extend(repeated);
+            draft.batches.extend(repeated);
             return true;
         }
-        self.gather_new(index, node, now, batches)
+        self.gather_new(index, draft, now)
     }
 
-    fn gather_new(
-        &mut self,
-        index: u32,
-        node: i32,
-        now: Instant,
-        batches: &mut Vec<wire::ProduceBatch>,
-    ) -> bool {
+    fn gather_new(&mut self, index: u32, draft: &mut Draft, now: Instant) -> bool {
         let shared = Arc::clone(&self.shared);
         let partition = &mut self.partitions[index as usize];
         if let Some(error) = partition.sequencer.fenced().cloned() {
@@ -206,9 +208,14 @@ impl Driver {
         {
             return false;
         }
-        let due = |opened: Instant| shared.flushing() || now >= opened + shared.config.linger;
+        // Nagle's rule: a node's work is mostly per batch, so more small batches would only add to
+        // its backlog. The response to the batch in flight enqueues the partition again.
+        let keeps_filling = draft.is_backlogged && partition.sequencer.on_wire() > 0;
+        let due = |opened: Instant| {
+            shared.flushing() || (!keeps_filling && now >= opened + shared.config.linger)
+        };
         let Some(waiting) = partition.queue.take(due) else {
-            if let Some(opened) = partition.queue.open_since() {
+            if let Some(opened) = partition.queue.open_since().filter(|_| !keeps_filling) {
                 self.timers.insert((opened + shared.config.linger, index));
             }
             return false;
@@ -238,9 +245,9 @@ impl Driver {
             // order.
             return true;
         }
-        partition.carried_by = Some(node);
+        partition.carried_by = Some(draft.node);
         let epoch = shared.leader_epoch(&partition.queue.at);
-        batches.push(to_wire(partition, tag(index, serial), epoch, bytes));
+        draft.batches.push(to_wire(partition, tag(index, serial), epoch, bytes));
         true
     }
 }

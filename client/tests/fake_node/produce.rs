@@ -97,6 +97,54 @@ async fn the_producer_remembers_the_limit_of_a_refused_batch() {
     in_order(&fake, 16);
 }
 
+/// Leaves one batch per partition unanswered, then sends four more records to partition 0, one at a
+/// time. Returns the number of records in each of that partition's batches.
+async fn batches_behind_unanswered(partitions: i32) -> Vec<i32> {
+    let (fake, producer) = started(partitions, at_once()).await;
+    fake.lock().held = true;
+    let mut acks = Vec::new();
+    for partition in (0..partitions).chain([0; 4]) {
+        acks.push(producer.send(record("v").partition(partition)).await.unwrap());
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    fake.lock().held = false;
+    for ack in acks {
+        ack.await.unwrap();
+    }
+    in_order(&fake, 5);
+    let inner = fake.lock();
+    inner.logs[&0].batches.iter().map(|(_, batch)| record_count(batch)).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn records_for_a_backlogged_node_gather_behind_the_batch_in_flight() {
+    assert_eq!(batches_behind_unanswered(100).await, [1, 4]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn records_for_few_partitions_do_not_wait_for_the_batch_in_flight() {
+    assert_eq!(batches_behind_unanswered(12).await, [1; 5]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn gathered_records_arrive_once_and_in_order_when_the_backlog_fails() {
+    let (fake, producer) = started(100, at_once()).await;
+    fake.lock().held = true;
+    fake.faults([Fault::Refuse(Code::NoQuorum, Class::Retry), Fault::AppendAndBreak, Fault::Break]);
+    let mut acks = Vec::new();
+    for offset in 0..3 {
+        for partition in 0..100 {
+            acks.push((offset, producer.send(record("v").partition(partition)).await.unwrap()));
+        }
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    fake.lock().held = false;
+    for (offset, ack) in acks {
+        assert_eq!(ack.await.unwrap().offset, Some(offset));
+    }
+    assert!(fake.lock().logs.values().all(|log| log.next_offset == 3));
+}
+
 #[tokio::test]
 async fn a_node_that_asks_for_quiet_is_sent_nothing_meanwhile() {
     let (fake, producer) = started(1, at_once()).await;
