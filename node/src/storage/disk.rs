@@ -30,6 +30,15 @@ pub enum OpenMode {
     Direct,
 }
 
+/// Whether the bytes of a journal flush are worth their place in the page cache.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Caching {
+    /// Consumers will read them from this file.
+    Keep,
+    /// Consumers will read their copy in a segment.
+    Bypass,
+}
+
 /// The result of [`DiskFile::allocate`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Allocation {
@@ -119,7 +128,9 @@ pub trait DiskFile: Send + Sync + Debug + 'static {
         &self,
         offset: u64,
         data: AlignedBuf,
+        caching: Caching,
     ) -> (Result<(), FlushError>, AlignedBuf) {
+        let _ = caching;
         let (written, data) = self.write_blocks(offset, data).await;
         match written {
             Ok(()) => (self.sync().await.map_err(FlushError::Sync), data),

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use tokio::sync::watch;
 use waymark_node::storage::disk::{
-    AlignedBuf, Allocation, Disk, DiskFile, FlushError, OpenMode, Space,
+    AlignedBuf, Allocation, Caching, Disk, DiskFile, FlushError, OpenMode, Space,
 };
 use waymark_node::storage::real_disk::RealDisk;
 
@@ -95,9 +95,10 @@ impl DiskFile for StalledFile {
         &self,
         offset: u64,
         data: AlignedBuf,
+        caching: Caching,
     ) -> (Result<(), FlushError>, AlignedBuf) {
         self.gate().await;
-        self.file.write_blocks_and_sync(offset, data).await
+        self.file.write_blocks_and_sync(offset, data, caching).await
     }
     async fn set_len(&self, len: u64) -> io::Result<()> {
         self.file.set_len(len).await

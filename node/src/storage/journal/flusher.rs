@@ -283,7 +283,8 @@ impl Flusher {
             let _ = file.write.sync().await;
             (written.map_err(FlushError::Write), buf)
         } else {
-            file.write.write_blocks_and_sync(self.at, buf).await
+            let caching = self.shared.lock().caching();
+            file.write.write_blocks_and_sync(self.at, buf, caching).await
         };
         self.buf = buf;
         written

@@ -14,6 +14,7 @@ use super::frame::{FrameFact, JournalFrame};
 use super::state::{NOWHERE, ReplicaLogs};
 use super::stats::JournalStats;
 use super::{FlushCallback, JournalError};
+use crate::storage::disk::Caching;
 
 /// An item in the flusher's queue.
 pub(super) enum Queued {
@@ -34,7 +35,8 @@ pub(super) struct QueueState {
     pub(super) queued_frames: u64,
     /// The chain, by file number; the last one is being written.
     pub(super) files: BTreeMap<u64, JournalFile>,
-    /// Files of the chain that segments have hard-linked since startup. Only a hint for carrying.
+    /// Files of the chain that segments have hard-linked since startup. Only a hint, for carrying
+    /// and caching.
     pub(super) linked: BTreeSet<u64>,
     /// The file written last and its durable length. All earlier files are fully durable.
     pub(super) durable_to: (u64, u64),
@@ -139,6 +141,13 @@ impl Shared {
 }
 
 impl QueueState {
+    /// Predicts where consumers will read the next flush: here, if segments refer to a file of the
+    /// chain. Otherwise the page cache would hold every record twice.
+    pub(super) fn caching(&self) -> Caching {
+        let is_referred_to = self.linked.last().is_some_and(|file| self.files.contains_key(file));
+        if is_referred_to { Caching::Keep } else { Caching::Bypass }
+    }
+
     /// Fails if the journal is closed or the replica was forgotten.
     pub(super) fn check_open(&self, key: Option<ReplicaKey>) -> Result<(), JournalError> {
         if let Some(why) = &self.closed {

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use waymark_proto::ids::{NodeId, ReplicaId, ReplicaKey, ShardId};
 
-use super::{Journal, JournalError, JournalOptions, ShardLog};
+use super::{Journal, JournalError, JournalOptions, PayloadOnDisk, ShardLog};
+use crate::storage::disk::Caching;
 use crate::storage::raft_record::{EntryKind, LogEntry, LogId, Vote};
 use crate::storage::real_disk::RealDisk;
 
@@ -57,6 +58,27 @@ async fn what_was_acknowledged_is_there_after_a_restart() {
     assert_eq!(log.last_purged(), Some(entry(5, b"").id));
     assert_eq!(log.read(0, 99, 1 << 20).await.unwrap(), [entry(6, b"six"), entry(7, b"sieben")]);
     assert_eq!(log.read(7, 99, 1).await.unwrap(), [entry(7, b"sieben")]);
+}
+
+#[tokio::test]
+async fn flushes_are_cached_only_while_segments_refer_to_the_journal() {
+    let root = tempfile::tempdir().unwrap();
+    let journal = open(root.path(), 0).await;
+    let log = journal.shard(key(1));
+    let caching = || log.handle.shared.lock().caching();
+    append(&log, vec![entry(1, b"one")]).await;
+    assert_eq!(caching(), Caching::Bypass);
+
+    let PayloadOnDisk::Synced(payload) = log.payload_on_disk(1, 1) else { unreachable!() };
+    log.note_linked(payload.file);
+    assert_eq!(caching(), Caching::Keep);
+
+    for index in 2..20 {
+        append(&log, vec![entry(index, &vec![0; 200 << 10])]).await;
+        log.purge(entry(index, b"").id).unwrap();
+    }
+    assert!(!log.is_in_journal(payload.file));
+    assert_eq!(caching(), Caching::Bypass);
 }
 
 #[tokio::test]

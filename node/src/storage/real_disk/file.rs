@@ -21,7 +21,7 @@ use rustix::io::{Errno, ReadWriteFlags};
 use super::file_system::FlushPolicy;
 use super::flush_thread::FlushThread;
 use super::zero_ahead::{AHEAD, ZeroAhead, unwritten_end};
-use crate::storage::disk::{AlignedBuf, Allocation, DiskFile, FlushError, OpenMode};
+use crate::storage::disk::{AlignedBuf, Allocation, Caching, DiskFile, FlushError, OpenMode};
 
 /// Longer reads are never tried inline: the copy would delay the thread's other tasks.
 const INLINE_READ: usize = 256 * 1024;
@@ -125,10 +125,11 @@ impl RealFile {
     }
 
     /// Writes a journal flush, and zeros after it if they speed up the next ones.
-    fn write_flush(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write_flush(&self, offset: u64, data: &[u8], caching: Caching) -> io::Result<()> {
         let flush = offset..offset + data.len() as u64;
         let zeros = self.direct.as_ref().and_then(|direct| direct.zero_ahead.lock().flushed(flush));
-        self.write_aligned(offset, data, data.len() < self.policy.cached_from)?;
+        let is_direct = caching == Caching::Bypass || data.len() < self.policy.cached_from;
+        self.write_aligned(offset, data, is_direct)?;
         let Some(zeros) = zeros else { return Ok(()) };
         let mut buffer = AlignedBuf::with_capacity(AHEAD);
         buffer.extend_zeros(usize::try_from(zeros.end - zeros.start).unwrap_or(AHEAD));
@@ -205,10 +206,11 @@ impl DiskFile for RealFile {
         &self,
         offset: u64,
         data: AlignedBuf,
+        caching: Caching,
     ) -> (Result<(), FlushError>, AlignedBuf) {
         let file = self.clone();
         let call = move |data: &[u8]| {
-            file.write_flush(offset, data).map_err(FlushError::Write)?;
+            file.write_flush(offset, data, caching).map_err(FlushError::Write)?;
             file.file.sync_data().map_err(FlushError::Sync)
         };
         self.flushes.run(data, call).await

@@ -3,10 +3,10 @@
 
 use std::fs::File;
 
-/// Journal flushes of at least this size use the page cache. Including the sync, they take at most
-/// two thirds of the time of direct writes (three concurrent writers of 1 MiB: 760 to 930 MB/s
-/// against 370 to 390), and slightly lagging readers find them in memory. For smaller flushes,
-/// direct writes are just as fast.
+/// Journal flushes of at least this size may use the page cache. Including the sync, they take at
+/// most two thirds of the time of direct writes (three concurrent writers of 1 MiB: 760 to 930 MB/s
+/// against 370 to 390), but more processor time. For smaller flushes, direct writes are just as
+/// fast.
 const CACHED_FLUSH: usize = 64 * 1024;
 /// Magic numbers of ext4, XFS, btrfs, ZFS and F2FS, which reserve space on a buffered write. Others
 /// may report a full disk only at the sync, which leaves the content unknown (S4, S19).
@@ -23,7 +23,7 @@ const OVERLAYFS: i64 = 0x794c_7630;
 /// How journal flushes are written on one file system.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct FlushPolicy {
-    /// Minimum size of a flush that uses the page cache.
+    /// Minimum size of a flush that may use the page cache.
     pub(super) cached_from: usize,
     /// Whether a written block is overwritten in place, and so syncs faster than a reserved one.
     pub(super) overwrites_in_place: bool,

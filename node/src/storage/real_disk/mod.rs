@@ -157,7 +157,7 @@ mod tests {
 
     use super::zero_ahead::{AHEAD, unwritten_end};
     use super::*;
-    use crate::storage::disk::{AlignedBuf, BLOCK};
+    use crate::storage::disk::{AlignedBuf, BLOCK, Caching};
 
     #[tokio::test]
     async fn a_data_directory_has_one_owner() {
@@ -238,7 +238,7 @@ mod tests {
             let mut data = AlignedBuf::default();
             data.extend_from_slice(flush);
             let offset = u64::from(index) * flush.len() as u64;
-            file.write_blocks_and_sync(offset, data).await.0.unwrap();
+            file.write_blocks_and_sync(offset, data, Caching::Keep).await.0.unwrap();
         }
         let path = root.path().join("direct");
         if shows_written {
@@ -259,7 +259,8 @@ mod tests {
         for round in 1..4_u8 {
             data.clear();
             data.extend_from_slice(&[round; BLOCK]);
-            let (written, buffer) = file.write_blocks_and_sync(BLOCK as u64, data).await;
+            let (written, buffer) =
+                file.write_blocks_and_sync(BLOCK as u64, data, Caching::Bypass).await;
             written.unwrap();
             data = buffer;
             assert_eq!(reader.read_at(BLOCK as u64, 9).await.unwrap(), vec![round; 9]);
