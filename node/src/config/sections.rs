@@ -109,7 +109,7 @@ section! {
         /// They stay in their journal file, and the segment refers to them. The partition's folder
         /// then holds a hard link to that file, so copy data directories with a program that
         /// preserves links (`cp -a`, `rsync -H`). 0 copies all batches to their segments.
-        refer_bytes: Size = Size(0), between(Size(0), Size::gib(1));
+        refer_bytes: Size = Size::kib(64), between(Size(0), Size::gib(1));
         /// Interval at which this node frees unused space in journal files that segments refer to.
         /// Such a file is deleted with the last segment that refers to it.
         reclaim_interval: Duration = secs(300), between(ms(100), secs(86_400));
