@@ -141,10 +141,10 @@ impl Shared {
 }
 
 impl QueueState {
-    /// Predicts where consumers will read the next flush: here, if segments refer to a file of the
-    /// chain. Otherwise the page cache would hold every record twice.
+    /// Predicts where consumers will read the next flush: here, if segments refer to the current
+    /// file or the one before it. Otherwise the page cache would hold every record twice.
     pub(super) fn caching(&self) -> Caching {
-        let is_referred_to = self.linked.last().is_some_and(|file| self.files.contains_key(file));
+        let is_referred_to = self.files.keys().rev().take(2).any(|file| self.linked.contains(file));
         if is_referred_to { Caching::Keep } else { Caching::Bypass }
     }
 

@@ -75,10 +75,8 @@ async fn flushes_are_cached_only_while_segments_refer_to_the_journal() {
 
     for index in 2..20 {
         append(&log, vec![entry(index, &vec![0; 200 << 10])]).await;
-        log.purge(entry(index, b"").id).unwrap();
     }
-    assert!(!log.is_in_journal(payload.file));
-    assert_eq!(caching(), Caching::Bypass);
+    assert_eq!(caching(), Caching::Bypass, "two newer files have no references");
 }
 
 #[tokio::test]
