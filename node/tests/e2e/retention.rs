@@ -80,7 +80,7 @@ async fn retention_by_size_leaves_at_least_the_limit() {
 
 /// Small journal files, and every step towards free space takes a fraction of a second.
 const RECLAIMING: &str = "[journal]\nfile_bytes = \"8 MiB\"\n\
-    [store]\nrefer_bytes = \"64 KiB\"\nreclaim_interval = \"200 ms\"\n\
+    [store]\nreclaim_interval = \"200 ms\"\n\
     [consensus]\ncheckpoint_interval = \"200 ms\"\ncatchup_log_time = \"1 s\"\n\
     [broker]\nretention_interval = \"200 ms\"\n";
 
