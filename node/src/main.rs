@@ -2,10 +2,6 @@
 
 mod commands;
 
-// The shipped binary contains no planted bugs, not even disabled ones.
-#[cfg(feature = "mutants")]
-compile_error!("the binary is never built with the feature `mutants`: see tests/mutated");
-
 use std::process::ExitCode;
 
 fn main() -> ExitCode {

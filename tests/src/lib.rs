@@ -57,3 +57,8 @@ mod sim_run;
 pub mod swarm;
 pub mod trace_hash;
 mod workload;
+
+/// A run makes many small allocations on one thread; mimalloc cuts its time by a tenth. It stands
+/// here because the profile of the tests does not optimise `sim` itself.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -31,10 +31,6 @@ use waymark_tests::swarm::FaultClass;
 use waymark_tests::trace_hash::{Fingerprint, TraceHash};
 use waymark_tests::{deterministic_libc, evidence, meta};
 
-/// A run makes many small allocations on one thread; mimalloc cuts its time by a tenth.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 /// The default seed range, and the end of the range for a batch with a time limit.
 const SEEDS: Range<u64> = 1..101;
 const UNTIL_TIME_ENDS: u64 = 1_000_000;

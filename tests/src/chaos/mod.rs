@@ -182,7 +182,7 @@ fn save_evidence(folder: TempDir, events: &[(Duration, Event)]) -> io::Result<()
 /// Builds the release binary.
 fn build() -> io::Result<PathBuf> {
     println!("building the node as it is shipped: `cargo build --release`");
-    let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..");
+    let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..");
     let status = Command::new("cargo")
         .args(["build", "--release", "--locked"])
         .current_dir(&root)

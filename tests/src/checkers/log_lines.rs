@@ -44,12 +44,11 @@ impl Unexpected {
 
     /// Checks one line. `text` is the whole formatted line.
     pub(crate) fn judge(&self, metadata: &Metadata<'_>, text: &str) {
-        // The library with planted bugs has a name of its own.
-        let target = metadata.target().replacen("waymark_node_mutated", "waymark_node", 1);
-        if is_judged(*metadata.level(), &target) && !is_expected(&target, text, &self.fault_kinds) {
+        let target = metadata.target();
+        if is_judged(*metadata.level(), target) && !is_expected(target, text, &self.fault_kinds) {
             self.record(text.to_owned());
         }
-        let is_read = *metadata.level() <= Level::INFO && is_own(&target);
+        let is_read = *metadata.level() <= Level::INFO && is_own(target);
         if let Some(word) = inside_of(text).filter(|_| is_read) {
             self.record(format!("{text} (it shows {word:?})"));
         }

@@ -128,7 +128,7 @@ async fn purged_files_are_used_again_and_what_is_kept_moves_on() {
 }
 
 /// Prints what an append costs on this machine's disk:
-/// `cargo test -p waymark-node --lib cost_of -- --ignored --nocapture`, in a folder named by
+/// `cargo test --workspace --test node cost_of -- --ignored --nocapture`, in a folder named by
 /// `JOURNAL_DIR` or the temporary one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "a measurement, not a check"]
