@@ -98,9 +98,12 @@ pub struct ReplicaChecker {
 impl ReplicaChecker {
     /// Checks one step: all running replicas, the latest acks, and node-level violations.
     pub fn check(&mut self, snapshots: &[ReplicaSnapshot], acks: &[Ack], wrong: NodeViolations) {
+        // Records are large and this runs in every step, so they are changed where they are.
+        let mut replicas = std::mem::take(&mut self.replicas);
         for snapshot in snapshots {
-            self.observe(snapshot);
+            self.observe(snapshot, replicas.entry((snapshot.shard, snapshot.replica)).or_default());
         }
+        self.replicas = replicas;
         // Only after observing all replicas: a leader's follower may have just started.
         for snapshot in snapshots {
             self.note_beliefs(snapshot);
@@ -132,9 +135,7 @@ impl ReplicaChecker {
         self.found.push(Violation { id, evidence });
     }
 
-    fn observe(&mut self, snapshot: &ReplicaSnapshot) {
-        let mut known =
-            self.replicas.remove(&(snapshot.shard, snapshot.replica)).unwrap_or_default();
+    fn observe(&mut self, snapshot: &ReplicaSnapshot, known: &mut ReplicaRecord) {
         if known.life != snapshot.life {
             (known.life, known.applied, known.last, known.compared) =
                 (snapshot.life, None, None, None);
@@ -152,15 +153,14 @@ impl ReplicaChecker {
         };
         if !known.compared.as_ref().is_some_and(same) {
             if snapshot.honest_disk {
-                self.check_beliefs(snapshot, &known);
+                self.check_beliefs(snapshot, known);
             }
-            self.check_entries(snapshot, &mut known);
-            self.check_applied(snapshot, &mut known);
+            self.check_entries(snapshot, known);
+            self.check_applied(snapshot, known);
             self.check_leader(snapshot);
             let (raft_status, vote, held) = (snapshot.raft_status.clone(), known.vote, known.held);
             known.compared = Some(Compared { raft_status, vote, held, committed });
         }
-        self.replicas.insert((snapshot.shard, snapshot.replica), known);
     }
 
     /// Checks R5, and the node-internal half of R6.

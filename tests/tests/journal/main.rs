@@ -266,8 +266,10 @@ impl JournalRun {
         if self.with_io_errors && self.rng.random_bool(0.5) {
             self.disk.set_faults(Faults { sync_errors: 0.02, ..Faults::default() });
         }
+        let mut model = self.now();
         for _ in 0..self.rng.random_range(0..300) {
-            let op = self.next_op();
+            let op = self.op_after(&model);
+            model.apply(&op);
             let before = self.pending.len();
             self.pending.extend(steps(&op));
             let count = self.pending.len();
@@ -304,8 +306,13 @@ impl JournalRun {
     }
 
     fn next_op(&mut self) -> Op {
+        self.op_after(&self.now())
+    }
+
+    fn op_after(&mut self, model: &Model) -> Op {
         let shard = self.rng.random_range(0..SHARDS);
-        let log = self.now().logs.remove(&shard).unwrap_or_default();
+        let empty = ModelLog::default();
+        let log = model.logs.get(&shard).unwrap_or(&empty);
         let last = log.last();
         let kept = log.entries.len();
         match self.rng.random_range(0..20) {

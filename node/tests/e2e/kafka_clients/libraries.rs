@@ -165,14 +165,11 @@ fn aiokafka(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
 
 fn go(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
     fs::write(folder.join("main.go"), include_str!("client.go")).unwrap();
-    for words in [
-        "mod init client",
-        &format!("get {package}"),
-        "mod tidy",
-        "build -buildvcs=false -o client .",
-    ] {
-        let mut command = Command::new("go");
-        run(command.args(words.split(' ')).env("CGO_ENABLED", "0").current_dir(folder))?;
+    // A program that runs for seconds is not worth optimising.
+    let build = ["build", "-gcflags=all=-N -l", "-buildvcs=false", "-o", "client", "."];
+    let settings = [("CGO_ENABLED", "0"), ("GOGC", "800")];
+    for words in [&["mod", "init", "client"][..], &["get", package], &["mod", "tidy"], &build] {
+        run(Command::new("go").args(words).envs(settings).current_dir(folder))?;
     }
     Ok(vec![folder.join("client").into()])
 }
