@@ -1,7 +1,9 @@
 //! Seeded simulations of whole nodes: runs are reproducible, guarantees hold, and planted bugs are
 //! caught. Each run is a separate process, and a failure prints the command that reproduces it.
-//! By default only a sample runs, and `.ci/run` adds the ignored tests of [`rest`]. For more seeds:
-//! `cargo run --profile sim -p waymark-tests --bin sim -- --seeds 1..2001`.
+//! By default only a sample runs; the ignored tests of [`rest`] have the other cases. For more
+//! seeds: `cargo run --profile sim -p waymark-tests --bin sim -- --seeds 1..2001`.
+
+mod share;
 
 use waymark_tests::coverage_table;
 use waymark_tests::meta;
@@ -11,6 +13,8 @@ use waymark_tests::plan::Plan;
 use waymark_tests::process::Simulation;
 use waymark_tests::regressions::scenarios;
 use waymark_tests::scenarios::profile::Profile;
+
+use self::share::Share;
 
 /// The seed of each scenario. Most runs are also the baseline for a planted bug, and run once for
 /// both purposes.
@@ -23,24 +27,6 @@ const SHORT_STORMS: u64 = 100;
 const STORM_WITHOUT_A_GROUP: u64 = 2;
 const STORM_WITH_A_GROUP: u64 = 4;
 
-/// One case in this many belongs to the sample.
-const ONE_IN: usize = 8;
-
-/// One of the two parts of a list of cases.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Share {
-    Sample,
-    Rest,
-}
-
-impl Share {
-    fn of<T>(self, all: impl IntoIterator<Item = T>) -> Vec<T> {
-        let share = |index| if index % ONE_IN == 0 { Self::Sample } else { Self::Rest };
-        let own = all.into_iter().enumerate().filter(|(index, _)| share(*index) == self);
-        own.map(|(_, case)| case).collect()
-    }
-}
-
 fn held(plan: &Plan) -> Outcome {
     let ended = Simulation::once(plan);
     assert!(ended.held(), "{}", ended.report);
@@ -50,7 +36,7 @@ fn held(plan: &Plan) -> Outcome {
 
 fn all_hold(plans: &[Plan]) {
     std::thread::scope(|scope| {
-        for some in plans.chunks(plans.len().div_ceil(JOBS)) {
+        for some in plans.chunks(plans.len().div_ceil(JOBS).max(1)) {
             scope.spawn(move || some.iter().for_each(|plan| drop(held(plan))));
         }
     });
@@ -69,15 +55,25 @@ fn regressions(share: Share) -> Vec<Plan> {
     share.of(all.filter_map(|scenario| scenario.plan))
 }
 
-fn storm_repeats(seed: u64) {
-    let storm = Plan { seconds: 5, ..Plan::new(Profile::Swarm, seed) };
-    assert_eq!(storm.has_group(), seed == STORM_WITH_A_GROUP);
-    assert!(meta::repeats(&storm), "storm {seed} does not repeat");
+/// Runs each plan twice with every event hashed, which costs as much as eight plain runs.
+fn runs_repeat(share: Share) {
+    let storm = |seed, seconds| Plan { seconds, ..Plan::new(Profile::Swarm, seed) };
+    let with_a_group = storm(STORM_WITH_A_GROUP, 5);
+    assert!(with_a_group.has_group());
+    let plans = [
+        storm(STORM_WITHOUT_A_GROUP, 1),
+        storm(STORM_WITHOUT_A_GROUP, 5),
+        with_a_group,
+        Plan::new(Profile::PowerLossAll, 2),
+    ];
+    for plan in share.of(plans) {
+        assert!(meta::repeats(&plan), "two runs differ: {plan}");
+    }
 }
 
 #[test]
 fn the_same_seed_gives_the_same_events_in_two_processes() {
-    storm_repeats(STORM_WITHOUT_A_GROUP);
+    runs_repeat(Share::Sample);
 }
 
 #[test]
@@ -191,27 +187,26 @@ mod rest {
     }
 
     #[test]
-    #[ignore = "runs in .ci/run"]
-    fn a_scenario_and_a_storm_with_a_group_repeat_too() {
-        assert!(meta::repeats(&Plan::new(Profile::PowerLossAll, 2)), "a story does not repeat");
-        storm_repeats(STORM_WITH_A_GROUP);
+    #[ignore = "a part runs in .ci/run"]
+    fn the_same_seed_gives_the_same_events_in_two_processes() {
+        runs_repeat(Share::of_the_rest());
     }
 
     #[test]
-    #[ignore = "runs in .ci/run"]
+    #[ignore = "a part runs in .ci/run"]
     fn promises_hold_through_storms() {
-        all_hold(&storms(Share::Rest));
+        all_hold(&storms(Share::of_the_rest()));
     }
 
     #[test]
-    #[ignore = "runs in .ci/run"]
+    #[ignore = "a part runs in .ci/run"]
     fn the_scenarios_of_bugs_that_were_found_hold() {
-        all_hold(&regressions(Share::Rest));
+        all_hold(&regressions(Share::of_the_rest()));
     }
 
     #[test]
-    #[ignore = "runs in .ci/run"]
+    #[ignore = "a part runs in .ci/run"]
     fn every_planted_bug_is_caught() {
-        assert!(mutants::hunt(&Share::Rest.of(mutants::TABLE), JOBS), "some of them live");
+        assert!(mutants::hunt(&Share::of_the_rest().of(mutants::TABLE), JOBS), "some of them live");
     }
 }
