@@ -1,9 +1,10 @@
 //! Seeded simulations of whole nodes: runs are reproducible, guarantees hold, and planted bugs are
 //! caught. Each run is a separate process, and a failure prints the command that reproduces it.
-//! By default only a sample runs; the ignored tests of [`rest`] have the other cases. For more
-//! seeds: `cargo run --profile sim -p waymark-tests --bin sim -- --seeds 1..2001`.
+//! By default only some scenarios run, and a [`part`] of the storms and planted bugs. The ignored
+//! tests of [`rest`] are the other scenarios, and `SIM_PART=1/1` takes all parts. For more seeds:
+//! `cargo run --profile sim -p waymark-tests --bin sim -- --seeds 1..2001`.
 
-mod share;
+mod part;
 
 use waymark_tests::coverage_table;
 use waymark_tests::meta;
@@ -14,7 +15,7 @@ use waymark_tests::process::Simulation;
 use waymark_tests::regressions::scenarios;
 use waymark_tests::scenarios::profile::Profile;
 
-use self::share::Share;
+use self::part::part_of;
 
 /// The seed of each scenario. Most runs are also the baseline for a planted bug, and run once for
 /// both purposes.
@@ -42,38 +43,21 @@ fn all_hold(plans: &[Plan]) {
     });
 }
 
-/// Long storms, and the shortest possible ones, whose cost is the bootstrap and the final read.
-fn storms(share: Share) -> Vec<Plan> {
-    let storm = |seed, seconds| Plan { seconds, ..Plan::new(Profile::Swarm, seed) };
-    let long =
-        share.of(1..=LONG_STORMS).into_iter().map(|seed| storm(seed, mutants::STORM_SECONDS));
-    long.chain(share.of(1..=SHORT_STORMS).into_iter().map(|seed| storm(seed, 1))).collect()
-}
-
-fn regressions(share: Share) -> Vec<Plan> {
-    let all = scenarios().expect("every line is a scenario").into_iter();
-    share.of(all.filter_map(|scenario| scenario.plan))
-}
-
-/// Runs each plan twice with every event hashed, which costs as much as eight plain runs.
-fn runs_repeat(share: Share) {
-    let storm = |seed, seconds| Plan { seconds, ..Plan::new(Profile::Swarm, seed) };
-    let with_a_group = storm(STORM_WITH_A_GROUP, 5);
-    assert!(with_a_group.has_group());
-    let plans = [
-        storm(STORM_WITHOUT_A_GROUP, 1),
-        storm(STORM_WITHOUT_A_GROUP, 5),
-        with_a_group,
-        Plan::new(Profile::PowerLossAll, 2),
-    ];
-    for plan in share.of(plans) {
-        assert!(meta::repeats(&plan), "two runs differ: {plan}");
-    }
+fn storm(seed: u64, seconds: u64) -> Plan {
+    Plan { seconds, ..Plan::new(Profile::Swarm, seed) }
 }
 
 #[test]
 fn the_same_seed_gives_the_same_events_in_two_processes() {
-    runs_repeat(Share::Sample);
+    // Hashing every event is slow, so all parts share only the shortest run.
+    let shortest = storm(STORM_WITHOUT_A_GROUP, 1);
+    let with_a_group = storm(STORM_WITH_A_GROUP, 5);
+    assert!(with_a_group.has_group() && !shortest.has_group());
+    let longer =
+        [Plan::new(Profile::PowerLossAll, 2), storm(STORM_WITHOUT_A_GROUP, 5), with_a_group];
+    for plan in [shortest].into_iter().chain(part_of(longer)) {
+        assert!(meta::repeats(&plan), "two runs differ: {plan}");
+    }
 }
 
 #[test]
@@ -115,20 +99,24 @@ fn every_field_of_every_request_is_sent_and_those_that_guard_something_are_heede
 
 #[test]
 fn promises_hold_through_storms() {
-    all_hold(&storms(Share::Sample));
+    // The cost of the shortest possible storm is its bootstrap and its final read.
+    let short = (1..=SHORT_STORMS).map(|seed| storm(seed, 1));
+    let long = (1..=LONG_STORMS).map(|seed| storm(seed, mutants::STORM_SECONDS));
+    all_hold(&part_of(short.chain(long)));
 }
 
 #[test]
 fn the_scenarios_of_bugs_that_were_found_hold() {
-    all_hold(&regressions(Share::Sample));
+    let all = scenarios().expect("every line is a scenario").into_iter();
+    all_hold(&part_of(all.filter_map(|scenario| scenario.plan)));
 }
 
 #[test]
 fn every_planted_bug_is_caught() {
-    assert!(mutants::hunt(&Share::Sample.of(mutants::TABLE), JOBS), "some of them live");
+    assert!(mutants::hunt(&part_of(mutants::TABLE), JOBS), "some of them live");
 }
 
-/// The cases outside of the sample.
+/// The scenarios that a default run leaves out.
 mod rest {
     use super::*;
 
@@ -184,29 +172,5 @@ mod rest {
         let outcome = held(&Plan::new(Profile::GroupAskedAgain, SEED));
         let again = outcome.counts.get("call-asked-again").copied().unwrap_or(0);
         assert!(again > 0, "nothing was asked for again");
-    }
-
-    #[test]
-    #[ignore = "a part runs in .ci/run"]
-    fn the_same_seed_gives_the_same_events_in_two_processes() {
-        runs_repeat(Share::of_the_rest());
-    }
-
-    #[test]
-    #[ignore = "a part runs in .ci/run"]
-    fn promises_hold_through_storms() {
-        all_hold(&storms(Share::of_the_rest()));
-    }
-
-    #[test]
-    #[ignore = "a part runs in .ci/run"]
-    fn the_scenarios_of_bugs_that_were_found_hold() {
-        all_hold(&regressions(Share::of_the_rest()));
-    }
-
-    #[test]
-    #[ignore = "a part runs in .ci/run"]
-    fn every_planted_bug_is_caught() {
-        assert!(mutants::hunt(&Share::of_the_rest().of(mutants::TABLE), JOBS), "some of them live");
     }
 }
