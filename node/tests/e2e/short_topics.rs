@@ -11,7 +11,7 @@ use crate::cluster::Cluster;
 const SETTINGS: &str = "[consensus]\ncheckpoint_interval = \"4 s\"\n";
 /// Number of concurrent clients, and the duration of the test.
 const CLIENTS: u32 = 8;
-const LASTS: Duration = Duration::from_secs(10);
+const LASTS: Duration = Duration::from_secs(14);
 /// Minimum number of topics that any machine creates and deletes in that time.
 const FEWEST: u32 = 8;
 
