@@ -34,6 +34,12 @@ if [ "$(printf '%s\n' "GLIBC_$glibc" "$newest" | sort --version-sort | tail -n 1
     exit 1
 fi
 
+# One planted bug stands for all: they share a switch.
+if grep --quiet --text ack-before-fsync "$program"; then
+    echo "the program contains planted bugs: build it with optimisation and without debug assertions" >&2
+    exit 1
+fi
+
 cp deploy/waymark.service "$out/tree/usr/lib/systemd/system/"
 cp deploy/debian/node.toml "$out/tree/etc/waymark/"
 cp LICENSE "$out/tree/usr/share/doc/waymark/copyright"
