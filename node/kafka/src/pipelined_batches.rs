@@ -105,9 +105,13 @@ impl LastBatch {
             true => Succession::AfterOthers,
             false => Succession::Retried,
         };
+        let is_retry = succession == Succession::Retried;
         let outcome = match self.outcome.try_recv() {
+            // Clients retry in order, so the batches before this one have succeeded at another
+            // node, or the client has given them up.
+            Ok(Some(failed)) if is_retry && is_retriable_produce(failed.code) => return None,
             Ok(failed) => PrecedingOutcome::Failed(failed.filter(|failed| is_after(failed.since))?),
-            Err(_) if succession == Succession::Retried => return None,
+            Err(_) if is_retry => return None,
             Err(_) => PrecedingOutcome::Pending(self.outcome),
         };
         Some((succession, outcome))
@@ -181,8 +185,6 @@ mod tests {
         let batches = PipelinedBatches::default();
         assert_eq!(end(link(&batches, 5), failure), (true, failure));
         let next = end(link(&batches, 6), UNKNOWN_PRODUCER_ID);
-        let alone = end(link(&batches, 6), UNKNOWN_PRODUCER_ID);
-        assert_eq!(alone, (next.0, UNKNOWN_PRODUCER_ID), "its retry cannot go first either");
         assert_eq!(end(link(&batches, 5), NONE), (true, NONE), "the retry begins");
         next
     }
@@ -194,6 +196,16 @@ mod tests {
             (false, UNKNOWN_TOPIC_OR_PARTITION)
         );
         assert_eq!(behind_a_failure(INVALID_RECORD), (false, UNKNOWN_PRODUCER_ID));
+    }
+
+    #[test]
+    fn a_retry_may_be_the_first_batch_unless_the_one_before_it_was_refused_for_good() {
+        for (failure, may_start) in [(NOT_LEADER_OR_FOLLOWER, true), (INVALID_RECORD, false)] {
+            let batches = PipelinedBatches::default();
+            end(link(&batches, 5), failure);
+            assert!(!end(link(&batches, 6), UNKNOWN_PRODUCER_ID).0);
+            assert_eq!(end(link(&batches, 6), NONE).0, may_start);
+        }
     }
 
     #[test]
