@@ -1,12 +1,12 @@
 #!/bin/bash
 # Measures a three-node cluster on this machine: real processes, real disks, every acknowledgement after a sync on a quorum.
-# bench.sh RESULTS [FOLDER]: appends lines of text and JSON to RESULTS; data goes to FOLDER (up to 15 GB, removed at the end).
-# Run nothing else meanwhile. About five minutes after the build.
+# bench.sh RESULTS [FOLDER]: appends lines of text and JSON to RESULTS; data goes to FOLDER (up to 25 GB, removed at the end).
+# Run nothing else meanwhile. About ten minutes after the build. ONLY=load runs one part; the two of compaction are beside and passes.
 set -eu
 out=$(realpath "$1"); folder=${2:-$(mktemp -d)}
 cd "$(dirname "$0")/.."
-cargo build --profile dist --locked
-waymark=$PWD/target/dist/waymark
+[ -n "${BINARY:-}" ] || cargo build --profile dist --locked
+waymark=${BINARY:-$PWD/target/dist/waymark}
 port=${PORT:-7601}; export WAYMARK_BOOTSTRAP=127.0.0.1:$port,127.0.0.1:$((port + 1)),127.0.0.1:$((port + 2))
 say() { echo "waymark ${1:+$1 }$(cat)" | tee -a "$out"; }
 
@@ -39,6 +39,8 @@ client = "127.0.0.1:$((port + node - 1))"
 peer = "127.0.0.1:$((port + node + 99))"
 [metrics]
 address = "127.0.0.1:$((port + node + 199))"
+[compaction]
+interval = "100 ms"
 $listed
 TOML
         "$waymark" node --config "$folder/$node.toml" 2> "$folder/$node.log" &
@@ -48,7 +50,7 @@ TOML
 }
 
 stop() {
-    for node in 1 2 3; do kill "$(cat "$folder/$node.pid")" 2> /dev/null || true; done
+    for node in 1 2 3; do kill "$(cat "$folder/$node.pid" 2> /dev/null)" 2> /dev/null || true; done
     wait
     rm -rf "$folder"
 }
@@ -56,28 +58,84 @@ trap stop EXIT
 
 bench() { "$waymark" bench "$@" 2>&1; }
 
-mkdir -p "$folder"
-# Before the nodes run: what they can reach at most.
-bench disk "$folder" | say
-start
-usage | say "cpu,rss idle:"
-# Not counted, as with the peers: a new journal has to make its files first.
-bench throughput --secs 10 > /dev/null
-for _ in 1 2 3; do
-    usage | say "cpu,rss:"
-    bench throughput | say
-    usage | say "cpu,rss:"
+load() {
+    mkdir -p "$folder"
+    # Before the nodes run: what they can reach at most.
+    bench disk "$folder" | say
+    start
+    usage | say "cpu,rss idle:"
+    # Not counted, as with the peers: a new journal has to make its files first.
+    bench throughput --secs 10 > /dev/null
+    for _ in 1 2 3; do
+        usage | say "cpu,rss:"
+        bench throughput | say
+        usage | say "cpu,rss:"
+    done
+    bench throughput --inflight 8192 --secs 10 | say "8 Ki in flight"
+    for _ in 1 2 3; do bench latency --secs 8 | say; done
+    for _ in 1 2 3; do bench rate --rate 20000 --linger 5ms --secs 12 | say "20k/s"; done
+    for _ in 1 2 3; do bench read --secs 20 | say; done
+    for _ in 1 2 3; do bench commit --secs 10 | say; done
+    grep -h 'leader=None' "$folder"/*.log | wc -l | say "changes of leadership since the start:"
+    "$waymark" topic create many --partitions 1000 | say
+    sleep 10; usage | say "cpu,rss 1,000 partitions:"; sleep 20; usage | say "cpu,rss 20 s later:"
+    bench throughput --topic many --partitions 1000 | say "1,000 partitions"
+    bench rate --topic many --partitions 1000 --rate 20000 --linger 5ms --secs 12 | say "1,000 partitions, 20k/s"
+    kills=$(for node in 1 2 3; do printf '%s=%s,' "$node" "$(cat "$folder/$node.pid")"; done)
+    bench failover --secs 30 --kill "${kills%,}" | say
+    du -sm "$folder" | say "disk MB"
+}
+
+# Prints a field of each node's /proc status, in MB.
+memory() {
+    for node in 1 2 3; do awk -v field="$1:" '$1 == field {printf "%d ", $2/1024}' "/proc/$(cat "$folder/$node.pid")/status"; done
+}
+
+# fill TOPIC KEYS: writes each key twice, in scattered order, with 24 bytes of key and 100 of value. No pass begins yet.
+fill() {
+    "$waymark" topic create "$1" --partitions 1 -c cleanup.policy=compact -c min.compaction.lag.ms=86400000 > /dev/null
+    # Two strides that share no factor with the number of keys take turns, so most batches lose some of their records.
+    awk -v keys="$2" 'BEGIN {for (i = 0; i < 2 * keys; i++) printf "key-%020d:%0100d\n", int(i / 2) * (i % 2 ? 7919 : 104729) % keys, i}' |
+        "$waymark" produce "$1" --key-separator : > /dev/null
+}
+
+release() { "$waymark" topic alter "$1" --set min.compaction.lag.ms=0 --set max.compaction.lag.ms=1 > /dev/null; }
+is_clean() { "$waymark" topic describe "$1" --output json | grep -q '"dirty_bytes":0,'; }
+
+# pass TOPIC: prints the seconds that the pass takes, the records that it leaves, and the memory before it and at its peak.
+pass() {
+    local before began; before=$(memory VmRSS); began=$(date +%s%N)
+    for node in 1 2 3; do echo 5 > "/proc/$(cat "$folder/$node.pid")/clear_refs"; done
+    release "$1"
+    until is_clean "$1"; do sleep 0.1; done
+    printf '%d ms; MB before: %s; at most: %s; ' $((($(date +%s%N) - began) / 1000000)) "$before" "$(memory VmHWM)"
+    echo "$("$waymark" consume "$1" -e -f '\n' | wc -l) records left"
+}
+
+# Deletes no topic, because freeing gigabytes stalls some disks for seconds.
+beside() {
+    start
+    for round in 1 2 3; do fill "beside-$round" 1000000; done
+    for round in 1 2 3; do
+        bench rate --rate 20000 --linger 5ms --secs 12 | say "20k/s before a pass"
+        (sleep 4; release "beside-$round") &
+        bench rate --rate 20000 --linger 5ms --secs 12 | say "20k/s during a pass"
+        if is_clean "beside-$round"; then echo "the pass ended before the load" | say; fi
+        until is_clean "beside-$round"; do sleep 1; done
+    done
+}
+
+passes() {
+    start
+    # Fills the caches.
+    bench throughput --secs 10 > /dev/null
+    for keys in 1000000 10000000; do
+        fill "keys-$keys" $keys
+        pass "keys-$keys" | say "pass over $keys keys:"
+    done
+}
+
+for part in ${ONLY:-load beside passes}; do
+    $part
+    stop
 done
-bench throughput --inflight 8192 --secs 10 | say "8 Ki in flight"
-for _ in 1 2 3; do bench latency --secs 8 | say; done
-for _ in 1 2 3; do bench rate --rate 20000 --linger 5ms --secs 12 | say "20k/s"; done
-for _ in 1 2 3; do bench read --secs 20 | say; done
-for _ in 1 2 3; do bench commit --secs 10 | say; done
-grep -h 'leader=None' "$folder"/*.log | wc -l | say "changes of leadership since the start:"
-"$waymark" topic create many --partitions 1000 | say
-sleep 10; usage | say "cpu,rss 1,000 partitions:"; sleep 20; usage | say "cpu,rss 20 s later:"
-bench throughput --topic many --partitions 1000 | say "1,000 partitions"
-bench rate --topic many --partitions 1000 --rate 20000 --linger 5ms --secs 12 | say "1,000 partitions, 20k/s"
-kills=$(for node in 1 2 3; do printf '%s=%s,' "$node" "$(cat "$folder/$node.pid")"; done)
-bench failover --secs 30 --kill "${kills%,}" | say
-du -sm "$folder" | say "disk MB"

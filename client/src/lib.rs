@@ -55,13 +55,13 @@ mod unreachable;
 
 pub use admin::{
     Actor, Admin, ClusterDescription, ClusterFeature, ConfigChange, ConfigEntry,
-    DeleteRecordsBefore, ExpelCause, GroupDescription, GroupEvent, GroupEventKind, GroupFilter,
-    GroupLag, GroupListing, GroupListings, GroupMember, GroupReset, GroupResetResult, GroupRestore,
-    GroupState, Health, LeaderTransfer, LeadersMoved, MemberPartition, MemberRemoval,
+    DeleteRecordsBefore, Erasure, ExpelCause, GroupDescription, GroupEvent, GroupEventKind,
+    GroupFilter, GroupLag, GroupListing, GroupListings, GroupMember, GroupReset, GroupResetResult,
+    GroupRestore, GroupState, Health, LeaderTransfer, LeadersMoved, MemberPartition, MemberRemoval,
     MembersToRemove, NewTopic, NodeDescription, NodeProgram, OffsetChange, OffsetChangeKind,
-    OffsetHistory, OffsetResetResult, PartitionDescription, PartitionLag, ReplicaComparison,
-    ReplicaDigest, ResetScope, ResetTo, Revocation, ServerInfo, StateVerdict, TopicConfig,
-    TopicDescription, TopicListing, UpgradeDescription,
+    OffsetHistory, OffsetResetResult, PartitionCompaction, PartitionDescription, PartitionLag,
+    ReplicaComparison, ReplicaDigest, ResetScope, ResetTo, Revocation, ServerInfo, StateVerdict,
+    TopicConfig, TopicDescription, TopicListing, UpgradeDescription,
 };
 pub use async_trait::async_trait;
 pub use client::Client;

@@ -73,6 +73,7 @@ call_answers! {
     GetServerInfoResponse InitProducerResponse ListGroupEventsResponse ListGroupsResponse
     ListOffsetHistoryResponse ListOffsetsResponse ListTopicsResponse RemoveMembersResponse
     ResetOffsetsResponse TransferLeadersResponse VerifyReplicasResponse VerifyStateResponse
+    DescribeCompactionResponse EraseFilesResponse EraseKeyResponse
 }
 
 /// Reads a node's error from a failed call's trailers. Returns `None` for a transport error.

@@ -97,6 +97,14 @@ groups:
           summary: "{{ $labels.instance }} cannot write checkpoints"
           description: Its journal grows until the disk is full. Its log says what the disk answered.
 
+      - alert: WaymarkCompactionFails
+        expr: increase(waymark_compaction_failures_total[1h]) > 2
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot compact a partition"
+          description: The partition grows until a pass succeeds. waymark cluster health names it, and the cause.
+
       - alert: WaymarkJournalDamaged
         expr: waymark_journal_damaged_parts_total > 0
         labels:

@@ -213,6 +213,16 @@ tests:
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="WaymarkCheckpointsFail"}', value: 1 }]
 
+  - name: one pass of compaction fails, and later every pass
+    interval: 1m
+    input_series:
+      - { series: 'waymark_compaction_failures_total{instance="a"}', values: '0x4 1x5 2+1x10' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkCompactionFails"}', value: 1 }]
+
   - name: a node finds its journal damaged
     interval: 1m
     input_series:

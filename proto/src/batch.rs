@@ -3,7 +3,9 @@
 //! records or an error.
 
 mod compression;
+mod filter;
 pub mod header;
+mod raw_record;
 mod scan;
 mod varint;
 
@@ -13,7 +15,9 @@ use self::header::{CODEC_BITS, HEADER_LEN, Header, ReceivedBatch};
 use self::varint::{get_varint, get_varlong};
 
 pub use self::compression::Compression;
-pub use self::scan::{Timestamps, scan};
+pub use self::filter::{UnpackedBatch, filler};
+pub use self::raw_record::RawRecord;
+pub use self::scan::{Timestamps, scan, scan_keyed};
 pub use self::varint::{put_varint, take_varint, varint_len};
 
 /// The largest batch, decompressed: a small batch must not be able to fill the memory.

@@ -5,11 +5,13 @@
 //! conditional on the generation seen, and all other requests state a target, not a delta.
 //!
 //! - `topics`, `deletion`, `configs`, `offsets`, `groups`, `cluster`: the calls; `model`: types.
+//! - `compaction` describes compacted topics, and erases a key.
 //! - `leader_transfer` moves all leaderships off a node.
 //! - `explain` explains a group's behaviour from the results of the group calls.
 //! - this file has the shared retry logic for a list of items, each with its own outcome.
 
 mod cluster;
+mod compaction;
 mod configs;
 mod deletion;
 mod explain;
@@ -23,6 +25,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+pub use compaction::{Erasure, PartitionCompaction};
 #[cfg(feature = "cli")]
 pub(crate) use explain::words;
 pub use explain::{

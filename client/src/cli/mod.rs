@@ -36,6 +36,8 @@ mod produce;
 mod reach;
 mod signals;
 mod topic;
+mod topic_describe;
+mod topic_erase;
 mod topic_file;
 mod upgrade;
 mod verify;

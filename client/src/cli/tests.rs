@@ -161,7 +161,7 @@ fn help_of_every_command_ends_with_the_exit_codes() {
     }
     let mut leaves = 0;
     walk(&mut CommandLine::command(), "", &mut leaves);
-    assert_eq!(leaves, 36);
+    assert_eq!(leaves, 37);
 }
 
 #[test]
@@ -177,7 +177,7 @@ fn the_list_of_commands_stays_as_it_is() {
     assert_eq!(
         names,
         [
-            "topic create|list|describe|alter|delete",
+            "topic create|list|describe|alter|delete|erase",
             "produce ",
             "consume ",
             "offsets list|show|commit",

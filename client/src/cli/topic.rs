@@ -1,4 +1,5 @@
-//! `topic create|list|describe|alter|delete`. The cluster validates names and settings.
+//! `topic create|list|alter|delete`, and the list of all commands about topics.
+//! The cluster validates names and settings.
 
 use clap::{Args, Subcommand};
 use regex::Regex;
@@ -7,9 +8,11 @@ use serde::Serialize;
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::global::key_value;
-use super::output::{listed, or_dash, rendered, table};
+use super::output::{rendered, table};
+use super::topic_describe::{DescribeArguments, describe};
+use super::topic_erase::{EraseArguments, erase};
 use super::topic_file;
-use crate::admin::{Admin, ConfigChange, NewTopic, TopicConfig, TopicDescription};
+use crate::admin::{Admin, ConfigChange, NewTopic};
 use crate::error::ErrorCode;
 
 /// The commands about topics.
@@ -25,6 +28,8 @@ pub enum TopicCommand {
     Alter(AlterArguments),
     /// Delete topics with all their records
     Delete(DeleteArguments),
+    /// Remove all values of a key from every file of every replica, and confirm it
+    Erase(EraseArguments),
 }
 
 #[derive(Debug, Clone, Args)]
@@ -57,16 +62,6 @@ pub struct ListTopicsArguments {
     /// Only names that match this regular expression
     #[arg(long, value_name = "REGEX")]
     pattern: Option<Regex>,
-}
-
-#[derive(Debug, Clone, Args)]
-#[command(after_help = EXIT_CODES)]
-pub struct DescribeArguments {
-    #[arg(required = true, value_name = "TOPIC")]
-    topics: Vec<String>,
-    /// All settings, not only those that the topic has changed
-    #[arg(long)]
-    all: bool,
 }
 
 #[derive(Debug, Clone, Args)]
@@ -110,6 +105,7 @@ pub(super) async fn run(command: TopicCommand, context: &mut Context<'_>) -> Res
         TopicCommand::Describe(arguments) => describe(&admin, arguments, context).await,
         TopicCommand::Alter(arguments) => alter(&admin, arguments, context).await,
         TopicCommand::Delete(arguments) => delete(&admin, arguments, context).await,
+        TopicCommand::Erase(arguments) => erase(&admin, arguments, context).await,
     }
 }
 
@@ -203,104 +199,6 @@ async fn list(
         rendered(&lines)
     })?;
     Ok(Exit::Done)
-}
-
-#[derive(Debug, Serialize)]
-struct TopicOutput {
-    topic: String,
-    topic_id: String,
-    partitions: Vec<DescribedPartition>,
-    configs: Vec<DescribedConfig>,
-}
-
-#[derive(Debug, Serialize)]
-struct DescribedPartition {
-    partition: i32,
-    leader: Option<i32>,
-    leader_epoch: i32,
-    replicas: Vec<i32>,
-    in_sync: Vec<i32>,
-    offline: Vec<i32>,
-}
-
-#[derive(Debug, Serialize)]
-struct DescribedConfig {
-    key: String,
-    value: Option<String>,
-    source: String,
-    legal: String,
-}
-
-async fn describe(
-    admin: &Admin,
-    arguments: DescribeArguments,
-    context: &mut Context<'_>,
-) -> Result<Exit, Failure> {
-    let outcomes = admin.describe_topics(arguments.topics.iter().cloned()).await?;
-    let mut first_failure = None;
-    for (name, outcome) in arguments.topics.iter().zip(outcomes) {
-        let found = match outcome {
-            Ok(topic) => admin.describe_configs(name).await.map(|configs| (topic, configs)),
-            Err(error) => Err(error),
-        };
-        match found {
-            Ok((topic, configs)) => {
-                context.out.either(&described(&topic, configs, arguments.all), described_text)?;
-            }
-            Err(error) => {
-                first_failure.get_or_insert_with(|| Failure::about_topic(name, &error));
-            }
-        }
-    }
-    context.finished(first_failure)
-}
-
-fn described(topic: &TopicDescription, configs: TopicConfig, all: bool) -> TopicOutput {
-    let partition = |p: &crate::PartitionDescription| DescribedPartition {
-        partition: p.partition,
-        leader: p.leader,
-        leader_epoch: p.leader_epoch,
-        replicas: p.voters.clone(),
-        in_sync: p.in_sync.clone(),
-        offline: p.offline.clone(),
-    };
-    let changed = |entry: &crate::ConfigEntry| all || !entry.source.ends_with("DEFAULT");
-    let configs = configs.entries.into_iter().filter(changed).map(|entry| DescribedConfig {
-        key: entry.key,
-        value: entry.value,
-        source: entry.source,
-        legal: entry.legal,
-    });
-    TopicOutput {
-        topic: topic.name.to_string(),
-        topic_id: topic.id.to_string(),
-        partitions: topic.partitions.iter().map(partition).collect(),
-        configs: configs.collect(),
-    }
-}
-
-fn described_text(topic: &TopicOutput) -> String {
-    let mut lines = table(["partition", "leader", "epoch", "replicas", "in sync", "offline"]);
-    for partition in &topic.partitions {
-        lines.add_row([
-            partition.partition.to_string(),
-            or_dash(partition.leader),
-            partition.leader_epoch.to_string(),
-            listed(&partition.replicas),
-            listed(&partition.in_sync),
-            listed(&partition.offline),
-        ]);
-    }
-    let mut text = format!("topic {}  id {}\n{}", topic.topic, topic.topic_id, rendered(&lines));
-    if !topic.configs.is_empty() {
-        let mut settings = table(["setting", "value", "source", "legal"]);
-        for entry in &topic.configs {
-            let value = or_dash(entry.value.as_ref());
-            settings.add_row([&entry.key, &value, &entry.source, &entry.legal]);
-        }
-        text = format!("{text}\n{}", rendered(&settings));
-    }
-    text
 }
 
 impl AlterArguments {

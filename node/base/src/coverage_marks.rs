@@ -38,6 +38,10 @@ pub const STATES_AFTER_DAMAGE: &[&str] = &["entries-fetched", "replica-doubtful"
 pub const STATES_OF_REFERENCES: &[&str] =
     &["body-left-in-the-journal", "journal-file-left-to-segments", "journal-file-punched"];
 
+/// States that only a compacted topic reaches, which the scenario `compaction` must cover.
+pub const STATES_OF_COMPACTION: &[&str] =
+    &["sort-spilled", "segments-swapped", "tombstone-expired", "pass-finished"];
+
 /// Records that a state was reached.
 #[macro_export]
 macro_rules! mark {

@@ -8,7 +8,7 @@ use waymark_proto::batch::header::{
     CODEC_BITS, HEADER_LEN, LENGTH_EXCLUDES, LOG_APPEND_TIME, MAGIC, ReceivedBatch, checksum,
     field, seal,
 };
-use waymark_proto::batch::{Timestamps, scan};
+use waymark_proto::batch::{Timestamps, scan, scan_keyed};
 use waymark_proto::failure::{Failure, FailureCode};
 
 use super::refusal::failure;
@@ -64,13 +64,15 @@ pub(super) fn check(batch: &Bytes) -> Result<BatchHeader, Failure> {
 
 /// Checks that every consumer can read the records of a batch that passed [`check`], and returns
 /// their timestamps.
-pub(super) fn check_records(batch: &Bytes) -> Result<Timestamps, Failure> {
+pub(super) fn check_records(batch: &Bytes, is_compacted: bool) -> Result<Timestamps, Failure> {
+    let scan = if is_compacted { scan_keyed } else { scan };
     let scanned = ReceivedBatch::split_from(&mut batch.clone(), false).and_then(|it| scan(&it));
     scanned.map_err(|bad| match bad.is_too_large() {
         true => failure(
             FailureCode::BatchTooLarge,
             "more than 64 MiB once decompressed: send smaller batches",
         ),
+        false if bad.lacks_key() => invalid("the topic is compacted, so every record needs a key"),
         false => invalid(&bad.to_string()),
     })
 }
@@ -193,7 +195,8 @@ mod tests {
             let whole = Bytes::from(whole);
             if check(&whole).is_ok() {
                 let limits = TimeLimits { before_ms: i64::MAX, after_ms: i64::MAX };
-                let _ = check_records(&whole).map(|times| check_time(times, i64::MAX, limits));
+                let _ =
+                    check_records(&whole, true).map(|times| check_time(times, i64::MAX, limits));
                 assert!(
                     check(&stamp_time(&whole, 7)).is_err(),
                     "the leader's time, from a producer"
@@ -231,7 +234,7 @@ mod tests {
 
     #[test]
     fn records_may_be_as_far_ahead_and_behind_as_the_topic_says_and_no_more() {
-        let times = check_records(&changed(27, &3_600_500_i64.to_be_bytes())).unwrap();
+        let times = check_records(&changed(27, &3_600_500_i64.to_be_bytes()), false).unwrap();
         let hour = TimeLimits { before_ms: 3_600_000, after_ms: 3_600_000 };
         let refused = |now_ms| {
             let failure = check_time(times, now_ms, hour).err()?;
@@ -248,7 +251,7 @@ mod tests {
         let record =
             PlainRecord { value: Some(vec![0; 65 << 20].into()), ..PlainRecord::default() };
         let small = encode(&[record], Compression::Lz4, None).unwrap();
-        assert_eq!(check_records(&small).unwrap_err().code, FailureCode::BatchTooLarge);
+        assert_eq!(check_records(&small, true).unwrap_err().code, FailureCode::BatchTooLarge);
     }
 
     #[test]

@@ -179,7 +179,12 @@ fn partition_of(effect: &Effect) -> Option<TopicPartition> {
     match effect {
         Effect::Append(batch) => Some(batch.at),
         Effect::LogStart { at, .. } | Effect::Opened(at) | Effect::Closed(at) => Some(*at),
-        Effect::GroupChanged(_) | Effect::CatalogChanged | Effect::LeaderChanged => None,
+        // Compaction gives a waiting reader nothing new.
+        Effect::Rewritten { .. }
+        | Effect::Swap { .. }
+        | Effect::GroupChanged(_)
+        | Effect::CatalogChanged
+        | Effect::LeaderChanged => None,
     }
 }
 

@@ -7,7 +7,7 @@
 //! | `logs`, `admin` | the interfaces for the services |
 //! | `limits`, `other_nodes` | what listeners share: limits on ids, and calls to another node |
 //! | `routing` | shard lookup and leadership checks |
-//! | `batch_validation`, `time_limits` | checks of a batch, and of its timestamps |
+//! | `batch_validation`, `batch_rules`, `time_limits` | checks of a batch, its keys and its timestamps |
 //! | `startup` | why a starting node cannot serve yet |
 //! | `batcher`, `window` | coalescing a shard's batches into entries; how many are in flight |
 //! | `records` | appending and reading |
@@ -18,6 +18,7 @@
 //! | `groups` | consumer groups: members, hand-off, history |
 //! | `cluster` | node liveness, leaders, health and replica comparison |
 //! | `retention`, `old_timestamps` | removal by age and size, and warnings about early removal |
+//! | `compaction` | removal of records whose keys have newer ones, and erasure |
 //! | `producer_ids`, `idle_producers` | new producers, and the expiry of idle ones |
 //! | `retention_holds` | the retention floors of groups |
 //! | `read_barrier`, `read_token` | shared read barriers and read freshness |
@@ -27,10 +28,12 @@
 
 pub mod admin;
 mod admission;
+mod batch_rules;
 mod batch_validation;
 mod batcher;
 mod change_notifier;
 mod cluster;
+mod compaction;
 mod disk_full;
 pub mod groups;
 mod idle_producers;
@@ -71,7 +74,7 @@ use read_barrier::Barriers;
 use retention_holds::RetentionHolds;
 pub use stats::{BrokerStats, Failures, QueueUsage, TopicStats};
 use topics::Barrier;
-use waymark_node_config::{BrokerSection, ClusterSection};
+use waymark_node_config::{BrokerSection, ClusterSection, CompactionSection};
 use waymark_node_consensus::env::Env;
 use waymark_node_consensus::{ConfiguredNode, Consensus};
 use waymark_node_state::Feature;
@@ -84,6 +87,8 @@ pub struct BrokerOptions {
     pub settings: BrokerSection,
     /// The section `[cluster]`.
     pub cluster: ClusterSection,
+    /// The section `[compaction]`.
+    pub compaction: CompactionSection,
     /// A shard whose entries take longer than this to commit sends fewer of them at a time.
     pub commit_target: Duration,
 }
@@ -131,6 +136,7 @@ struct BrokerCore {
     coordination: groups::Coordination,
     producer_ids: tokio::sync::Mutex<Option<ProducerIds>>,
     holds: RetentionHolds,
+    erasures: compaction::Erasures,
     stats: BrokerStats,
 }
 
@@ -170,6 +176,7 @@ impl Broker {
             coordination: groups::Coordination::default(),
             producer_ids: tokio::sync::Mutex::default(),
             holds: RetentionHolds::default(),
+            erasures: compaction::Erasures::default(),
             stats: BrokerStats::default(),
         };
         Self { core: Arc::new(core) }
@@ -189,6 +196,7 @@ impl Broker {
             cluster::peer_reports::ask_peers(&self.core),
             cluster::peer_reports::publish_metadata_version(&self.core),
             retention::run(&self.core),
+            compaction::run(self),
             groups::run(&self.core),
             groups::measure(&self.core),
             retention_holds::run(&self.core),

@@ -40,9 +40,16 @@ impl OffsetAdmin for Broker {
         }
         let view = shard.read(|state| {
             let view = state.partition(at)?;
-            Some((view.log_start, view.next_offset, view.leader_epoch, view.max_timestamp))
+            let is_whole = view.log_start == 0 && view.compaction.is_none();
+            Some((
+                view.log_start,
+                view.next_offset,
+                view.leader_epoch,
+                view.max_timestamp,
+                is_whole,
+            ))
         });
-        let Some((start, end, epoch, newest)) = view else {
+        let Some((start, end, epoch, newest, is_whole)) = view else {
             return Err(not_open());
         };
         self.core.check_epoch(leader_epoch, epoch)?;
@@ -58,7 +65,7 @@ impl OffsetAdmin for Broker {
             OffsetSpec::MaxTimestamp if start == end => Ok(FoundOffset::default()),
             OffsetSpec::MaxTimestamp => {
                 let record = first_at(&shard, at, newest, start, end).await?;
-                if record.offset.is_some() || start == 0 {
+                if record.offset.is_some() || is_whole {
                     return Ok(record);
                 }
                 // The state's maximum includes deleted records.
@@ -257,11 +264,12 @@ async fn max_timestamp(
         while from < to {
             let read = shard.store().read(at, from, to, SCAN_BYTES).await;
             let mut read = read.map_err(|error| unread(&error))?;
+            // Compaction may have left no record in the rest of the segment.
+            from = if read.bytes.is_empty() { to } else { read.next_offset };
             while !read.bytes.is_empty() {
                 let batch = ReceivedBatch::split_from(&mut read.bytes, false);
                 newest = newest.max(batch.map_err(|_| undecodable())?.header.max_timestamp);
             }
-            from = read.next_offset;
         }
     }
     Ok(newest)

@@ -16,6 +16,7 @@ use waymark_node_storage::shard_store::StoreError;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{ShardId, TopicPartition};
 
+use super::batch_rules::BatchRules;
 use super::batcher::{AppendOutcome, QueueSlot, QueuedBatch, expired};
 use super::logs::{
     Append, AppendReceipt, Appending, Batches, Freshness, ProducerInfo, ReadAt, RecordLogs,
@@ -23,7 +24,6 @@ use super::logs::{
 };
 use super::refusal::{failure, not_open, out_of_range, unfollowed, unproposed, unread};
 use super::stats::FetchWait;
-use super::time_limits::check_time;
 use super::{Broker, BrokerCore, batch_validation};
 
 /// The maximum number of producers listed for a partition.
@@ -36,6 +36,13 @@ fn log_start(shard: &Shard, at: TopicPartition) -> Option<i64> {
     shard.read(|state| state.partition(at).map(|view| view.log_start))
 }
 
+/// Returns whether a later leader may have removed both a value that this replica still has and
+/// its tombstone, so that a reader would never learn of the deletion (G9).
+fn may_have_deleted_keys(shard: &Shard, at: TopicPartition) -> bool {
+    shard.read(|state| state.partition(at).is_some_and(|view| view.compaction.is_some()))
+        && !mutants::planted!("unfollowed-serves-compacted")
+}
+
 /// A batch that waits in its shard's queue.
 #[derive(Debug)]
 struct AcceptedBatch {
@@ -45,33 +52,6 @@ struct AcceptedBatch {
 }
 
 impl BrokerCore {
-    /// Checks a batch's records, and returns the batch with the largest of their timestamps.
-    /// `version` is the topic's version in the partition's shard.
-    fn checked_records(
-        &self,
-        append: Append,
-        header: &BatchHeader,
-        log_append_time: bool,
-        version: u64,
-    ) -> Result<Bytes, Failure> {
-        let times = batch_validation::check_records(&append.batch)?;
-        if log_append_time {
-            return Ok(append.batch);
-        }
-        let (topic, now_ms) = (append.at.topic, self.env.clock.now_ms());
-        let checked = self.catalog(|catalog| check_time(catalog, topic, version, times, now_ms))?;
-        if let Err(failure) = checked {
-            if failure.code == FailureCode::InvalidTimestamp {
-                self.log_refused_timestamp(topic, &failure);
-            }
-            return Err(failure);
-        }
-        if header.max_timestamp == times.most || mutants::planted!("header-time-is-trusted") {
-            return Ok(append.batch);
-        }
-        Ok(batch_validation::with_max_timestamp(&append.batch, times.most))
-    }
-
     /// Returns the partition's watermarks, after checking the caller's epochs against this log.
     fn check_read(&self, shard: &Shard, at: &ReadAt) -> Result<Watermarks, Failure> {
         let (seen, ended) = shard.read(|state| {
@@ -112,11 +92,10 @@ impl Broker {
         let shard = core.serving_partition(batch.at)?;
         let view = shard.read(|state| {
             let view = state.partition(batch.at)?;
-            let settings = view.settings;
-            let largest = settings.max_message_bytes;
-            Some((view.leader_epoch, largest, settings.log_append_time, settings.version))
+            Some((view.leader_epoch, BatchRules::of(view.settings)))
         });
-        let (epoch, largest, log_append_time, version) = view.ok_or_else(not_open)?;
+        let (epoch, rules) = view.ok_or_else(not_open)?;
+        let (largest, log_append_time) = (rules.largest, rules.log_append_time);
         core.check_epoch(batch.leader_epoch, epoch)?;
         if !shard.leadership().followed {
             // Behind entries that cannot be committed, the batch would wait until its deadline.
@@ -134,7 +113,7 @@ impl Broker {
         let length = batch.batch.len();
         core.admit(length)?;
         // Only now, so that an overloaded node decompresses nothing in vain.
-        let checked = core.checked_records(batch, &header, log_append_time, version);
+        let checked = core.checked_records(batch, &header, rules);
         let checked = checked.inspect_err(|_| core.release(length))?;
         let resumes = header.sequence.is_some() && core.is_active(Feature::KafkaCompatibility);
         let sequence_rule = if resumes { sequence_rule } else { SequenceRule::Strict };
@@ -170,16 +149,22 @@ impl Broker {
         if at.offset < marks.log_start || at.offset > marks.high_watermark {
             return Err(out_of_range(marks.log_start, marks.high_watermark));
         }
-        if at.offset == marks.high_watermark {
-            if !shard.leadership().followed {
-                return Err(unfollowed());
-            }
+        let is_at_end = at.offset == marks.high_watermark;
+        if !shard.leadership().followed && (is_at_end || may_have_deleted_keys(&shard, at.at)) {
+            return Err(unfollowed());
+        }
+        if is_at_end {
             let nothing = Batches { next_offset: at.offset, marks, ..Batches::default() };
             return Ok(self.with_uncommitted(shard.id(), at.at, nothing));
         }
-        let _turn = core.reads.acquire().await;
+        let turn = core.reads.acquire().await;
         match shard.store().read_pieces(at.at, at.offset, marks.high_watermark, at.max_bytes).await
         {
+            // Compaction has removed what was the last record when the read began.
+            Ok(read) if read.bytes.is_empty() && self.marks(at.at) != Some(marks) => {
+                drop(turn);
+                Box::pin(self.read_here(at)).await
+            }
             Ok(read) => {
                 let mut next_offset = read.next_offset;
                 if mutants::planted!("read-skips-records") && next_offset < marks.high_watermark {

@@ -44,7 +44,9 @@ pub(super) fn refused(refusal: &Refusal) -> Failure {
         Refusal::TopicExists(_) => FailureCode::TopicExists,
         Refusal::VersionMismatch { .. }
         | Refusal::ConditionFailed { .. }
+        | Refusal::Outdated
         | Refusal::MovedSince { .. } => FailureCode::ConditionFailed,
+        Refusal::OnlyCompacted => FailureCode::PolicyViolation,
         Refusal::NoPool(_) => FailureCode::InvalidReplication,
         Refusal::Invalid(_) => FailureCode::InvalidArgument,
         Refusal::NoMajorityWithout => FailureCode::NoQuorum,
@@ -186,6 +188,8 @@ mod tests {
             Refusal::IllegalGeneration { actual: 17 },
             Refusal::Rebalancing,
             Refusal::MembersAssign,
+            Refusal::OnlyCompacted,
+            Refusal::Outdated,
         ];
         all.iter().for_each(stands_here);
         all
@@ -226,6 +230,8 @@ mod tests {
             | Refusal::IllegalGeneration { .. }
             | Refusal::Rebalancing
             | Refusal::MembersAssign
+            | Refusal::OnlyCompacted
+            | Refusal::Outdated
             | Refusal::Misplaced(_) => {}
         }
     }
@@ -235,11 +241,12 @@ mod tests {
         let codes: Vec<FailureCode> =
             refusals().iter().map(|refusal| refused(refusal).code).collect();
         let different: BTreeSet<String> = codes.iter().map(|code| format!("{code:?}")).collect();
-        // A topic version mismatch, an unexpected next offset and a concurrent group reset share a
-        // code, because the caller rereads and decides again in each case. A partition that another
-        // member owns shares a code with one that another member has written to since, and
-        // with a rebalance: the member joins again. Two say that the group is of another kind.
-        assert_eq!(different.len(), codes.len() - 5, "{codes:?}");
+        // A topic version mismatch, an unexpected next offset, an outdated pass and a concurrent
+        // group reset share a code, because the caller rereads and decides again in each case. A
+        // partition that another member owns shares a code with one that another member has written
+        // to since, and with a rebalance: the member joins again. Two say that the group is of
+        // another kind.
+        assert_eq!(different.len(), codes.len() - 6, "{codes:?}");
         assert!(refusals().iter().all(|refusal| !refused(refusal).message.is_empty()));
     }
 

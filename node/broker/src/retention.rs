@@ -195,7 +195,7 @@ fn new_log_start(
 
 /// Counts the expired segments to remove despite a hold at `floor`: all below the floor, and then
 /// the oldest while the remaining expired bytes exceed `limit`.
-fn unheld(due: &[&SegmentInfo], floor: i64, limit: Option<i64>) -> usize {
+pub(super) fn unheld(due: &[&SegmentInfo], floor: i64, limit: Option<i64>) -> usize {
     let limit = limit.and_then(|limit| u64::try_from(limit).ok());
     let mut bytes: u64 = due.iter().map(|segment| segment.bytes).sum();
     let goes = due.iter().take_while(|segment| {
@@ -255,6 +255,7 @@ mod tests {
             max_message_bytes: 100,
             log_append_time: false,
             hold_groups: vec!["g".to_owned()],
+            compaction: None,
             hold_max_bytes: None,
             version: 1,
         }
@@ -270,7 +271,14 @@ mod tests {
             let base_offset = i64::try_from(location).unwrap() * 10;
             let sealed = location + 1 < parts.len();
             let (bytes, max_timestamp) = (*bytes, *max_timestamp);
-            SegmentInfo { base_offset, next_offset: base_offset + 10, bytes, max_timestamp, sealed }
+            SegmentInfo {
+                base_offset,
+                generation: 0,
+                next_offset: base_offset + 10,
+                bytes,
+                max_timestamp,
+                sealed,
+            }
         };
         parts.iter().enumerate().map(segment).collect()
     }

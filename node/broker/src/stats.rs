@@ -41,6 +41,12 @@ pub struct BrokerStats {
     pub commits: Counter,
     /// Offset commit failures, of whole requests or of single partitions.
     pub commit_failures: Failures,
+    /// The duration of finished passes of compaction.
+    pub passes: Histogram,
+    /// Passes that have failed.
+    pub failed_passes: Counter,
+    /// Records that finished passes have removed.
+    pub compacted_records: Counter,
 }
 
 /// This node's append and read counters for one topic.

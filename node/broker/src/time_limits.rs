@@ -45,7 +45,8 @@ mod tests {
         let catalog = catalog_with(&["a"]);
         let known = catalog.topic(topic_id(1)).expect("a topic").version;
         let code = |version, timestamp_ms| {
-            let times = batch_validation::check_records(&timed(1, 1, timestamp_ms, None)).unwrap();
+            let times =
+                batch_validation::check_records(&timed(1, 1, timestamp_ms, None), false).unwrap();
             check_time(&catalog, topic_id(1), version, times, 0).err().map(|failure| failure.code)
         };
         assert_eq!(code(known, 1 << 40), Some(FailureCode::InvalidTimestamp));

@@ -32,8 +32,9 @@ pub use page::commented_defaults;
 pub use section::Setting;
 use section::{Section, is_address};
 pub use sections::{
-    AdvertiseSection, BrokerSection, ClusterSection, ConsensusSection, JournalSection,
-    ListenSection, LogSection, MetricsSection, NetworkSection, NodeSection, StoreSection,
+    AdvertiseSection, BrokerSection, ClusterSection, CompactionSection, ConsensusSection,
+    JournalSection, ListenSection, LogSection, MetricsSection, NetworkSection, NodeSection,
+    StoreSection,
 };
 pub use value::Size;
 
@@ -141,6 +142,8 @@ pub struct Config {
     pub network: NetworkSection,
     /// `[broker]`.
     pub broker: BrokerSection,
+    /// `[compaction]`.
+    pub compaction: CompactionSection,
     /// `[metrics]`.
     pub metrics: MetricsSection,
     /// `[log]`.
@@ -159,6 +162,7 @@ macro_rules! each_section {
         $do!(consensus: ConsensusSection);
         $do!(network: NetworkSection);
         $do!(broker: BrokerSection);
+        $do!(compaction: CompactionSection);
         $do!(metrics: MetricsSection);
         $do!(log: LogSection);
     };

@@ -263,6 +263,21 @@ section! {
 }
 
 section! {
+    /// Compaction of the topics with cleanup.policy=compact. A node runs one pass at a time, over
+    /// the partitions that it leads.
+    CompactionSection = "compaction" {
+        /// Interval at which a leader checks whether a pass is due. The default is the same as in
+        /// Kafka.
+        interval: Duration = secs(15), between(ms(100), secs(24 * 3600));
+        /// Memory in which a pass sorts keys. The rest goes to scratch files in the data directory.
+        memory_bytes: Size = Size::mib(128), between(Size::kib(1), Size::gib(2));
+        /// Maximum bytes of surviving records that this node sends through the Raft logs in a
+        /// second.
+        bytes_per_second: Size = Size::mib(32), between(Size::kib(64), Size::gib(16));
+    }
+}
+
+section! {
     /// Endpoints for monitoring: GET /metrics for Prometheus, and GET /health, which returns 200
     /// while the node can serve. deploy/ has a dashboard, alerts and a scrape configuration.
     MetricsSection = "metrics" {

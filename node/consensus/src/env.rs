@@ -1,9 +1,10 @@
-//! A node's interfaces to the outside world: wall clock, randomness, disk, tables and peer
+//! A node's interfaces to the outside world: wall clock, randomness, threads, disk, tables and peer
 //! connections. The simulation substitutes its own implementations, so the same product code runs
 //! in both. Never decides anything.
 
 use std::sync::Arc;
 
+pub use waymark_node_base::compute::Compute;
 use waymark_node_storage::disk::Disk;
 use waymark_node_storage::tables::TableEngine;
 pub use waymark_proto::environment::{Clock, Random, SystemClock};
@@ -16,6 +17,8 @@ pub struct Env {
     pub clock: Arc<dyn Clock>,
     /// Randomness.
     pub random: Arc<Random>,
+    /// Where long computations run.
+    pub compute: Compute,
     /// The data directory.
     pub disk: Arc<dyn Disk>,
     /// The applied tables.

@@ -40,9 +40,10 @@ pub use bootstrap::formation::recognise;
 pub use bootstrap::upgrade::{Program, Programs, UpgradeError};
 use bootstrap::{catalog_bootstrap, formation};
 pub use network::{
-    CatchUpProgress, ConfiguredNode, DiskSpace, DiskSpaceOptions, HealthIssue, HeartbeatInfo,
-    LedShard, MOST_POSITIONS, NetworkOptions, NodeReport, Note, OffsetStatus, PartitionStatus,
-    PeerError, RemovalForecast, ReplicaStatus, ReplicaStatusRequest, SpaceLevel, StatusRequest,
+    CatchUpProgress, CompactionStatus, ConfiguredNode, DiskSpace, DiskSpaceOptions, EraseRequest,
+    ErasedShard, HealthIssue, HeartbeatInfo, LedShard, MOST_POSITIONS, NetworkOptions, NodeReport,
+    Note, OffsetStatus, PartitionStatus, PeerError, RemovalForecast, ReplicaStatus,
+    ReplicaStatusRequest, SpaceLevel, StatusRequest,
 };
 use node::context::NodeContext;
 pub use node::context::{Consensus, ConsensusParts};

@@ -12,13 +12,14 @@
 //! | `produce`, `produce_stream`, `receipt_order` | appending |
 //! | `fetch`, `fetch_stream`, `cursors`, `frame`, `read_consistency` | reading |
 //! | `groups` | group membership and administration |
-//! | `records`, `offsets`, `topics`, `cluster`, `metadata_stream` | everything else |
+//! | `records`, `offsets`, `topics`, `cluster`, `compaction`, `metadata_stream` | everything else |
 //! | `reflection` | gRPC reflection |
 //! | `convert` | wire ⇄ domain |
 
 mod budget;
 mod call;
 mod cluster;
+mod compaction;
 mod convert;
 mod cursors;
 mod fan_out;
@@ -62,6 +63,7 @@ use waymark_proto::ids::{ClusterId, NodeId};
 use waymark_proto::transport::{Dial, MAX_MESSAGE};
 use waymark_proto::v1;
 use waymark_proto::v1::cluster_service_server::ClusterServiceServer;
+use waymark_proto::v1::compaction_service_server::CompactionServiceServer;
 use waymark_proto::v1::fetch_service_server::FetchServiceServer;
 use waymark_proto::v1::group_service_server::GroupServiceServer;
 use waymark_proto::v1::offset_service_server::OffsetServiceServer;
@@ -118,8 +120,9 @@ struct Api {
 }
 
 /// The public services, for health and reflection.
-pub const SERVICES: [&str; 7] = [
+pub const SERVICES: [&str; 8] = [
     "waymark.v1.ClusterService",
+    "waymark.v1.CompactionService",
     "waymark.v1.FetchService",
     "waymark.v1.GroupService",
     "waymark.v1.OffsetService",
@@ -149,6 +152,7 @@ pub fn routes(parts: ApiParts) -> Routes {
     let mut routes = RoutesBuilder::from(described);
     routes
         .add_service(served!(ClusterServiceServer))
+        .add_service(served!(CompactionServiceServer))
         .add_service(served!(FetchServiceServer))
         .add_service(served!(GroupServiceServer))
         .add_service(served!(OffsetServiceServer))

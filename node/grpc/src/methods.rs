@@ -33,7 +33,7 @@ const SERVER_INFO: Method =
 const UNKNOWN: Method = at_leader("unknown", true);
 
 /// Sorted by path.
-const METHODS: [(&str, Method); 44] = [
+const METHODS: [(&str, Method); 47] = [
     ("/waymark.v1.ClusterService/DescribeCluster", read("describe_cluster")),
     ("/waymark.v1.ClusterService/DescribeUpgrade", read("describe_upgrade")),
     ("/waymark.v1.ClusterService/FinalizeFeatures", change("finalize_features")),
@@ -45,6 +45,9 @@ const METHODS: [(&str, Method); 44] = [
     ("/waymark.v1.ClusterService/VerifyReplicas", read("verify_replicas")),
     ("/waymark.v1.ClusterService/VerifyState", read("verify_state")),
     ("/waymark.v1.ClusterService/WatchMetadata", at_leader("watch_metadata", false)),
+    ("/waymark.v1.CompactionService/DescribeCompaction", read("describe_compaction")),
+    ("/waymark.v1.CompactionService/EraseFiles", change("erase_files")),
+    ("/waymark.v1.CompactionService/EraseKey", change("erase_key")),
     ("/waymark.v1.FetchService/Fetch", at_leader("fetch", false)),
     ("/waymark.v1.FetchService/FetchStream", at_leader("fetch_stream", false)),
     ("/waymark.v1.GroupService/DeleteGroups", change("delete_groups")),

@@ -71,6 +71,7 @@ pub(super) fn broker(config: &Config) -> BrokerOptions {
     BrokerOptions {
         settings: config.broker.clone(),
         cluster: config.cluster.clone(),
+        compaction: config.compaction.clone(),
         // The window overshoots by up to a factor of two, which must not cause an election.
         commit_target: config.consensus.election_min / 2,
     }

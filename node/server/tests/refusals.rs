@@ -14,6 +14,7 @@ use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream};
 use prost::Message;
 use tokio::time::{sleep, timeout};
+use waymark_node_base::compute::Compute;
 use waymark_node_base::mutants;
 use waymark_node_config::Config;
 use waymark_node_consensus::env::{Env, Random, SystemClock};
@@ -50,6 +51,7 @@ fn settings(node: u32) -> Config {
 
 async fn start(disk: &SimDisk, node: u32) -> Result<RunningNode, NodeError> {
     let env = Env {
+        compute: Compute::Threads,
         clock: Arc::new(SystemClock),
         random: Arc::new(Random::seeded(node.into())),
         disk: Arc::new(disk.attach()),

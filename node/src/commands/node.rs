@@ -10,7 +10,7 @@ use futures::FutureExt as _;
 use futures::future::{BoxFuture, OptionFuture};
 use waymark_client::cli::{OutputFormat, read_text_file};
 use waymark_node::config::Config;
-use waymark_node::env::{Env, Random, SystemClock};
+use waymark_node::env::{Compute, Env, Random, SystemClock};
 use waymark_node::node::{self, Listeners, MetricsListener, NodeError};
 use waymark_node::storage::real_disk::RealDisk;
 use waymark_node::storage::tables::SledTables;
@@ -193,6 +193,7 @@ pub(super) fn environment(config: &Config) -> Result<Env, NodeFailure> {
     Ok(Env {
         clock: Arc::new(SystemClock),
         random: Arc::new(Random::from_os()),
+        compute: Compute::Threads,
         disk: Arc::new(disk),
         tables: Arc::new(tables),
         dial: Arc::new(TcpDial),

@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ShardId, TopicId, TopicPartition};
 
+use super::compaction::{CompactionEntry, CompactionSettings};
 use super::feature::Features;
 use super::groups::{Actor, GroupEntry};
 use super::producer::SequenceRule;
@@ -52,6 +53,8 @@ pub enum Command {
         /// If set, floors can only fall; otherwise they can only rise.
         lower: bool,
     },
+    /// Take a step in the compaction of a partition.
+    Compaction(CompactionEntry),
     /// Expire producers whose last append was before the given time.
     ExpireProducers {
         /// Unix ms.
@@ -155,6 +158,8 @@ pub struct PartitionSettings {
     pub hold_groups: Vec<String>,
     /// Bytes that holds may keep beyond what retention would; `None`: no limit.
     pub hold_max_bytes: Option<i64>,
+    /// `None`: the topic is not compacted.
+    pub compaction: Option<CompactionSettings>,
     /// The catalog's version of the topic; an older one never replaces a newer one.
     pub version: u64,
 }

@@ -24,16 +24,19 @@ pub enum Feature {
     JournalHead,
     /// Groups in which a member computes the assignment.
     ClientAssignedGroups,
+    /// Compacted topics, and the segments that compaction writes (S23).
+    Compaction,
 }
 
 impl Feature {
     /// Every feature that this program knows, in the order of their bits.
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::ResetKeepsHandOff,
         Self::JournalReferences,
         Self::KafkaCompatibility,
         Self::JournalHead,
         Self::ClientAssignedGroups,
+        Self::Compaction,
     ];
 
     /// Returns the name that is stored on disks and in catalogs.
@@ -45,6 +48,7 @@ impl Feature {
             Self::KafkaCompatibility => "kafka-compatibility",
             Self::JournalHead => "journal-head",
             Self::ClientAssignedGroups => "client-assigned-groups",
+            Self::Compaction => "compaction",
         }
     }
 
@@ -63,6 +67,7 @@ impl Feature {
             Self::ClientAssignedGroups => {
                 "Kafka's clients may bring an assignor or a kind of group of their own"
             }
+            Self::Compaction => "a topic may keep only the newest record of each key",
         }
     }
 
@@ -196,6 +201,12 @@ impl Command {
         let is_for_kafka = match self {
             Self::Group(entry) => return entry.change.feature(),
             Self::Catalog(command) => return command.feature(),
+            Self::Compaction(_) => return Some(Feature::Compaction),
+            Self::OpenPartitions { settings, .. } | Self::AlterPartitions { settings, .. }
+                if settings.compaction.is_some() =>
+            {
+                return Some(Feature::Compaction);
+            }
             Self::Produce(produce) => produce.resumes(),
             Self::OpenPartitions { inheritance, .. } => inheritance.is_some(),
             Self::ExpireProducers { keeps_sequences, .. } => *keeps_sequences,
@@ -245,6 +256,7 @@ impl CatalogCommand {
             Self::CreateTopic { keys, .. } | Self::AlterTopic { keys, .. } => match keys {
                 KeySet::Original => false,
                 KeySet::Kafka => true,
+                KeySet::Compaction => return Some(Feature::Compaction),
             },
             Self::DeleteTopic { successor_epoch, .. } => successor_epoch.is_some(),
             Self::BootstrapCluster { .. }

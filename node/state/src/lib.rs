@@ -11,6 +11,7 @@
 //! | `shard` | the whole state, one line per command |
 //! | `leader` | the latest leader and the leader count |
 //! | `partition_table`, `partition`, `batch`, `producer` | offsets, stamps, segments, idempotence |
+//! | `compaction` | rewrites of segments, and how far a log is clean |
 //! | `groups`, `offsets` | consumer groups: members, hand-off, committed offsets and their history |
 //! | `retention_holds` | the floors at which groups hold back retention |
 //! | `deleted` | topics that are gone, so that a late command does not bring them back |
@@ -23,6 +24,7 @@ pub mod batch;
 pub mod catalog;
 pub mod codec;
 pub mod command;
+pub mod compaction;
 mod deleted;
 pub mod feature;
 pub mod group_slot;

@@ -10,6 +10,7 @@ use waymark_proto::ids::TopicPartition;
 use super::FRAME_OVERHEAD;
 use super::batch::{BatchHeader, BatchSequence, STAMP_LEN, stamp};
 use super::command::{Inheritance, PartitionSettings, ProduceItem};
+use super::compaction::Compaction;
 use super::producer::{Producer, RememberedBatch, SequenceRule, SequenceVerdict, check, forward};
 use super::reply::{Receipt, Refusal, StampedBatch};
 use super::retention_holds::Floor;
@@ -67,6 +68,8 @@ pub struct Partition {
     pub(crate) first_new_producer: i64,
     /// Floors of the groups in `hold_groups`. A group that never reported a floor has no entry.
     pub(crate) floors: BTreeMap<String, Floor>,
+    /// `None` until the topic is first compacted. It stays, so that no revision comes back.
+    pub(crate) compaction: Option<Box<Compaction>>,
 }
 
 /// A read-only view of a partition.
@@ -84,6 +87,10 @@ pub struct PartitionView<'a> {
     pub max_timestamp: i64,
     /// The lowest floor of the groups that hold back retention; `None` if there are none.
     pub hold_floor: Option<i64>,
+    /// The offset after the last sealed segment.
+    pub sealed_end: i64,
+    /// Its compaction; `None` if the topic never had that policy.
+    pub compaction: Option<&'a Compaction>,
     /// Its settings.
     pub settings: &'a PartitionSettings,
 }
@@ -109,6 +116,7 @@ pub(super) struct Appended {
 impl Partition {
     pub(super) fn new(settings: PartitionSettings, leaders_seen: i64) -> Self {
         Self {
+            compaction: settings.compaction.map(|_| Box::default()),
             settings,
             log_start: 0,
             next_offset: 0,
@@ -128,6 +136,20 @@ impl Partition {
         Inheritance { first_epoch, first_new_producer }: Inheritance,
     ) -> Self {
         Self { epoch_base: self.epoch_base - i64::from(first_epoch), first_new_producer, ..self }
+    }
+
+    /// Adopts settings if they are newer, and returns whether they were.
+    pub(super) fn take_settings(&mut self, settings: &PartitionSettings) -> bool {
+        if settings.version <= self.settings.version {
+            return false;
+        }
+        self.settings = settings.clone();
+        self.drop_floors();
+        match &mut self.compaction {
+            Some(compaction) => compaction.revise(),
+            None => self.compaction = settings.compaction.map(|_| Box::default()),
+        }
+        true
     }
 
     /// Appends one batch or refuses it. Duplicates are detected before the checks whose outcome may
@@ -282,6 +304,10 @@ impl Partition {
     /// so that storage can delete the last segment too.
     pub(super) fn advance_log_start(&mut self, to: i64) -> Result<i64, Refusal> {
         let (log_start, next_offset) = (self.log_start, self.next_offset);
+        let is_only_compacted = self.settings.compaction.is_some_and(|policy| !policy.deletes);
+        if is_only_compacted && !mutants::planted!("late-retention-deletes") {
+            return Err(Refusal::OnlyCompacted);
+        }
         if to < 0 || to > next_offset {
             return Err(Refusal::OffsetOutOfRange { log_start, next_offset });
         }
@@ -291,6 +317,9 @@ impl Partition {
             self.epochs.drain(..ended.saturating_sub(1));
             if to == next_offset {
                 self.segment.bytes = 0;
+            }
+            if let Some(compaction) = &mut self.compaction {
+                compaction.rewrite.take_if(|rewrite| rewrite.next <= to);
             }
         }
         Ok(self.log_start)
@@ -310,6 +339,8 @@ impl Partition {
             epoch_start: last.map_or(self.next_offset, |last| last.start_offset),
             max_timestamp: self.max_timestamp,
             hold_floor: self.hold_floor(),
+            sealed_end: self.sealed_end(),
+            compaction: self.compaction.as_deref(),
             settings: &self.settings,
         }
     }
@@ -342,6 +373,7 @@ mod tests {
             log_append_time: false,
             hold_groups: Vec::new(),
             hold_max_bytes: None,
+            compaction: None,
             version: 1,
         }
     }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use waymark_proto::ids::{PartitionId, TopicId, TopicPartition};
 
 use super::command::{LogStartRise, PartitionSettings, ProduceItem};
+use super::compaction::{CompactionStep, StepAt};
 use super::partition::{AppendAt, Partition};
 use super::reply::{Effect, Receipt, Refusal};
 use super::retention_holds::Hold;
@@ -49,7 +50,7 @@ impl Partitions {
             return None;
         }
         if let Some(partition) = self.by_id.get_mut(&at) {
-            if take_settings(partition, &new.settings) {
+            if partition.take_settings(&new.settings) {
                 self.dirty.insert(at);
             }
             return None;
@@ -61,7 +62,7 @@ impl Partitions {
 
     pub(super) fn alter(&mut self, topic: TopicId, settings: &PartitionSettings) {
         for (at, partition) in self.by_id.range_mut(topic_range(topic)) {
-            if take_settings(partition, settings) {
+            if partition.take_settings(settings) {
                 self.dirty.insert(*at);
             }
         }
@@ -105,6 +106,18 @@ impl Partitions {
         Ok(partition.log_start)
     }
 
+    pub(super) fn compact(
+        &mut self,
+        step: CompactionStep,
+        entry: StepAt,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), Refusal> {
+        let partition = self.by_id.get_mut(&entry.at).ok_or(Refusal::NoPartition(entry.at))?;
+        effects.extend(partition.compact(step, entry)?);
+        self.dirty.insert(entry.at);
+        Ok(())
+    }
+
     pub(super) fn expire_producers(&mut self, last_append_before_ms: i64, keeps_sequences: bool) {
         let mut expired = Vec::new();
         for (at, partition) in &mut self.by_id {
@@ -143,13 +156,4 @@ impl Partitions {
 pub(super) fn topic_range(topic: TopicId) -> std::ops::RangeInclusive<TopicPartition> {
     let first = TopicPartition { topic, partition: PartitionId(i32::MIN) };
     first..=TopicPartition { topic, partition: PartitionId(i32::MAX) }
-}
-
-fn take_settings(partition: &mut Partition, settings: &PartitionSettings) -> bool {
-    let newer = settings.version > partition.settings.version;
-    if newer {
-        partition.settings = settings.clone();
-        partition.drop_floors();
-    }
-    newer
 }

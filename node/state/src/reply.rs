@@ -203,6 +203,12 @@ pub enum Refusal {
         /// The offset after the last record.
         next_offset: i64,
     },
+    /// The log start of a topic with `cleanup.policy=compact` cannot rise.
+    #[error("records of this topic are only compacted: set cleanup.policy=compact,delete first")]
+    OnlyCompacted,
+    /// The partition has changed since the leader planned this step of compaction.
+    #[error("the partition has changed since the pass began")]
+    Outdated,
     /// The cluster is already bootstrapped, or a catalog command reached a shard other than 0.
     #[error("not legal here: {0}")]
     Misplaced(&'static str),
@@ -213,6 +219,22 @@ pub enum Refusal {
 pub enum Effect {
     /// Bytes for a partition's segments.
     Append(StampedBatch),
+    /// Bytes for the segment that a rewrite writes.
+    Rewritten {
+        /// The rewrite.
+        generation: u64,
+        /// Its next batch.
+        batch: StampedBatch,
+    },
+    /// A rewritten segment replaces the segments whose offsets it covers.
+    Swap {
+        /// The partition.
+        at: TopicPartition,
+        /// The rewrite.
+        generation: u64,
+        /// The entry's index. Checkpoints of earlier cuts list the old segments.
+        index: u64,
+    },
     /// The first offset of a partition rose.
     LogStart {
         /// The partition.

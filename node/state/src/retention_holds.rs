@@ -52,6 +52,9 @@ impl Partition {
             return Ok(false);
         }
         self.floors.insert(hold.group.clone(), floor);
+        if let Some(compaction) = self.compaction.as_mut().filter(|_| offset < now.offset) {
+            compaction.revise();
+        }
         Ok(true)
     }
 

@@ -8,6 +8,7 @@ use waymark_proto::ids::{PartitionId, ReplicaId, ShardId, TopicPartition};
 use super::catalog::Catalog;
 use super::codec::DecodeError;
 use super::command::{CatalogCommand, Command, Produce};
+use super::compaction::{CompactionEntry, StepAt};
 use super::deleted::Deleted;
 use super::feature::{Features, UnknownFeature};
 use super::groups::{Group, GroupEntry, Groups};
@@ -179,6 +180,7 @@ impl ShardState {
                 let set = |hold| self.partitions.set_floor(hold, lower);
                 Reply::LogStarts(items.iter().map(set).collect())
             }
+            Command::Compaction(entry) => self.compact(at, entry, effects),
             Command::ExpireProducers { last_append_before_ms, keeps_sequences } => {
                 self.partitions.expire_producers(last_append_before_ms, keeps_sequences);
                 Reply::Done
@@ -212,6 +214,12 @@ impl ShardState {
         effects.reserve(produce.items.len());
         let append = |item| self.partitions.append(item, &entry, effects);
         Reply::Produced(produce.items.iter().map(append).collect())
+    }
+
+    fn compact(&mut self, at: EntryAt, entry: CompactionEntry, effects: &mut Vec<Effect>) -> Reply {
+        let step_at = StepAt { at: entry.at, index: at.index, term: at.term };
+        let outcome = self.partitions.compact(entry.step, step_at, effects);
+        outcome.map_or_else(Reply::Refused, |()| Reply::Done)
     }
 
     fn change_group(

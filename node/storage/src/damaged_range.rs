@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use waymark_proto::ids::{ReplicaKey, TopicPartition};
 
-use super::segment::{ReplicaStore, read_manifest};
+use super::segment::{ReplicaStore, SegmentKey, read_manifest};
 use super::shard_store::{Checkpoint, ShardStore, Store, StoreError};
 
 /// A corrupt byte range of a segment. Reads of it are refused until it is repaired from a peer
@@ -17,6 +17,8 @@ pub struct DamagedRange {
     pub at: TopicPartition,
     /// Base offset of the segment.
     pub base_offset: i64,
+    /// Generation of the segment.
+    pub generation: u64,
     /// Path of the segment file.
     pub path: String,
     /// First byte that is damaged.
@@ -27,6 +29,14 @@ pub struct DamagedRange {
     pub offsets: (i64, i64),
     /// Description of the damage.
     pub what: String,
+}
+
+impl DamagedRange {
+    /// Returns the segment.
+    #[must_use]
+    pub fn segment(&self) -> SegmentKey {
+        SegmentKey { at: self.at, base: self.base_offset, generation: self.generation }
+    }
 }
 
 impl Store {

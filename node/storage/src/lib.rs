@@ -13,5 +13,6 @@ mod scrubber;
 mod segment;
 mod segment_writer;
 pub mod shard_store;
+pub mod sort;
 mod store_error;
 pub mod tables;

@@ -47,7 +47,7 @@ impl OpenReplicas {
         self.alive().iter().map(Arc::downgrade).collect()
     }
 
-    fn alive(&self) -> Vec<Arc<ReplicaStore>> {
+    pub(super) fn alive(&self) -> Vec<Arc<ReplicaStore>> {
         let mut open = self.lock();
         open.retain(|replica| replica.strong_count() > 0);
         open.iter().filter_map(Weak::upgrade).collect()

@@ -16,8 +16,8 @@ pub use super::damaged_range::DamagedRange;
 use super::disk::Disk;
 use super::raft_record::LogId;
 use super::scrubber::scrub_all;
-pub use super::segment::{PullHold, Rebuild, Rebuilt, ReplicaStore};
-use super::segment::{StoreContext, WritePass};
+pub use super::segment::{PullHold, Rebuild, Rebuilt, ReplicaStore, SegmentKey, SegmentScan};
+use super::segment::{Reclaimer, StoreContext, WritePass};
 use super::segment_writer::{OpenReplicas, behind_apply, reclaim_all};
 pub use super::store_error::StoreError;
 use super::tables::TableEngine;
@@ -31,11 +31,13 @@ pub struct ReadBatches<B = Bytes> {
     pub next_offset: i64,
 }
 
-/// A segment as the leader's retention sees it; oldest first.
+/// A segment as retention and compaction see it; oldest first.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SegmentInfo {
-    /// The first offset, which is also the file's name.
+    /// The first offset.
     pub base_offset: i64,
+    /// The index of the entry that began its rewrite, or 0 if producers appended it.
+    pub generation: u64,
     /// Offset after its last record.
     pub next_offset: i64,
     /// Bytes, frames included.
@@ -80,10 +82,24 @@ pub struct MissingRange {
     pub at: TopicPartition,
     /// Base offset of the segment.
     pub base_offset: i64,
+    /// Generation of the segment.
+    pub generation: u64,
     /// First missing byte.
     pub from_byte: u64,
     /// Exclusive end of the missing bytes.
     pub to_byte: u64,
+}
+
+impl MissingRange {
+    pub(super) fn of(key: SegmentKey, from_byte: u64, to_byte: u64) -> Self {
+        Self { at: key.at, base_offset: key.base, generation: key.generation, from_byte, to_byte }
+    }
+
+    /// Returns the segment.
+    #[must_use]
+    pub fn segment(&self) -> SegmentKey {
+        SegmentKey { at: self.at, base: self.base_offset, generation: self.generation }
+    }
 }
 
 /// Counters of the store, for all replicas of the node.
@@ -112,6 +128,7 @@ pub struct StoreStats {
 pub struct Store {
     pub(super) context: Arc<StoreContext>,
     pub(super) replicas: OpenReplicas,
+    eraser: Arc<tokio::sync::Mutex<Reclaimer>>,
     stopping: CancellationToken,
 }
 
@@ -134,8 +151,10 @@ impl Store {
         let store = Self {
             context: Arc::new(StoreContext::new(disk, tables, settings)),
             replicas: OpenReplicas::default(),
+            eraser: Arc::default(),
             stopping: CancellationToken::new(),
         };
+        super::sort::remove_scratch(store.context.disk.as_ref()).await;
         store.context.probe().await;
         tokio::spawn(behind_apply(&store.context, store.replicas.clone(), store.stopping.clone()));
         let context = Arc::downgrade(&store.context);
@@ -170,6 +189,16 @@ impl Store {
     pub async fn remove_shard(&self, key: ReplicaKey) -> Result<(), StoreError> {
         self.replicas.end(key).await;
         self.context.remove_replica(key).await
+    }
+    /// Overwrites every byte that no segment refers to, in the journal files that only segments
+    /// hold (S24). A power cut meanwhile may damage batches next to those bytes.
+    ///
+    /// # Errors
+    /// If a file cannot be cleared yet.
+    pub async fn erase_unreferenced(&self) -> Result<(), StoreError> {
+        let replicas = self.replicas.alive();
+        self.eraser.lock().await.erase(&replicas).await?;
+        self.context.check_all_links(&replicas).await
     }
     /// Allows references to journal files once they are `active` in the cluster and `recorded` in
     /// this disk's identity, so that an older program refuses the disk instead of taking holes for

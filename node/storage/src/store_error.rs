@@ -42,6 +42,24 @@ pub enum StoreError {
         /// Free bytes above the reserve.
         spare: u64,
     },
+    /// A sort would leave the disk with less than its critical free space.
+    #[error(
+        "sorting needs {needed} more bytes of scratch space, and the disk has {spare} above store.critical_free_bytes: free some space"
+    )]
+    NoScratchRoom {
+        /// Bytes of the next write.
+        needed: u64,
+        /// Free bytes above the critical mark.
+        spare: u64,
+    },
+    /// A file that may hold erased bytes cannot be removed or cleared yet.
+    #[error("{path} stays for now: {why}")]
+    StillThere {
+        /// The file or folder.
+        path: String,
+        /// The reason.
+        why: &'static str,
+    },
     /// The partition has no files here.
     #[error("partition {0} is not stored here")]
     NoPartition(TopicPartition),

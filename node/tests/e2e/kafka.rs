@@ -20,7 +20,7 @@ use waymark_proto::v1::{
 use crate::cluster::{Cluster, PATIENCE, TOPIC, described, eventually};
 use crate::metrics::scrape;
 
-const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
+pub(crate) const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 /// Byte range of a batch's length field. The length counts only the bytes after this range.
 const LENGTH: std::ops::Range<usize> = 8..12;
 const BASE_OFFSET: std::ops::Range<usize> = 0..8;

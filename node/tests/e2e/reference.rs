@@ -16,11 +16,13 @@ use crate::metrics::get;
 
 const REWRITE: &str = "WAYMARK_REWRITE_REFERENCE";
 /// The labels of the metrics that have no series in a quiet cluster.
-const RARE_SERIES: [(&str, &str); 6] = [
+const RARE_SERIES: [(&str, &str); 8] = [
     ("waymark_produce_failures_total", "code"),
     ("waymark_fetch_failures_total", "code"),
     ("waymark_offset_commit_failures_total", "code"),
     ("waymark_kafka_requests_total", "call"),
+    ("waymark_partition_dirty_bytes", "topic, partition"),
+    ("waymark_partition_last_compaction_timestamp_seconds", "topic, partition"),
     ("waymark_group_catching_up", "group, topic, partition"),
     ("waymark_group_until_loss_seconds", "group, topic, partition"),
 ];

@@ -6,13 +6,16 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use waymark_client::{
     Client, ConfigChange, Consumer, ConsumerConfig, DeleteRecordsBefore, GroupReset, NewTopic,
     OffsetReset, ProducerRecord, ResetTo,
 };
 
-use crate::cluster::{Cluster, POLL_INTERVAL, Program, assert_replicas_identical, eventually};
+use crate::cluster::{
+    Cluster, PATIENCE, POLL_INTERVAL, Program, TOPIC, assert_replicas_identical, eventually,
+};
+use crate::compacted_topic::{CompactedTopic, lines_of};
 use crate::delivery_log::Ledger;
 use crate::resources::only_development_cluster;
 use crate::restarts::free_base_port;
@@ -202,4 +205,20 @@ async fn a_development_cluster_of_a_release_names_the_command_that_finishes_its_
     kill_process(Pid::from_raw(first.id().unwrap().cast_signed()).unwrap(), Signal::TERM).unwrap();
     first.wait().await.unwrap();
     Running::start_at("", &words).read_until("waymark cluster upgrade --finish").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a released program: tests/upgrade.sh"]
+async fn the_client_of_a_release_reads_a_compacted_topic_from_any_offset() {
+    let (cluster, topic) = CompactedTopic::start().await;
+    for start in &topic.starts {
+        let words = format!("consume {TOPIC} -p 0 --from offset:{start} -e --output json");
+        let mut consume = Command::new(Program::Released.path());
+        consume.args(words.split(' ')).env("WAYMARK_BOOTSTRAP", cluster.addresses().join(","));
+        let ran = timeout(PATIENCE, consume.kill_on_drop(true).output()).await;
+        let ran = ran.unwrap_or_else(|_| panic!("{words} does not end")).unwrap();
+        assert!(ran.status.success(), "{words}: {}", String::from_utf8_lossy(&ran.stderr));
+        let read = lines_of(&String::from_utf8(ran.stdout).unwrap());
+        assert_eq!(read, topic.lines_from(*start), "{words}");
+    }
 }

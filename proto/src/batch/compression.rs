@@ -112,11 +112,14 @@ fn read(stream: impl Read, most: usize) -> Result<Bytes, BadBatch> {
     if records.len() > most { Err(TOO_LARGE) } else { Ok(records.into()) }
 }
 
-/// Independent blocks of 64 KiB, as Kafka's own clients write them.
+/// Independent blocks of 64 KiB without checksums, as Kafka's own clients write them. The batch has
+/// a checksum, and kafka-go misreads those of blocks.
 fn lz4(records: &[u8]) -> std::io::Result<Vec<u8>> {
     let mut encoder = lz4::EncoderBuilder::new()
         .block_mode(lz4::BlockMode::Independent)
         .block_size(lz4::BlockSize::Max64KB)
+        .block_checksum(lz4::liblz4::BlockChecksum::NoBlockChecksum)
+        .checksum(lz4::ContentChecksum::NoChecksum)
         .build(Vec::new())?;
     encoder.write_all(records)?;
     let (compressed, outcome) = encoder.finish();

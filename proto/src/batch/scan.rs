@@ -1,14 +1,14 @@
 //! Checks the records of a batch without keeping them, for a node that must not store what a
 //! consumer cannot read. Allocates nothing for an uncompressed batch.
 
-use super::compression::{TOO_LARGE, whole_lz4_frame};
-use super::header::{CODEC_BITS, ReceivedBatch};
-use super::varint::take_varint;
-use super::{BadBatch, Compression, MAX_DECOMPRESSED};
+use super::BadBatch;
+use super::compression::TOO_LARGE;
+use super::header::ReceivedBatch;
+use super::raw_record::{UnreadFields, unpack};
 
 /// The timestamp of a record that has none.
 const NO_TIMESTAMP: i64 = -1;
-const WRONG_FIELD: BadBatch = BadBatch("a field of wrong length");
+const NO_KEY: BadBatch = BadBatch("a record without a key");
 
 /// The range of the timestamps of a batch's records, Unix ms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,6 +26,12 @@ impl BadBatch {
     pub fn is_too_large(&self) -> bool {
         *self == TOO_LARGE
     }
+
+    /// Returns whether a record lacks the key that [`scan_keyed`] demands.
+    #[must_use]
+    pub fn lacks_key(&self) -> bool {
+        *self == NO_KEY
+    }
 }
 
 /// Walks over all records of a batch from a producer, and returns their timestamps.
@@ -34,71 +40,35 @@ impl BadBatch {
 /// Fails if the records are malformed, are not numbered from 0, differ in number from the header's
 /// count, or exceed 64 MiB once decompressed.
 pub fn scan(batch: &ReceivedBatch) -> Result<Timestamps, BadBatch> {
-    let codec = Compression::from_bits(batch.header.attributes & CODEC_BITS);
-    let body = match codec.ok_or(BadBatch("an unknown compression"))? {
-        Compression::Lz4 => whole_lz4_frame(&batch.payload, MAX_DECOMPRESSED)?,
-        other => other.decompress(batch.payload.clone(), MAX_DECOMPRESSED)?,
-    };
+    scan_records(batch, false)
+}
+
+/// Like [`scan`], for a compacted topic.
+///
+/// # Errors
+/// Also fails if a record has no key.
+pub fn scan_keyed(batch: &ReceivedBatch) -> Result<Timestamps, BadBatch> {
+    scan_records(batch, true)
+}
+
+fn scan_records(batch: &ReceivedBatch, needs_keys: bool) -> Result<Timestamps, BadBatch> {
+    let (_, body) = unpack(batch)?;
     let (mut rest, mut least, mut most) = (UnreadFields(&body), None, i64::MIN);
     for number in 0..batch.header.count {
-        let record = rest.bytes()?.ok_or(WRONG_FIELD)?;
-        let timestamp =
-            batch.header.base_timestamp.wrapping_add(UnreadFields(record).record(number)?);
+        let record = rest.record(0)?;
+        if record.offset != i64::from(number) {
+            return Err(BadBatch("records that are not numbered 0, 1, 2 and so on"));
+        }
+        if needs_keys && record.key.is_none() {
+            return Err(NO_KEY);
+        }
+        let timestamp = batch.header.base_timestamp.wrapping_add(record.timestamp_delta);
         most = most.max(timestamp);
         if timestamp != NO_TIMESTAMP {
             least = Some(least.unwrap_or(timestamp).min(timestamp));
         }
     }
-    if rest.0.is_empty() {
-        Ok(Timestamps { least, most })
-    } else {
-        Err(BadBatch("bytes after its records"))
-    }
-}
-
-/// The fields that are not read yet.
-struct UnreadFields<'a>(&'a [u8]);
-
-impl<'a> UnreadFields<'a> {
-    /// Checks one whole record, and returns its timestamp relative to the batch's first.
-    fn record(mut self, number: i32) -> Result<i64, BadBatch> {
-        let (_attributes, rest) = self.0.split_first().ok_or(BadBatch("an empty record"))?;
-        self.0 = rest;
-        let timestamp_delta = self.number()?;
-        if self.number()? != i64::from(number) {
-            return Err(BadBatch("records that are not numbered 0, 1, 2 and so on"));
-        }
-        let (_key, _value) = (self.bytes()?, self.bytes()?);
-        let headers = u32::try_from(self.number()?).map_err(|_| BadBatch("a negative count"))?;
-        for _ in 0..headers {
-            self.bytes()?.ok_or(BadBatch("a header without a key"))?;
-            self.bytes()?;
-        }
-        if self.0.is_empty() {
-            Ok(timestamp_delta)
-        } else {
-            Err(BadBatch("bytes after a record's headers"))
-        }
-    }
-
-    fn number(&mut self) -> Result<i64, BadBatch> {
-        let mut taken = 0;
-        let number =
-            take_varint(self.0, &mut taken).ok_or(BadBatch("a number that does not end"))?;
-        self.0 = &self.0[taken..];
-        Ok(number)
-    }
-
-    /// Reads a length and as many bytes. A length of -1 is null.
-    fn bytes(&mut self) -> Result<Option<&'a [u8]>, BadBatch> {
-        let length = match self.number()? {
-            -1 => return Ok(None),
-            length => usize::try_from(length).map_err(|_| WRONG_FIELD)?,
-        };
-        let (bytes, rest) = self.0.split_at_checked(length).ok_or(WRONG_FIELD)?;
-        self.0 = rest;
-        Ok(Some(bytes))
-    }
+    rest.end().map(|()| Timestamps { least, most })
 }
 
 #[cfg(test)]
@@ -106,7 +76,7 @@ mod tests {
     use bytes::{Bytes, BytesMut};
 
     use super::super::header::{HEADER_LEN, seal};
-    use super::super::{PlainRecord, decode, encode};
+    use super::super::{Compression, PlainRecord, decode, encode};
     use super::*;
 
     fn batch(compression: Compression) -> Bytes {

@@ -75,6 +75,7 @@ fn settings() -> PartitionSettings {
         log_append_time: false,
         hold_groups: Vec::new(),
         hold_max_bytes: None,
+        compaction: None,
         version: 1,
     }
 }

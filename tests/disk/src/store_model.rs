@@ -90,6 +90,7 @@ impl Log {
         whole[8..12].copy_from_slice(&length.to_be_bytes());
         whole[23..27].copy_from_slice(&1_i32.to_be_bytes());
         whole[35..43].copy_from_slice(&self.next.to_be_bytes());
+        whole[57..61].copy_from_slice(&2_i32.to_be_bytes());
         let crc = crc32c::crc32c(&whole[21..]);
         whole[17..21].copy_from_slice(&crc.to_be_bytes());
         let framed = whole.len() + FRAME_OVERHEAD;
@@ -307,8 +308,8 @@ pub async fn pull_all(
             return Ok(());
         }
         for mut range in missing {
-            let (at, base, from) = (range.at, range.base_offset, range.from_byte);
-            let data = source.read_segment(at, base, from, 4000).await?;
+            let from = range.from_byte;
+            let data = source.read_segment(range.segment(), from, 4000).await?;
             range.to_byte = from + data.len() as u64;
             shard.write_pulled(&range, data).await?;
         }

@@ -55,7 +55,11 @@ pub fn of(counts: &BTreeMap<String, u64>) -> String {
 
 /// Returns all counted states of nodes, the admin workload, group members, calls and disks.
 pub fn states() -> impl Iterator<Item = &'static str> {
-    let of_nodes = coverage_marks::STATES.iter().copied().chain(admin_workload::CHORES);
+    let of_nodes = coverage_marks::STATES
+        .iter()
+        .chain(coverage_marks::STATES_OF_COMPACTION)
+        .copied()
+        .chain(admin_workload::CHORES);
     let of_storms = [LOG_LIMIT_SET, LIES_LOST, MANY_NODES, SHORT_LIVED, ASSIGNED_BY_A_MEMBER]
         .into_iter()
         .chain(ROTS);

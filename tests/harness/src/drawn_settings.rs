@@ -32,7 +32,7 @@ const fn drawn(of: &'static str, key: &'static str, values: Values) -> Drawn {
 }
 
 /// Node settings, common to all nodes of a run.
-pub const NODE: [Drawn; 48] = [
+pub const NODE: [Drawn; 51] = [
     drawn("node", "broker.entries_in_flight", Within("1 to 8")),
     drawn("node", "broker.entry_bytes", OneOf(&["16 KiB", "64 KiB"])),
     // Longer than any clock skew, so that offsets of active groups never expire.
@@ -42,6 +42,9 @@ pub const NODE: [Drawn; 48] = [
     drawn("node", "broker.retention_interval", OneOf(&["500 ms"])),
     drawn("node", "cluster.replication", Within("3, or all nodes")),
     drawn("node", "cluster.shards_per_node", Within("1 to 2")),
+    drawn("node", "compaction.bytes_per_second", OneOf(&["64 KiB", "32 MiB"])),
+    drawn("node", "compaction.interval", OneOf(&["200 ms"])),
+    drawn("node", "compaction.memory_bytes", OneOf(&["1 KiB", "4 KiB", "1 MiB"])),
     drawn("node", "consensus.append_bytes", OneOf(&["64 KiB", "256 KiB"])),
     drawn("node", "consensus.balance_interval", OneOf(&["1 s"])),
     drawn("node", "consensus.checkpoint_bytes", OneOf(&["1 MiB", "2 MiB"])),
@@ -173,6 +176,14 @@ mod tests {
 
     use super::*;
 
+    /// The compacted topic chooses these itself.
+    const OF_COMPACTION: [&str; 4] = [
+        "delete.retention.ms",
+        "max.compaction.lag.ms",
+        "min.cleanable.dirty.ratio",
+        "min.compaction.lag.ms",
+    ];
+
     fn keys(settings: &[Drawn]) -> BTreeSet<String> {
         settings.iter().map(|setting| setting.key.to_owned()).collect()
     }
@@ -189,9 +200,8 @@ mod tests {
         let (drawn, not) = (keys(&NODE), reasons.collect::<BTreeSet<_>>());
         assert!(drawn.is_disjoint(&not), "a reason is out of date");
         assert_eq!(&drawn | &not, there_are);
-        let of_topics: BTreeSet<String> =
-            TOPIC_KEYS.iter().map(|key| key.name.to_owned()).collect();
-        assert_eq!(keys(&TOPIC), of_topics);
+        let of_topics = TOPIC_KEYS.iter().filter(|key| !OF_COMPACTION.contains(&key.name));
+        assert_eq!(keys(&TOPIC), of_topics.map(|key| key.name.to_owned()).collect());
     }
 
     #[test]

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use crate::calls::{Answer, Call, CallOutcome};
 use crate::checkers::repeated_calls::RepeatedAnswer;
+use crate::compaction_history::CompactionEvent;
 use crate::group_history::GroupEvent;
 use crate::log_client::AppendResult;
 use crate::rebalance_history::RebalanceEvent;
@@ -67,6 +68,14 @@ pub enum Event {
     Group(GroupEvent),
     /// An event of the run's client-assigned group.
     Rebalance(RebalanceEvent),
+    /// An event of the compacted topic.
+    Compaction(CompactionEvent),
+}
+
+impl From<CompactionEvent> for Event {
+    fn from(event: CompactionEvent) -> Self {
+        Self::Compaction(event)
+    }
 }
 
 impl From<RebalanceEvent> for Event {

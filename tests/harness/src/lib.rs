@@ -13,6 +13,8 @@ pub mod calls;
 pub mod chaos;
 pub mod checkers;
 pub mod checkout;
+mod compacted;
+pub mod compaction_history;
 mod context;
 pub mod counters;
 pub mod coverage_table;

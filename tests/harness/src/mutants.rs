@@ -241,6 +241,20 @@ pub const TABLE: &[Mutant] = &[
         Says("No space left on device"),
         7,
     ),
+    mutant("keys-by-hash", "G9", Profile::Compaction, Breaks("G9"), 1),
+    mutant("min-lag-ignored", "G9", Profile::Compaction, Breaks("G9"), 2),
+    mutant("late-retention-deletes", "G9", Profile::Compaction, Breaks("G9"), 4),
+    mutant("tombstone-by-timestamp", "G9", Profile::Compaction, Breaks("G9"), 1),
+    mutant("filler-served", "G9", Profile::Compaction, Breaks("G9"), 1),
+    mutant("last-record-removed", "G9", Profile::Compaction, Breaks("G9"), 1),
+    mutant("unfollowed-serves-compacted", "G9", Profile::Compaction, Breaks("G9b"), 1),
+    mutant("cleaner-ignores-hold", "G9", Profile::Compaction, Breaks("G9c"), 7),
+    mutant("idle-never-sealed", "G9", Profile::Compaction, Says("does not become clean"), 1),
+    mutant("pull-ignores-generation", "G9", Profile::Compaction, Says("does not become clean"), 3),
+    mutant("swap-unlinks-at-once", "G9", Profile::Compaction, Says("are damaged"), 1),
+    mutant("seal-drops-files", "G9", Profile::Compaction, Says("does not become clean"), 1),
+    mutant("spare-keeps-erased", "G9", Profile::Compaction, Says("an erased value is still in"), 1),
+    mutant("edge-block-kept", "G9", Profile::Compaction, Says("an erased value is still in"), 1),
 ];
 
 /// Promises and rules that detect no bug in the table, and why. Each is tested against a
@@ -384,7 +398,7 @@ mod tests {
     #[test]
     fn every_guarantee_has_bugs_that_take_it_away() {
         let all: BTreeSet<&str> = TABLE.iter().map(|mutant| mutant.against).collect();
-        assert_eq!(Vec::from_iter(all), ["G1", "G2", "G3", "G4", "G5", "G6", "G7", "G8"]);
+        assert_eq!(Vec::from_iter(all), ["G1", "G2", "G3", "G4", "G5", "G6", "G7", "G8", "G9"]);
     }
 
     #[test]

@@ -22,6 +22,9 @@ const KAFKA_CLIENTS_IN: u64 = 9;
 /// One in this many storms aims faults at references: those whose seed leaves this remainder.
 const REFERENCE_FAULTS_IN: u64 = 5;
 const REFERENCE_FAULTS_AT: u64 = 3;
+/// Two in this many storms have a compacted topic: those whose seeds leave these remainders.
+const COMPACTED_IN: u64 = 7;
+const COMPACTED_AT: [u64; 2] = [2, 5];
 
 /// Cluster size of scenarios and of most storms.
 const FEW: u32 = 3;
@@ -76,6 +79,11 @@ impl Plan {
     #[must_use]
     pub fn has_group(&self) -> bool {
         self.profile == Profile::Swarm && self.seed.is_multiple_of(ONE_GROUP_IN)
+    }
+
+    /// Returns whether the run is a storm with a compacted topic.
+    pub(crate) fn has_compacted_topic(&self) -> bool {
+        self.profile == Profile::Swarm && COMPACTED_AT.contains(&(self.seed % COMPACTED_IN))
     }
 
     /// Returns whether the run has a client-assigned group.

@@ -266,7 +266,10 @@ fn simulate(
     let nodes = if keeps_logs { nodes.keeping_logs() } else { nodes };
     let forgets = matches!(plan.profile, Profile::LateRetry | Profile::KafkaIdleProducer);
     let nodes = if forgets { nodes.with_short_memory() } else { nodes };
-    let refers = matches!(plan.profile, Profile::References | Profile::FileDamage);
+    let compacts = plan.profile == Profile::Compaction;
+    let nodes = if compacts { nodes.with_true_clocks() } else { nodes };
+    let refers = matches!(plan.profile, Profile::References | Profile::FileDamage)
+        || (compacts && plan.seed % 2 == 1);
     let nodes = if refers { nodes.with_references() } else { nodes };
     let cluster = Arc::new(nodes.with_kafka_clients(plan.kafka_clients()));
     if plan.profile == Profile::Upgrade {

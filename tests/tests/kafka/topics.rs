@@ -28,16 +28,16 @@ fn a_topic_is_made_once_with_the_clusters_defaults() {
 }
 
 #[test]
-fn a_topic_that_wants_compaction_is_refused_with_the_reason() {
+fn a_policy_that_does_not_exist_is_refused_with_the_legal_ones() {
     on_one_node_and_on_three(async |mut client| {
-        client.create_topic("founded", 1, &[]).await;
-        let compact = CreatableTopicConfig::default()
+        client.create_topic("founded", 1, &[("cleanup.policy", "compact")]).await;
+        let wrong = CreatableTopicConfig::default()
             .with_name(text("cleanup.policy"))
-            .with_value(Some(text("compact")));
-        let refused = send(&mut client, new_topic("schemas").with_configs(vec![compact])).await;
+            .with_value(Some(text("compacted")));
+        let refused = send(&mut client, new_topic("schemas").with_configs(vec![wrong])).await;
         let why = refused.error_message.unwrap_or_default();
         assert_eq!(refused.error_code, 40);
-        assert!(why.contains("compaction is not supported"), "{why:?}");
+        assert!(why.contains("delete, compact, or both"), "{why:?}");
     });
 }
 

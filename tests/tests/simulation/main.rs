@@ -20,7 +20,7 @@ use waymark_harness::process::{EndedRun, Simulation, for_each};
 use waymark_harness::regressions::scenarios;
 use waymark_harness::scenarios::profile::Profile;
 use waymark_harness::sim_cluster::kafka::ASSIGNED_BY_A_MEMBER;
-use waymark_node::coverage_marks::STATES_OF_REFERENCES;
+use waymark_node::coverage_marks::{STATES_OF_COMPACTION, STATES_OF_REFERENCES};
 
 use self::part::part_of;
 
@@ -55,6 +55,7 @@ fn must_reach(scenario: Profile) -> &'static [&'static str] {
         Profile::GroupAskedAgain => &["call-asked-again"],
         Profile::KafkaAssignors => &[ASSIGNED_BY_A_MEMBER],
         Profile::References => STATES_OF_REFERENCES,
+        Profile::Compaction => STATES_OF_COMPACTION,
         _ => &[],
     }
 }

@@ -20,6 +20,7 @@ use crate::admin::{ResetScope, ResetTo};
 use crate::client::Client;
 use crate::config::{ConsumerConfig, OffsetReset};
 use crate::consumer::StartAt;
+use crate::error::ErrorCode;
 use crate::record::{OffsetSpec, TopicPartition};
 
 /// The largest record that any topic takes.
@@ -110,17 +111,33 @@ fn of_topic<'a>(saved: &'a [SavedOffset], topic: &str) -> Result<Vec<&'a SavedOf
     Ok(found)
 }
 
-/// Refuses offsets of a log that had lost its first records, if they would go to another log.
+/// Refuses offsets of a log that is compacted or had lost its first records, if they would go to
+/// another log.
 async fn check_numbering(
     client: &Client,
     offsets: &[(TopicPartition, &SavedOffset)],
 ) -> Result<(), Failure> {
-    let trimmed = || offsets.iter().filter(|(_, one)| one.log_start > 0);
-    if trimmed().next().is_none() {
+    let named: BTreeSet<&str> =
+        offsets.iter().flat_map(|(at, one)| [&*at.topic, &*one.at.topic]).collect();
+    let mut compacted = BTreeSet::new();
+    for topic in named {
+        match client.admin().describe_compaction(topic).await {
+            Ok(partitions) => compacted.extend((!partitions.is_empty()).then_some(topic)),
+            // A node of an earlier release compacts nothing.
+            Err(error)
+                if error.is(ErrorCode::TopicNotFound) || error.is(ErrorCode::Unsupported) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    let has_gaps = |at: &TopicPartition| compacted.contains(&*at.topic);
+    let thinned = || {
+        offsets.iter().filter(|(at, one)| one.log_start > 0 || has_gaps(at) || has_gaps(&one.at))
+    };
+    if thinned().next().is_none() {
         return Ok(());
     }
-    let logs = logs(client, trimmed().map(|(at, _)| at.clone()).collect()).await?;
-    for (at, one) in trimmed() {
+    let logs = logs(client, thinned().map(|(at, _)| at.clone()).collect()).await?;
+    for (at, one) in thinned() {
         let Some(&(start, end)) = logs.get(at) else { continue };
         // Neither bound of a log ever moves back.
         if *at == one.at && start >= one.log_start && end >= one.log_end {

@@ -2,6 +2,7 @@
 //! Every call works on any node unless it says otherwise. Never names a generated type.
 
 mod config_changes;
+mod erasure;
 mod offsets;
 
 use std::collections::BTreeMap;
@@ -9,11 +10,12 @@ use std::fmt::{Debug, Display};
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use self::erasure::{ErasureAdmin, ErasureProgress, KeyErasure};
 use async_trait::async_trait;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use waymark_node_base::mutants;
-pub use waymark_node_consensus::{PartitionStatus, Program, Programs};
+pub use waymark_node_consensus::{CompactionStatus, PartitionStatus, Program, Programs};
 use waymark_node_state::Features;
 use waymark_node_storage::disk::Space;
 use waymark_proto::failure::Failure;
@@ -326,10 +328,10 @@ pub trait ClusterAdmin: Send + Sync + Debug + 'static {
     ) -> Result<(), Failure>;
 }
 
-/// All operations needed by the topic, offset and cluster services.
-pub trait Admin: TopicAdmin + OffsetAdmin + ClusterAdmin {}
+/// All operations needed by the topic, offset, cluster and compaction services.
+pub trait Admin: TopicAdmin + OffsetAdmin + ClusterAdmin + ErasureAdmin {}
 
-impl<T: TopicAdmin + OffsetAdmin + ClusterAdmin> Admin for T {}
+impl<T: TopicAdmin + OffsetAdmin + ClusterAdmin + ErasureAdmin> Admin for T {}
 
 /// A shared handle to [`Admin`].
 pub type SharedAdmin = Arc<dyn Admin>;

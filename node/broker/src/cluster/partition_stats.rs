@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use waymark_node_consensus::Shard;
+use waymark_node_consensus::{CompactionStatus, Shard};
 use waymark_node_state::catalog::TopicPhase;
 use waymark_proto::ids::{PartitionId, ShardId, TopicId, TopicPartition};
 
@@ -25,6 +25,8 @@ pub struct LedPartition {
     pub replicas: usize,
     /// The number of in-sync replicas.
     pub in_sync: usize,
+    /// `None` if the topic is not compacted.
+    pub compaction: Option<CompactionStatus>,
 }
 
 /// A partition with a local replica.
@@ -116,7 +118,12 @@ fn count(
                 topic: Arc::clone(topic),
                 partition: at.partition,
                 bytes: shard.store().stored_bytes(*at),
-                led: leads.then_some(LedPartition { marks, replicas, in_sync }),
+                led: leads.then(|| LedPartition {
+                    marks,
+                    replicas,
+                    in_sync,
+                    compaction: shard.compaction_status(*at),
+                }),
             });
         }
     }

@@ -74,7 +74,23 @@ impl BrokerCore {
             let from = extents.iter().map(|extent| extent.0).max().unwrap_or(0);
             let to = to.min().unwrap_or(0).max(from);
             let look = ReplicaStatusRequest { shard, at, digest_of: Some((from, to)) };
+            let began = Instant::now();
             let digests = self.ask_all(voters, look, deadline).await;
+            let newest = digests.iter().filter_map(|(_, it)| it.as_ref().ok()?.generation).max();
+            let is_swapping = |reply: &Result<ReplicaStatus, PeerError>| {
+                let differs =
+                    |it: &ReplicaStatus| it.generation.is_none() || it.generation != newest;
+                reply.as_ref().is_ok_and(|status| status.here && differs(status))
+            };
+            let swapping = digests.iter().any(|(_, reply)| is_swapping(reply));
+            if swapping && Instant::now() + began.elapsed() + ANSWER_TIME < deadline {
+                sleep(COMPARE_AGAIN).await;
+                continue;
+            }
+            let digest = |reply| match is_swapping(&reply) {
+                true => Err(unavailable("compaction has yet to swap its segments: verify again")),
+                false => digest(reply),
+            };
             let replicas = digests.into_iter().map(|(node, reply)| (node, digest(reply))).collect();
             return Ok(ReplicaComparison { at, range: (from, to), replicas });
         }
@@ -93,8 +109,11 @@ impl BrokerCore {
     }
 }
 
+fn unavailable(why: &str) -> Failure {
+    failure(FailureCode::ReplicaBehind, why)
+}
+
 fn digest(seen: Result<ReplicaStatus, PeerError>) -> Result<String, Failure> {
-    let unavailable = |why: &str| failure(FailureCode::ReplicaBehind, why);
     match seen {
         Ok(ReplicaStatus { digest: Some(Ok(digest)), .. }) => {
             Ok(digest.iter().map(|byte| format!("{byte:02x}")).collect())

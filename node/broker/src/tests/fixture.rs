@@ -8,7 +8,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
-use waymark_node_config::{BrokerSection, ClusterSection, JournalSection, Size, StoreSection};
+use waymark_node_base::compute::Compute;
+use waymark_node_config::{
+    BrokerSection, ClusterSection, CompactionSection, JournalSection, Size, StoreSection,
+};
 use waymark_node_consensus::env::{Clock, Env, Random};
 use waymark_node_consensus::{ConfiguredNode, Consensus, ConsensusOptions, ConsensusParts, Shard};
 use waymark_node_state::command::{CommitOffsets, Committer, OffsetCommit};
@@ -75,7 +78,13 @@ pub(crate) fn limits() -> BrokerOptions {
 }
 
 pub(crate) fn limits_with(settings: BrokerSection) -> BrokerOptions {
-    BrokerOptions { settings, cluster: CLUSTER, commit_target: Duration::from_millis(250) }
+    let compaction = CompactionSection::default();
+    BrokerOptions {
+        settings,
+        cluster: CLUSTER,
+        compaction,
+        commit_target: Duration::from_millis(250),
+    }
 }
 
 /// A running node.
@@ -195,6 +204,7 @@ impl BrokerFixture {
     async fn open(disk: Arc<MemoryDisk>, limits: BrokerOptions) -> Self {
         let clock = Arc::new(Hands(AtomicI64::new(NOON)));
         let env = Env {
+            compute: Compute::Inline,
             clock: Arc::clone(&clock) as _,
             random: Arc::new(Random::seeded(1)),
             disk: Arc::clone(&disk) as _,

@@ -3,6 +3,7 @@
 
 mod appending;
 pub(super) mod catalog;
+mod compacting;
 mod counting;
 mod disk;
 pub(super) mod fixture;

@@ -64,7 +64,11 @@ impl BrokerCore {
 
     /// Returns the keys that topics may have by now.
     pub(super) fn topic_keys(&self) -> KeySet {
-        if self.is_active(Feature::KafkaCompatibility) { KeySet::Kafka } else { KeySet::Original }
+        match (self.is_active(Feature::KafkaCompatibility), self.is_active(Feature::Compaction)) {
+            (true, true) => KeySet::Compaction,
+            (true, false) => KeySet::Kafka,
+            (false, _) => KeySet::Original,
+        }
     }
 
     /// Waits for the cluster's initial pool, and returns the keys that topics may have. That pool
@@ -92,7 +96,7 @@ impl BrokerCore {
         change: ConfigOperation,
     ) -> Result<KeySet, Failure> {
         let keys = self.topic_keys();
-        if keys != KeySet::Kafka && topic.configs.iter().any(|(key, value)| !keys.has(key, value)) {
+        if topic.configs.iter().any(|(key, value)| !keys.has(key, value)) {
             self.catalog_barrier(change.deadline).await?;
         }
         Ok(self.topic_keys())

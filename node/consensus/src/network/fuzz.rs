@@ -39,7 +39,7 @@ fn no_request_of_a_peer_makes_a_node_panic() {
 #[test]
 fn no_answer_of_a_peer_makes_a_node_panic() {
     let at = TopicPartition { topic: TopicId([7; 16]), partition: PartitionId(3) };
-    let missing = [MissingRange { at, base_offset: 5, from_byte: 0, to_byte: 9 }];
+    let missing = [MissingRange { at, base_offset: 5, generation: 3, from_byte: 0, to_byte: 9 }];
     check!().for_each(|bytes: &[u8]| {
         read(bytes, wire::answer_from);
         read(bytes, wire::vote_response_from);

@@ -40,6 +40,7 @@ mod append;
 mod client;
 pub(crate) mod disk_space;
 mod entries;
+mod erase;
 mod error;
 #[cfg(test)]
 mod fuzz;
@@ -110,9 +111,10 @@ impl HeartbeatInfo {
 }
 
 pub use entries::{EntriesRequest, EntriesResponse};
+pub use erase::{EraseRequest, ErasedShard};
 pub use node_report::{
-    CatchUpProgress, HealthIssue, LedShard, NodeReport, Note, PartitionStatus, ReplicaCondition,
-    StatusRequest,
+    CatchUpProgress, CompactionStatus, HealthIssue, LedShard, NodeReport, Note, PartitionStatus,
+    ReplicaCondition, StatusRequest,
 };
 pub use positions::{MOST_POSITIONS, OffsetStatus, RemovalForecast};
 pub use replica_status::{DigestError, ReplicaStatus, ReplicaStatusRequest};
@@ -173,6 +175,10 @@ pub trait PeerHandler: Send + Sync + 'static {
     /// Returns a digest of the local replica's state at `index`.
     async fn state_digest(&self, _: ShardId, _index: u64, _: Instant) -> Option<[u8; 16]> {
         None
+    }
+    /// Removes the files that still have erased records. Returns what it waits for, if anything.
+    async fn erase(&self, _asked: EraseRequest, _deadline: Instant) -> Option<String> {
+        Some("it has no replicas".to_owned())
     }
     /// Returns this node's status report.
     async fn node_report(&self, _asked: StatusRequest, _deadline: Instant) -> NodeReport {

@@ -125,6 +125,19 @@ pub struct PartitionStatus {
     pub high_watermark: i64,
     /// Bytes of its segments.
     pub bytes: u64,
+    /// `None` if the topic is not compacted.
+    pub compaction: Option<CompactionStatus>,
+}
+
+/// The backlog and the last pass of a compacted partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CompactionStatus {
+    /// The furthest end of a pass.
+    pub clean_to: i64,
+    /// Bytes of the segments above it, the active one included.
+    pub dirty_bytes: u64,
+    /// The time at which the last pass ended, Unix ms.
+    pub last_pass_ms: Option<i64>,
 }
 
 impl Network {
@@ -208,6 +221,10 @@ pub(super) fn response_to(report: NodeReport, info: HeartbeatInfo) -> peer::Surv
         log_start: status.log_start,
         high_watermark: status.high_watermark,
         bytes: status.bytes,
+        compaction: status.compaction.map(|it| {
+            let CompactionStatus { clean_to, dirty_bytes, last_pass_ms } = it;
+            peer::CompactionStand { clean_to, dirty_bytes, last_pass_ms }
+        }),
     };
     let issue = |issue: HealthIssue| {
         let HealthIssue { shard, what, never_runs } = issue;
@@ -254,6 +271,10 @@ pub(super) fn response_from(answer: peer::SurveyResponse) -> Result<NodeReport, 
             log_start: status.log_start,
             high_watermark: status.high_watermark,
             bytes: status.bytes,
+            compaction: status.compaction.map(|it| {
+                let peer::CompactionStand { clean_to, dirty_bytes, last_pass_ms } = it;
+                CompactionStatus { clean_to, dirty_bytes, last_pass_ms }
+            }),
         })
     };
     let issue = |issue: peer::Trouble| {
@@ -312,8 +333,18 @@ mod tests {
     #[test]
     fn a_survey_reads_back_as_it_was_told() {
         let at = TopicPartition { topic: TOPIC, partition: PartitionId(7) };
-        let status =
-            PartitionStatus { at, leader_epoch: 2, log_start: 5, high_watermark: 9, bytes: 100 };
+        let status = PartitionStatus {
+            at,
+            leader_epoch: 2,
+            log_start: 5,
+            high_watermark: 9,
+            bytes: 100,
+            compaction: Some(CompactionStatus {
+                clean_to: 7,
+                dirty_bytes: 40,
+                last_pass_ms: Some(3),
+            }),
+        };
         let in_sync = vec![NodeId(1), NodeId(3)];
         let led = LedShard { shard: ShardId(4), term: 6, in_sync, followed: true };
         let catching = CatchUpProgress { shard: ShardId(4), node: NodeId(2), matched: 5, last: 8 };

@@ -249,6 +249,8 @@ fn refusal_to(refusal: Refusal) -> peer::Refusal {
         | Refusal::InconsistentProtocol(_)
         | Refusal::IllegalGeneration { .. }
         | Refusal::Rebalancing
+        | Refusal::OnlyCompacted
+        | Refusal::Outdated
         | Refusal::MembersAssign) => Kind::Invalid(local.to_string()),
     };
     peer::Refusal { kind: Some(kind) }

@@ -204,7 +204,7 @@ impl SegmentFiles for ShardStore {
     }
 
     async fn read(&self, range: &MissingRange, max_bytes: usize) -> Result<Bytes, StoreError> {
-        self.read_segment(range.at, range.base_offset, range.from_byte, max_bytes).await
+        self.read_segment(range.segment(), range.from_byte, max_bytes).await
     }
 
     fn hold(&self) -> FilesHeld {

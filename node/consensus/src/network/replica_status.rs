@@ -30,6 +30,8 @@ pub struct ReplicaStatus {
     pub log_start: i64,
     /// Its high watermark.
     pub high_watermark: i64,
+    /// The newest generation of the segments that were digested; `None` if it changed meanwhile.
+    pub generation: Option<u64>,
     /// The digest, or the error from computing it. `None` if the replica does not have the range.
     pub digest: Option<Result<[u8; 16], DigestError>>,
 }
@@ -124,6 +126,7 @@ pub(super) fn response_to(seen: ReplicaStatus) -> peer::InspectResponse {
         high_watermark: seen.high_watermark,
         digest: digest.into(),
         failed,
+        generation: seen.generation.unwrap_or(u64::MAX),
     }
 }
 
@@ -137,6 +140,7 @@ pub(super) fn response_from(answer: peer::InspectResponse) -> ReplicaStatus {
         here: answer.here,
         log_start: answer.log_start,
         high_watermark: answer.high_watermark,
+        generation: Some(answer.generation).filter(|generation| *generation < u64::MAX),
         digest,
     }
 }

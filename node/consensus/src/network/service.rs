@@ -316,6 +316,13 @@ impl Peer for PeerService {
         Ok(Response::new(peer::DigestStateResponse { digest }))
     }
 
+    async fn erase(&self, request: Request<peer::EraseRequest>) -> Rpc<peer::EraseResponse> {
+        let (_, request) = self.admit_member(request)?;
+        let asked = super::erase::request_from(&request).map_err(malformed)?;
+        let pending = self.host.erase(asked, after(request.timeout_ms)).await;
+        Ok(Response::new(peer::EraseResponse { pending }))
+    }
+
     async fn survey(&self, request: Request<peer::SurveyRequest>) -> Rpc<peer::SurveyResponse> {
         let (_, request) = self.admit_member(request)?;
         let asked = node_report::request_from(&request).map_err(malformed)?;

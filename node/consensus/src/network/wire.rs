@@ -376,6 +376,7 @@ pub(super) fn range_to(range: &MissingRange) -> peer::FileRange {
         topic_id: bytes::Bytes::copy_from_slice(&range.at.topic.0),
         partition: range.at.partition.0,
         base_offset: range.base_offset,
+        generation: range.generation,
         from_byte: range.from_byte,
         to_byte: range.to_byte,
     }
@@ -389,6 +390,7 @@ pub(super) fn range_from(range: &peer::FileRange) -> Result<MissingRange, Malfor
     Ok(MissingRange {
         at: TopicPartition { topic, partition: PartitionId(range.partition) },
         base_offset: range.base_offset,
+        generation: range.generation,
         from_byte: range.from_byte,
         to_byte: range.to_byte,
     })

@@ -4,8 +4,10 @@
 use std::fmt::{self, Debug};
 use std::sync::Arc;
 
+use futures::future::{BoxFuture, Shared};
 use openraft::Config;
-use waymark_node_storage::journal::Journal;
+use parking_lot::Mutex;
+use waymark_node_storage::journal::{Journal, JournalError};
 use waymark_node_storage::shard_store::Store;
 use waymark_proto::ids::NodeId;
 
@@ -19,9 +21,13 @@ use super::peers::Peers;
 use super::replicas::Replicas;
 use super::shutdown::Shutdown;
 use crate::env::Env;
-use crate::network::{ConfiguredNode, HeartbeatInfo, Network};
+use crate::network::{ConfiguredNode, EraseRequest, HeartbeatInfo, Network};
 use crate::raft::feature_gate::FeatureGate;
 use crate::raft::observer::ApplyObserver;
+
+/// The first request of an erasure, and its discard of the journal's files.
+pub(crate) type UnfinishedErasure =
+    (EraseRequest, Shared<BoxFuture<'static, Result<(), Arc<JournalError>>>>);
 
 /// All replicas that run on this node. Clones share the same state.
 #[derive(Debug, Clone)]
@@ -58,6 +64,8 @@ pub(crate) struct NodeContext {
     pub(crate) peers: Arc<Peers>,
     pub(crate) free_space: FreeSpace,
     pub(crate) diagnostics: Diagnostics,
+    /// The newest first.
+    pub(crate) erasures: Mutex<Vec<UnfinishedErasure>>,
     pub(crate) shutdown: Shutdown,
 }
 
@@ -103,6 +111,7 @@ impl NodeContext {
             free_space: FreeSpace::new(node, Arc::clone(&peers)),
             peers,
             diagnostics: Diagnostics::default(),
+            erasures: Mutex::default(),
             shutdown: Shutdown::new(node),
         }
     }

@@ -4,6 +4,7 @@
 pub(crate) mod context;
 pub(crate) mod diagnostics;
 pub(crate) mod disk_identity;
+pub(crate) mod erase;
 pub(crate) mod free_space;
 pub(crate) mod identity;
 pub(crate) mod leader_client;

@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 use waymark_node_state::Catalog;
 use waymark_proto::ids::{ReplicaId, ReplicaKey, ShardId};
 
+use crate::network::HealthIssue;
 use crate::replica::shard::Shard;
 
 /// A replica that is starting or running.
@@ -41,6 +42,8 @@ pub(crate) struct Replicas {
     pub(crate) waiting: watch::Sender<BTreeMap<ShardId, String>>,
     /// Followers that lost acknowledged entries and await replacement, in shards led by this node.
     pub(crate) reverted: Mutex<BTreeSet<(ShardId, ReplicaId)>>,
+    /// Problems with the compaction of the partitions that this node leads.
+    pub(crate) compaction_issues: Mutex<Vec<HealthIssue>>,
     /// Notified when this node's assignments may have changed, or a replica has become able to
     /// start.
     pub(crate) catalog_changed: Arc<Notify>,

@@ -6,8 +6,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use waymark_node_base::compute::Compute;
 use waymark_node_base::mutants;
 use waymark_node_state::majority;
+use waymark_node_storage::sort::Scratch;
 use waymark_proto::ids::NodeId;
 
 use super::context::Consensus;
@@ -46,6 +48,27 @@ impl Consensus {
             return WriteAdmission::Open;
         }
         gate(self.context.node, &shard.voters(), full)
+    }
+
+    /// Checks that this node and a majority of the shard's replicas have room for a rewritten
+    /// segment above the critical threshold. Compaction frees space, so it may use the reserve.
+    ///
+    /// # Errors
+    /// With the disks that lack the room.
+    pub fn check_room_for_segment(&self, shard: &Shard, bytes: u64) -> Result<(), DiskFull> {
+        let mut full = self.context.free_space.full_disks();
+        full.retain(|_, disk| disk.free_bytes.saturating_sub(disk.critical_free_bytes) < bytes);
+        let has_room = majority::in_each(&shard.voters(), |node| !full.contains_key(node));
+        if has_room && !full.contains_key(&self.context.node) {
+            return Ok(());
+        }
+        Err(DiskFull(full.into_iter().collect()))
+    }
+
+    /// Returns this node's scratch space.
+    #[must_use]
+    pub fn scratch(&self, compute: Compute) -> Scratch {
+        self.context.parts.store.scratch(compute)
     }
 
     /// Returns this node's disk space, once it has been measured.

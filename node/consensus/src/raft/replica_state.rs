@@ -165,6 +165,10 @@ impl ReplicaState {
         for effect in effects {
             match effect {
                 Effect::Append(batch) => self.store.append(batch.clone()),
+                Effect::Rewritten { generation, batch } => {
+                    self.store.append_rewritten(*generation, batch.clone());
+                }
+                Effect::Swap { at, generation, index } => self.store.swap(*at, *generation, *index),
                 Effect::Closed(at) => self.store.close_partition(*at),
                 // The next checkpoint's rows record the change. The files stay until then.
                 Effect::LogStart { .. }

@@ -10,9 +10,9 @@ use tokio::task::JoinError;
 use tokio::time::{Instant, sleep};
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_storage::shard_store::{
-    DamagedRange, MissingRange, Rebuild, Rebuilt, Store, StoreError,
+    DamagedRange, MissingRange, Rebuild, Rebuilt, SegmentKey, Store, StoreError,
 };
-use waymark_proto::ids::{NodeId, ShardId, TopicPartition};
+use waymark_proto::ids::{NodeId, ShardId};
 
 use crate::network::{Network, PullError};
 use crate::node::replicas::Replicas;
@@ -29,8 +29,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(20);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct DamagedSegment {
     shard: ShardId,
-    partition: TopicPartition,
-    base_offset: i64,
+    key: SegmentKey,
 }
 
 /// Why a segment stays damaged for now.
@@ -62,8 +61,7 @@ pub(crate) async fn repair_damage(replicas: &Replicas, store: &Store, network: &
         let mut damaged: BTreeMap<DamagedSegment, Vec<DamagedRange>> = BTreeMap::new();
         for shard in replicas.all() {
             for range in shard.store().damaged() {
-                let (shard, partition) = (shard.id(), range.at);
-                let segment = DamagedSegment { shard, partition, base_offset: range.base_offset };
+                let segment = DamagedSegment { shard: shard.id(), key: range.segment() };
                 damaged.entry(segment).or_default().push(range);
             }
         }
@@ -77,13 +75,13 @@ pub(crate) async fn repair_damage(replicas: &Replicas, store: &Store, network: &
                 Ok(Rebuilt::Whole(bytes)) => log_repaired(segment, &ranges, bytes),
                 Ok(Rebuilt::Gone) => {}
                 Err(error) => {
-                    shard.store().abandon_rebuild(segment.partition, segment.base_offset).await;
+                    shard.store().abandon_rebuild(segment.key).await;
                     let file = ranges.first().map(|range| range.path.as_str()).unwrap_or_default();
                     let pause = later.get(&segment).map_or(FIRST_PAUSE, |retry| retry.pause * 2);
                     let pause = pause.min(LONGEST_PAUSE);
                     later.insert(segment, Retry { at: Instant::now() + pause, pause });
                     tracing::warn!(
-                        shard = %segment.shard, partition = %segment.partition, file, %error, again_after = ?pause,
+                        shard = %segment.shard, partition = %segment.key.at, file, %error, again_after = ?pause,
                         "damaged records cannot be repaired yet"
                     );
                 }
@@ -99,7 +97,7 @@ pub(crate) async fn repair_damage(replicas: &Replicas, store: &Store, network: &
 }
 
 fn log_repaired(segment: DamagedSegment, ranges: &[DamagedRange], bytes: u64) {
-    let DamagedSegment { shard, partition, .. } = segment;
+    let (shard, partition) = (segment.shard, segment.key.at);
     let file = ranges.first().map(|range| range.path.as_str()).unwrap_or_default();
     if bytes > 0 {
         mark!("repair-from-peer");
@@ -114,8 +112,7 @@ async fn repair(
     shard: &Shard,
     segment: DamagedSegment,
 ) -> Result<Rebuilt, SegmentRepairError> {
-    let Some(mut rebuild) = shard.store().rebuild(segment.partition, segment.base_offset).await?
-    else {
+    let Some(mut rebuild) = shard.store().rebuild(segment.key).await? else {
         return Ok(Rebuilt::Gone);
     };
     while let Some(range) = rebuild.lacking().await? {

@@ -91,6 +91,7 @@ mod tests {
     fn segments(first: i64, bytes: &[u64]) -> Vec<SegmentInfo> {
         let segment = |(base_offset, bytes): (i64, &u64)| SegmentInfo {
             base_offset,
+            generation: 0,
             next_offset: base_offset + 10,
             bytes: *bytes,
             max_timestamp: 0,

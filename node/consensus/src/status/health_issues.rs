@@ -30,6 +30,12 @@ impl Consensus {
         health_issues(&context.replicas, &context.parts.journal, &context.network)
     }
 
+    /// Sets the problems with the compaction of the partitions that this node leads.
+    pub fn set_compaction_issues(&self, mut issues: Vec<HealthIssue>) {
+        issues.truncate(MOST);
+        *self.context.replicas.compaction_issues.lock() = issues;
+    }
+
     /// Returns whether this node has lost its disk, and waits for the catalog to admit the new one.
     #[must_use]
     pub fn has_lost_disk(&self) -> bool {
@@ -106,6 +112,7 @@ pub(crate) fn health_issues(
         let what = "the replica pulls segments from peers";
         passes((shard, format!("{what}, {bytes} bytes are left. {KEEP_PEERS} until it is done")))
     }));
+    issues.extend_from_slice(&replicas.compaction_issues.lock());
     issues.truncate(MOST);
     // Peers count these to tell whether a shard has a majority, so none may be left out.
     issues.extend(lost);

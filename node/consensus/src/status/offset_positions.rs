@@ -133,6 +133,7 @@ mod tests {
     fn segments() -> Vec<SegmentInfo> {
         let segment = |base_offset, bytes, max_timestamp| SegmentInfo {
             base_offset,
+            generation: 0,
             next_offset: base_offset + 10,
             bytes,
             max_timestamp,

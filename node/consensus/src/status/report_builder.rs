@@ -11,7 +11,8 @@ use waymark_proto::ids::{NodeId, PartitionId, ReplicaId, ReplicaKey, TopicId, To
 use super::health_issues::{health_issues, notes};
 use super::readiness;
 use crate::network::{
-    CatchUpProgress, LedShard, NodeReport, PartitionStatus, ReplicaCondition, StatusRequest,
+    CatchUpProgress, CompactionStatus, LedShard, NodeReport, PartitionStatus, ReplicaCondition,
+    StatusRequest,
 };
 use crate::node::context::NodeContext;
 use crate::node::disk_identity::DiskIdentity;
@@ -130,7 +131,25 @@ fn status(shard: &Shard, at: TopicPartition) -> Option<PartitionStatus> {
         log_start: view.log_start,
         high_watermark: view.next_offset,
         bytes: 0,
+        compaction: None,
     };
     let status = shard.read(|state| state.partition(at).map(marks))?;
-    Some(PartitionStatus { bytes: shard.store().stored_bytes(at), ..status })
+    let (bytes, compaction) = (shard.store().stored_bytes(at), shard.compaction_status(at));
+    Some(PartitionStatus { bytes, compaction, ..status })
+}
+
+impl Shard {
+    /// Returns the backlog and the last pass of a partition, if it is compacted.
+    #[must_use]
+    pub fn compaction_status(&self, at: TopicPartition) -> Option<CompactionStatus> {
+        let (clean_to, log_start, last_pass_ms) = self.read(|state| {
+            let view = state.partition(at)?;
+            let compaction = view.settings.compaction.and(view.compaction)?;
+            Some((compaction.clean_to, view.log_start, compaction.last_pass_ms))
+        })?;
+        let segments = self.store().segments(at).into_iter();
+        let dirty = segments.filter(|segment| segment.next_offset > clean_to.max(log_start));
+        let dirty_bytes = dirty.map(|segment| segment.bytes).sum();
+        Some(CompactionStatus { clean_to, dirty_bytes, last_pass_ms })
+    }
 }

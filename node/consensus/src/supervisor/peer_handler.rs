@@ -15,13 +15,13 @@ use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ShardId, TopicPartition};
 
 use crate::bootstrap::upgrade;
 use crate::network::{
-    EntriesRequest, EntriesResponse, HeartbeatInfo, HelloAnswer, NodeReport, OffsetStatus,
-    PeerHandler, PullHeld, RaftRpc, ReplicaStatus, ReplicaStatusRequest, RequestRefused,
-    SegmentFiles, SpaceLevel, StatusRequest,
+    EntriesRequest, EntriesResponse, EraseRequest, HeartbeatInfo, HelloAnswer, NodeReport,
+    OffsetStatus, PeerHandler, PullHeld, RaftRpc, ReplicaStatus, ReplicaStatusRequest,
+    RequestRefused, SegmentFiles, SpaceLevel, StatusRequest,
 };
 use crate::node::context::NodeContext;
 use crate::node::replicas::Replicas;
-use crate::node::{members, propose, read_index};
+use crate::node::{erase, members, propose, read_index};
 use crate::raft::proposal::{Committed, ProposeError};
 use crate::repair::{log_repair, lost_disk};
 use crate::status::{offset_positions, report_builder};
@@ -125,6 +125,10 @@ impl PeerHandler for NodePeerHandler {
         self.0.replicas.get(shard)?.core.applied.state_digest(index, deadline).await
     }
 
+    async fn erase(&self, asked: EraseRequest, deadline: Instant) -> Option<String> {
+        erase::on_this_node(&self.0, &asked, deadline).await.err()
+    }
+
     async fn node_report(&self, asked: StatusRequest, deadline: Instant) -> NodeReport {
         report_builder::answer(&self.0, &asked, deadline).await
     }
@@ -179,14 +183,18 @@ pub(crate) async fn replica_status(
     let marks =
         shard.read(|state| state.partition(at).map(|view| (view.log_start, view.next_offset)));
     let Some((log_start, high_watermark)) = marks else { return ReplicaStatus::default() };
-    let mut seen = ReplicaStatus { here: true, log_start, high_watermark, digest: None };
+    let mut seen =
+        ReplicaStatus { here: true, log_start, high_watermark, ..ReplicaStatus::default() };
     if let Some((from, to)) = digest_of {
+        let generation = || Some(shard.store().newest_generation(at, from));
+        let before = generation();
         seen.digest = match shard.store().digest(at, from, to).await {
             Ok(digest) => Some(Ok(digest)),
             // Not damage: the replica lags, or retention has removed the range.
             Err(StoreError::OutOfRange { .. }) => None,
             Err(error) => Some(Err(error.into())),
         };
+        seen.generation = before.filter(|_| before == generation());
     }
     seen
 }

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
+use waymark_node_base::compute::Compute;
 use waymark_node_config::{ClusterSection, ConsensusSection, JournalSection, Size, StoreSection};
 use waymark_node_consensus::env::{Env, Random, SystemClock};
 use waymark_node_consensus::{
@@ -168,8 +169,14 @@ impl Cluster {
             let journal = Journal::open(disk.clone(), journal).await.unwrap();
             let tables = Arc::new(MemoryTables::default());
             let store = Store::open(disk.clone(), tables.clone(), store_options()).await.unwrap();
-            let env =
-                Env { clock: Arc::new(SystemClock), random, disk, tables, dial: Arc::new(TcpDial) };
+            let env = Env {
+                compute: Compute::Threads,
+                clock: Arc::new(SystemClock),
+                random,
+                disk,
+                tables,
+                dial: Arc::new(TcpDial),
+            };
             let parts = ConsensusParts { env, journal: journal.clone(), store, observer };
             let consensus = Consensus::start(NodeId(node), nodes, options, parts).await?;
             let listener = tokio::net::TcpListener::bind(address).await.unwrap();

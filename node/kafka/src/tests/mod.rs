@@ -43,7 +43,7 @@ use waymark_node_broker::BrokerOptions;
 use waymark_node_broker::admin::NodeView;
 use waymark_node_broker::groups::coordinator::{Assigned, Reason, Revoked};
 use waymark_node_budget::{Budget, Connections};
-use waymark_node_config::{BrokerSection, ClusterSection};
+use waymark_node_config::{BrokerSection, ClusterSection, CompactionSection};
 use waymark_proto::batch::header::field;
 use waymark_proto::failure::{Failure, FailureCode, LeaderHint};
 use waymark_proto::ids::{ClusterId, NodeId};
@@ -91,6 +91,7 @@ impl Client {
             broker: BrokerOptions {
                 settings: BrokerSection { auto_create_topics, ..BrokerSection::default() },
                 cluster: ClusterSection { shards_per_node: 1, replication: 1, partitions: 4 },
+                compaction: CompactionSection::default(),
                 commit_target: Duration::MAX,
             },
             budget: Budget::new(Connections::new(1_000, ""), 256 << 20),

@@ -5,7 +5,7 @@ use std::fmt;
 
 use waymark_node_broker::{HostedPartition, LedPartition};
 
-use super::family::{Family, MetricsPage, gauge, whole, wide};
+use super::family::{Family, MetricsPage, counter, gauge, histogram, whole, wide};
 use super::scrape::Scrape;
 
 static LED: Family = gauge("partitions_led", "Partitions that this node leads.");
@@ -31,6 +31,20 @@ static IN_SYNC: Family =
     gauge("partition_in_sync_replicas", "Replicas that keep up, of a partition led here.");
 static SIZE: Family =
     gauge("partition_size", "Bytes of the segments of a partition with a replica here.").bytes();
+static DIRTY: Family =
+    gauge("partition_dirty", "Bytes that await a pass, of a compacted partition led here.").bytes();
+static LAST_PASS: Family = gauge(
+    "partition_last_compaction_timestamp",
+    "End of the last pass over a compacted partition led here, Unix time.",
+)
+.seconds();
+static PASSES: Family =
+    histogram("compaction_duration", "Duration of the passes of compaction that have finished.")
+        .seconds();
+static FAILED_PASSES: Family =
+    counter("compaction_failures", "Passes that have failed. cluster health names the cause.");
+static REMOVED: Family =
+    counter("compaction_removed_records", "Records that finished passes have removed.");
 
 /// A metric of led partitions and its accessor.
 type OfLed = (&'static Family, fn(&LedPartition) -> u64);
@@ -55,8 +69,25 @@ pub(super) fn write(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result 
             labelled(at, |labels| series.gauge(labels, of(&led)))?;
         }
     }
+    write_compaction(scrape, page)?;
     let mut sizes = page.family(&SIZE)?;
     stats.hosted.iter().try_for_each(|at| labelled(at, |labels| sizes.gauge(labels, at.bytes)))
+}
+
+fn write_compaction(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result {
+    let compacted = || scrape.stats.led().filter_map(|(at, led)| Some((at, led.compaction?)));
+    let mut dirty = page.family(&DIRTY)?;
+    for (at, compaction) in compacted() {
+        labelled(at, |labels| dirty.gauge(labels, compaction.dirty_bytes))?;
+    }
+    let mut last_pass = page.family(&LAST_PASS)?;
+    for (at, time_ms) in compacted().filter_map(|(at, it)| Some((at, it.last_pass_ms?))) {
+        labelled(at, |labels| last_pass.gauge(labels, whole(time_ms / 1000)))?;
+    }
+    let stats = scrape.sources.broker.stats();
+    page.histogram(&PASSES, &stats.passes.read())?;
+    page.counter(&FAILED_PASSES, stats.failed_passes.get())?;
+    page.counter(&REMOVED, stats.compacted_records.get())
 }
 
 fn labelled(

@@ -101,6 +101,7 @@ fn stored_create(command: &CatalogCommand) -> Option<Kind> {
     let kind = match keys {
         KeySet::Original => Kind::CreateTopic,
         KeySet::Kafka => Kind::CreateTopicWithKafkaKeys,
+        KeySet::Compaction => Kind::CreateTopicWithCompaction,
     };
     Some(kind(stored::CreateTopicEntry {
         topic_id: topic_bytes(*topic),
@@ -123,6 +124,7 @@ fn stored_alter(command: &CatalogCommand) -> Option<Kind> {
     let kind = match keys {
         KeySet::Original => Kind::AlterTopic,
         KeySet::Kafka => Kind::AlterTopicWithKafkaKeys,
+        KeySet::Compaction => Kind::AlterTopicWithCompaction,
     };
     Some(kind(stored::AlterTopicEntry {
         topic_id: topic_bytes(*topic),

@@ -7,6 +7,7 @@
 
 mod catalog_commands;
 pub(crate) mod client_assigned;
+mod compaction;
 pub(crate) mod group_commands;
 pub(crate) mod group_values;
 mod shard_commands;
@@ -21,6 +22,8 @@ use waymark_proto::ids::{InvalidId, NodeId, ShardId};
 use waymark_proto::stored::StoredCommand;
 use waymark_proto::stored::stored_command::Kind;
 
+use self::catalog_commands::{alter, create, delete};
+use self::values::{compacted_settings, plain_settings};
 use super::command::{CatalogCommand, Command};
 use super::feature::{Features, InactiveFeature, UnknownFeature};
 use super::topic_config::KeySet;
@@ -141,7 +144,10 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::ProduceResuming(it) => shard_commands::produce(it, true),
         Kind::OpenPartitions(it) => shard_commands::open_partitions(it, false),
         Kind::OpenSuccessors(it) => shard_commands::open_partitions(it, true),
-        Kind::AlterPartitions(it) => shard_commands::alter_partitions(&it),
+        Kind::OpenCompacted(it) => shard_commands::open_compacted(it),
+        Kind::AlterPartitions(it) => shard_commands::alter_partitions(&it, plain_settings),
+        Kind::AlterCompacted(it) => shard_commands::alter_partitions(&it, compacted_settings),
+        Kind::Compaction(it) => compaction::entry(it).map(Command::Compaction),
         Kind::ClosePartitions(it) => {
             Ok(Command::ClosePartitions { topic: values::topic(&it.topic_id)? })
         }
@@ -160,20 +166,20 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::FoundCluster(it) => catalog(catalog_commands::bootstrap(it)?),
         Kind::CreatePool(it) => catalog(catalog_commands::create_pool(it)),
         Kind::ShardBorn(it) => catalog(Catalog::ShardInitialized { shard: ShardId(it.shard) }),
-        Kind::CreateTopic(it) => catalog(catalog_commands::create(it, KeySet::Original)?),
-        Kind::CreateTopicWithKafkaKeys(it) => catalog(catalog_commands::create(it, KeySet::Kafka)?),
+        Kind::CreateTopic(it) => catalog(create(it, KeySet::Original)?),
+        Kind::CreateTopicWithKafkaKeys(it) => catalog(create(it, KeySet::Kafka)?),
+        Kind::CreateTopicWithCompaction(it) => catalog(create(it, KeySet::Compaction)?),
         Kind::TopicStep(it) => {
             catalog(Catalog::TopicStep { topic: values::topic(&it.topic_id)?, version: it.version })
         }
-        Kind::AlterTopic(it) => catalog(catalog_commands::alter(it, KeySet::Original)?),
-        Kind::AlterTopicWithKafkaKeys(it) => catalog(catalog_commands::alter(it, KeySet::Kafka)?),
+        Kind::AlterTopic(it) => catalog(alter(it, KeySet::Original)?),
+        Kind::AlterTopicWithKafkaKeys(it) => catalog(alter(it, KeySet::Kafka)?),
+        Kind::AlterTopicWithCompaction(it) => catalog(alter(it, KeySet::Compaction)?),
         Kind::AddPartitions(it) => {
             catalog(Catalog::AddPartitions { topic: values::topic(&it.topic_id)?, total: it.total })
         }
-        Kind::DeleteTopic(it) => catalog(catalog_commands::delete(&it, None)?),
-        Kind::DeleteTopicKeepingEpoch(it) => {
-            catalog(catalog_commands::delete(&it, Some(it.successor_epoch))?)
-        }
+        Kind::DeleteTopic(it) => catalog(delete(&it, None)?),
+        Kind::DeleteTopicKeepingEpoch(it) => catalog(delete(&it, Some(it.successor_epoch))?),
         Kind::PreferLeader(it) => {
             catalog(Catalog::PreferLeader { shard: ShardId(it.shard), node: NodeId(it.node) })
         }
@@ -214,6 +220,7 @@ impl fmt::Display for Command {
                 let how = if *lower { "lower" } else { "raise" };
                 write!(f, "{how} {} floors of groups", items.len())
             }
+            Self::Compaction(entry) => write!(f, "compact partition {}", entry.at),
             Self::ExpireProducers { last_append_before_ms, .. } => {
                 write!(f, "expire producers idle since {last_append_before_ms}")
             }

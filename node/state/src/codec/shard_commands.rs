@@ -5,12 +5,13 @@ use waymark_proto::stored::{self, stored_command::Kind};
 
 use super::DecodeError;
 use super::values::{
-    actor, settings, stored_actor, stored_settings, topic, topic_bytes, topic_partition,
+    actor, compacted_settings, plain_settings, stored_actor, stored_settings, topic, topic_bytes,
+    topic_partition,
 };
-use super::{catalog_commands, group_commands};
+use super::{catalog_commands, compaction, group_commands};
 use crate::command::{
-    Command, CommitOffsets, Committer, Inheritance, LogStartRise, OffsetCommit, Produce,
-    ProduceItem,
+    Command, CommitOffsets, Committer, Inheritance, LogStartRise, OffsetCommit, PartitionSettings,
+    Produce, ProduceItem,
 };
 use crate::producer::SequenceRule;
 use crate::retention_holds::Hold;
@@ -21,18 +22,24 @@ pub(super) fn to_stored(command: &Command) -> Option<Kind> {
         Command::Produce(it) => Kind::Produce(stored_produce(it)),
         Command::OpenPartitions { topic, settings, partitions, inheritance } => {
             let Inheritance { first_epoch, first_new_producer } = inheritance.unwrap_or_default();
-            let kind =
-                if inheritance.is_some() { Kind::OpenSuccessors } else { Kind::OpenPartitions };
+            let kind = match (settings.compaction, inheritance) {
+                (Some(_), _) => Kind::OpenCompacted,
+                (None, Some(_)) => Kind::OpenSuccessors,
+                (None, None) => Kind::OpenPartitions,
+            };
             kind(stored::OpenPartitions {
                 topic_id: topic_bytes(*topic),
                 settings: Some(stored_settings(settings)),
                 partitions: partitions.clone(),
                 first_epoch,
                 first_new_producer,
+                inherits: settings.compaction.and(*inheritance).is_some(),
             })
         }
         Command::AlterPartitions { topic, settings } => {
-            Kind::AlterPartitions(stored::AlterPartitions {
+            let is_compacted = settings.compaction.is_some();
+            let kind = if is_compacted { Kind::AlterCompacted } else { Kind::AlterPartitions };
+            kind(stored::AlterPartitions {
                 topic_id: topic_bytes(*topic),
                 settings: Some(stored_settings(settings)),
             })
@@ -41,6 +48,7 @@ pub(super) fn to_stored(command: &Command) -> Option<Kind> {
             Kind::ClosePartitions(stored::ClosePartitions { topic_id: topic_bytes(*topic) })
         }
         Command::AdvanceLogStart { items } => Kind::AdvanceLogStart(stored_advance(items)),
+        Command::Compaction(entry) => compaction::to_stored(entry),
         Command::SetHolds { items, lower } => Kind::SetHolds(stored_holds(items, *lower)),
         Command::ExpireProducers { last_append_before_ms, keeps_sequences } => {
             let kind =
@@ -162,9 +170,26 @@ pub(super) fn produce(entry: stored::ProduceEntry, resumes: bool) -> Result<Comm
     Ok(Command::Produce(Produce { append_time_ms: entry.append_time_ms, items }))
 }
 
+/// Reads the settings of an entry, as its kind understands them.
+type ReadSettings =
+    fn(Option<&stored::PartitionSettings>) -> Result<PartitionSettings, DecodeError>;
+
 pub(super) fn open_partitions(
     entry: stored::OpenPartitions,
     inherits: bool,
+) -> Result<Command, DecodeError> {
+    open(entry, inherits, plain_settings)
+}
+
+pub(super) fn open_compacted(entry: stored::OpenPartitions) -> Result<Command, DecodeError> {
+    let inherits = entry.inherits;
+    open(entry, inherits, compacted_settings)
+}
+
+fn open(
+    entry: stored::OpenPartitions,
+    inherits: bool,
+    settings: ReadSettings,
 ) -> Result<Command, DecodeError> {
     let stored::OpenPartitions { first_epoch, first_new_producer, .. } = entry;
     if inherits && first_epoch < 0 {
@@ -178,7 +203,10 @@ pub(super) fn open_partitions(
     })
 }
 
-pub(super) fn alter_partitions(entry: &stored::AlterPartitions) -> Result<Command, DecodeError> {
+pub(super) fn alter_partitions(
+    entry: &stored::AlterPartitions,
+    settings: ReadSettings,
+) -> Result<Command, DecodeError> {
     let topic = topic(&entry.topic_id)?;
     Ok(Command::AlterPartitions { topic, settings: settings(entry.settings.as_ref())? })
 }

@@ -7,6 +7,7 @@ use waymark_proto::stored;
 
 use super::DecodeError;
 use crate::command::{NodeEntry, PartitionSettings, ShardEntry};
+use crate::compaction::CompactionSettings;
 use crate::groups::Actor;
 
 /// `message.timestamp.type` as stored.
@@ -61,8 +62,29 @@ pub(crate) fn settings(
         log_append_time: stored.timestamp_type == LOG_APPEND_TIME,
         hold_groups: stored.hold_groups.clone(),
         hold_max_bytes: limit(stored.hold_max_bytes),
+        compaction: stored.compaction.map(|it| CompactionSettings {
+            deletes: it.deletes,
+            delete_retention_ms: it.delete_retention_ms,
+            min_lag_ms: it.min_lag_ms,
+            max_lag_ms: it.max_lag_ms,
+            dirty_millionths: it.dirty_millionths,
+        }),
         version: stored.version,
     })
+}
+
+/// Reads the settings of a kind of entry that is older than compaction.
+pub(super) fn plain_settings(
+    stored: Option<&stored::PartitionSettings>,
+) -> Result<PartitionSettings, DecodeError> {
+    Ok(PartitionSettings { compaction: None, ..settings(stored)? })
+}
+
+pub(super) fn compacted_settings(
+    stored: Option<&stored::PartitionSettings>,
+) -> Result<PartitionSettings, DecodeError> {
+    let settings = Some(settings(stored)?).filter(|settings| settings.compaction.is_some());
+    settings.ok_or(DecodeError::Missing("settings of compaction"))
 }
 
 pub(crate) fn stored_settings(settings: &PartitionSettings) -> stored::PartitionSettings {
@@ -75,6 +97,13 @@ pub(crate) fn stored_settings(settings: &PartitionSettings) -> stored::Partition
         timestamp_type: i32::from(settings.log_append_time) * LOG_APPEND_TIME,
         hold_groups: settings.hold_groups.clone(),
         hold_max_bytes: settings.hold_max_bytes.unwrap_or(NEVER),
+        compaction: settings.compaction.map(|it| stored::CompactionSettings {
+            deletes: it.deletes,
+            delete_retention_ms: it.delete_retention_ms,
+            min_lag_ms: it.min_lag_ms,
+            max_lag_ms: it.max_lag_ms,
+            dirty_millionths: it.dirty_millionths,
+        }),
         version: settings.version,
     }
 }

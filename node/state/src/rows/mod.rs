@@ -24,6 +24,7 @@
 
 mod all_rows;
 mod catalog;
+mod compaction;
 mod deleted;
 mod features;
 mod group;

@@ -6,8 +6,9 @@ use waymark_proto::ids::TopicPartition;
 use waymark_proto::stored::{self, PartitionRow};
 
 use super::key::{KeyReader, KeyWriter, PARTITION, read_key};
-use super::{RowError, read, row};
+use super::{RowError, compaction, read, row};
 use crate::codec::values::{settings, stored_settings};
+use crate::compaction::Rewrite;
 use crate::partition::{EpochStart, OpenSegment, Partition};
 use crate::partition_table::Partitions;
 use crate::reply::Row;
@@ -26,10 +27,12 @@ pub struct PartitionExtent {
     pub next_offset: i64,
     /// First offset of the active segment.
     pub segment_base: i64,
-    /// Its bytes, frames included.
+    /// Its bytes, frames included; 0 if no segment is active.
     pub segment_bytes: i64,
     /// Its largest timestamp.
     pub segment_max_timestamp: i64,
+    /// The segment that compaction is writing.
+    pub rewrite: Option<Rewrite>,
 }
 
 impl PartitionExtent {
@@ -45,6 +48,7 @@ impl PartitionExtent {
             segment_base: row.segment_base_offset,
             segment_bytes: row.segment_bytes,
             segment_max_timestamp: row.segment_max_timestamp,
+            rewrite: row.compaction.and_then(|it| compaction::from_stored(it).rewrite),
         })
     }
 }
@@ -79,6 +83,7 @@ fn to_stored(partition: &Partition) -> PartitionRow {
         segment_max_timestamp: partition.segment.max_timestamp,
         floors: partition.floors.iter().map(floor).collect(),
         first_new_producer: partition.first_new_producer,
+        compaction: partition.compaction.as_deref().map(compaction::to_stored),
     }
 }
 
@@ -118,6 +123,7 @@ pub(super) fn load(partitions: &mut Partitions, key: &[u8], value: &[u8]) -> Res
         producers: BTreeMap::new(),
         first_new_producer: message.first_new_producer,
         floors: message.floors.into_iter().map(floor).collect(),
+        compaction: message.compaction.map(compaction::from_stored).map(Box::new),
     };
     partitions.by_id.insert(at, partition);
     Ok(())

@@ -17,6 +17,9 @@ use crate::command::{
     CatalogCommand, Command, CommitOffsets, Committer, Inheritance, LogStartRise, NodeEntry,
     OffsetCommit, PartitionSettings, Produce, ProduceItem,
 };
+use crate::compaction::{
+    CompactionEntry, CompactionSettings, CompactionStep, FinishedPass, RewrittenBatch,
+};
 use crate::feature::Features;
 use crate::groups::{
     Actor, Assignor, ChangeKind, ClassicJoin, ExpelCause, GroupChange, GroupEntry, GroupProtocol,
@@ -72,6 +75,13 @@ fn settings() -> impl Strategy<Value = PartitionSettings> {
                 log_append_time,
                 hold_groups,
                 hold_max_bytes,
+                compaction: limit.filter(|limit| limit % 2 == 0).map(|limit| CompactionSettings {
+                    deletes: limit > 0,
+                    delete_retention_ms: limit,
+                    min_lag_ms: limit * 2,
+                    max_lag_ms: limit * 3,
+                    dirty_millionths: 5,
+                }),
                 version,
             }
         },
@@ -279,6 +289,34 @@ fn set_holds() -> impl Strategy<Value = Command> {
     (vec(hold, 0..4), any::<bool>()).prop_map(|(items, lower)| Command::SetHolds { items, lower })
 }
 
+fn compaction() -> impl Strategy<Value = Command> {
+    let batch = (0_i64..3, 0..4).prop_map(|(base, offsets)| RewrittenBatch {
+        append_time_ms: base,
+        batch: waymark_proto::batch::filler(base, offsets),
+    });
+    let offset = || prop_oneof![9 => -1_i64..6, 1 => any::<i64>()];
+    let pass = (offset(), offset(), option::of(offset()), option::of(offset())).prop_map(
+        |(next, time_ms, first_tombstone, first_unreadable)| FinishedPass {
+            next,
+            time_ms,
+            first_tombstone,
+            first_unreadable,
+        },
+    );
+    let step = prop_oneof![
+        offset().prop_map(|below| CompactionStep::SealSegment { below }),
+        (0_u64..2, offset(), offset()).prop_map(|(revision, base, next)| {
+            CompactionStep::BeginRewrite { revision, base, next }
+        }),
+        (0_u64..60, vec(batch, 0..3)).prop_map(|(generation, batches)| {
+            CompactionStep::RewriteBatches { generation, batches }
+        }),
+        (0_u64..60).prop_map(|generation| CompactionStep::SwapSegments { generation }),
+        (0_u64..2, pass).prop_map(|(revision, pass)| CompactionStep::MarkClean { revision, pass }),
+    ];
+    (partition(), step).prop_map(|(at, step)| Command::Compaction(CompactionEntry { at, step }))
+}
+
 fn of_shard() -> impl Strategy<Value = Command> {
     let inheritance = (0..40, 0_i64..4).prop_map(|(first_epoch, first_new_producer)| Inheritance {
         first_epoch,
@@ -303,6 +341,7 @@ fn of_shard() -> impl Strategy<Value = Command> {
         1 => any_topic().prop_map(|topic| Command::ClosePartitions { topic }),
         2 => vec(rise, 0..3).prop_map(|items| Command::AdvanceLogStart { items }),
         2 => set_holds(),
+        4 => compaction(),
         1 => (0_i64..200, any::<bool>()).prop_map(|(last_append_before_ms, keeps_sequences)| {
             Command::ExpireProducers { last_append_before_ms, keeps_sequences }
         }),
@@ -342,7 +381,7 @@ fn pair() -> impl Strategy<Value = (String, String)> {
 }
 
 fn keys() -> impl Strategy<Value = KeySet> {
-    prop_oneof![Just(KeySet::Original), Just(KeySet::Kafka)]
+    prop_oneof![Just(KeySet::Original), Just(KeySet::Kafka), Just(KeySet::Compaction)]
 }
 
 fn any_replica() -> impl Strategy<Value = ReplicaId> {

@@ -6,7 +6,6 @@ use super::keys::{TopicKey, ValueKind};
 /// Maximum length of a list, in bytes.
 const LONGEST_LIST: usize = 16 << 10;
 const NEVER: &str = "9223372036854775807";
-const NO_COMPACTION: &str = "No effect: it tunes compaction, and topics are not compacted.";
 const NO_ENCODING: &str = "No effect: batches are stored as the producer compressed them.";
 const NO_TIERS: &str = "No effect: there is no tiered storage.";
 const ALWAYS_SYNCED: &str = "No effect: every record is synced before it is acknowledged.";
@@ -25,14 +24,13 @@ enum Legal {
     Int(i32, i32),
     /// A 64-bit number of at least this value.
     Long(i64),
-    Ratio,
     Boolean,
     /// `true` would promise what the cluster does not do.
     False,
     List,
 }
 
-use Legal::{Boolean, False, Int, List, Long, Ratio};
+use Legal::{Boolean, False, Int, List, Long};
 
 const fn inert(
     name: &'static str,
@@ -43,7 +41,6 @@ const fn inert(
     let kind = match legal {
         Int(..) => ValueKind::Int,
         Long(_) => ValueKind::Long,
-        Ratio => ValueKind::Double,
         Boolean | False => ValueKind::Boolean,
         List => ValueKind::List,
     };
@@ -58,11 +55,10 @@ const SWITCH: (Legal, &str) = (Boolean, "true or false");
 const REPLICAS: (Legal, &str) = (List, "a list of at most 16 KiB");
 
 /// The keys, in the order of names, with Kafka's defaults and ranges.
-pub(super) static INERT_KEYS: [InertKey; 26] = [
+pub(super) static INERT_KEYS: [InertKey; 22] = [
     inert("compression.gzip.level", "-1", (Int(-1, 9), "-1 to 9"), NO_ENCODING),
     inert("compression.lz4.level", "9", (Int(1, 17), "1 to 17"), NO_ENCODING),
     inert("compression.zstd.level", "3", (Int(-131_072, 22), "-131072 to 22"), NO_ENCODING),
-    inert("delete.retention.ms", "86400000", FROM_0, NO_COMPACTION),
     inert(
         "errors.deadletterqueue.group.enable",
         "false",
@@ -77,15 +73,12 @@ pub(super) static INERT_KEYS: [InertKey; 26] = [
     inert("leader.replication.throttled.replicas", "", REPLICAS, OF_KAFKA),
     inert("local.retention.bytes", "-2", LOCAL_LIMIT, NO_TIERS),
     inert("local.retention.ms", "-2", LOCAL_LIMIT, NO_TIERS),
-    inert("max.compaction.lag.ms", NEVER, FROM_1, NO_COMPACTION),
     inert(
         "max.decompressed.message.bytes",
         "2147483639",
         (Int(64 << 20, i32::MAX), "at least 67108864"),
         "No effect: every batch is limited to 64 MiB once decompressed.",
     ),
-    inert("min.cleanable.dirty.ratio", "0.5", (Ratio, "0 to 1"), NO_COMPACTION),
-    inert("min.compaction.lag.ms", "0", FROM_0, NO_COMPACTION),
     inert("preallocate", "false", SWITCH, OF_KAFKA),
     inert("remote.copy.lag.bytes", "-1", COPY_LAG, NO_TIERS),
     inert("remote.copy.lag.ms", "0", COPY_LAG, NO_TIERS),
@@ -115,7 +108,6 @@ impl InertKey {
                 value.trim().parse().is_ok_and(|it: i32| (least..=most).contains(&it))
             }
             Long(least) => value.trim().parse().is_ok_and(|it: i64| it >= least),
-            Ratio => value.trim().parse().is_ok_and(|it: f64| (0.0..=1.0).contains(&it)),
             Boolean => is("true") || is("false"),
             False => is("false"),
             List => value.len() <= LONGEST_LIST,

@@ -35,14 +35,14 @@ pub enum ValueKind {
 }
 
 /// Every key that has an effect, in the order of names.
-pub const TOPIC_KEYS: [TopicKey; 13] = [
+pub const TOPIC_KEYS: [TopicKey; 17] = [
     TopicKey {
         name: "cleanup.policy",
         kind: ValueKind::List,
         unit: "",
         default: "delete",
-        range: "delete (compaction is not supported)",
-        doc: "What happens to old records: they are deleted by age and size.",
+        range: "delete, compact, or both with a comma between",
+        doc: "With delete, old records are removed by age and size. With compact, a record is removed once its key has a newer one.",
     },
     TopicKey {
         name: "compression.type",
@@ -51,6 +51,22 @@ pub const TOPIC_KEYS: [TopicKey; 13] = [
         default: "producer",
         range: "producer, uncompressed, gzip, snappy, lz4 or zstd",
         doc: "Whatever the value, batches are stored as the producer compressed them.",
+    },
+    TopicKey {
+        name: "delete.retention.ms",
+        kind: ValueKind::Long,
+        unit: "ms",
+        default: "86400000",
+        range: "at least 0",
+        doc: "How long a tombstone stays after compaction has removed the older records of its key.",
+    },
+    TopicKey {
+        name: "max.compaction.lag.ms",
+        kind: ValueKind::Long,
+        unit: "ms",
+        default: "9223372036854775807",
+        range: "at least 1, and at least min.compaction.lag.ms",
+        doc: "A pass of compaction starts when a record has waited this long for one, even in the active segment.",
     },
     TopicKey {
         name: "max.message.bytes",
@@ -83,6 +99,22 @@ pub const TOPIC_KEYS: [TopicKey; 13] = [
         default: "CreateTime",
         range: "CreateTime or LogAppendTime",
         doc: "Whose time records carry: the producer's, or the leader's at the append.",
+    },
+    TopicKey {
+        name: "min.cleanable.dirty.ratio",
+        kind: ValueKind::Double,
+        unit: "",
+        default: "0.5",
+        range: "0 to 1",
+        doc: "A pass of compaction starts when more than this share of the sealed bytes has not had one.",
+    },
+    TopicKey {
+        name: "min.compaction.lag.ms",
+        kind: ValueKind::Long,
+        unit: "ms",
+        default: "0",
+        range: "at least 0",
+        doc: "Compaction leaves a segment alone while its newest record or its last append is younger than this.",
     },
     TopicKey {
         name: "min.insync.replicas",

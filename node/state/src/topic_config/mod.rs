@@ -18,29 +18,41 @@ use thiserror::Error;
 use self::inert_keys::INERT_KEYS;
 pub use self::keys::{TOPIC_KEYS, TopicKey, ValueKind};
 use super::command::PartitionSettings;
+use super::compaction::CompactionSettings;
 use super::feature::{Feature, InactiveFeature};
 use super::majority;
 
 /// The keys and values that an entry may set. A set never changes, because an entry that was
-/// refused must stay refused.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// refused must stay refused. Each set contains those before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KeySet {
     /// Those of the first release.
     Original,
     /// All of Kafka's keys, from the feature `kafka-compatibility` on.
     Kafka,
+    /// The policy `compact` too, from the feature `compaction` on.
+    Compaction,
 }
 
 impl KeySet {
     /// Returns whether the set has this known key with this value.
     #[must_use]
     pub fn has(self, key: &str, value: &str) -> bool {
-        self == Self::Kafka
-            || match key {
-                "compression.type" => value.trim() == "producer",
-                "message.timestamp.before.max.ms" => false,
-                other => INERT_KEYS.iter().all(|inert| inert.key.name != other),
-            }
+        self >= Self::first_with(key, value)
+    }
+
+    fn first_with(key: &str, value: &str) -> Self {
+        match key {
+            "cleanup.policy" if value.trim() != "delete" => Self::Compaction,
+            "compression.type" if value.trim() != "producer" => Self::Kafka,
+            "delete.retention.ms"
+            | "max.compaction.lag.ms"
+            | "message.timestamp.before.max.ms"
+            | "min.cleanable.dirty.ratio"
+            | "min.compaction.lag.ms" => Self::Kafka,
+            _ if INERT_KEYS.iter().any(|inert| inert.key.name == key) => Self::Kafka,
+            _ => Self::Original,
+        }
     }
 }
 
@@ -53,13 +65,12 @@ pub fn all_keys() -> impl Iterator<Item = &'static TopicKey> {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum TopicConfigError {
     /// The key or its value needs a feature that is not active.
-    #[error(
-        "topic config {key} cannot be set so: {}",
-        InactiveFeature(Feature::KafkaCompatibility)
-    )]
+    #[error("topic config {key} cannot be set so: {}", InactiveFeature(*.feature))]
     Inactive {
         /// The key.
         key: String,
+        /// The feature.
+        feature: Feature,
     },
     /// Neither Kafka nor this cluster knows the key.
     #[error("topic config {key:?} does not exist; the keys are {}", supported())]
@@ -90,12 +101,17 @@ const MIN_SEGMENT_BYTES: i64 = 64 << 10;
 const MAX_SEGMENT_BYTES: i64 = i32::MAX as i64;
 /// The ceiling of one batch: an entry must stay below every message limit (S17).
 const MAX_BATCH_BYTES: i32 = 16 << 20;
+const POLICIES: [&str; 2] = ["compact", "delete"];
 const COMPRESSION_TYPES: [&str; 6] = ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"];
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
 /// A topic's whole configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicConfig {
+    /// `cleanup.policy` has `compact`.
+    pub is_compacted: bool,
+    /// The rest of the policy, and the keys that tune compaction.
+    pub compaction: CompactionSettings,
     /// `max.message.bytes`.
     pub max_message_bytes: i32,
     /// `message.timestamp.after.max.ms`: checked by the broker.
@@ -123,6 +139,14 @@ pub struct TopicConfig {
 impl Default for TopicConfig {
     fn default() -> Self {
         Self {
+            is_compacted: false,
+            compaction: CompactionSettings {
+                deletes: true,
+                delete_retention_ms: DAY_MS,
+                min_lag_ms: 0,
+                max_lag_ms: i64::MAX,
+                dirty_millionths: 500_000,
+            },
             max_message_bytes: 1_048_588,
             timestamp_after_max_ms: 60 * 60 * 1000,
             timestamp_before_max_ms: i64::MAX,
@@ -146,7 +170,7 @@ impl TopicConfig {
     pub fn parse<'a>(
         configs: impl IntoIterator<Item = (&'a str, &'a str)>,
     ) -> Result<Self, TopicConfigError> {
-        Self::parse_within(KeySet::Kafka, configs)
+        Self::parse_within(KeySet::Compaction, configs)
     }
 
     /// Like [`TopicConfig::parse`], but takes only these keys.
@@ -161,15 +185,39 @@ impl TopicConfig {
         for (key, value) in configs {
             config.set(find(key)?, value)?;
             if !keys.has(key, value) {
-                return Err(TopicConfigError::Inactive { key: key.to_owned() });
+                let feature = match KeySet::first_with(key, value) {
+                    KeySet::Compaction => Feature::Compaction,
+                    KeySet::Original | KeySet::Kafka => Feature::KafkaCompatibility,
+                };
+                return Err(TopicConfigError::Inactive { key: key.to_owned(), feature });
             }
+        }
+        let CompactionSettings { min_lag_ms, max_lag_ms, .. } = config.compaction;
+        if config.is_compacted && max_lag_ms < min_lag_ms {
+            return Err(bad(find("max.compaction.lag.ms")?, &max_lag_ms.to_string()));
         }
         Ok(config)
     }
 
     fn set(&mut self, key: &'static TopicKey, value: &str) -> Result<(), TopicConfigError> {
         match key.name {
-            "cleanup.policy" => word(key, value, &["delete"]).map(drop)?,
+            "cleanup.policy" => {
+                let has = |policy| value.split(',').any(|it| it.trim() == policy);
+                value.split(',').try_for_each(|it| word(key, it, &POLICIES).map(drop))?;
+                (self.is_compacted, self.compaction.deletes) = (has("compact"), has("delete"));
+            }
+            "delete.retention.ms" => {
+                self.compaction.delete_retention_ms = number(key, value, 0..=i64::MAX)?;
+            }
+            "max.compaction.lag.ms" => {
+                self.compaction.max_lag_ms = number(key, value, 1..=i64::MAX)?;
+            }
+            "min.compaction.lag.ms" => {
+                self.compaction.min_lag_ms = number(key, value, 0..=i64::MAX)?;
+            }
+            "min.cleanable.dirty.ratio" => {
+                self.compaction.dirty_millionths = millionths(number(key, value, 0.0..=1.0)?);
+            }
             "compression.type" => word(key, value, &COMPRESSION_TYPES).map(drop)?,
             "max.message.bytes" => {
                 self.max_message_bytes = number(key, value, 1..=MAX_BATCH_BYTES)?
@@ -223,12 +271,13 @@ impl TopicConfig {
         PartitionSettings {
             segment_bytes: self.segment_bytes,
             segment_ms: self.segment_ms,
-            retention_bytes: self.retention_bytes,
-            retention_ms: self.retention_ms,
+            retention_bytes: self.retention_bytes.filter(|_| self.compaction.deletes),
+            retention_ms: self.retention_ms.filter(|_| self.compaction.deletes),
             max_message_bytes: self.max_message_bytes,
             log_append_time: self.log_append_time,
             hold_groups: self.hold_groups.clone(),
             hold_max_bytes: self.hold_max_bytes,
+            compaction: self.is_compacted.then_some(self.compaction),
             version,
         }
     }
@@ -264,6 +313,11 @@ fn number<T: FromStr + PartialOrd>(
     number.ok_or_else(|| bad(key, value))
 }
 
+#[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a ratio of 0 to 1")]
+fn millionths(ratio: f64) -> u32 {
+    (ratio * 1e6).round() as u32
+}
+
 /// Parses a limit, where −1 means "no limit".
 fn limit(key: &'static TopicKey, value: &str) -> Result<Option<i64>, TopicConfigError> {
     number(key, value, -1..=i64::MAX).map(|number| (number >= 0).then_some(number))
@@ -280,79 +334,4 @@ fn groups(key: &'static TopicKey, value: &str) -> Result<Vec<String>, TopicConfi
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_table_of_keys_says_the_defaults() {
-        let defaults = all_keys().map(|key| (key.name, key.default));
-        assert_eq!(TopicConfig::parse(defaults), Ok(TopicConfig::default()));
-        assert!(TOPIC_KEYS.is_sorted_by_key(|key| key.name));
-    }
-
-    #[test]
-    fn kafkas_other_keys_need_their_feature_and_change_nothing() {
-        for pair in [("flush.ms", "1"), ("compression.type", "lz4"), ("preallocate", "False")] {
-            assert_eq!(TopicConfig::parse([pair]), Ok(TopicConfig::default()));
-            let error = TopicConfig::parse_within(KeySet::Original, [pair]).unwrap_err();
-            assert!(error.to_string().contains("upgrade --finish"), "{error}");
-        }
-    }
-
-    #[test]
-    fn an_unknown_key_is_named_beside_the_legal_ones() {
-        let error = TopicConfig::parse([("retention", "1")]).unwrap_err().to_string();
-        assert!(error.contains("\"retention\" does not exist"), "{error}");
-        assert!(error.contains("retention.ms"), "names the legal keys: {error}");
-    }
-
-    #[test]
-    fn a_bad_value_is_told_the_legal_range() {
-        for (key, value) in [
-            ("segment.bytes", "1"),
-            ("cleanup.policy", "compact"),
-            ("retention.ms", "-2"),
-            ("flush.messages", "0"),
-            ("min.cleanable.dirty.ratio", "NaN"),
-            ("unclean.leader.election.enable", "true"),
-            ("max.message.bytes", "lots"),
-            ("message.timestamp.type", "createtime"),
-        ] {
-            let error = TopicConfig::parse([(key, value)]).unwrap_err().to_string();
-            assert!(error.contains(key) && error.contains(value), "{error}");
-        }
-    }
-
-    #[test]
-    fn no_more_in_sync_replicas_can_be_asked_for_than_a_majority() {
-        let config = TopicConfig::parse([("min.insync.replicas", "2")]).unwrap();
-        assert!(config.check_replication(3).is_ok());
-        assert!(config.check_replication(1).is_err());
-        majority::judge(|enough, of| {
-            let one_more = i32::try_from(enough + 1).unwrap();
-            let config = TopicConfig { min_insync_replicas: one_more, ..config.clone() };
-            config.check_replication(u32::try_from(of).unwrap()).is_err()
-        });
-    }
-
-    #[test]
-    fn groups_that_hold_are_named_once_each() {
-        let parse = |value: &str| {
-            let config = TopicConfig::parse([("retention.hold.groups", value)]);
-            config.map(|config| config.hold_groups)
-        };
-        assert_eq!(parse(" b, a,,b "), Ok(vec!["a".to_owned(), "b".to_owned()]));
-        assert_eq!(parse(""), Ok(Vec::new()));
-        let many: Vec<String> = (0..33).map(|number| number.to_string()).collect();
-        assert!(parse(&many[..32].join(",")).is_ok());
-        assert!(parse(&many.join(",")).is_err());
-        assert!(parse(&"g".repeat(1025)).is_err());
-    }
-
-    #[test]
-    fn minus_one_means_no_limit() {
-        let config =
-            TopicConfig::parse([("retention.ms", "-1"), ("retention.bytes", "5")]).unwrap();
-        assert_eq!((config.retention_ms, config.retention_bytes), (None, Some(5)));
-    }
-}
+mod tests;

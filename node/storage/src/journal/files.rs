@@ -161,6 +161,8 @@ pub(super) struct FilePool {
     disk: Arc<dyn Disk>,
     new_file: NewFile,
     next_slot: u32,
+    /// Files of lower slots are never used again.
+    retired_below: u32,
     /// Files that were written before.
     spares: VecDeque<JournalFile>,
     /// The next file.
@@ -184,7 +186,15 @@ impl FilePool {
             0,
             "options are checked when the journal opens"
         );
-        Self { disk, new_file, next_slot, spares: VecDeque::new(), preparing: None, stocking: None }
+        Self {
+            disk,
+            new_file,
+            next_slot,
+            retired_below: 0,
+            spares: VecDeque::new(),
+            preparing: None,
+            stocking: None,
+        }
     }
 
     /// Returns a file to write from its start: a spare, the file being prepared, or a new file. On
@@ -268,7 +278,7 @@ impl FilePool {
             self.stock();
         }
         let fits = file.bytes == self.new_file.bytes && self.spares.len() < MOST_SPARES;
-        if is_unshared && fits {
+        if is_unshared && fits && file.slot >= self.retired_below {
             self.spares.push_back(file);
         } else if let Err(error) = self.disk.remove(&file.path).await {
             // The journal does not need the file or reuse its name before the next start, which
@@ -277,9 +287,38 @@ impl FilePool {
         }
     }
 
+    /// Stops using the files that exist now. Those of the chain are removed when they return.
+    pub(super) async fn retire_all(&mut self) {
+        if mutants::planted!("spare-keeps-erased") {
+            return;
+        }
+        self.cancel_preparation().await;
+        self.spares.clear();
+        self.retired_below = self.next_slot;
+    }
+
+    /// Removes the retired files durably. The chain must have none of them.
+    pub(super) async fn remove_retired(&self) -> Result<(), JournalError> {
+        let removed = async {
+            for slot in slots(self.disk.as_ref()).await? {
+                if slot < self.retired_below {
+                    self.disk.remove(&path_of(slot)).await?;
+                }
+            }
+            self.disk.sync_dir(DIR).await
+        };
+        removed.await.map_err(|source| JournalError::Io { path: DIR.to_owned(), source })
+    }
+
     /// Cancels file preparation and releases the disk.
-    pub(super) async fn close(self) {
-        for Preparing { slot, task, .. } in self.preparing.into_iter().chain(self.stocking) {
+    pub(super) async fn close(mut self) {
+        self.cancel_preparation().await;
+    }
+
+    async fn cancel_preparation(&mut self) {
+        for Preparing { slot, task, .. } in
+            self.preparing.take().into_iter().chain(self.stocking.take())
+        {
             task.abort();
             if task.await.is_err() {
                 // Partly prepared. If a kill leaves such a file behind, it is used as it is, which

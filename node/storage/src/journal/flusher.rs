@@ -8,31 +8,20 @@ use std::sync::Arc;
 use tokio::time::{Instant, timeout};
 use waymark_node_base::mutants;
 
+use super::discard::Discard;
 use super::error::is_full_disk;
 use super::files::{FilePool, JournalFile, NewFile};
 use super::flush_format::{Draft, Stamp};
 use super::flush_replay::settle;
 use super::frame::{FrameFact, JournalFrame};
 use super::head::{self, Head};
-use super::queue::{Queued, Shared};
+use super::queue::{FlushBatch, Queued, Shared};
 use super::recovery::Recovered;
 use super::recycle::EntryRelocator;
 use super::state::FrameLocation;
 use super::wait_for_room::WaitForRoom;
-use super::{FlushCallback, JournalError, JournalOptions};
+use super::{JournalError, JournalOptions};
 use crate::disk::{AlignedBuf, Disk, FlushError};
-
-/// The frames and callbacks of one flush.
-#[derive(Default)]
-struct FlushBatch {
-    frames: Vec<JournalFrame>,
-    /// Number and total size of the `frames` that came from the queue.
-    fresh: usize,
-    fresh_bytes: usize,
-    /// Number of leading `frames` that are not repeats of the previous flush.
-    firsts: usize,
-    done: Vec<FlushCallback>,
-}
 
 /// Why the flusher woke.
 #[derive(Debug, PartialEq, Eq)]
@@ -49,6 +38,7 @@ pub(super) struct Flusher {
     disk: Arc<dyn Disk>,
     pool: FilePool,
     relocator: EntryRelocator,
+    discard: Discard,
     buf: AlignedBuf,
     /// Frames taken from the queue.
     taken: u64,
@@ -96,6 +86,7 @@ impl Flusher {
         let mut flusher = Self {
             shared: Arc::new(Shared::new(logs, chain)),
             relocator: EntryRelocator::default(),
+            discard: Discard::default(),
             buf: AlignedBuf::with_capacity(
                 options.settings.flush_bytes.in_memory()
                     + options.settings.flush_bytes.in_memory() / 4,
@@ -129,9 +120,13 @@ impl Flusher {
             match self.wait().await {
                 WakeReason::Stop if !self.unclosed => break (Ok(()), Vec::new()),
                 WakeReason::Work => {
-                    self.relocator
-                        .load(&self.shared, self.options.settings.flush_bytes.in_memory())
-                        .await;
+                    let next = self.stamp.file + 1;
+                    if self.discard.begin(&self.shared, &mut self.pool, next).await {
+                        (self.file, self.unclosed) = (None, true);
+                        self.relocator.urgent_below = next;
+                    }
+                    let budget = self.options.settings.flush_bytes.in_memory();
+                    self.relocator.load(&self.shared, budget).await;
                 }
                 WakeReason::Idle | WakeReason::Stop => {}
             }
@@ -140,6 +135,7 @@ impl Flusher {
                 tracing::error!(%error, "a journal flush has failed");
                 break (Err(error.to_string()), batch.done);
             }
+            self.discard.end(&self.pool, self.stamp.oldest_live).await;
         };
         let shared = Arc::clone(&self.shared);
         // Release the disk first: a caller that waits for the shutdown may reopen it.
@@ -152,7 +148,10 @@ impl Flusher {
             let woken = self.shared.wake.notified();
             {
                 let state = self.shared.lock();
-                if !state.queue.is_empty() || self.relocator.is_busy() {
+                if !state.queue.is_empty()
+                    || self.relocator.is_busy()
+                    || self.discard.is_due(&state)
+                {
                     return WakeReason::Work;
                 }
                 if state.stopping {

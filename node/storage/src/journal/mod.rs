@@ -13,6 +13,7 @@
 //! | `frame`, `header`, `flush_format` | the on-disk format |
 //! | `state`, `queue` | memory, under the one lock |
 //! | `flusher`, `wait_for_room`, `recycle`, `files` | writing, carrying forward, the pool of files |
+//! | `discard` | giving up all used files, for an erasure |
 //! | `walk`, `chain`, `damage`, `recovery` | finding the valid flushes at startup, despite damage |
 //! | `flush_replay`, `log_replay` | rebuilding each log, and the doubts that damage causes (S11) |
 //! | `expected`, `head` | noticing a missing or foreign journal, and a lost newest file (S22) |
@@ -25,6 +26,7 @@
 
 mod chain;
 mod damage;
+mod discard;
 mod doubt;
 mod error;
 mod expected;
@@ -212,6 +214,24 @@ impl Journal {
     /// When the journal has failed.
     pub async fn barrier(&self) -> Result<(), JournalError> {
         self.handle.shared.wait_for(|state| state.check_open(None)).await
+    }
+
+    /// Returns once no file in the journal's folder has a byte of an entry that was purged or
+    /// truncated before the call (S24). The reserve of files for a full disk goes too.
+    ///
+    /// # Errors
+    /// When the journal has failed, or a file cannot be removed.
+    pub async fn discard_used_files(&self) -> Result<(), JournalError> {
+        self.barrier().await?;
+        let (tell, told) = tokio::sync::oneshot::channel();
+        {
+            let mut state = self.handle.shared.lock();
+            state.check_open(None)?;
+            state.discards.retain(|waiting| !waiting.is_closed());
+            state.discards.push(tell);
+        }
+        self.handle.shared.wake.notify_one();
+        told.await.map_err(|_| JournalError::Failed("the journal's flusher is gone".to_owned()))?
     }
 
     /// From now on, records each new file before anything in it is acknowledged (S22).

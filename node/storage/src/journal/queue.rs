@@ -24,6 +24,18 @@ pub(super) enum Queued {
     Done(FlushCallback),
 }
 
+/// The frames and callbacks of one flush.
+#[derive(Default)]
+pub(super) struct FlushBatch {
+    pub(super) frames: Vec<JournalFrame>,
+    /// Number and total size of the `frames` that came from the queue.
+    pub(super) fresh: usize,
+    pub(super) fresh_bytes: usize,
+    /// Number of leading `frames` that are not repeats of the previous flush.
+    pub(super) firsts: usize,
+    pub(super) done: Vec<FlushCallback>,
+}
+
 /// The state protected by the lock.
 pub(super) struct QueueState {
     pub(super) logs: ReplicaLogs,
@@ -44,6 +56,8 @@ pub(super) struct QueueState {
     forgotten: BTreeSet<ReplicaKey>,
     /// Entries that recycling could not read and that need repair.
     pub(super) unreadable: BTreeSet<(ReplicaKey, u64)>,
+    /// Those who wait for a discard that has not begun.
+    pub(super) discards: Vec<oneshot::Sender<Result<(), JournalError>>>,
     /// The reason why the journal no longer accepts writes.
     closed: Option<String>,
     /// Whether the flusher records its newest file (S22).
@@ -81,6 +95,7 @@ impl Shared {
             durable_to: (NOWHERE, 0),
             forgotten: BTreeSet::new(),
             unreadable: BTreeSet::new(),
+            discards: Vec::new(),
             closed: None,
             keeps_head: false,
             stopping: false,
@@ -130,6 +145,7 @@ impl Shared {
             let mut state = self.lock();
             state.closed = Some(text.clone());
             state.queued_bytes = 0;
+            state.discards.clear();
             std::mem::take(&mut state.queue)
         };
         self.ended.send_replace(Some(why.clone()));

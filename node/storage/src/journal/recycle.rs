@@ -54,6 +54,8 @@ pub(super) struct EntryRelocator {
     /// Budget of bytes that may be carried just to shorten the chain; each newly written byte earns
     /// one. Without this bound an idle journal could carry the same entries forever.
     credit: u64,
+    /// Files below this number are recycled whatever that costs.
+    pub(super) urgent_below: u64,
 }
 
 impl EntryRelocator {
@@ -181,7 +183,7 @@ impl EntryRelocator {
             return false;
         }
         // Always finish the current target, or the entries carried so far would be wasted work.
-        if self.target == Some(oldest) {
+        if self.target == Some(oldest) || oldest < self.urgent_below {
             return true;
         }
         let files = state.files.len() as u64;

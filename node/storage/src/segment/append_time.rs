@@ -37,9 +37,8 @@ impl ReplicaStore {
             Some(ReadPosition::Written(stretch)) => stretch,
         };
         let found = self.append_time_in_file(stretch, offset).await;
-        if found.is_err() {
-            // The log start may have passed the offset meanwhile, which removes the file.
-            self.locate(at, offset)?;
+        if found.is_err() && self.has_moved(offset, stretch.key)? {
+            return Box::pin(self.append_time(at, offset)).await;
         }
         found.map_err(|error| match error {
             StoreError::Damaged { offset: position, what, .. } => {

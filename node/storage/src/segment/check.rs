@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 
 use waymark_proto::ids::TopicPartition;
 
+use super::key::SegmentKey;
 use super::manifest::{FileExtent, Files};
-use super::partition::SegmentKey;
 use super::replica::{ReplicaStore, io_error};
 use super::walk::{Flaw, FrameReader, FrameRun, FrameStep, astray};
 use crate::disk::{DiskFile, OpenMode};
@@ -71,9 +71,9 @@ impl ReplicaStore {
             let budget = &self.context.check_at_start;
             let less = |left: u64| left.checked_sub(extent.bytes);
             let spent = budget.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less).is_ok();
-            let key = SegmentKey { at, base: extent.base };
+            let key = extent.key(at);
             if spent && !self.is_damaged(key) {
-                let run = FrameRun { from: 0, to: extent.bytes, first: Some(extent.base) };
+                let run = FrameRun::whole(key, extent.bytes);
                 if let Some(flaw) = self.flaw_in(key, run, extent.next).await? {
                     self.note_damage(key, flaw);
                 }

@@ -11,8 +11,9 @@ use waymark_node_state::rows::PartitionExtent;
 use waymark_proto::ids::{ReplicaKey, TopicPartition};
 
 use super::damage::ASIDE;
+use super::key::SegmentKey;
 use super::manifest::{self, FileExtent, Files, Manifest, ManifestRows};
-use super::partition::{PartitionSegments, Segment, SegmentKey};
+use super::partition::{PartitionSegments, Segment};
 use super::references::{Companion, companion};
 use super::removal::Extents;
 use super::replica::{ReplicaStore, io_error};
@@ -88,10 +89,10 @@ impl ReplicaStore {
     /// Pulled data is kept.
     async fn cut_back(&self, files: &Files, pulled: &Files) -> Result<(), StoreError> {
         for (at, extents) in files {
-            let pulled: BTreeSet<i64> =
-                pulled.get(at).into_iter().flatten().map(|extent| extent.base).collect();
+            let pulled: BTreeSet<SegmentKey> =
+                pulled.get(at).into_iter().flatten().map(|extent| extent.key(*at)).collect();
             for extent in extents {
-                self.cut_file(*at, extent, pulled.contains(&extent.base)).await?;
+                self.cut_file(*at, extent, pulled.contains(&extent.key(*at))).await?;
             }
         }
         let (disk, folder) = (&self.context.disk, self.folder());
@@ -112,35 +113,34 @@ impl ReplicaStore {
                 continue;
             };
             // No byte of a segment that was only pulled is trusted.
-            let pulled = pulled.get(at).into_iter().flatten().map(|file| (file.base, 0));
-            let named = files.get(at).into_iter().flatten().map(|file| (file.base, file.bytes));
+            let pulled = pulled.get(at).into_iter().flatten().map(|file| (file.key(*at), 0));
+            let named = files.get(at).into_iter().flatten().map(|it| (it.key(*at), it.bytes));
             self.clean_folder(*at, &pulled.chain(named).collect()).await?;
         }
         Ok(())
     }
 
     /// Removes all files from a partition's folder that do not belong to `segments`, which maps
-    /// base offsets to trusted lengths.
+    /// them to trusted lengths.
     async fn clean_folder(
         &self,
         at: TopicPartition,
-        segments: &BTreeMap<i64, u64>,
+        segments: &BTreeMap<SegmentKey, u64>,
     ) -> Result<(), StoreError> {
         let (disk, folder) = (&self.context.disk, self.partition_folder(at));
-        let named = segments.keys().map(|base| self.path(SegmentKey { at, base: *base }));
-        let named: BTreeSet<String> = named.collect();
-        let mut companions: BTreeMap<i64, Vec<Companion>> = BTreeMap::new();
+        let named: BTreeSet<String> = segments.keys().map(|key| self.path(*key)).collect();
+        let mut companions: BTreeMap<SegmentKey, Vec<Companion>> = BTreeMap::new();
         for name in disk.list(&folder).await.map_err(io_error(&folder))? {
             let path = format!("{folder}/{name}");
-            match companion(&name).filter(|(base, _)| segments.contains_key(base)) {
-                Some((base, kind)) => companions.entry(base).or_default().push(kind),
+            match companion(at, &name).filter(|(key, _)| segments.contains_key(key)) {
+                Some((key, kind)) => companions.entry(key).or_default().push(kind),
                 None if named.contains(&path) => {}
                 None => disk.remove(&path).await.map_err(io_error(&path))?,
             }
         }
-        for (base, found) in companions {
-            let believed = segments.get(&base).copied().unwrap_or(0);
-            self.restore_references(SegmentKey { at, base }, &found, believed).await?;
+        for (key, found) in companions {
+            let believed = segments.get(&key).copied().unwrap_or(0);
+            self.restore_references(key, &found, believed).await?;
         }
         Ok(())
     }
@@ -151,7 +151,7 @@ impl ReplicaStore {
         extent: &FileExtent,
         pulled: bool,
     ) -> Result<(), StoreError> {
-        let key = SegmentKey { at, base: extent.base };
+        let key = extent.key(at);
         let path = self.path(key);
         let disk = &self.context.disk;
         let damaged = |position: u64, found: &str| {
@@ -213,31 +213,26 @@ impl ReplicaStore {
         let rows = self.changed_rows(&cut.rows[lost..])?;
         let extents: Extents =
             rows.iter().filter_map(|(key, value)| extent_of(key, value)).collect();
-        let files = self.files_of(&extents);
+        let files = self.files_of(&extents, cut.applied.index);
         if !mutants::planted!("checkpoint-without-sync") {
             self.sync().await?;
         }
         if mutants::planted!("unlink-before-checkpoint") {
-            self.retire(&extents).await;
+            self.retire(&extents, cut.applied.index).await;
         }
         let encoded = manifest::encode(self.key, &cut, &rows, &files);
         let checkpoint = self.publish(encoded).await?;
         if !mutants::planted!("never-unlink") {
-            self.retire(&extents).await;
+            self.retire(&extents, cut.applied.index).await;
         }
         Ok(checkpoint)
     }
 
     /// Returns the file extents as of the cut. The files may already contain later appends.
-    fn files_of(&self, extents: &Extents) -> Files {
+    fn files_of(&self, extents: &Extents, index: u64) -> Files {
         let known = self.known();
-        let files = extents.iter().map(|(at, row)| {
-            let partition = known.partitions.get(at);
-            let segments = partition.into_iter().flat_map(|partition| partition.segments.iter());
-            let extents = segments.filter_map(|segment| extent(segment, row));
-            (*at, extents.collect())
-        });
-        files.collect()
+        let files = |at, row| Some(files_at(known.partitions.get(at)?, row, index));
+        extents.iter().map(|(at, row)| (*at, files(at, row).unwrap_or_default())).collect()
     }
 
     /// Durably replaces the checkpoint, so that a restart recovers from this one.
@@ -280,42 +275,42 @@ fn extent_of(key: &[u8], value: &[u8]) -> Option<(TopicPartition, PartitionExten
     PartitionExtent::of(key, value).map(|row| (row.at, row))
 }
 
+/// Returns the files of a partition as of the cut at `index`, where its row was `row`.
+fn files_at(partition: &PartitionSegments, row: &PartitionExtent, index: u64) -> Vec<FileExtent> {
+    let index = if mutants::planted!("checkpoint-lists-later-swap") { u64::MAX } else { index };
+    let log = partition.log_at(index).into_iter().filter_map(|segment| extent(segment, row));
+    let unfinished = row.rewrite.filter(|rewrite| rewrite.bytes > 0).map(|rewrite| FileExtent {
+        base: rewrite.base,
+        generation: rewrite.generation,
+        next: rewrite.written_to,
+        bytes: rewrite.bytes,
+        max_timestamp: rewrite.max_timestamp,
+        unfinished: true,
+    });
+    log.chain(unfinished).collect()
+}
+
 /// Returns the part of a segment that the partition's row covers.
 fn extent(segment: &Segment, row: &PartitionExtent) -> Option<FileExtent> {
-    if row.segment_bytes == 0 || segment.base > row.segment_base {
+    let Segment { base, generation, next, bytes, max_timestamp, .. } = *segment;
+    let whole = FileExtent { base, generation, next, bytes, max_timestamp, unfinished: false };
+    let has_active = row.segment_bytes > 0;
+    if base >= row.next_offset || (!has_active && mutants::planted!("seal-drops-files")) {
         return None;
     }
-    if segment.base == row.segment_base {
+    if has_active && base == row.segment_base {
         return Some(FileExtent {
-            base: segment.base,
             next: row.next_offset,
             bytes: u64::try_from(row.segment_bytes).unwrap_or(0),
             max_timestamp: row.segment_max_timestamp,
+            ..whole
         });
     }
     // A segment entirely below the log start is never read again.
-    let needed = segment.next > row.log_start;
-    needed.then_some(FileExtent {
-        base: segment.base,
-        next: segment.next,
-        bytes: segment.bytes,
-        max_timestamp: segment.max_timestamp,
-    })
+    (next > row.log_start).then_some(whole)
 }
 
 /// Builds the partitions' state from a checkpoint's file list.
 pub(super) fn segments_of(files: &Files) -> BTreeMap<TopicPartition, PartitionSegments> {
-    let partition = |extents: &Vec<FileExtent>| {
-        let mut partition = PartitionSegments::default();
-        for extent in extents {
-            let (next, bytes) = (extent.next, extent.bytes);
-            let segment = Segment::stored(extent.base, next, bytes, extent.max_timestamp);
-            if let Some(last) = partition.segments.back_mut() {
-                last.sealed = true;
-            }
-            partition.segments.push_back(segment);
-        }
-        partition
-    };
-    files.iter().map(|(at, extents)| (*at, partition(extents))).collect()
+    files.iter().map(|(at, extents)| (*at, PartitionSegments::stored(extents))).collect()
 }

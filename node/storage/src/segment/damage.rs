@@ -5,7 +5,8 @@ use waymark_node_base::mutants;
 use waymark_proto::ids::TopicPartition;
 
 use super::frame::HEAD;
-use super::partition::{Segment, SegmentKey};
+use super::key::SegmentKey;
+use super::partition::Segment;
 use super::replica::{ReplicaStore, io_error};
 use super::walk::Flaw;
 use crate::disk::OpenMode;
@@ -48,10 +49,18 @@ impl ReplicaStore {
                 return;
             }
             let path = self.path(key);
-            let SegmentKey { at, base } = key;
+            let SegmentKey { at, base: base_offset, generation } = key;
             let (from_byte, what) = (flaw.position, flaw.what);
-            let range =
-                DamagedRange { at, base_offset: base, path, from_byte, to_byte, offsets, what };
+            let range = DamagedRange {
+                at,
+                base_offset,
+                generation,
+                path,
+                from_byte,
+                to_byte,
+                offsets,
+                what,
+            };
             ranges.push(range.clone());
             range
         };
@@ -101,13 +110,8 @@ impl ReplicaStore {
             let mut known = self.known();
             known.pulled.retain(|key, _| !stood_there(key.at));
             known.references.retain(|key, _| !stood_there(key.at));
-            let partitions = known.partitions.iter().filter(|(at, _)| stood_there(**at));
-            let segments = partitions.flat_map(|(at, partition)| {
-                partition.segments.iter().map(move |segment| (at, segment))
-            });
-            let key =
-                |at: &TopicPartition, segment: &Segment| SegmentKey { at: *at, base: segment.base };
-            segments.map(|(at, segment)| (key(at, segment), segment.written > 0)).collect()
+            let segments = known.all_segments().filter(|(key, _)| stood_there(key.at));
+            segments.map(|(key, segment)| (key, segment.written > 0)).collect()
         };
         for (key, was_written) in segments {
             // Later writes must not go to an unlinked file.
@@ -127,7 +131,10 @@ impl ReplicaStore {
     pub fn damaged(&self) -> Vec<DamagedRange> {
         let mut known = self.known();
         let mut damaged = std::mem::take(&mut known.damaged);
-        damaged.retain(|key, _| known.segment(*key).is_some());
+        // Nobody reads a replaced segment, and peers may have removed theirs.
+        let is_replaced =
+            |key: &SegmentKey| known.partitions.get(&key.at).is_some_and(|it| it.is_replaced(*key));
+        damaged.retain(|key, _| known.segment(*key).is_some() && !is_replaced(key));
         known.damaged = damaged;
         known.damaged.values().flatten().cloned().collect()
     }
@@ -149,7 +156,7 @@ impl ReplicaStore {
             let path = format!("{folder}/{name}");
             disk.remove(&path).await.map_err(io_error(&path))?;
         }
-        let SegmentKey { at, base } = key;
+        let SegmentKey { at, base, .. } = key;
         let partition = at.partition.0;
         let name = format!("{next:09}-{}.{partition}-{base}-{from}.damaged", at.topic);
         let path = format!("{folder}/{name}");

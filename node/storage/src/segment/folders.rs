@@ -6,14 +6,14 @@ use std::io::{self, ErrorKind};
 use waymark_node_base::mutants;
 use waymark_proto::ids::{ReplicaKey, TopicPartition};
 
-use super::partition::SegmentKey;
+use super::key::SegmentKey;
 use super::replica::{ReplicaStore, io_error};
 use super::rows::refused;
 use super::store_context::StoreContext;
 use crate::shard_store::StoreError;
 
 /// The folder of all replicas' folders.
-const SHARDS: &str = "shards";
+pub(super) const SHARDS: &str = "shards";
 
 fn folder_of(key: ReplicaKey) -> String {
     format!("{SHARDS}/{}-{}", key.shard.0, key.incarnation)
@@ -53,7 +53,7 @@ impl ReplicaStore {
     }
 
     pub(super) fn path(&self, key: SegmentKey) -> String {
-        format!("{}/{:020}.log", self.partition_folder(key.at), key.base)
+        format!("{}.log", self.stem(key))
     }
 
     /// Creates a folder, unless the replica has ended.

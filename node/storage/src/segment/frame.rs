@@ -90,6 +90,8 @@ pub(super) enum Decoded {
 pub(super) struct Stored {
     /// Bytes of the frame.
     pub(super) len: usize,
+    /// The index of the entry that carried it.
+    pub(super) index: u64,
     /// The offsets of the frame's batch.
     pub(super) location: BatchSpan,
 }
@@ -111,6 +113,13 @@ impl BatchSpan {
         let next_offset = base_offset.checked_add(i64::from(last))?.checked_add(1)?;
         Some(Self { base_offset, next_offset, max_timestamp })
     }
+}
+
+/// Returns whether a batch, given in pieces, only covers offsets that compaction has removed.
+pub(super) fn is_filler(pieces: &[Bytes]) -> bool {
+    const NO_RECORDS: [u8; 4] = [0; 4];
+    pieces.iter().map(Bytes::len).sum::<usize>() == SMALLEST_BATCH
+        && pieces.last().is_some_and(|last| last.ends_with(&NO_RECORDS))
 }
 
 /// The whole length of the batch that begins here, from its own header.
@@ -173,8 +182,9 @@ pub(super) fn decode(bytes: &[u8]) -> Decoded {
     if !is_whole(stamp, &batch[STAMP_LEN..]) && !unchecked {
         return Decoded::Damaged("a checksum");
     }
+    let index = (&head[CRC_END..]).get_u64_le();
     match BatchSpan::of(batch) {
-        Some(location) => Decoded::Whole(Stored { len: FRAME_OVERHEAD + len, location }),
+        Some(location) => Decoded::Whole(Stored { len: FRAME_OVERHEAD + len, index, location }),
         None => Decoded::Damaged("offsets that cannot be"),
     }
 }

@@ -13,7 +13,7 @@ use waymark_node_base::mutants;
 
 use super::body_ref::{BodyRef, ROW};
 use super::frame::SegmentFrame;
-use super::partition::SegmentKey;
+use super::key::SegmentKey;
 use super::replica::{ReplicaStore, io_error};
 use super::segment_file::SegmentFile;
 use crate::journal::{PayloadLocation, PayloadOnDisk, ShardLog};

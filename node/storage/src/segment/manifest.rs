@@ -12,24 +12,37 @@ use waymark_proto::stored::{
     StoredCheckpoint, StoredLogId, StoredPartitionFiles, StoredReplica, StoredRow, StoredSegment,
 };
 
+use super::key::SegmentKey;
 use crate::raft_record::LogId;
 use crate::shard_store::{Checkpoint, Cut, StoreError};
 
 const FORMAT: u32 = 1;
+/// Adds generations. Only a shard with rewritten segments writes it, so that the others stay
+/// readable for programs without the feature `compaction`.
+const FORMAT_WITH_GENERATIONS: u32 = 2;
 const CRC: usize = 4;
 
 /// A segment up to the cut.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct FileExtent {
     pub(super) base: i64,
+    pub(super) generation: u64,
     pub(super) next: i64,
     pub(super) bytes: u64,
     pub(super) max_timestamp: i64,
+    /// A rewrite that is not part of the log yet.
+    pub(super) unfinished: bool,
+}
+
+impl FileExtent {
+    pub(super) fn key(&self, at: TopicPartition) -> SegmentKey {
+        SegmentKey { at, base: self.base, generation: self.generation }
+    }
 }
 
 /// All rows of a shard, sorted by key.
 pub(super) type ManifestRows = Vec<(Vec<u8>, Vec<u8>)>;
-/// The files of each partition, oldest first.
+/// The files of each partition: its log, oldest first, and then an unfinished rewrite.
 pub(super) type Files = BTreeMap<TopicPartition, Vec<FileExtent>>;
 
 /// A decoded checkpoint.
@@ -68,13 +81,16 @@ pub(super) fn encode(key: ReplicaKey, cut: &Cut, rows: &ManifestRows, files: &Fi
         digest: None,
         max_timestamp: file.max_timestamp,
         next_offset: file.next,
+        generation: file.generation,
+        unfinished: file.unfinished,
     };
+    let has_generations = files.values().flatten().any(|file| file.generation > 0);
     let row = |(key, value): &(Vec<u8>, Vec<u8>)| StoredRow {
         key: key.clone().into(),
         value: value.clone().into(),
     };
     let message = StoredCheckpoint {
-        format_version: FORMAT,
+        format_version: if has_generations { FORMAT_WITH_GENERATIONS } else { FORMAT },
         shard: key.shard.0,
         replica: Some(StoredReplica { node: 0, incarnation: key.incarnation }),
         applied: Some(StoredLogId {
@@ -100,7 +116,7 @@ pub(super) fn encode(key: ReplicaKey, cut: &Cut, rows: &ManifestRows, files: &Fi
 pub(super) fn decode(encoded: Bytes) -> Result<Manifest, Unreadable> {
     let message =
         StoredCheckpoint::decode(&encoded[..]).map_err(|_| Unreadable("not a checkpoint"))?;
-    if message.format_version != FORMAT {
+    if !(FORMAT..=FORMAT_WITH_GENERATIONS).contains(&message.format_version) {
         return Err(Unreadable("a checkpoint of another version"));
     }
     let applied = message.applied.ok_or(Unreadable("no position"))?;
@@ -112,7 +128,8 @@ pub(super) fn decode(encoded: Bytes) -> Result<Manifest, Unreadable> {
         let at = TopicPartition { topic, partition: PartitionId(partition.partition) };
         let segments: Option<Vec<FileExtent>> = partition.segments.iter().map(extent).collect();
         let segments = segments.ok_or(Unreadable("the extent of a segment"))?;
-        if segments.windows(2).any(|pair| pair[0].next > pair[1].base) {
+        let follows = |pair: &[FileExtent]| pair[0].next <= pair[1].base || pair[1].unfinished;
+        if !segments.windows(2).all(|pair| follows(pair) && !pair[0].unfinished) {
             return Err(Unreadable("segments out of order"));
         }
         files.insert(at, segments);
@@ -131,8 +148,9 @@ pub(super) fn decode(encoded: Bytes) -> Result<Manifest, Unreadable> {
 fn extent(segment: &StoredSegment) -> Option<FileExtent> {
     let bytes = u64::try_from(segment.bytes).ok()?;
     let (base, next) = (segment.base_offset, segment.next_offset);
-    let max_timestamp = segment.max_timestamp;
-    (0 <= base && base <= next).then_some(FileExtent { base, next, bytes, max_timestamp })
+    let StoredSegment { generation, max_timestamp, unfinished, .. } = *segment;
+    let extent = FileExtent { base, generation, next, bytes, max_timestamp, unfinished };
+    (0 <= base && base <= next).then_some(extent)
 }
 
 /// Decodes the checkpoint in a peer's manifest.

@@ -4,6 +4,7 @@
 //! | file | owns |
 //! |---|---|
 //! | `frame` | the on-disk format of a segment |
+//! | `key` | the identity and the file name of a segment |
 //! | `partition` | in-memory state of a partition's segments |
 //! | `store_context` | state shared by all replicas of a node |
 //! | `replica` | files of a replica: opening, appending |
@@ -14,7 +15,9 @@
 //! | `reclaim` | space of journal files that no segment needs |
 //! | `segment_file` | a segment as one contiguous file, wherever its bodies are stored |
 //! | `folders` | creating, syncing and removing a replica's folders |
-//! | `reader` | batches by offset, by time, as a digest |
+//! | `reader` | batches by offset |
+//! | `ranges` | batches by time, and as a digest |
+//! | `scan` | all batches of a segment, for compaction |
 //! | `append_time` | lookup of a record's append time |
 //! | `manifest` | the on-disk format of a checkpoint |
 //! | `walk` | reading and verifying frame by frame |
@@ -24,6 +27,7 @@
 //! | `scrub` | background search for damage |
 //! | `checkpoint` | making a cut durable, recovery |
 //! | `removal` | removing obsolete files |
+//! | `erase` | making sure that no obsolete file of a partition is left |
 //! | `sync` | syncing files, ahead of the checkpoint and for it |
 //! | `pull` | a follower's missing ranges, and installing a manifest |
 //! | `staged` | resuming an interrupted pull |
@@ -34,16 +38,19 @@ mod body_ref;
 mod check;
 mod checkpoint;
 mod damage;
+mod erase;
 mod folders;
 mod frame;
 #[cfg(test)]
 mod fuzz;
 mod journal_bodies;
+mod key;
 mod manifest;
 mod partition;
 mod probe;
 mod pull;
 mod pull_source;
+mod ranges;
 mod reader;
 mod reclaim;
 mod references;
@@ -51,6 +58,7 @@ mod removal;
 mod repair;
 mod replica;
 mod rows;
+mod scan;
 mod scrub;
 mod segment_file;
 mod staged;
@@ -59,10 +67,12 @@ mod sync;
 mod walk;
 mod write;
 
+pub use key::SegmentKey;
 pub(super) use manifest::read as read_manifest;
 pub(super) use reclaim::Reclaimer;
 pub use repair::{Rebuild, Rebuilt};
 pub use replica::{PullHold, ReplicaStore};
+pub use scan::SegmentScan;
 pub(super) use scrub::{ScrubPace, scrub};
 pub(super) use store_context::StoreContext;
 pub(super) use write::WritePass;

@@ -2,7 +2,6 @@
 //! Never waits and never touches a file.
 
 use std::collections::VecDeque;
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use waymark_node_base::coverage_marks::mark;
@@ -10,22 +9,10 @@ use waymark_node_state::StampedBatch;
 use waymark_proto::ids::TopicPartition;
 
 use super::frame::SegmentFrame;
+use super::key::SegmentKey;
+use super::manifest::FileExtent;
 use super::segment_file::SegmentFile;
 use crate::shard_store::SegmentInfo;
-
-/// A segment of a replica: its partition, and the offset with which it begins.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct SegmentKey {
-    pub(super) at: TopicPartition,
-    pub(super) base: i64,
-}
-
-impl SegmentKey {
-    /// Returns the range of all possible keys of a partition.
-    pub(super) fn all_of(at: TopicPartition) -> RangeInclusive<Self> {
-        Self { at, base: i64::MIN }..=Self { at, base: i64::MAX }
-    }
-}
 
 /// An entry of the offset index: the start of a batch.
 #[derive(Debug, Clone, Copy)]
@@ -38,7 +25,10 @@ struct Mark {
 #[derive(Debug, Default)]
 pub(super) struct Segment {
     pub(super) base: i64,
+    pub(super) generation: u64,
     pub(super) next: i64,
+    /// The index of the swap that put it into the log; 0 if every cut still to come is later.
+    pub(super) swapped_in: u64,
     /// Total bytes, including pending frames.
     pub(super) bytes: u64,
     /// Bytes in the file.
@@ -55,8 +45,22 @@ pub(super) struct Segment {
 }
 
 impl Segment {
-    pub(super) fn stored(base: i64, next: i64, bytes: u64, max_timestamp: i64) -> Self {
-        Self { base, next, bytes, written: bytes, durable: bytes, max_timestamp, ..Self::default() }
+    fn stored(extent: &FileExtent) -> Self {
+        let FileExtent { base, generation, next, bytes, max_timestamp, .. } = *extent;
+        let empty = Self::empty(base, generation);
+        Self { next, bytes, written: bytes, durable: bytes, max_timestamp, ..empty }
+    }
+
+    fn empty(base: i64, generation: u64) -> Self {
+        Self { base, generation, next: base, ..Self::default() }
+    }
+
+    pub(super) fn key(&self, at: TopicPartition) -> SegmentKey {
+        SegmentKey { at, base: self.base, generation: self.generation }
+    }
+
+    fn is(&self, key: SegmentKey) -> bool {
+        self.key(key.at) == key
     }
 
     fn append(&mut self, frame: SegmentFrame) {
@@ -131,15 +135,37 @@ fn mark(marks: &mut Vec<Mark>, offset: i64, position: u64, interval: usize) {
     }
 }
 
-/// The segments of one partition, oldest first, without gaps.
+/// The segments of one partition.
 #[derive(Debug, Default)]
 pub(super) struct PartitionSegments {
+    /// The log: oldest first, without gaps.
     pub(super) segments: VecDeque<Segment>,
+    /// Rewrites that have replaced nothing: the newest may be in progress, the rest are discarded.
+    pub(super) rewrites: Vec<Segment>,
+    /// Segments that have left the log, each with the index of its swap. A checkpoint of an earlier
+    /// cut still lists them.
+    pub(super) replaced: Vec<(u64, Segment)>,
     /// The shard closed the partition. Its files are removed after the next checkpoint.
     pub(super) closed: bool,
 }
 
 impl PartitionSegments {
+    /// Builds the state of a partition from a checkpoint's list of its files.
+    pub(super) fn stored(extents: &[FileExtent]) -> Self {
+        let mut partition = Self::default();
+        for extent in extents {
+            if extent.unfinished {
+                partition.rewrites.push(Segment::stored(extent));
+                continue;
+            }
+            if let Some(last) = partition.segments.back_mut() {
+                last.sealed = true;
+            }
+            partition.segments.push_back(Segment::stored(extent));
+        }
+        partition
+    }
+
     pub(super) fn append(&mut self, batch: StampedBatch) {
         let fresh = batch.starts_segment || self.segments.is_empty();
         if fresh {
@@ -147,22 +173,69 @@ impl PartitionSegments {
                 last.sealed = true;
                 mark!("segment-roll");
             }
-            let base = batch.base_offset;
-            self.segments.push_back(Segment { base, next: base, ..Segment::default() });
+            self.segments.push_back(Segment::empty(batch.base_offset, 0));
         }
         if let Some(last) = self.segments.back_mut() {
             last.append(SegmentFrame(batch));
         }
     }
 
-    pub(super) fn segment(&self, base: i64) -> Option<&Segment> {
-        let at = self.segments.binary_search_by_key(&base, |segment| segment.base).ok()?;
-        self.segments.get(at)
+    pub(super) fn append_rewritten(&mut self, generation: u64, batch: StampedBatch) {
+        if self.rewrites.last().is_none_or(|last| last.generation != generation) {
+            self.rewrites.push(Segment::empty(batch.base_offset, generation));
+        }
+        if let Some(last) = self.rewrites.last_mut() {
+            last.append(SegmentFrame(batch));
+        }
     }
 
-    pub(super) fn segment_mut(&mut self, base: i64) -> Option<&mut Segment> {
-        let at = self.segments.binary_search_by_key(&base, |segment| segment.base).ok()?;
-        self.segments.get_mut(at)
+    /// Puts a rewrite into the log, in place of the segments whose offsets it covers.
+    pub(super) fn swap(&mut self, generation: u64, index: u64) {
+        let Some(new) = self.rewrites.pop_if(|last| last.generation == generation) else { return };
+        let from = self.segments.partition_point(|segment| segment.base < new.base);
+        let to = self.segments.partition_point(|segment| segment.base < new.next);
+        self.replaced.extend(self.segments.drain(from..to).map(|old| (index, old)));
+        self.segments.insert(from, Segment { sealed: true, swapped_in: index, ..new });
+        mark!("segments-swapped");
+    }
+
+    /// Returns every segment that has a file, or is going to.
+    pub(super) fn all(&self) -> impl Iterator<Item = &Segment> {
+        self.replaced.iter().map(|(_, old)| old).chain(&self.segments).chain(&self.rewrites)
+    }
+
+    /// Returns the log as the entry at `index` left it, oldest segment first.
+    pub(super) fn log_at(&self, index: u64) -> Vec<&Segment> {
+        let replaced_later = self.replaced.iter().filter(|(swap, _)| *swap > index);
+        let all = replaced_later.map(|(_, old)| old).chain(&self.segments);
+        let mut log: Vec<&Segment> = all.filter(|segment| segment.swapped_in <= index).collect();
+        log.sort_by_key(|segment| segment.base);
+        log
+    }
+
+    fn position_in_log(&self, key: SegmentKey) -> Option<usize> {
+        let at = self.segments.binary_search_by_key(&key.base, |segment| segment.base).ok()?;
+        self.segments.get(at).is_some_and(|segment| segment.is(key)).then_some(at)
+    }
+
+    pub(super) fn is_replaced(&self, key: SegmentKey) -> bool {
+        self.replaced.iter().any(|(_, old)| old.is(key))
+    }
+
+    pub(super) fn segment(&self, key: SegmentKey) -> Option<&Segment> {
+        if let Some(at) = self.position_in_log(key) {
+            return self.segments.get(at);
+        }
+        let replaced = self.replaced.iter().map(|(_, old)| old);
+        self.rewrites.iter().chain(replaced).find(|segment| segment.is(key))
+    }
+
+    pub(super) fn segment_mut(&mut self, key: SegmentKey) -> Option<&mut Segment> {
+        if let Some(at) = self.position_in_log(key) {
+            return self.segments.get_mut(at);
+        }
+        let replaced = self.replaced.iter_mut().map(|(_, old)| old);
+        self.rewrites.iter_mut().chain(replaced).find(|segment| segment.is(key))
     }
 
     /// The segment that holds an offset.
@@ -181,6 +254,7 @@ impl PartitionSegments {
     pub(super) fn infos(&self) -> Vec<SegmentInfo> {
         let info = |segment: &Segment| SegmentInfo {
             base_offset: segment.base,
+            generation: segment.generation,
             next_offset: segment.next,
             bytes: segment.bytes,
             max_timestamp: segment.max_timestamp,

@@ -9,8 +9,8 @@ use bytes::{Buf, Bytes};
 use waymark_node_base::mutants;
 
 use super::checkpoint::segments_of;
+use super::key::SegmentKey;
 use super::manifest::{self, FileExtent, Files, Manifest};
-use super::partition::SegmentKey;
 use super::removal::PendingRemoval;
 use super::replica::{ReplicaStore, io_error};
 use super::walk::FrameRun;
@@ -47,18 +47,13 @@ impl ReplicaStore {
         let mut missing = Vec::new();
         for (at, extents) in &manifest.files {
             for extent in extents {
-                let key = SegmentKey { at: *at, base: extent.base };
+                let key = extent.key(*at);
                 let mut have = self.have(key);
                 if have >= extent.bytes && !self.check_pulled(key, extent).await? {
                     have = self.have(key);
                 }
                 if have < extent.bytes {
-                    missing.push(MissingRange {
-                        at: *at,
-                        base_offset: extent.base,
-                        from_byte: have,
-                        to_byte: extent.bytes,
-                    });
+                    missing.push(MissingRange::of(key, have, extent.bytes));
                 }
             }
         }
@@ -68,7 +63,10 @@ impl ReplicaStore {
     /// Returns the local length of a segment, counting both trusted and pulled bytes.
     fn have(&self, key: SegmentKey) -> u64 {
         let known = self.known();
-        let segment = known.segment(key);
+        let appended = SegmentKey::appended(key.at, key.base);
+        let namesake =
+            || known.segment(appended).filter(|_| mutants::planted!("pull-ignores-generation"));
+        let segment = known.segment(key).or_else(namesake);
         let believed = segment.map_or(0, |segment| segment.bytes);
         known.pulled.get(&key).map_or(believed, |pulled| pulled.to.max(believed))
     }
@@ -98,7 +96,8 @@ impl ReplicaStore {
             return Ok(true);
         };
         let first = (pulled.from == 0).then_some(extent.base);
-        let run = FrameRun { from: pulled.from, to: extent.bytes, first };
+        let run =
+            FrameRun { from: pulled.from, to: extent.bytes, first, generation: key.generation };
         let flaw = match self.flaw_in(key, run, extent.next).await {
             Err(error) if error.is_missing_file() => {
                 self.pull_again(key);
@@ -133,7 +132,7 @@ impl ReplicaStore {
         range: &MissingRange,
         mut data: Bytes,
     ) -> Result<(), StoreError> {
-        let key = SegmentKey { at: range.at, base: range.base_offset };
+        let key = range.segment();
         let (folder, path) = (self.partition_folder(key.at), self.path(key));
         let _turn = self.io.lock().await;
         // A repair discarded the preceding bytes, so the whole range is pulled again.
@@ -180,7 +179,7 @@ impl ReplicaStore {
         let _turn = self.io.lock().await;
         if let Some(lacking) = self.missing(&encoded).await?.first() {
             return Err(StoreError::Damaged {
-                path: self.path(SegmentKey { at: lacking.at, base: lacking.base_offset }),
+                path: self.path(lacking.segment()),
                 offset: lacking.from_byte,
                 what: "the manifest was not pulled to its end".to_owned(),
             });
@@ -214,11 +213,9 @@ impl ReplicaStore {
         let before = std::mem::replace(&mut known.partitions, segments_of(files));
         let pulled = std::mem::take(&mut known.pulled);
         for partition in before.values() {
-            self.forget_handles(partition.segments.iter());
+            self.forget_handles(partition.all());
         }
-        let held = before.iter().flat_map(|(at, partition)| {
-            partition.segments.iter().map(move |segment| SegmentKey { at: *at, base: segment.base })
-        });
+        let held = before.iter().flat_map(|(at, partition)| partition.all().map(|it| it.key(*at)));
         let there: BTreeSet<SegmentKey> = held.chain(pulled.into_keys()).collect();
         let mut gone = BTreeSet::new();
         for key in there {
@@ -226,7 +223,7 @@ impl ReplicaStore {
                 None => {
                     gone.insert(key.at);
                 }
-                Some(extents) if extents.iter().any(|extent| extent.base == key.base) => {}
+                Some(extents) if extents.iter().any(|extent| extent.key(key.at) == key) => {}
                 Some(_) => known.obsolete.push(PendingRemoval::Segment(key)),
             }
         }
@@ -238,7 +235,7 @@ impl ReplicaStore {
     async fn sync_pulled(&self, files: &Files) -> Result<(), StoreError> {
         for (at, extents) in files {
             for extent in extents {
-                self.sync_one(SegmentKey { at: *at, base: extent.base }, extent).await?;
+                self.sync_one(extent.key(*at), extent).await?;
             }
         }
         Ok(())

@@ -1,11 +1,12 @@
 //! Serves segment bytes to a pulling follower. Verifies each frame first, so that local damage
 //! never spreads (G6). Never decides which follower gets which range.
 
+use std::sync::atomic::Ordering;
+
 use bytes::{Bytes, BytesMut};
 use waymark_node_base::mutants;
-use waymark_proto::ids::TopicPartition;
 
-use super::partition::SegmentKey;
+use super::key::SegmentKey;
 use super::replica::{ReplicaStore, io_error};
 use super::walk::{FrameReader, FrameRun, FrameStep};
 use crate::disk::{DiskFile as _, OpenMode};
@@ -28,12 +29,11 @@ impl ReplicaStore {
     /// If the segment is gone or the range is damaged.
     pub async fn read_segment(
         &self,
-        at: TopicPartition,
-        base: i64,
+        key: SegmentKey,
         from: u64,
         most: usize,
     ) -> Result<Bytes, StoreError> {
-        let key = SegmentKey { at, base };
+        self.served.fetch_add(most as u64, Ordering::Relaxed);
         let path = self.path(key);
         let opened = self.file(key, OpenMode::Read).await;
         let file = match opened {
@@ -51,7 +51,7 @@ impl ReplicaStore {
         let (begin, first) = self.given_before(key, from);
         let mut walk = FrameReader::new(
             file,
-            FrameRun { from: begin, to, first },
+            FrameRun { from: begin, to, first, generation: key.generation },
             READ_BYTES.min(most.max(1)),
         );
         let mut given = BytesMut::new();

@@ -4,29 +4,24 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tokio::task::yield_now;
 use waymark_node_base::mutants;
 use waymark_node_state::FRAME_OVERHEAD;
 use waymark_proto::ids::TopicPartition;
 
 use super::body_ref::BodyRef;
-use super::frame::{BatchSpan, Head, SegmentFrame, batch_len, verify_split};
-use super::partition::SegmentKey;
+use super::frame::{BatchSpan, Head, SegmentFrame, is_filler, verify_split};
+use super::key::SegmentKey;
 use super::replica::{ReplicaStore, io_error};
 use super::segment_file::SegmentFile;
 use super::walk::{Flaw, FrameReader, FrameRun, FrameStep};
-use crate::digest::Digest;
 use crate::disk::{DiskFile, OpenMode};
 use crate::pieces::Pieces;
-use crate::shard_store::{ReadBatches, SegmentInfo, StoreError};
+use crate::shard_store::{ReadBatches, StoreError};
 
 /// Minimum size of a file read.
 const READ_BYTES: usize = 64 << 10;
 /// Bytes of one step through a range.
-const STEP: usize = 1 << 20;
-/// A digest yields to other tasks, above all heartbeats, after this many bytes: about a tenth of a
-/// millisecond.
-const TURN: usize = 64 << 10;
+pub(super) const STEP: usize = 1 << 20;
 
 /// The source from which a read continues.
 pub(super) enum ReadPosition {
@@ -57,7 +52,11 @@ impl Stretch {
 /// The batches that a read has found, as slices of the buffers in which they lie.
 struct Gathered {
     pieces: Pieces,
+    /// The offset that the read has reached.
     next: i64,
+    /// The end of the last batch taken. The reader goes on there, and not after the fillers that
+    /// follow: they may cover the start of a leader epoch that it has not seen.
+    taken_to: i64,
     limit: i64,
     most: usize,
 }
@@ -68,12 +67,16 @@ impl Gathered {
         if location.next_offset <= self.next {
             return true;
         }
+        if is_filler(pieces) && !mutants::planted!("filler-served") {
+            self.next = location.next_offset;
+            return self.next < self.limit;
+        }
         let len = pieces.iter().map(Bytes::len).sum();
         if !self.has_room_for(len) || location.base_offset >= self.limit {
             return false;
         }
         pieces.iter().for_each(|piece| self.pieces.push(piece.clone()));
-        self.next = location.next_offset;
+        (self.next, self.taken_to) = (location.next_offset, location.next_offset);
         self.next < self.limit
     }
 
@@ -98,8 +101,8 @@ impl Gathered {
 
 impl ReplicaStore {
     /// Reads whole batches from `offset` up to `limit`: always the first batch, then as many as fit
-    /// in `most` bytes. Verifies every frame it returns. The result is empty if `offset` equals
-    /// `limit`.
+    /// in `most` bytes. Verifies every frame it returns. The result is empty if no record lies
+    /// between the two.
     ///
     /// # Errors
     /// On damage, or if the offset is outside the stored range.
@@ -125,7 +128,8 @@ impl ReplicaStore {
         limit: i64,
         most: usize,
     ) -> Result<ReadBatches<Pieces>, StoreError> {
-        let mut gathered = Gathered { pieces: Pieces::default(), next: offset, limit, most };
+        let mut gathered =
+            Gathered { pieces: Pieces::default(), next: offset, taken_to: offset, limit, most };
         let mut more = offset < limit;
         while more {
             more = match self.locate(at, gathered.next)? {
@@ -142,9 +146,8 @@ impl ReplicaStore {
                 Some(ReadPosition::Written(stretch)) => {
                     let before = gathered.next;
                     let outcome = self.read_file(stretch, &mut gathered).await;
-                    if outcome.is_err() {
-                        // The log start may have passed the offset meanwhile, removing the file.
-                        self.locate(at, before)?;
+                    if outcome.is_err() && self.has_moved(before, stretch.key)? {
+                        continue;
                     }
                     let goes_on = outcome?;
                     if goes_on && gathered.next == before {
@@ -157,7 +160,16 @@ impl ReplicaStore {
                 }
             };
         }
-        Ok(ReadBatches { next_offset: gathered.next, bytes: gathered.pieces })
+        Ok(ReadBatches { next_offset: gathered.taken_to, bytes: gathered.pieces })
+    }
+
+    /// Returns whether compaction has replaced the segment in which an offset was located. Fails if
+    /// the log start has passed the offset. Either may remove a file under a reader.
+    pub(super) fn has_moved(&self, offset: i64, from: SegmentKey) -> Result<bool, StoreError> {
+        self.locate(from.at, offset)?;
+        let known = self.known();
+        let now = known.partitions.get(&from.at).and_then(|partition| partition.holding(offset));
+        Ok(now.is_some_and(|segment| segment.key(from.at) != from))
     }
 
     /// Locates an offset. Returns `None` at the end of the partition.
@@ -183,7 +195,7 @@ impl ReplicaStore {
             )));
         }
         let (offset, from) = segment.begin_before(offset);
-        let key = SegmentKey { at, base: segment.base };
+        let key = segment.key(at);
         let stretch = Stretch { key, offset, from, to: segment.written };
         Ok(Some(ReadPosition::Written(stretch)))
     }
@@ -245,8 +257,8 @@ impl ReplicaStore {
     ) -> Result<bool, StoreError> {
         let Stretch { key, offset, from, .. } = *rest;
         let path = self.path(key);
-        let mut walk =
-            FrameReader::new(file, FrameRun { from, to, first: Some(offset) }, READ_BYTES);
+        let run = FrameRun { from, to, first: Some(offset), generation: key.generation };
+        let mut walk = FrameReader::new(file, run, READ_BYTES);
         loop {
             if walk.next_batch_len().is_some_and(|len| !gathered.has_room_for(len)) {
                 return Ok(false);
@@ -284,79 +296,6 @@ impl ReplicaStore {
             segment.saw(offset, position, self.context.settings.index_interval_bytes.in_memory());
         }
     }
-
-    /// The first batch (in offset order) with an offset in `from..to` that may hold a record with
-    /// timestamp ≥ `time_ms`: its bytes, as stored; it may begin below `from`. `None` when there is
-    /// none.
-    ///
-    /// # Errors
-    /// On damage.
-    pub async fn batch_at_time(
-        &self,
-        at: TopicPartition,
-        time_ms: i64,
-        from: i64,
-        to: i64,
-    ) -> Result<Option<Bytes>, StoreError> {
-        let segments = self.segments(at);
-        let may_hold =
-            |info: &&SegmentInfo| info.next_offset > from && info.max_timestamp >= time_ms;
-        for segment in segments.iter().filter(may_hold) {
-            let mut offset = segment.base_offset.max(from);
-            let end = segment.next_offset.min(to);
-            while offset < end {
-                let read = self.read(at, offset, end, STEP).await?;
-                let late = batches(&read.bytes).find(|batch| {
-                    BatchSpan::of(batch).is_some_and(|location| location.max_timestamp >= time_ms)
-                });
-                if late.is_some() {
-                    return Ok(late);
-                }
-                offset = read.next_offset;
-            }
-        }
-        Ok(None)
-    }
-
-    /// A digest of the batches in `from..to` (both at batch boundaries or clipped to whole batches
-    /// inside), as stored (S21).
-    ///
-    /// # Errors
-    /// On damage, or if the range is not fully stored.
-    pub async fn digest(
-        &self,
-        at: TopicPartition,
-        from: i64,
-        to: i64,
-    ) -> Result<[u8; 16], StoreError> {
-        // Never digest a partial range: a lagging replica would appear to have diverged.
-        if from < to && !mutants::planted!("partial-range-digest") {
-            self.locate(at, to)?;
-        }
-        let (mut digest, mut offset, mut in_turn) = (Digest::default(), from, 0);
-        while offset < to {
-            let read = self.read(at, offset, to, STEP).await?;
-            for batch in batches(&read.bytes) {
-                let inside = BatchSpan::of(&batch).is_some_and(|location| {
-                    location.base_offset >= from && location.next_offset <= to
-                });
-                if !inside {
-                    continue;
-                }
-                digest.add(&batch);
-                in_turn += batch.len();
-                if in_turn >= TURN {
-                    in_turn = 0;
-                    yield_now().await;
-                }
-            }
-            if read.next_offset <= offset {
-                break;
-            }
-            offset = read.next_offset;
-        }
-        Ok(digest.finish())
-    }
 }
 
 /// Returns the number of bytes from `position` to `to`.
@@ -376,15 +315,4 @@ pub(super) async fn read_chunk(
         return Err(StoreError::Damaged { path: path.to_owned(), offset: position, what });
     }
     Ok(bytes)
-}
-
-/// Splits a buffer into whole batches.
-fn batches(bytes: &Bytes) -> impl Iterator<Item = Bytes> + '_ {
-    let mut from = 0;
-    std::iter::from_fn(move || {
-        let len = batch_len(&bytes[from..])?;
-        let batch = bytes.get(from..from + len)?;
-        from += len;
-        Some(bytes.slice_ref(batch))
-    })
 }

@@ -12,9 +12,10 @@ use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
 
 use super::frame::HEAD;
-use super::partition::SegmentKey;
+use super::key::SegmentKey;
+use super::reader::left;
 use super::replica::ReplicaStore;
-use crate::disk::{BLOCK, Disk, OpenMode};
+use crate::disk::{BLOCK, Disk, DiskFile, OpenMode};
 use crate::shard_store::StoreError;
 
 /// Journal files per batch. The references of all segments that hold one of them are read together.
@@ -47,6 +48,10 @@ impl HoldersVersion {
 pub(crate) struct Reclaimer {
     /// The last punch of each file.
     done: BTreeMap<u64, Punched>,
+    /// Whether unneeded bytes in the blocks that stay are overwritten too, durably (S24).
+    erases: bool,
+    /// Why the last pass left a file as it was, if it did.
+    left: Option<StoreError>,
 }
 
 /// A journal file as its last punch left it.
@@ -68,6 +73,14 @@ impl Punched {
 }
 
 impl Reclaimer {
+    /// Leaves no byte without a reference in the files that have left the journal. Skips the files
+    /// that an earlier call has finished, even if that call was cancelled.
+    pub(crate) async fn erase(&mut self, replicas: &[Arc<ReplicaStore>]) -> Result<(), StoreError> {
+        (self.erases, self.left) = (true, None);
+        self.run_pass(replicas).await;
+        self.left.take().map_or(Ok(()), Err)
+    }
+
     /// Runs one reclaim pass. `replicas` must be all replicas of the node.
     pub(crate) async fn run_pass(&mut self, replicas: &[Arc<ReplicaStore>]) {
         let mut held: BTreeMap<u64, Holders> = BTreeMap::new();
@@ -115,6 +128,7 @@ impl Reclaimer {
                     // The segment's live ranges are unknown, so leave its files untouched.
                     tracing::debug!(%error, "cannot read which journal files a segment refers to");
                     unknown.extend(replica.references(key).links());
+                    self.left = Some(error);
                 }
             }
         }
@@ -127,17 +141,28 @@ impl Reclaimer {
             let path = replica.link_path(*key, file);
             let bodies = needed.remove(&file).unwrap_or_default();
             let disk = replica.context.disk.as_ref();
-            match punch(disk, &path, file, &holders, bodies).await {
+            match punch(disk, (&path, file), &holders, bodies, self.erases).await {
                 Ok(Some(bytes)) => {
                     let freed = self.done.entry(file).or_default().record(version, bytes);
-                    replica.context.stats.reclaimed_bytes.add(freed);
+                    if !self.erases {
+                        replica.context.stats.reclaimed_bytes.add(freed);
+                    }
                 }
                 // A segment was removed meanwhile, or a link is lost.
-                Ok(None) => miscounted.extend(holders),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => miscounted.extend(holders),
-                Err(error) if error.kind() == io::ErrorKind::Unsupported => {}
+                Ok(None) => {
+                    let why = "a replica that does not run may refer to it";
+                    self.left = Some(StoreError::StillThere { path, why });
+                    miscounted.extend(holders);
+                }
                 Err(error) => {
-                    tracing::warn!(path, %error, "cannot free the unneeded bytes of a journal file")
+                    match error.kind() {
+                        io::ErrorKind::NotFound => miscounted.extend(holders),
+                        io::ErrorKind::Unsupported => {}
+                        _ => {
+                            tracing::warn!(path, %error, "cannot free the unneeded bytes of a journal file")
+                        }
+                    }
+                    self.left = Some(StoreError::Io { path, source: error });
                 }
             }
         }
@@ -166,10 +191,10 @@ fn has_left_the_journal(file: u64, holders: &Holders) -> bool {
 /// size. Returns `None` if the file may have a link that is not among `holders`.
 async fn punch(
     disk: &dyn Disk,
-    path: &str,
-    number: u64,
+    (path, number): (&str, u64),
     holders: &Holders,
     bodies: Vec<Range<u64>>,
+    erases: bool,
 ) -> io::Result<Option<u64>> {
     let file = disk.open(path, OpenMode::Existing).await?;
     let names = file.names().await?;
@@ -182,9 +207,14 @@ async fn punch(
     }
     let mut bytes = 0;
     let began = Instant::now();
-    for unneeded in gaps(bodies, file.len().await?) {
+    let end = file.len().await?;
+    for unneeded in gaps(bodies.clone(), end, BLOCK as u64) {
         file.punch(unneeded.start, unneeded.end - unneeded.start).await?;
         bytes += unneeded.end - unneeded.start;
+    }
+    if erases && !mutants::planted!("edge-block-kept") {
+        // Spawned, so that no deadline leaves unsynced writes beside live batches.
+        tokio::spawn(zero_edges(file, gaps(bodies, end, 1))).await??;
     }
     mark!("journal-file-punched");
     // Punching competes with the journal's syncs, so it gets at most half of the disk's time.
@@ -195,12 +225,26 @@ async fn punch(
     Ok(Some(bytes))
 }
 
+/// Overwrites the ends of gaps, which share their blocks with needed bytes, and syncs the file.
+async fn zero_edges(file: Arc<dyn DiskFile>, gaps: Vec<Range<u64>>) -> io::Result<()> {
+    let block = BLOCK as u64;
+    for Range { start, end } in gaps {
+        let head_end = start.next_multiple_of(block).min(end);
+        for edge in [start..head_end, (end / block * block).max(head_end)..end] {
+            let old = file.read_at(edge.start, left(edge.start, edge.end)).await?;
+            if old.iter().any(|byte| *byte != 0) {
+                file.write_at(edge.start, vec![vec![0; old.len()].into()]).await?;
+            }
+        }
+    }
+    file.sync().await
+}
+
 /// The whole blocks between these ranges, up to an end.
-fn gaps(mut ranges: Vec<Range<u64>>, end: u64) -> Vec<Range<u64>> {
+fn gaps(mut ranges: Vec<Range<u64>>, end: u64, block: u64) -> Vec<Range<u64>> {
     ranges.sort_unstable_by_key(|range| range.start);
     ranges.push(end..end);
     let (mut from, mut gaps) = (0, Vec::new());
-    let block = BLOCK as u64;
     for range in ranges {
         let to = if mutants::planted!("punched-too-wide") {
             range.start.next_multiple_of(block)
@@ -228,7 +272,7 @@ impl ReplicaStore {
     }
 
     /// Whether a segment still holds a journal file.
-    fn holds(&self, key: SegmentKey, file: u64) -> bool {
+    pub(super) fn holds(&self, key: SegmentKey, file: u64) -> bool {
         self.known().references.get(&key).is_some_and(|references| references.is_linked(file))
     }
 
@@ -258,7 +302,7 @@ mod tests {
     #[test]
     fn whole_blocks_that_no_body_touches_are_given_back() {
         let bodies = vec![9000..13_000, 100..200, 12_000..12_500];
-        assert_eq!(gaps(bodies, 32_768), [4096..8192, 16_384..32_768]);
-        assert_eq!(gaps(vec![4096..5000, 0..4096], 8192), [], "the last block is in use");
+        assert_eq!(gaps(bodies, 32_768, 4096), [4096..8192, 16_384..32_768]);
+        assert_eq!(gaps(vec![4096..5000, 0..4096], 8192, 4096), [], "the last block is in use");
     }
 }

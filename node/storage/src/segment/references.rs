@@ -12,7 +12,7 @@ use waymark_node_base::mutants;
 use waymark_proto::ids::TopicPartition;
 
 use super::body_ref::{BodyRef, ROW, RefRows};
-use super::partition::SegmentKey;
+use super::key::SegmentKey;
 use super::replica::{ReplicaStore, io_error};
 use super::walk::Flaw;
 use crate::disk::{Disk, DiskFile, OpenMode};
@@ -134,21 +134,21 @@ impl Companion {
     }
 }
 
-/// Parses a file name into the base offset of its segment and the kind of companion.
-pub(super) fn companion(name: &str) -> Option<(i64, Companion)> {
-    let (base, ending) = name.split_once('.')?;
+/// Parses a file name into its segment and the kind of companion.
+pub(super) fn companion(at: TopicPartition, name: &str) -> Option<(SegmentKey, Companion)> {
+    let (stem, ending) = name.split_once('.')?;
     let kind = match ending.strip_prefix("body-") {
         Some(number) => Companion::Link(number.parse().ok()?),
         None if ending == "refs" => Companion::Rows,
         None => return None,
     };
-    Some((base.parse().ok()?, kind))
+    Some((SegmentKey::of_stem(at, stem)?, kind))
 }
 
 impl ReplicaStore {
     /// Returns the segment's path without an extension.
     pub(super) fn stem(&self, key: SegmentKey) -> String {
-        format!("{}/{:020}", self.partition_folder(key.at), key.base)
+        format!("{}/{}", self.partition_folder(key.at), key.stem())
     }
 
     pub(super) fn rows_path(&self, key: SegmentKey) -> String {
@@ -361,6 +361,8 @@ mod tests {
 
     #[test]
     fn files_beside_a_segment_are_told_by_their_endings() {
+        let companion =
+            |name| companion(TopicPartition::default(), name).map(|it| (it.0.base, it.1));
         assert_eq!(companion("00000000000000000345.refs"), Some((345, Companion::Rows)));
         assert_eq!(companion("00000000000000000345.body-17"), Some((345, Companion::Link(17))));
         for other in ["00000000000000000345.log", "00000000000000000345.log.repair", "x.refs"] {

@@ -10,7 +10,8 @@ use waymark_node_base::mutants;
 use waymark_node_state::rows::PartitionExtent;
 use waymark_proto::ids::TopicPartition;
 
-use super::partition::{Segment, SegmentKey};
+use super::key::SegmentKey;
+use super::partition::{PartitionSegments, Segment};
 use super::replica::{ReplicaFiles, ReplicaStore};
 
 /// The extent of each partition's log at a cut.
@@ -41,13 +42,13 @@ impl ReplicaFiles {
 }
 
 impl ReplicaStore {
-    /// Drops the segments that the newest checkpoint does not list, and removes their files unless
-    /// a pull holds them (S7).
-    pub(super) async fn retire(&self, extents: &Extents) {
+    /// Drops the segments that the newest checkpoint, of the cut at `index`, does not list. Removes
+    /// their files unless a pull holds them (S7).
+    pub(super) async fn retire(&self, extents: &Extents, index: u64) {
         let _turn = self.io.lock().await;
         {
             let mut known = self.known();
-            let gone = self.take_unnamed(&mut known, extents);
+            let gone = self.take_unnamed(&mut known, extents, index);
             known.obsolete.extend(gone);
         }
         self.remove_obsolete().await;
@@ -101,13 +102,18 @@ impl ReplicaStore {
         obsolete
     }
 
-    fn take_unnamed(&self, known: &mut ReplicaFiles, extents: &Extents) -> Vec<PendingRemoval> {
+    fn take_unnamed(
+        &self,
+        known: &mut ReplicaFiles,
+        extents: &Extents,
+        index: u64,
+    ) -> Vec<PendingRemoval> {
         let mut obsolete = Vec::new();
         let ReplicaFiles { partitions, pulled, .. } = known;
         partitions.retain(|at, partition| {
             let Some(row) = extents.get(at) else {
                 if partition.closed {
-                    self.forget_handles(partition.segments.iter());
+                    self.forget_handles(partition.all());
                     // A manifest that lists this partition is older than the applied state, and so
                     // obsolete.
                     pulled.retain(|key, _| key.at != *at);
@@ -115,16 +121,30 @@ impl ReplicaStore {
                 }
                 return !partition.closed;
             };
-            while partition.segments.front().is_some_and(|segment| passed(segment, row)) {
-                let gone = partition.segments.pop_front();
-                self.forget_handles(gone.iter());
-                let key = |segment: Segment| SegmentKey { at: *at, base: segment.base };
-                obsolete.extend(gone.map(|segment| PendingRemoval::Segment(key(segment))));
-            }
+            let gone = take_unlisted(partition, row, index);
+            self.forget_handles(gone.iter());
+            obsolete.extend(gone.iter().map(|segment| PendingRemoval::Segment(segment.key(*at))));
             true
         });
         obsolete
     }
+}
+
+/// Takes the segments that neither the checkpoint of the cut at `index` nor a later one lists.
+fn take_unlisted(
+    partition: &mut PartitionSegments,
+    row: &PartitionExtent,
+    index: u64,
+) -> Vec<Segment> {
+    let is_discarded = |rewrite: &mut Segment| {
+        let goes_on = row.rewrite.is_some_and(|listed| listed.generation == rewrite.generation);
+        rewrite.generation <= index && !goes_on
+    };
+    let mut gone: Vec<Segment> = partition.rewrites.extract_if(.., is_discarded).collect();
+    gone.extend(partition.replaced.extract_if(.., |(swap, _)| *swap <= index).map(|(_, old)| old));
+    let below_start = partition.segments.iter().take_while(|segment| passed(segment, row)).count();
+    gone.extend(partition.segments.drain(..below_start));
+    gone
 }
 
 /// Whether a segment is entirely below the log start and will not grow. An empty log starts a new

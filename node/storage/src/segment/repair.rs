@@ -8,13 +8,12 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use waymark_node_base::mutants;
-use waymark_proto::ids::TopicPartition;
 
 use super::damage::MOST_ASIDE;
 use super::frame::{Decoded, HEAD, decode};
-use super::partition::SegmentKey;
+use super::key::SegmentKey;
 use super::replica::{ReplicaStore, io_error};
-use super::walk::{FrameReader, FrameRun, FrameStep, astray};
+use super::walk::{FrameReader, FrameRun, FrameStep, OLDER_GENERATION, astray};
 use crate::disk::{DiskFile, OpenMode};
 use crate::shard_store::{MissingRange, StoreError};
 
@@ -22,7 +21,7 @@ use crate::shard_store::{MissingRange, StoreError};
 const READ_BYTES: usize = 1 << 20;
 /// Extension of the new file until it replaces the old one. A restart removes the file, because no
 /// checkpoint lists it.
-const FRESH: &str = "repair";
+pub(super) const FRESH: &str = "repair";
 
 /// The outcome of a repair.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,12 +58,7 @@ impl ReplicaStore {
     ///
     /// # Errors
     /// On an I/O error, or if the disk has no room for a copy of the segment.
-    pub async fn rebuild(
-        self: &Arc<Self>,
-        at: TopicPartition,
-        base: i64,
-    ) -> Result<Option<Rebuild>, StoreError> {
-        let key = SegmentKey { at, base };
+    pub async fn rebuild(self: &Arc<Self>, key: SegmentKey) -> Result<Option<Rebuild>, StoreError> {
         // Prevents the folder from being removed meanwhile and then recreated for nothing.
         let _turn = self.io.lock().await;
         let Some(end) = self.written_end(key) else { return Ok(None) };
@@ -97,10 +91,10 @@ impl ReplicaStore {
     }
 
     /// Removes the file of a rebuild that has failed. The next attempt may be far off.
-    pub async fn abandon_rebuild(&self, at: TopicPartition, base: i64) {
+    pub async fn abandon_rebuild(&self, key: SegmentKey) {
         if !mutants::planted!("failed-repair-stays") {
             // There may be no file. If it cannot be removed, the next attempt or start does that.
-            let _ = self.context.disk.remove(&self.fresh_path(SegmentKey { at, base })).await;
+            let _ = self.context.disk.remove(&self.fresh_path(key)).await;
         }
     }
 
@@ -140,15 +134,18 @@ impl Rebuild {
         }
         let from_byte = self.done + self.given.len() as u64;
         let to_byte = self.end.0.min(from_byte + READ_BYTES as u64);
-        let SegmentKey { at, base } = self.key;
-        Ok(Some(MissingRange { at, base_offset: base, from_byte, to_byte }))
+        Ok(Some(MissingRange::of(self.key, from_byte, to_byte)))
+    }
+
+    /// Returns the run from the end of the new file to byte `to`.
+    fn run_to(&self, to: u64) -> FrameRun {
+        FrameRun { from: self.done, to, first: self.expected, generation: self.key.generation }
     }
 
     /// Copies frames up to byte `to` or the first flaw. A read error counts as a flaw.
     async fn copy_sound(&mut self, to: u64) -> Result<(), StoreError> {
         let Some(old) = self.old.clone() else { return Ok(()) };
-        let run = FrameRun { from: self.done, to, first: self.expected };
-        let mut walk = FrameReader::new(old, run, READ_BYTES);
+        let mut walk = FrameReader::new(old, self.run_to(to), READ_BYTES);
         let (mut pieces, mut gathered) = (Vec::new(), 0);
         while let Ok(FrameStep::Frame(frame)) = walk.step().await {
             gathered += frame.bytes.len();
@@ -204,6 +201,9 @@ impl Rebuild {
             Decoded::Whole(stored) if stored.len as u64 > left => {
                 "a frame beyond the end".to_owned()
             }
+            Decoded::Whole(stored) if stored.index < self.key.generation => {
+                OLDER_GENERATION.to_owned()
+            }
             Decoded::Whole(stored) => {
                 let (found, next) = (stored.location.base_offset, stored.location.next_offset);
                 match self.expected.filter(|expected| *expected != found) {
@@ -232,8 +232,7 @@ impl Rebuild {
     /// Whether the old file has the expected, intact frame at `done`.
     async fn sound_again(&self) -> bool {
         let Some(old) = &self.old else { return false };
-        let run = FrameRun { from: self.done, to: self.end.0, first: self.expected };
-        let mut walk = FrameReader::new(Arc::clone(old), run, HEAD);
+        let mut walk = FrameReader::new(Arc::clone(old), self.run_to(self.end.0), HEAD);
         matches!(walk.step().await, Ok(FrameStep::Frame(_)))
     }
 
@@ -250,7 +249,7 @@ impl Rebuild {
         let _turn = replica.io.lock().await;
         replica.context.trusted()?;
         let Some((written, next)) = replica.written_end(self.key) else {
-            replica.abandon_rebuild(self.key.at, self.key.base).await;
+            replica.abandon_rebuild(self.key).await;
             return Ok(Rebuilt::Gone);
         };
         if written < self.done {

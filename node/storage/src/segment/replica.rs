@@ -8,10 +8,11 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
 use waymark_node_base::mutants;
-use waymark_node_state::StampedBatch;
+use waymark_node_state::{FRAME_OVERHEAD, StampedBatch};
 use waymark_proto::ids::{ReplicaKey, TopicPartition};
 
-use super::partition::{PartitionSegments, Segment, SegmentKey};
+use super::key::SegmentKey;
+use super::partition::{PartitionSegments, Segment};
 use super::pull::Pulled;
 use super::pull_source::Begin;
 use super::references::References;
@@ -45,11 +46,17 @@ pub(super) struct ReplicaFiles {
 
 impl ReplicaFiles {
     pub(super) fn segment(&self, key: SegmentKey) -> Option<&Segment> {
-        self.partitions.get(&key.at)?.segment(key.base)
+        self.partitions.get(&key.at)?.segment(key)
     }
 
     pub(super) fn segment_mut(&mut self, key: SegmentKey) -> Option<&mut Segment> {
-        self.partitions.get_mut(&key.at)?.segment_mut(key.base)
+        self.partitions.get_mut(&key.at)?.segment_mut(key)
+    }
+
+    /// Returns every segment of every partition.
+    pub(super) fn all_segments(&self) -> impl Iterator<Item = (SegmentKey, &Segment)> {
+        let partitions = self.partitions.iter();
+        partitions.flat_map(|(at, partition)| partition.all().map(|it| (it.key(*at), it)))
     }
 }
 
@@ -76,6 +83,8 @@ pub struct ReplicaStore {
     pub(super) filled: AtomicU64,
     /// Pulls that read the newest checkpoint's files.
     pub(crate) holds: AtomicUsize,
+    /// Bytes of segments that peers have asked for.
+    pub(super) served: AtomicU64,
     /// Whether the store has stopped writing. Held while creating a folder.
     pub(super) ended: tokio::sync::Mutex<bool>,
 }
@@ -107,6 +116,7 @@ impl ReplicaStore {
             refused: AtomicBool::new(false),
             filled: AtomicU64::new(0),
             holds: AtomicUsize::new(0),
+            served: AtomicU64::new(0),
             ended: tokio::sync::Mutex::new(false),
         }
     }
@@ -158,6 +168,39 @@ impl ReplicaStore {
         if waiting >= self.context.settings.segment_write_bytes.0 {
             self.context.enough.notify_one();
         }
+    }
+
+    /// Hands a committed batch to the segment that a rewrite writes. No read sees it before
+    /// [`Self::swap`].
+    pub fn append_rewritten(&self, generation: u64, batch: StampedBatch) {
+        let mut known = self.known();
+        self.context.pending.fetch_add(FRAME_OVERHEAD + batch.batch_len(), Ordering::Relaxed);
+        let partition = known.partitions.entry(batch.at).or_default();
+        partition.append_rewritten(generation, batch);
+        let waiting = partition.rewrites.last().map_or(0, Segment::waiting);
+        if waiting >= self.context.settings.segment_write_bytes.0 {
+            self.context.enough.notify_one();
+        }
+    }
+
+    /// Replaces segments with their rewrite, at the entry with this index. Their files stay until
+    /// a checkpoint of a later cut is durable (S23).
+    pub fn swap(&self, at: TopicPartition, generation: u64, index: u64) {
+        let known = &mut *self.known();
+        let Some(partition) = known.partitions.get_mut(&at) else { return };
+        partition.swap(generation, index);
+        if mutants::planted!("swap-unlinks-at-once") {
+            for (_, old) in partition.replaced.drain(..) {
+                self.forget_handles([&old].into_iter());
+                known.obsolete.push(PendingRemoval::Segment(old.key(at)));
+            }
+        }
+    }
+
+    /// Returns the bytes that peers have asked this replica for since it was opened.
+    #[must_use]
+    pub fn served_bytes(&self) -> u64 {
+        self.served.load(Ordering::Relaxed)
     }
 
     /// Waits while too many bytes of the node are pending. Called by apply between entries.
@@ -282,7 +325,7 @@ impl ReplicaStore {
     /// Drops all partitions with their pending frames and handles.
     pub(super) fn forget_partitions(&self) {
         let partitions = std::mem::take(&mut self.known().partitions);
-        self.forget_handles(partitions.values().flat_map(|partition| partition.segments.iter()));
+        self.forget_handles(partitions.values().flat_map(PartitionSegments::all));
     }
 
     /// Releases the handle count and the pending bytes of segments that are being dropped.

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
+use super::key::SegmentKey;
 use super::manifest;
-use super::partition::SegmentKey;
 use super::replica::{ReplicaStore, io_error};
 use super::walk::{Flaw, FrameReader, FrameRun, FrameStep};
 use crate::disk::{DiskFile as _, OpenMode};
@@ -61,7 +61,8 @@ async fn scrub_segment(replica: &Weak<ReplicaStore>, key: SegmentKey, pace: Scru
     while let Some(alive) = replica.upgrade() {
         // Check on every step: the segment may have been repaired, truncated or removed.
         let Some(to) = alive.durable_end(key).filter(|to| *to > from) else { return };
-        let (outcome, location) = alive.scrub_stretch(key, FrameRun { from, to, first }).await;
+        let run = FrameRun { from, to, first, generation: key.generation };
+        let (outcome, location) = alive.scrub_stretch(key, run).await;
         drop(alive);
         match outcome {
             Ok(true) if location.0 > from => {
@@ -88,12 +89,7 @@ async fn scrub_segment(replica: &Weak<ReplicaStore>, key: SegmentKey, pace: Scru
 
 impl ReplicaStore {
     fn durable_segments(&self) -> Vec<SegmentKey> {
-        let known = self.known();
-        let all = known.partitions.iter();
-        let each = all.flat_map(|(at, partition)| {
-            partition.segments.iter().map(move |segment| SegmentKey { at: *at, base: segment.base })
-        });
-        each.collect()
+        self.known().all_segments().map(|(key, _)| key).collect()
     }
 
     fn durable_end(&self, key: SegmentKey) -> Option<u64> {

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use waymark_node_base::mutants;
 use waymark_proto::ids::{PartitionId, ReplicaKey, TopicPartition};
 
-use super::manifest::{self, FileExtent, Files, Manifest, ManifestRows};
-use super::partition::SegmentKey;
+use super::key::SegmentKey;
+use super::manifest::{self, Files, Manifest, ManifestRows};
 use super::pull::Pulled;
 use super::references::companion;
 use super::replica::{ReplicaStore, io_error};
@@ -106,12 +106,10 @@ impl ReplicaStore {
         believed: &Files,
     ) -> Result<(), StoreError> {
         for (at, extents) in &unfinished.files {
-            for FileExtent { base, bytes, .. } in extents {
-                let own =
-                    believed.get(at).and_then(|files| files.iter().find(|file| file.base == *base));
-                let from = own.map_or(0, |extent| extent.bytes);
-                let key = SegmentKey { at: *at, base: *base };
-                self.take_for_pulled(key, from, *bytes).await?;
+            for extent in extents {
+                let key = extent.key(*at);
+                let own = believed.get(at).into_iter().flatten().find(|own| own.key(*at) == key);
+                self.take_for_pulled(key, own.map_or(0, |own| own.bytes), extent.bytes).await?;
             }
         }
         self.known().pulling = Some(unfinished.checkpoint.encoded);
@@ -160,11 +158,11 @@ impl ReplicaStore {
             let Some(at) = partition_of(&name) else { continue };
             let inside = format!("{folder}/{name}");
             for file in disk.list(&inside).await.map_err(io_error(&inside))? {
-                let base = file.strip_suffix(".log").and_then(|stem| stem.parse::<i64>().ok());
-                if let Some(base) = base {
-                    replica.take_for_pulled(SegmentKey { at, base }, 0, u64::MAX).await?;
-                } else if let Some((base, found)) = companion(&file) {
-                    replica.find_references(SegmentKey { at, base }, &[found]).await?;
+                let key = file.strip_suffix(".log").and_then(|stem| SegmentKey::of_stem(at, stem));
+                if let Some(key) = key {
+                    replica.take_for_pulled(key, 0, u64::MAX).await?;
+                } else if let Some((key, found)) = companion(at, &file) {
+                    replica.find_references(key, &[found]).await?;
                 }
             }
         }
@@ -173,7 +171,7 @@ impl ReplicaStore {
 }
 
 /// The partition whose folder has this name.
-fn partition_of(folder: &str) -> Option<TopicPartition> {
+pub(super) fn partition_of(folder: &str) -> Option<TopicPartition> {
     let (topic, number) = folder.rsplit_once('.')?;
     let partition = PartitionId(number.parse().ok()?);
     Some(TopicPartition { topic: topic.parse().ok()?, partition })

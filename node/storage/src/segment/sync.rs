@@ -9,9 +9,9 @@ use std::io;
 use std::sync::Arc;
 
 use waymark_node_base::mutants;
-use waymark_proto::ids::TopicPartition;
 
-use super::partition::{Segment, SegmentKey};
+use super::key::SegmentKey;
+use super::partition::Segment;
 use super::replica::{ReplicaStore, io_error};
 use super::segment_file::SegmentFile;
 use crate::disk::{DiskFile, OpenMode};
@@ -33,16 +33,8 @@ impl ReplicaStore {
     /// Returns the segments with at least `least` unsynced bytes.
     fn unsynced(&self, least: u64) -> Vec<Unsynced> {
         let known = self.known();
-        let all = known.partitions.iter();
-        let segments = all.flat_map(|(at, partition)| {
-            partition.segments.iter().map(move |segment| (*at, segment))
-        });
-        let due = segments.filter(|(_, segment)| segment.unsynced() >= least.max(1));
-        let unsynced = |(at, segment): (TopicPartition, &Segment)| Unsynced {
-            key: SegmentKey { at, base: segment.base },
-            written: segment.written,
-        };
-        due.map(unsynced).collect()
+        let due = known.all_segments().filter(|(_, segment)| segment.unsynced() >= least.max(1));
+        due.map(|(key, segment)| Unsynced { key, written: segment.written }).collect()
     }
 
     /// Marks these segments as durable up to their recorded lengths.

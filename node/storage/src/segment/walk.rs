@@ -7,6 +7,7 @@ use bytes::Bytes;
 use waymark_node_state::FRAME_OVERHEAD;
 
 use super::frame::{BatchSpan, Decoded, Head, batch_len, decode};
+use super::key::SegmentKey;
 use super::reader::left;
 use crate::disk::DiskFile;
 
@@ -30,6 +31,15 @@ pub(super) struct FrameRun {
     pub(super) to: u64,
     /// The offset at `from`, if it is known.
     pub(super) first: Option<i64>,
+    /// The segment's generation. No frame of it has a lower index.
+    pub(super) generation: u64,
+}
+
+impl FrameRun {
+    /// Returns the run of a segment's first `bytes` bytes.
+    pub(super) fn whole(key: SegmentKey, bytes: u64) -> Self {
+        Self { from: 0, to: bytes, first: Some(key.base), generation: key.generation }
+    }
 }
 
 /// A verified frame with its raw bytes.
@@ -57,11 +67,15 @@ pub(super) struct FrameReader {
     position: u64,
     to: u64,
     expected: Option<i64>,
+    generation: u64,
     /// Bytes per read, unless a frame is larger.
     look: usize,
     /// Buffered bytes, starting at `position`.
     window: Bytes,
 }
+
+/// Describes an intact frame of a segment that compaction has replaced: a misdirected write.
+pub(super) const OLDER_GENERATION: &str = "a frame that is older than its segment";
 
 /// Describes a frame with a valid checksum but an unexpected offset: a misdirected write.
 pub(super) fn astray(found: i64, expected: i64) -> String {
@@ -70,8 +84,8 @@ pub(super) fn astray(found: i64, expected: i64) -> String {
 
 impl FrameReader {
     pub(super) fn new(file: Arc<dyn DiskFile>, run: FrameRun, look: usize) -> Self {
-        let FrameRun { from, to, first } = run;
-        Self { file, position: from, to, expected: first, look, window: Bytes::new() }
+        let FrameRun { from, to, first, generation } = run;
+        Self { file, position: from, to, expected: first, generation, look, window: Bytes::new() }
     }
 
     /// Returns the current byte position, and the offset there if known.
@@ -94,6 +108,9 @@ impl FrameReader {
         while self.position < self.to {
             let left = left(self.position, self.to);
             let need = match decode(&self.window) {
+                Decoded::Whole(stored) if stored.index < self.generation => {
+                    return Ok(self.flaw(OLDER_GENERATION));
+                }
                 Decoded::Whole(stored) => {
                     let (len, location) = (stored.len, stored.location);
                     return Ok(self.pass(len, location));

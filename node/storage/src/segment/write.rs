@@ -4,10 +4,11 @@
 use std::sync::Arc;
 
 use tokio::sync::OnceCell;
+use waymark_node_base::mutants;
 
 use super::frame::pieces;
 use super::journal_bodies::{PendingRun, Referred};
-use super::partition::SegmentKey;
+use super::key::SegmentKey;
 use super::replica::{ReplicaStore, io_error};
 use super::segment_file::SegmentFile;
 use crate::disk::{DiskFile, OpenMode};
@@ -50,21 +51,23 @@ impl ReplicaStore {
     pub(super) async fn write_in_turn(&self, pass: WritePass) -> Result<(), StoreError> {
         let due: Vec<Unwritten> = {
             let known = self.known();
-            let all = known.partitions.iter();
-            let waiting = all.flat_map(|(at, partition)| {
-                let segments = partition.segments.iter();
-                let waiting = segments.filter(|segment| segment.waiting() >= pass.least.max(1));
-                waiting.map(|segment| Unwritten {
-                    key: SegmentKey { at: *at, base: segment.base },
-                    end: segment.bytes,
-                })
-            });
-            waiting.collect()
+            let due = known.all_segments().filter(|(_, it)| it.waiting() >= pass.least.max(1));
+            due.map(|(key, segment)| Unwritten { key, end: segment.bytes }).collect()
         };
         for unwritten in due {
             self.write_segment(unwritten, pass).await?;
         }
+        if mutants::planted!("swap-unlinks-at-once") {
+            self.remove_obsolete().await;
+        }
         Ok(())
+    }
+
+    /// Writes the pending frames of one segment.
+    pub(super) async fn write_all_of(&self, key: SegmentKey) -> Result<(), StoreError> {
+        let _turn = self.io.lock().await;
+        let end = self.known().segment(key).map_or(0, |segment| segment.bytes);
+        self.write_segment(Unwritten { key, end }, WritePass::ALL).await
     }
 
     /// Writes a segment's frames through one handle, so that an uncached handle costs one sync.

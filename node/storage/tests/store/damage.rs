@@ -7,6 +7,7 @@ use bytes::Bytes;
 use waymark_node_base::mutants;
 use waymark_node_config::{Size, StoreSection};
 use waymark_node_storage::disk::{Disk, OpenMode};
+use waymark_node_storage::shard_store::SegmentKey;
 use waymark_node_storage::shard_store::{Rebuilt, ShardStore, Store, StoreError};
 use waymark_sim_disk::conditions::FileDamage;
 use waymark_sim_disk::store_model::{
@@ -70,11 +71,11 @@ fn a_read_that_skips_the_checksum_is_caught() {
 pub(crate) async fn repair(shard: &ShardStore, source: &ShardStore) -> Result<u64, StoreError> {
     let mut given = 0;
     while let Some(range) = shard.damaged().first().cloned() {
-        let Some(mut rebuild) = shard.rebuild(range.at, range.base_offset).await? else { continue };
+        let Some(mut rebuild) = shard.rebuild(range.segment()).await? else { continue };
         while let Some(lacking) = rebuild.lacking().await? {
             let most = usize::try_from(lacking.to_byte - lacking.from_byte).unwrap().min(500);
             let (at, base, from) = (lacking.at, lacking.base_offset, lacking.from_byte);
-            let bytes = source.read_segment(at, base, from, most).await?;
+            let bytes = source.read_segment(SegmentKey::appended(at, base), from, most).await?;
             assert!(!bytes.is_empty(), "a sound source has all of it");
             rebuild.take(bytes).await?;
         }
@@ -163,13 +164,16 @@ fn a_repair_keeps_what_is_appended_meanwhile() {
         disk.rot(&path, 100..FRAME, 3);
         read_all(&shard, &logs.0[0]).await.unwrap_err();
         let range = shard.damaged()[0].clone();
-        let mut rebuild = shard.rebuild(range.at, range.base_offset).await.unwrap().unwrap();
+        let mut rebuild = shard.rebuild(range.segment()).await.unwrap().unwrap();
         let lacking = rebuild.lacking().await.unwrap().unwrap();
         shard.append(logs.0[0].append(9, 300));
         shard.write_checkpoint(logs.cut(2)).await.unwrap();
         shard.append(logs.0[0].append(10, 20));
         let (at, base, from) = (lacking.at, lacking.base_offset, lacking.from_byte);
-        rebuild.take(source.read_segment(at, base, from, 4000).await.unwrap()).await.unwrap();
+        rebuild
+            .take(source.read_segment(SegmentKey::appended(at, base), from, 4000).await.unwrap())
+            .await
+            .unwrap();
         assert_eq!(rebuild.lacking().await.unwrap(), None, "the rest is sound here");
         assert_eq!(rebuild.finish().await.unwrap(), Rebuilt::Whole(FRAME));
         logs.check(&shard).await.unwrap();
@@ -222,10 +226,10 @@ fn spreads() -> bool {
         let sound = read_file(&disk, &rotten).await;
         disk.rot(&rotten, FRAME + 100..2 * FRAME, 1);
         let (at, end) = (logs.0[0].at(), 5 * FRAME);
-        let first = shard.read_segment(at, 0, 0, 4000).await.unwrap();
+        let first = shard.read_segment(SegmentKey::appended(at, 0), 0, 4000).await.unwrap();
         assert!(sound.starts_with(&first) || first.len() as u64 == end);
-        let second = shard.read_segment(at, 0, FRAME, 4000).await;
-        let after = shard.read_segment(at, 0, 3 * FRAME, 4000).await;
+        let second = shard.read_segment(SegmentKey::appended(at, 0), FRAME, 4000).await;
+        let after = shard.read_segment(SegmentKey::appended(at, 0), 3 * FRAME, 4000).await;
         assert!(after.is_err() || sound.ends_with(&after.unwrap()));
         second.is_ok()
     })
@@ -253,7 +257,8 @@ fn takes_anything() -> bool {
         wrong[150] ^= 4;
         disk.truncate(&path, 0);
         read_all(&shard, &logs.0[0]).await.unwrap_err();
-        let mut rebuild = shard.rebuild(logs.0[0].at(), 0).await.unwrap().unwrap();
+        let mut rebuild =
+            shard.rebuild(SegmentKey::appended(logs.0[0].at(), 0)).await.unwrap().unwrap();
         rebuild.lacking().await.unwrap().unwrap();
         rebuild.take(wrong.into()).await.is_ok()
     })
@@ -316,7 +321,10 @@ fn a_replica_without_a_checkpoint_takes_a_peers_and_keeps_what_it_has() {
         assert!(shard.install(manifest.clone()).await.is_err());
         for range in missing {
             let (at, base) = (range.at, range.base_offset);
-            let data = source.read_segment(at, base, range.from_byte, 4000).await.unwrap();
+            let data = source
+                .read_segment(SegmentKey::appended(at, base), range.from_byte, 4000)
+                .await
+                .unwrap();
             shard.write_pulled(&range, data).await.unwrap();
         }
         shard.install(manifest).await.unwrap();

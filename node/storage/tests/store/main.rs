@@ -2,7 +2,7 @@
 //! cuts, `pull` a lagging follower that installs a manifest, `damage` corruption, `brittle_tables`
 //! a failing table engine, `removal` files removed while in use, `references` large batches that
 //! stay in the journal, and `reclaim` the space around them. `backlog` covers a replica that
-//! applies faster than it writes.
+//! applies faster than it writes, `sort` the external sort, and `swap` rewritten segments.
 //!
 //! Each planted bug must be found by the same search that finds nothing without it.
 
@@ -16,3 +16,5 @@ mod pull;
 mod reclaim;
 mod references;
 mod removal;
+mod sort;
+mod swap;

@@ -9,6 +9,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tokio::task::yield_now;
 use waymark_node_base::mutants;
+use waymark_node_storage::shard_store::SegmentKey;
 use waymark_node_storage::shard_store::{ShardStore, StoreError};
 use waymark_sim_disk::store_model::{Log, Logs, Op, die, open, simulated};
 use waymark_sim_disk::{Crash, Faults, SimDisk};
@@ -106,7 +107,8 @@ impl Run {
                     let left = usize::try_from(end - range.from_byte).unwrap();
                     let len = left.min(self.rng.random_range(1..900));
                     let (at, base, from) = (range.at, range.base_offset, range.from_byte);
-                    let read = self.source.read_segment(at, base, from, len).await;
+                    let read =
+                        self.source.read_segment(SegmentKey::appended(at, base), from, len).await;
                     let mut bytes = read.expect("a hold keeps what a manifest names").to_vec();
                     if self.rng.random_bool(damaged) {
                         let location = self.rng.random_range(0..bytes.len());
@@ -268,7 +270,10 @@ fn left_of_an_interrupted_pull() -> (u64, u64, u64) {
         follower.begin_pull(&manifest).await.unwrap();
         for mut range in missing.into_iter().take(5) {
             let (at, base) = (range.at, range.base_offset);
-            let data = source.read_segment(at, base, range.from_byte, 1500).await.unwrap();
+            let data = source
+                .read_segment(SegmentKey::appended(at, base), range.from_byte, 1500)
+                .await
+                .unwrap();
             range.to_byte = range.from_byte + data.len() as u64;
             follower.write_pulled(&range, data).await.unwrap();
         }
@@ -281,7 +286,10 @@ fn left_of_an_interrupted_pull() -> (u64, u64, u64) {
         for range in missing {
             let most = usize::try_from(range.to_byte - range.from_byte).unwrap();
             let (at, base) = (range.at, range.base_offset);
-            let data = source.read_segment(at, base, range.from_byte, most).await.unwrap();
+            let data = source
+                .read_segment(SegmentKey::appended(at, base), range.from_byte, most)
+                .await
+                .unwrap();
             again.write_pulled(&range, data).await.unwrap();
         }
         again.install(manifest.clone()).await.unwrap();

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use tokio::time::sleep;
 use waymark_node_config::{Size, StoreSection};
 use waymark_node_storage::disk::Disk as _;
+use waymark_node_storage::shard_store::SegmentKey;
 use waymark_sim_disk::store_model::{Logs, Op, simulated};
 use waymark_sim_disk::{Faults, SimDisk};
 
@@ -109,7 +110,12 @@ fn the_bodies_of_a_repaired_segment_are_given_back() {
             let disk = SimDisk::new(1);
             let (life, logs) = sharing_files(&disk, unhurried()).await;
             sleep(FIFTEEN_MINUTES + Duration::from_secs(1)).await;
-            let mut rebuild = life.shard.rebuild(logs.0[SHORT].at(), 0).await.unwrap().unwrap();
+            let mut rebuild = life
+                .shard
+                .rebuild(SegmentKey::appended(logs.0[SHORT].at(), 0))
+                .await
+                .unwrap()
+                .unwrap();
             assert_eq!(rebuild.lacking().await.unwrap(), None, "all of it is here");
             rebuild.finish().await.unwrap();
             let before = disk.used();
@@ -156,7 +162,7 @@ fn a_repair_waits_until_a_copy_of_its_segment_fits_above_the_reserve() {
             let needed = life.shard.segments(at)[0].bytes;
             let rebuild_with = async |free| {
                 disk.set_faults(Faults { capacity: Some(disk.used() + free), ..Faults::default() });
-                life.shard.rebuild(at, 0).await
+                life.shard.rebuild(SegmentKey::appended(at, 0)).await
             };
             let refused = rebuild_with(RESERVE + needed - 1).await.err().ok_or("it has begun")?;
             assert!(refused.to_string().contains("store.min_free_bytes"), "{refused}");

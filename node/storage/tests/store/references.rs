@@ -17,6 +17,7 @@ use waymark_node_storage::journal::{
     Journal, JournalError, JournalOptions, PayloadLocation, PayloadOnDisk, ShardLog,
 };
 use waymark_node_storage::raft_record::{EntryKind, LogEntry, LogId};
+use waymark_node_storage::shard_store::SegmentKey;
 use waymark_node_storage::shard_store::{ShardStore, Store};
 use waymark_proto::ids::{NodeId, ReplicaId, ReplicaKey};
 use waymark_sim_disk::store_model::{KEY, Logs, Op, die, open_with, options, simulated};
@@ -483,9 +484,13 @@ async fn rot_is_repaired(kind: &str, byte: fn(u64) -> u64) -> Result<(), String>
         return Err(format!("rot in {path} is served: {error}"));
     }
     let at = logs.0[0].at();
-    let mut rebuild = life.shard.rebuild(at, 0).await.unwrap().unwrap();
+    let mut rebuild = life.shard.rebuild(SegmentKey::appended(at, 0)).await.unwrap().unwrap();
     while let Some(range) = rebuild.lacking().await.unwrap() {
-        let given = peer.shard.read_segment(at, 0, range.from_byte, 4000).await.unwrap();
+        let given = peer
+            .shard
+            .read_segment(SegmentKey::appended(at, 0), range.from_byte, 4000)
+            .await
+            .unwrap();
         rebuild.take(given).await.unwrap();
     }
     rebuild.finish().await.unwrap();
@@ -556,9 +561,14 @@ fn a_body_that_rots_is_damage_to_its_batch_and_is_repaired_from_a_peer() {
         logs.check(&life.shard).await.unwrap_err();
         let damaged = life.shard.damaged();
         let base = damaged[0].base_offset;
-        let mut rebuild = life.shard.rebuild(at, base).await.unwrap().unwrap();
+        let mut rebuild =
+            life.shard.rebuild(SegmentKey::appended(at, base)).await.unwrap().unwrap();
         while let Some(range) = rebuild.lacking().await.unwrap() {
-            let given = peer.shard.read_segment(at, base, range.from_byte, 4000).await.unwrap();
+            let given = peer
+                .shard
+                .read_segment(SegmentKey::appended(at, base), range.from_byte, 4000)
+                .await
+                .unwrap();
             rebuild.take(given).await.unwrap();
         }
         rebuild.finish().await.unwrap();
@@ -577,7 +587,12 @@ fn a_crash_while_a_repair_ends_leaves_all_batches_readable() {
             {
                 let disk = SimDisk::new(1);
                 let (life, logs) = with_batches(&disk, referring(), 12).await;
-                let mut rebuild = life.shard.rebuild(logs.0[0].at(), 0).await.unwrap().unwrap();
+                let mut rebuild = life
+                    .shard
+                    .rebuild(SegmentKey::appended(logs.0[0].at(), 0))
+                    .await
+                    .unwrap()
+                    .unwrap();
                 assert_eq!(rebuild.lacking().await.unwrap(), None, "all of it is here");
                 disk.power_off_after(calls);
                 // The power fails during `finish`, or after it.

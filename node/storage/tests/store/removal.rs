@@ -8,6 +8,7 @@ use tokio::time::sleep;
 use waymark_node_base::mutants;
 use waymark_node_config::{Size, StoreSection};
 use waymark_node_storage::disk::Disk;
+use waymark_node_storage::shard_store::SegmentKey;
 use waymark_node_storage::shard_store::{Rebuilt, ShardStore};
 use waymark_sim_disk::store_model::{
     KEY, Logs, Op, open, open_with, options, pull_all, segments, simulated,
@@ -201,7 +202,7 @@ fn comes_back() -> bool {
         assert_eq!(store.pending_bytes(), 0, "nothing of it waits");
         sleep(WRITTEN).await;
         let mut range = shard.missing(&manifest).await.unwrap().remove(0);
-        let data = source.read_segment(range.at, range.base_offset, 0, 900).await.unwrap();
+        let data = source.read_segment(range.segment(), 0, 900).await.unwrap();
         range.to_byte = data.len() as u64;
         let pulled = shard.write_pulled(&range, data).await;
         let named = shard.write_checkpoint(here.cut(1)).await;
@@ -269,10 +270,10 @@ fn a_repair_of_a_topic_that_goes_meanwhile_leaves_nothing_behind() {
         fill(&shard, &mut logs, 0, 0..3);
         shard.write_checkpoint(logs.cut(1)).await.unwrap();
         let at = logs.0[0].at();
-        let begun = shard.rebuild(at, 0).await.unwrap().unwrap();
+        let begun = shard.rebuild(SegmentKey::appended(at, 0)).await.unwrap().unwrap();
         logs.apply(&shard, Op::Delete { number: 0 });
         shard.write_checkpoint(logs.cut(2)).await.unwrap();
-        assert!(shard.rebuild(at, 0).await.unwrap().is_none());
+        assert!(shard.rebuild(SegmentKey::appended(at, 0)).await.unwrap().is_none());
         assert_eq!(begun.finish().await.unwrap(), Rebuilt::Gone);
         assert_eq!(disk.attach().list(FOLDER).await.unwrap(), ["checkpoint"]);
         shard.write_checkpoint(logs.cut(3)).await.unwrap();

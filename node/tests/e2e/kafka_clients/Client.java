@@ -1,5 +1,6 @@
 // A program on Kafka's Java library: Client produce ADDRESS TOPIC COUNT, consume ADDRESS TOPIC GROUP [PROTOCOL [ASSIGNOR]],
 // or steps ADDRESS. The consumer leaves its group at SIGTERM. steps.rs describes the steps.
+// compaction.rs describes the command read.
 
 import java.time.Duration;
 import java.util.List;
@@ -14,6 +15,7 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
 public class Client {
@@ -26,6 +28,8 @@ public class Client {
             produce(settings, args[2], Integer.parseInt(args[3]));
         } else if (args[0].equals("steps")) {
             steps(settings);
+        } else if (args[0].equals("read")) {
+            read(settings, args[2], Long.parseLong(args[3]), args[4].split(","));
         } else {
             settings.put("group.id", args[3]);
             if (args.length > 5) {
@@ -67,6 +71,23 @@ public class Client {
                         Runtime.getRuntime().halt(1);
                     }
                 });
+            }
+        }
+    }
+
+    static void read(Properties settings, String topic, long last, String[] starts) {
+        settings.put("auto.offset.reset", "none");
+        settings.put("fetch.max.wait.ms", "50");
+        TopicPartition partition = new TopicPartition(topic, 0);
+        try (var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
+            consumer.assign(List.of(partition));
+            for (String start : starts) {
+                consumer.seek(partition, Long.parseLong(start));
+                while (consumer.position(partition) <= last) {
+                    for (ConsumerRecord<String, String> record : consumer.poll(Duration.ofMillis(100))) {
+                        System.out.println(record.offset() + " " + record.key() + " " + record.value());
+                    }
+                }
             }
         }
     }

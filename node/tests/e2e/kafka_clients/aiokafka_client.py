@@ -1,6 +1,7 @@
 """A program on aiokafka: produce ADDRESS TOPIC COUNT, consume ADDRESS TOPIC GROUP, or steps ADDRESS.
 
 The consumer leaves its group at SIGTERM. steps.rs describes the steps.
+compaction.rs describes the command read.
 """
 
 import asyncio
@@ -59,6 +60,19 @@ async def consume(address: str, topic: str, group: str) -> None:
                         print(error, file=sys.stderr)
 
 
+async def read(address: str, topic: str, last: str, starts: str) -> None:
+    partition = TopicPartition(topic, 0)
+    async with AIOKafkaConsumer(bootstrap_servers=address, auto_offset_reset="none", fetch_max_wait_ms=50) as consumer:
+        consumer.assign([partition])
+        for start in starts.split(","):
+            consumer.seek(partition, int(start))
+            async for record in consumer:
+                value = "null" if record.value is None else record.value.decode()
+                print(record.offset, record.key.decode(), value, flush=True)
+                if record.offset == int(last):
+                    break
+
+
 async def first_assignment(address: str, topic: str, group: str) -> int:
     """Joins and seeks at once, as programs do that expect partitions from start(). Returns their number."""
     async with AIOKafkaConsumer(topic, bootstrap_servers=address, group_id=group) as consumer:
@@ -81,5 +95,5 @@ async def steps(address: str) -> None:
 
 
 Command = Callable[..., Coroutine[None, None, None]]
-COMMANDS: dict[str, Command] = {"produce": produce, "consume": consume, "steps": steps}
+COMMANDS: dict[str, Command] = {"produce": produce, "consume": consume, "read": read, "steps": steps}
 asyncio.run(COMMANDS[sys.argv[1]](*sys.argv[2:]))

@@ -1,8 +1,14 @@
 // A program on KafkaJS: client.mjs produce ADDRESS TOPIC COUNT, consume ADDRESS TOPIC GROUP, or steps ADDRESS.
 // The consumer leaves its group at SIGTERM. steps.rs describes the steps.
+// compaction.rs describes the command read.
 
 import { createInterface } from "node:readline";
+import { decompress as unzstd } from "fzstd";
 import kafkajs from "kafkajs";
+// @ts-expect-error: it publishes no types.
+import snappy from "kafkajs-snappy";
+// @ts-expect-error: it publishes no types.
+import lz4 from "lz4js";
 
 const [what, address, ...rest] = process.argv.slice(2);
 const kafka = new kafkajs.Kafka({
@@ -45,6 +51,41 @@ async function consume(topic, groupId) {
   });
 }
 
+/**
+ * @param {string} topic
+ * @param {string} last
+ * @param {string[]} starts
+ */
+async function read(topic, last, starts) {
+  // KafkaJS itself has only gzip.
+  const { CompressionCodecs: codecs, CompressionTypes: types } = kafkajs;
+  codecs[types.Snappy] = snappy;
+  codecs[types.LZ4] = () => ({ decompress: (/** @type {Buffer} */ bytes) => Buffer.from(lz4.decompress(bytes)) });
+  codecs[types.ZSTD] = () => ({ decompress: (/** @type {Buffer} */ bytes) => Buffer.from(unzstd(bytes)) });
+  // It reads only as a member of a group.
+  const consumer = kafka.consumer({ groupId: `read-${process.pid}`, maxWaitTimeInMs: 50 });
+  const seekNext = () => {
+    const offset = starts.shift();
+    if (offset === undefined) {
+      consumer.disconnect();
+    } else {
+      consumer.seek({ topic, partition: 0, offset });
+    }
+  };
+  await consumer.connect();
+  await consumer.subscribe({ topic });
+  await consumer.run({
+    autoCommit: false,
+    eachMessage: async ({ message }) => {
+      console.log(`${message.offset} ${message.key} ${message.value}`);
+      if (message.offset === last) {
+        seekNext();
+      }
+    },
+  });
+  seekNext();
+}
+
 async function steps() {
   const producer = kafka.producer({ createPartitioner, idempotent: true, maxInFlightRequests: 1 });
   const admin = kafka.admin();
@@ -72,6 +113,8 @@ if (what === "produce") {
   await produce(rest[0], Number(rest[1]));
 } else if (what === "consume") {
   await consume(rest[0], rest[1]);
+} else if (what === "read") {
+  await read(rest[0], rest[1], rest[2].split(","));
 } else {
   await steps();
 }

@@ -1,6 +1,7 @@
 """A program on librdkafka: produce ADDRESS TOPIC COUNT, consume ADDRESS TOPIC GROUP [PROTOCOL], or steps ADDRESS.
 
 The consumer leaves its group at SIGTERM. steps.rs describes the steps.
+compaction.rs describes the command read.
 """
 
 import signal
@@ -9,7 +10,7 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
 from librdkafka_steps import steps
 
@@ -53,5 +54,21 @@ def consume(address: str, topic: str, group: str, protocol: str = "classic") -> 
     consumer.close()
 
 
-COMMANDS: dict[str, Callable[..., None]] = {"produce": produce, "consume": consume, "steps": steps}
+def read(address: str, topic: str, last: str, starts: str) -> None:
+    settings: dict[str, Any] = {"bootstrap.servers": address, "group.id": "unused", "enable.auto.commit": False}
+    consumer = Consumer(settings | {"auto.offset.reset": "error", "fetch.wait.max.ms": 50, "check.crcs": True})
+    for start in starts.split(","):
+        consumer.assign([TopicPartition(topic, 0, int(start))])
+        offset = None
+        while offset != int(last):
+            if (message := consumer.poll(0.1)) is None:
+                continue
+            if message.error():
+                raise KafkaException(message.error())
+            offset, key, value = message.offset(), message.key() or b"", message.value()
+            print(offset, key.decode(), "null" if value is None else value.decode(), flush=True)
+    consumer.close()
+
+
+COMMANDS: dict[str, Callable[..., None]] = {"produce": produce, "consume": consume, "read": read, "steps": steps}
 COMMANDS[sys.argv[1]](*sys.argv[2:])

@@ -1,5 +1,5 @@
 // A program on franz-go: client produce ADDRESS TOPIC COUNT, or client consume ADDRESS TOPIC GROUP.
-// The consumer leaves its group at SIGTERM.
+// The consumer leaves its group at SIGTERM. compaction.rs describes the command read.
 package main
 
 import (
@@ -18,15 +18,26 @@ import (
 
 func main() {
 	addresses, topic := strings.Split(os.Args[2], ","), os.Args[3]
-	if os.Args[1] == "produce" {
+	switch os.Args[1] {
+	case "produce":
 		count, err := strconv.Atoi(os.Args[4])
 		if err != nil {
 			log.Fatal(err)
 		}
 		produce(addresses, topic, count)
-	} else {
+	case "read":
+		read(addresses, topic, number(os.Args[4]), strings.Split(os.Args[5], ","))
+	case "consume":
 		consume(addresses, topic, os.Args[4])
 	}
+}
+
+func number(text string) int64 {
+	parsed, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		log.Fatal(err)
+	}
+	return parsed
 }
 
 func produce(addresses []string, topic string, count int) {
@@ -45,6 +56,30 @@ func produce(addresses []string, topic string, count int) {
 	}
 	if err := client.Flush(context.Background()); err != nil {
 		log.Fatal(err)
+	}
+}
+
+func read(addresses []string, topic string, last int64, starts []string) {
+	for _, start := range starts {
+		from := map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().At(number(start))}}
+		client, err := kgo.NewClient(kgo.SeedBrokers(addresses...), kgo.ConsumePartitions(from))
+		if err != nil {
+			log.Fatal(err)
+		}
+		for offset := int64(-1); offset != last; {
+			fetches := client.PollFetches(context.Background())
+			if err := fetches.Err(); err != nil {
+				log.Fatal(err)
+			}
+			for _, record := range fetches.Records() {
+				if record.Value == nil {
+					record.Value = []byte("null")
+				}
+				fmt.Printf("%d %s %s\n", record.Offset, record.Key, record.Value)
+				offset = record.Offset
+			}
+		}
+		client.Close()
 	}
 }
 

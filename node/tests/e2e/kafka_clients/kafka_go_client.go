@@ -1,5 +1,5 @@
 // A program on kafka-go: client produce ADDRESS TOPIC COUNT, or client consume ADDRESS TOPIC GROUP.
-// The consumer leaves its group at SIGTERM.
+// The consumer leaves its group at SIGTERM. compaction.rs describes the command read.
 package main
 
 import (
@@ -19,11 +19,14 @@ import (
 
 func main() {
 	addresses, topic := strings.Split(os.Args[2], ","), os.Args[3]
-	if os.Args[1] == "produce" {
+	switch os.Args[1] {
+	case "produce":
 		count, err := strconv.Atoi(os.Args[4])
 		check(err)
 		produce(addresses, topic, count)
-	} else {
+	case "read":
+		read(addresses, topic, number(os.Args[4]), strings.Split(os.Args[5], ","))
+	case "consume":
 		consume(addresses, topic, os.Args[4])
 	}
 }
@@ -32,6 +35,12 @@ func check(err error) {
 	if err != nil {
 		log.Fatal(err)
 	}
+}
+
+func number(text string) int64 {
+	parsed, err := strconv.ParseInt(text, 10, 64)
+	check(err)
+	return parsed
 }
 
 func produce(addresses []string, topic string, count int) {
@@ -52,6 +61,25 @@ func produce(addresses []string, topic string, count int) {
 	}
 	check(err)
 	check(writer.Close())
+}
+
+func read(addresses []string, topic string, last int64, starts []string) {
+	reader := kafka.NewReader(kafka.ReaderConfig{
+		Brokers: addresses, Topic: topic, ErrorLogger: log.Default(), MaxWait: 2 * time.Second,
+	})
+	for _, start := range starts {
+		check(reader.SetOffset(number(start)))
+		for offset := int64(-1); offset != last; {
+			message, err := reader.FetchMessage(context.Background())
+			check(err)
+			if message.Value == nil {
+				message.Value = []byte("null")
+			}
+			fmt.Printf("%d %s %s\n", message.Offset, message.Key, message.Value)
+			offset = message.Offset
+		}
+	}
+	check(reader.Close())
 }
 
 func consume(addresses []string, topic, group string) {

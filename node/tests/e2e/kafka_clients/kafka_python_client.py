@@ -1,6 +1,7 @@
 """A program on kafka-python: produce ADDRESS TOPIC COUNT, consume ADDRESS TOPIC GROUP, or steps ADDRESS.
 
 The consumer leaves its group at SIGTERM. steps.rs describes the steps.
+compaction.rs describes the command read.
 """
 
 import signal
@@ -8,7 +9,7 @@ import sys
 import threading
 from collections.abc import Callable
 
-from kafka import KafkaConsumer, KafkaProducer
+from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.errors import KafkaError
 
 LEAVING = threading.Event()
@@ -44,6 +45,20 @@ def consume(address: str, topic: str, group: str) -> None:
     consumer.close()
 
 
+def read(address: str, topic: str, last: str, starts: str) -> None:
+    partition = TopicPartition(topic, 0)
+    consumer = KafkaConsumer(bootstrap_servers=address, auto_offset_reset="none", fetch_max_wait_ms=50)
+    consumer.assign([partition])
+    for start in starts.split(","):
+        consumer.seek(partition, int(start))
+        for record in consumer:
+            value = "null" if record.value is None else record.value.decode()
+            print(record.offset, record.key.decode(), value, flush=True)
+            if record.offset == int(last):
+                break
+    consumer.close()
+
+
 def steps(address: str) -> None:
     producer = KafkaProducer(bootstrap_servers=address, enable_idempotence=True)
     for line in sys.stdin:
@@ -54,5 +69,5 @@ def steps(address: str) -> None:
             print(repr(error), flush=True)
 
 
-COMMANDS: dict[str, Callable[..., None]] = {"produce": produce, "consume": consume, "steps": steps}
+COMMANDS: dict[str, Callable[..., None]] = {"produce": produce, "consume": consume, "read": read, "steps": steps}
 COMMANDS[sys.argv[1]](*sys.argv[2:])

@@ -14,24 +14,25 @@ use crate::python::{python_with, run};
 /// A JVM that only runs for seconds gains nothing from the optimising compiler or a concurrent
 /// garbage collector.
 const QUICK_START: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
+const KAFKA_JS_CODECS: [&str; 3] = ["kafkajs-snappy@1.1.0", "lz4js@0.2.0", "fzstd@0.1.1"];
 
 /// A client library available from a package manager.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Library {
+pub(crate) struct Library {
     /// Package name and version, in the package manager's notation.
-    pub(super) package: &'static str,
+    pub(crate) package: &'static str,
     /// Writes the program into the folder and returns its command line.
     install: fn(&Path, &str) -> Result<Vec<OsString>, String>,
 }
 
-pub(super) const JAVA: Library = Library { package: "kafka-clients 4.4.0", install: java };
-pub(super) const JAVA_3: Library = Library { package: "kafka-clients 3.9.2", install: java };
+pub(crate) const JAVA: Library = Library { package: "kafka-clients 4.4.0", install: java };
+pub(crate) const JAVA_3: Library = Library { package: "kafka-clients 3.9.2", install: java };
 /// Versions up to 3.3.1 give up at an unexpected error in the answer to `InitProducerId`.
 pub(super) const JAVA_3_3: Library = Library { package: "kafka-clients 3.3.1", install: java };
 pub(super) const STREAMS: Library = Library { package: "kafka-streams 4.4.0", install: streams };
 /// The scripts of Kafka's distribution: each command begins with the name of a class.
 pub(super) const SCRIPTS: Library = Library { package: "kafka-tools 4.4.0", install: scripts };
-pub(super) const LIBRDKAFKA: Library =
+pub(crate) const LIBRDKAFKA: Library =
     Library { package: "confluent-kafka==2.16.2", install: librdkafka };
 /// Versions up to 2.11 compress only where the oldest version of Produce is offered.
 pub(super) const OLDER_LIBRDKAFKA: Library =
@@ -51,6 +52,12 @@ pub(super) const SARAMA: Library =
 pub(super) const OLDER_SARAMA: Library =
     Library { package: "github.com/IBM/sarama@v1.45.0", install: sarama };
 pub(super) const KAFKA_JS: Library = Library { package: "kafkajs@2.2.4", install: node };
+/// Each command of these two begins with the name of a class.
+pub(super) const CONNECT: Library = Library { package: "connect-file 4.3.1", install: connect };
+pub(crate) const MIRROR_MAKER: Library =
+    Library { package: "connect-mirror 4.3.1", install: connect };
+pub(crate) const FAUST: Library = Library { package: "faust-streaming==0.15.3", install: faust };
+pub(crate) const QUIX: Library = Library { package: "quixstreams==3.28.1", install: quix };
 
 pub(super) const ALL: [Library; 12] = [
     JAVA,
@@ -69,16 +76,16 @@ pub(super) const ALL: [Library; 12] = [
 
 /// A program that is ready to run.
 #[derive(Debug, Clone)]
-pub(super) struct ClientProgram {
+pub(crate) struct ClientProgram {
     /// Package name and version, in the package manager's notation.
-    pub(super) package: &'static str,
+    pub(crate) package: &'static str,
     words: Vec<OsString>,
 }
 
 impl ClientProgram {
     /// Installs a library once for all tests. Prints the reason and returns `None` if the library
     /// or its toolchain is unavailable.
-    pub(super) fn install(library: Library) -> Option<Self> {
+    pub(crate) fn install(library: Library) -> Option<Self> {
         type Installation = Arc<OnceLock<Option<ClientProgram>>>;
         static INSTALLED: Mutex<BTreeMap<&str, Installation>> = Mutex::new(BTreeMap::new());
         let installation = Arc::clone(INSTALLED.lock().entry(library.package).or_default());
@@ -100,7 +107,7 @@ impl ClientProgram {
         }
     }
 
-    pub(super) fn command<const N: usize>(&self, arguments: [&str; N]) -> Command {
+    pub(crate) fn command<const N: usize>(&self, arguments: [&str; N]) -> Command {
         let mut command = Command::new(&self.words[0]);
         command.args(&self.words[1..]).args(arguments);
         // Without cached bytecode, Python compiles the library at every start.
@@ -109,7 +116,7 @@ impl ClientProgram {
     }
 
     /// Returns a command that runs another program with the same runtime and libraries.
-    pub(super) fn command_instead(&self, program: &Path) -> Command {
+    pub(crate) fn command_instead(&self, program: &Path) -> Command {
         let (_, words) = self.words.split_last().unwrap();
         let mut command = Command::new(&words[0]);
         command.args(&words[1..]).arg(program);
@@ -132,7 +139,7 @@ fn compile(
     package: &str,
     classes: &[(&str, &str)],
 ) -> Result<Vec<OsString>, String> {
-    fetch_jars(folder, package)?;
+    fetch_jars(folder, package, &[])?;
     let mut javac = Command::new("javac");
     javac.args(QUICK_START.map(|option| format!("-J{option}"))).args([
         "-proc:none",
@@ -151,8 +158,13 @@ fn compile(
 }
 
 fn scripts(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
-    fetch_jars(folder, package)?;
+    fetch_jars(folder, package, &[])?;
     // Class-data sharing needs a class path of jars only.
+    Ok(jvm(&format!("{}/lib/*", folder.display())))
+}
+
+fn connect(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
+    fetch_jars(folder, package, &["connect-runtime"])?;
     Ok(jvm(&format!("{}/lib/*", folder.display())))
 }
 
@@ -163,16 +175,18 @@ fn jvm(class_path: &str) -> Vec<OsString> {
     words.into_iter().chain(QUICK_START).map(OsString::from).collect()
 }
 
-/// Fetches a Java library with its dependencies into `lib`.
-fn fetch_jars(folder: &Path, package: &str) -> Result<(), String> {
+/// Fetches a Java library with its dependencies into `lib`, and `more` of the same version.
+fn fetch_jars(folder: &Path, package: &str, more: &[&str]) -> Result<(), String> {
     let (name, version) = package.split_once(' ').unwrap();
     let dependency = |group, name, version| {
         format!(
             "<dependency><groupId>{group}</groupId><artifactId>{name}</artifactId><version>{version}</version></dependency>"
         )
     };
-    let dependencies = dependency("org.apache.kafka", name, version)
-        + &dependency("org.slf4j", "slf4j-simple", "1.7.36");
+    let of_kafka = [&name].into_iter().chain(more);
+    let of_kafka = of_kafka.map(|name| dependency("org.apache.kafka", *name, version));
+    let dependencies =
+        of_kafka.collect::<String>() + &dependency("org.slf4j", "slf4j-simple", "1.7.36");
     let project = format!(
         "<project><modelVersion>4.0.0</modelVersion><groupId>tests</groupId><artifactId>client</artifactId>\
          <version>1</version><dependencies>{dependencies}</dependencies></project>"
@@ -183,24 +197,33 @@ fn fetch_jars(folder: &Path, package: &str) -> Result<(), String> {
     run(Command::new("mvn").args(copy).env("JDK_JAVA_OPTIONS", options).current_dir(folder))
 }
 
-fn python(folder: &Path, package: &str, program: &str) -> Result<Vec<OsString>, String> {
+fn python(folder: &Path, packages: &[&str], program: &str) -> Result<Vec<OsString>, String> {
     let file = folder.join("client.py");
     fs::write(&file, program).unwrap();
-    Ok(vec![python_with(folder, &[package])?.into(), file.into()])
+    Ok(vec![python_with(folder, packages)?.into(), file.into()])
 }
 
 fn librdkafka(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
     fs::write(folder.join("librdkafka_steps.py"), include_str!("librdkafka_steps.py")).unwrap();
     fs::write(folder.join("librdkafka_streams.py"), include_str!("librdkafka_streams.py")).unwrap();
-    python(folder, package, include_str!("confluent_kafka_client.py"))
+    python(folder, &[package], include_str!("confluent_kafka_client.py"))
 }
 
 fn kafka_python(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
-    python(folder, package, include_str!("kafka_python_client.py"))
+    let with_codecs = [package, "lz4==4.4.5", "python-snappy==0.7.3", "zstandard==0.26.0"];
+    python(folder, &with_codecs, include_str!("kafka_python_client.py"))
 }
 
 fn aiokafka(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
-    python(folder, package, include_str!("aiokafka_client.py"))
+    python(folder, &[package, "cramjam==2.15.1"], include_str!("aiokafka_client.py"))
+}
+
+fn faust(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
+    python(folder, &[package, "aiokafka==0.14.0"], include_str!("faust_word_count.py"))
+}
+
+fn quix(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
+    python(folder, &[package], include_str!("quix_word_count.py"))
 }
 
 fn franz_go(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
@@ -230,6 +253,6 @@ fn node(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
     let program = folder.join("client.mjs");
     fs::write(&program, include_str!("client.mjs")).unwrap();
     let install = ["install", "--prefix=.", "--silent", "--no-audit", "--no-fund", package];
-    run(Command::new("npm").args(install).current_dir(folder))?;
+    run(Command::new("npm").args(install).args(KAFKA_JS_CODECS).current_dir(folder))?;
     Ok(vec!["node".into(), program.into()])
 }

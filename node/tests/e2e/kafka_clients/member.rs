@@ -12,7 +12,7 @@ use tokio::process::{Child, ChildStdout};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::cluster::PATIENCE;
+use crate::cluster::{PATIENCE, eventually};
 
 /// Bytes of standard error shown when a test fails.
 const SHOWN: usize = 4_000;
@@ -22,18 +22,18 @@ type RecordPosition = (i64, i64);
 
 /// The records that the members of a group have read, in the order reported.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Read(watch::Sender<Vec<RecordPosition>>);
+pub(crate) struct Read(watch::Sender<Vec<RecordPosition>>);
 
 impl Read {
     /// Waits until `count` distinct records have been read.
-    pub(super) async fn reaches(&self, count: usize) {
+    pub(crate) async fn reaches(&self, count: usize) {
         let mut all = self.0.subscribe();
         let different = |all: &Vec<RecordPosition>| all.iter().collect::<BTreeSet<_>>().len();
         let reached = timeout(PATIENCE, all.wait_for(|all| different(all) >= count)).await.is_ok();
         assert!(reached, "{} of {count} records were read", different(&self.0.borrow()));
     }
 
-    pub(super) fn all(&self) -> Vec<RecordPosition> {
+    pub(crate) fn all(&self) -> Vec<RecordPosition> {
         self.0.borrow().clone()
     }
 
@@ -45,7 +45,7 @@ impl Read {
 }
 
 /// Killed when dropped.
-pub(super) struct ConsumerProcess {
+pub(crate) struct ConsumerProcess {
     process: Child,
     notes: Notes,
     /// Number of records that this consumer has read.
@@ -53,7 +53,7 @@ pub(super) struct ConsumerProcess {
 }
 
 impl ConsumerProcess {
-    pub(super) fn start(name: &str, command: Command, read: &Read) -> Self {
+    pub(crate) fn start(name: &str, command: Command, read: &Read) -> Self {
         let mut command = tokio::process::Command::from(command);
         let notes = Notes::new(name);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(notes.writer());
@@ -70,9 +70,15 @@ impl ConsumerProcess {
         assert!(matches!(read, Ok(Ok(_))), "{} has read nothing", self.notes.name);
     }
 
+    /// Waits until the consumer has written this text to its standard error.
+    pub(super) async fn logs(&self, text: &str) {
+        let what = format!("{} logs {text:?}", self.notes.name);
+        eventually(&what, async || self.notes.contain(text).then_some(()).ok_or("not yet")).await;
+    }
+
     /// Stops the consumer gracefully, as a service manager would. Returns its notes, for a later
     /// failure to show.
-    pub(super) async fn leave(mut self) -> Notes {
+    pub(crate) async fn leave(mut self) -> Notes {
         let process = self.process.id().and_then(|id| i32::try_from(id).ok());
         kill_process(process.and_then(Pid::from_raw).unwrap(), Signal::TERM).unwrap();
         let ended = timeout(PATIENCE, self.process.wait()).await;
@@ -87,7 +93,7 @@ impl ConsumerProcess {
 }
 
 /// The standard error of a process; a failed test prints the end.
-pub(super) struct Notes {
+pub(crate) struct Notes {
     name: String,
     file: File,
 }

@@ -12,17 +12,19 @@ macro_rules! measured {
 mod admin_calls;
 mod assignors;
 mod batches;
+mod compaction;
+mod connect;
 mod cut_off;
-mod libraries;
-mod member;
+pub(crate) mod libraries;
+pub(crate) mod member;
 mod offsets;
 mod producers;
 mod rebalances;
-mod requests;
+pub(crate) mod requests;
 mod scenarios;
-mod steps;
-
+pub(crate) mod steps;
 mod tools;
+pub(crate) mod word_count;
 
 use std::path::Path;
 use std::process::Command;

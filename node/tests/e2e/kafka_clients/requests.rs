@@ -64,7 +64,7 @@ pub(super) async fn metadata(address: &str, topic: &str) -> Option<MetadataRespo
 }
 
 /// Returns the node that leads a topic's first partition.
-pub(super) async fn leader(client: &Client, topic: &str) -> u32 {
+pub(crate) async fn leader(client: &Client, topic: &str) -> u32 {
     eventually(&format!("{topic} has a leader"), async || {
         let partitions = client.admin().describe_topic(topic).await.unwrap().partitions;
         let leader = partitions.first().and_then(|partition| partition.leader);
@@ -74,7 +74,7 @@ pub(super) async fn leader(client: &Client, topic: &str) -> u32 {
 }
 
 /// Returns the node that coordinates a group.
-pub(super) async fn coordinator(client: &Client, group: &str) -> u32 {
+pub(crate) async fn coordinator(client: &Client, group: &str) -> u32 {
     eventually(&format!("{group} has a coordinator"), async || {
         let described = client.admin().describe_group(group).await;
         let node = described.as_ref().ok().and_then(|group| group.coordinator);

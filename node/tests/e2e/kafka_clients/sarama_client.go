@@ -1,5 +1,6 @@
 // A program on sarama: client produce ADDRESS TOPIC COUNT, client consume ADDRESS TOPIC GROUP, or client steps ADDRESS.
 // The consumer leaves its group at SIGTERM. steps.rs describes the steps.
+// compaction.rs describes the command read.
 package main
 
 import (
@@ -28,6 +29,8 @@ func main() {
 		produce(addresses, os.Args[3], count)
 	case "consume":
 		consume(addresses, os.Args[3], os.Args[4])
+	case "read":
+		read(addresses, os.Args[3], number(os.Args[4]), strings.Split(os.Args[5], ","))
 	case "steps":
 		steps(addresses)
 	}
@@ -37,6 +40,12 @@ func check(err error) {
 	if err != nil {
 		log.Fatal(err)
 	}
+}
+
+func number(text string) int64 {
+	parsed, err := strconv.ParseInt(text, 10, 64)
+	check(err)
+	return parsed
 }
 
 func idempotentProducer(addresses []string) sarama.SyncProducer {
@@ -75,9 +84,7 @@ func steps(addresses []string) {
 		for _, value := range words[2:] {
 			message := &sarama.ProducerMessage{Topic: words[1], Value: sarama.StringEncoder(value)}
 			if words[0] == "send-at" {
-				timestamp, err := strconv.ParseInt(value, 10, 64)
-				check(err)
-				message.Timestamp = time.UnixMilli(timestamp)
+				message.Timestamp = time.UnixMilli(number(value))
 			}
 			messages = append(messages, message)
 		}
@@ -87,6 +94,27 @@ func steps(addresses []string) {
 		} else {
 			fmt.Println(messages[0].Offset)
 		}
+	}
+}
+
+func read(addresses []string, topic string, last int64, starts []string) {
+	config := sarama.NewConfig()
+	config.Consumer.MaxWaitTime = 50 * time.Millisecond
+	consumer, err := sarama.NewConsumer(addresses, config)
+	check(err)
+	for _, start := range starts {
+		partition, err := consumer.ConsumePartition(topic, 0, number(start))
+		check(err)
+		for message := range partition.Messages() {
+			if message.Value == nil {
+				message.Value = []byte("null")
+			}
+			fmt.Printf("%d %s %s\n", message.Offset, message.Key, message.Value)
+			if message.Offset == last {
+				break
+			}
+		}
+		check(partition.Close())
 	}
 }
 

@@ -16,7 +16,7 @@ use super::member::Notes;
 use crate::cluster::PATIENCE;
 
 /// A running program. Killed when dropped.
-pub(super) struct Steps {
+pub(crate) struct Steps {
     pub(super) package: &'static str,
     pub(super) notes: Notes,
     process: Child,
@@ -25,11 +25,11 @@ pub(super) struct Steps {
 
 impl Steps {
     /// Starts a library's own program.
-    pub(super) fn start(program: &ClientProgram, address: &str) -> Self {
+    pub(crate) fn start(program: &ClientProgram, address: &str) -> Self {
         Self::of(program.package, program.command(["steps", address]))
     }
 
-    pub(super) fn of(package: &'static str, command: Command) -> Self {
+    pub(crate) fn of(package: &'static str, command: Command) -> Self {
         let notes = Notes::new(package);
         let mut command = tokio::process::Command::from(command);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(notes.writer());
@@ -38,13 +38,13 @@ impl Steps {
         Self { package, notes, process, answers }
     }
 
-    pub(super) async fn ask(&mut self, step: &str) -> String {
+    pub(crate) async fn ask(&mut self, step: &str) -> String {
         self.begin(step).await;
         self.answer(step).await
     }
 
     /// Runs a step that has no result and must succeed.
-    pub(super) async fn run(&mut self, step: &str) {
+    pub(crate) async fn run(&mut self, step: &str) {
         assert_eq!(self.ask(step).await, "done", "{}: {step}", self.package);
     }
 

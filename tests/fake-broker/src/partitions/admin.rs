@@ -7,10 +7,10 @@ use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use waymark_node_broker::admin::{
-    ClusterAdmin, Commits, ConfigOperation, EpochEnd, FoundOffset, GroupCommit, NamedTopic,
-    NewConfigs, NewTopic, NodeState, NodeView, OffsetAdmin, OffsetSpec, PartitionLocation,
-    PartitionStatus, Problem, Programs, ReplicaComparison, StateComparison, Topic, TopicAdmin,
-    WantedOffsets,
+    ClusterAdmin, Commits, ConfigOperation, EpochEnd, ErasureAdmin, ErasureProgress, FoundOffset,
+    GroupCommit, KeyErasure, NamedTopic, NewConfigs, NewTopic, NodeState, NodeView, OffsetAdmin,
+    OffsetSpec, PartitionLocation, PartitionStatus, Problem, Programs, ReplicaComparison,
+    StateComparison, Topic, TopicAdmin, WantedOffsets,
 };
 use waymark_node_broker::groups::coordinator::Actor;
 use waymark_node_broker::logs::RecordLogs as _;
@@ -286,5 +286,23 @@ impl OtherNodes for Fake {
         _: NodeId,
     ) -> Result<(), Failure> {
         Err(Failure::new(FailureCode::NoLeader, "the node does not answer"))
+    }
+}
+
+/// No topic here is compacted.
+#[async_trait]
+impl ErasureAdmin for Fake {
+    async fn erase_key(&self, _: KeyErasure, _: Instant) -> Result<ErasureProgress, Failure> {
+        Err(Failure::new(FailureCode::PolicyViolation, "the topic is not compacted"))
+    }
+
+    async fn erase_files(
+        &self,
+        _: u64,
+        _: TopicId,
+        _: NodeId,
+        _: Instant,
+    ) -> Result<Option<String>, Failure> {
+        Ok(None)
     }
 }

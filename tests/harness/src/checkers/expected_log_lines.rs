@@ -257,6 +257,18 @@ pub(super) const EXPECTED: &[(&str, &[Expected])] = &[
             expected("refuses records for their timestamps", ALWAYS, "clocks are wrong"),
         ],
     ),
+    ("waymark_node_storage::sort", &[expected("cannot remove scratch files", DISK, "disks fail")]),
+    (
+        "waymark_node_broker::compaction",
+        &[
+            expected("cannot compact a partition", DISK, "disks fail, or run full"),
+            expected(
+                "cannot compact a partition",
+                RECORDS,
+                "a pass meets damage before its repair",
+            ),
+        ],
+    ),
     (
         "waymark_node_broker::retention",
         &[expected("removing unread records", SHORT, "retention is made tiny")],

@@ -8,6 +8,7 @@ use crate::history::Event;
 
 mod catalog;
 mod committed_offset;
+mod compaction;
 mod conditional_append;
 mod connection_order;
 mod contiguous;
@@ -42,7 +43,7 @@ pub struct Invariant {
 }
 
 /// All guarantees that can be checked against a history.
-pub const TABLE: [Invariant; 30] = [
+pub const TABLE: [Invariant; 33] = [
     promise("G1", "an acknowledged record is readable at its offset", lost_ack::check),
     promise(
         "G1b",
@@ -156,6 +157,17 @@ pub const TABLE: [Invariant; 30] = [
         "after the faults all replicas of a partition hold the same bytes",
         identical::check,
     ),
+    promise(
+        "G9",
+        "compaction removes only replaced records and expired tombstones, and every fetch advances",
+        compaction::check_removals,
+    ),
+    promise(
+        "G9b",
+        "a reader that gets to the end within delete.retention.ms misses no deletion",
+        compaction::check_deletions,
+    ),
+    promise("G9c", "a group that holds a compacted topic misses nothing", compaction::check_hold),
     promise("S14", "a look at the catalog that asks for it is as of now", catalog::check),
 ];
 

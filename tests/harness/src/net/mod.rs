@@ -81,6 +81,11 @@ impl SimClock {
         self.ahead_ms.store(ahead.clamp(-FARTHEST_MS, FARTHEST_MS), Ordering::SeqCst);
     }
 
+    /// Removes the skew.
+    pub fn correct(&self) {
+        self.ahead_ms.store(0, Ordering::SeqCst);
+    }
+
     /// Skips time. The caller does the same on all other nodes' clocks.
     pub fn leap(&self, by_ms: i64) {
         self.leapt_ms.fetch_add(by_ms, Ordering::SeqCst);

@@ -16,7 +16,7 @@ use crate::checkers::repeated_calls::{RepeatableRequest, RepeatedAnswer};
 const HEAD: usize = 5;
 
 /// Idempotent calls. Their responses vary over time, so they are checked through the history.
-const HARMLESS: [&str; 24] = [
+const HARMLESS: [&str; 27] = [
     "ClusterService/GetServerInfo",
     "ClusterService/GetMetadata",
     "ClusterService/FindCoordinators",
@@ -27,6 +27,9 @@ const HARMLESS: [&str; 24] = [
     "ClusterService/TransferLeaders",
     "ClusterService/DescribeUpgrade",
     "ClusterService/FinalizeFeatures",
+    "CompactionService/DescribeCompaction",
+    "CompactionService/EraseKey",
+    "CompactionService/EraseFiles",
     "FetchService/Fetch",
     "GroupService/ListGroups",
     "GroupService/DescribeGroups",

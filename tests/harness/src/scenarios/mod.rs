@@ -1,6 +1,7 @@
 //! Scenarios of a run: steps in a fixed order, or faults one after the other. `run` says what
 //! happens in each; those of several steps have a file of their own.
 
+mod compaction;
 pub(crate) mod disk_full;
 pub(crate) mod disk_replacement;
 pub(crate) mod faults;
@@ -55,6 +56,7 @@ pub(crate) fn pace(profile: Profile) -> Pace {
         | Profile::KafkaTopicAnew
         | Profile::KafkaIdleProducer
         | Profile::FileDamage
+        | Profile::Compaction
         | Profile::RareFields => Pace::STEADY,
         _ => Pace::BUSY,
     }
@@ -96,6 +98,7 @@ pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Bro
         Profile::JournalDoubt => journal_corruption::run(sim),
         Profile::FileDamage => file_damage::run(sim, plan.seed),
         Profile::References => journal_references::run(sim),
+        Profile::Compaction => compaction::run(sim),
         Profile::PullInterrupted => interrupted_catch_up::run(sim),
         Profile::CatalogCut => stale_catalog::run(sim),
         Profile::TopicChurn => topic_churn::run(sim),

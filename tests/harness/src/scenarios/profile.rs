@@ -94,6 +94,9 @@ named_enum! {
         /// Every kind of file is removed, emptied, shortened, zeroed or replaced by an older copy,
         /// while a second node is behind and the third is away.
         FileDamage = "file-damage",
+        /// A compacted topic is written and read while nodes are away for longer than its
+        /// tombstones stay. Then a key is erased.
+        Compaction = "compaction",
         /// Faults of several classes at once, drawn by the seed, for as long as the plan says.
         Swarm = "swarm",
     }

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::admin_workload;
+use crate::compacted::{Clocks, CompactedTopic};
 use crate::group::GroupRun;
 use crate::plan::Plan;
 use crate::sim_hosts::Broken;
@@ -18,6 +19,10 @@ const LONGEST_REST_MS: u64 = 2_500;
 /// Injects concurrent faults, then checks that all partitions are served with a minority frozen.
 pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Broken> {
     let mut group_run = if plan.has_group() { Some(GroupRun::begin(sim)?) } else { None };
+    let jumps = plan.classes().contains(&FaultClass::ClockJump);
+    let clocks = if jumps { Clocks::Jumping } else { Clocks::Skewed };
+    let compacted = plan.has_compacted_topic().then(|| CompactedTopic::begin(sim, clocks));
+    let compacted = compacted.transpose()?;
     let stop_admin = admin_workload::start(sim);
     let mut faults = FaultInjector::new(plan, sim);
     let end = sim.hosts.elapsed() + Duration::from_secs(plan.seconds);
@@ -50,5 +55,6 @@ pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Bro
         group_run.wait_until_moved(sim)?;
     }
     stop_admin.store(true, Ordering::SeqCst);
+    compacted.map_or(Ok(()), |mut topic| topic.settle(sim, false))?;
     Ok(group_run)
 }

@@ -85,7 +85,7 @@ impl WaymarkClient {
         Self { seed, bootstrap, dial, ..Self::default() }
     }
 
-    pub(super) async fn client(&mut self) -> Result<Client, Error> {
+    pub(crate) async fn client(&mut self) -> Result<Client, Error> {
         if let Some(client) = &self.client {
             return Ok(client.clone());
         }

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::time::sleep;
-use waymark_node::env::{Env, Random};
+use waymark_node::env::{Compute, Env, Random};
 use waymark_node::node::{Listeners, NodeError};
 use waymark_node::storage::tables::MemoryTables;
 use waymark_proto::ids::{PartitionId, ShardId, TopicPartition};
@@ -25,8 +25,8 @@ use super::node_client::NodeClient;
 use super::operator::{self, Operator};
 use super::single_calls::SingleCalls;
 use super::{
-    CLIENT_PORT, CLIENTS, KAFKA_PORT, PEER_PORT, SimCluster, journal_rot, segment_rot, settings,
-    stops,
+    CLIENT_PORT, CLIENTS, KAFKA_PORT, PEER_PORT, SimCluster, TOPIC, journal_rot, segment_rot,
+    settings, stops,
 };
 use crate::checkers::ack_checker::Ack;
 use crate::checkers::repeated_calls::RepeatedAnswer;
@@ -69,6 +69,7 @@ impl SimCluster {
         Box::pin(async move {
             tokio::spawn(SimMachine::skip_when_told(machine.skip.subscribe()));
             let mut env = Env {
+                compute: Compute::Inline,
                 clock: Arc::new(machine.clock.clone()),
                 random: Arc::new(Random::seeded(start.seed)),
                 disk: Arc::new(disk.clone()),
@@ -117,7 +118,8 @@ impl SimCluster {
 
     /// Creates a client that addresses individual nodes.
     pub fn node_client(&self) -> NodeClient {
-        let topic = self.machines.iter().find_map(|machine| machine.topic()).unwrap_or_default();
+        let topic =
+            self.machines.iter().find_map(|machine| machine.topic(TOPIC)).unwrap_or_default();
         let dial = self.dial(CLIENTS, Purpose::Stream);
         NodeClient { dial, topic, channels: BTreeMap::new() }
     }
@@ -158,7 +160,12 @@ impl SimCluster {
     /// Returns a partition's current leader, from the nodes' internal state. If several nodes claim
     /// leadership, the highest term wins.
     pub fn leader(&self, partition: u32) -> Option<u32> {
-        let topic = self.machines.iter().find_map(|machine| machine.topic())?;
+        self.leader_of(TOPIC, partition)
+    }
+
+    /// Like [`Self::leader`], for any topic.
+    pub(crate) fn leader_of(&self, topic: &str, partition: u32) -> Option<u32> {
+        let topic = self.machines.iter().find_map(|machine| machine.topic(topic))?;
         let partition = PartitionId(i32::try_from(partition).ok()?);
         let at = TopicPartition { topic, partition };
         self.latest(|machine| machine.leads(|state| state.partition(at).is_some()))
@@ -340,6 +347,16 @@ impl SimCluster {
     /// Returns whether a segment of this node refers to journal files.
     pub fn has_references(&self, node: u32) -> bool {
         self.machine(node).disk.files().iter().any(|(path, _)| path.ends_with(ROWS))
+    }
+
+    /// Returns a file of a node that contains these bytes.
+    pub(crate) fn file_with(&self, node: u32, bytes: &[u8]) -> Option<String> {
+        let disk = &self.machine(node).disk;
+        let has_them = |(path, len): &(String, u64)| {
+            let content = disk.peek(path, usize::try_from(*len).unwrap_or(0)).unwrap_or_default();
+            content.windows(bytes.len()).any(|window| window == bytes)
+        };
+        disk.files().into_iter().find(has_them).map(|(path, _)| path)
     }
 
     /// Counts the damage that nodes have detected but not repaired.

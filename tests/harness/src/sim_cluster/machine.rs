@@ -22,7 +22,6 @@ use waymark_proto::ids::{ShardId, TopicId};
 use waymark_sim_disk::conditions::DiskCondition;
 use waymark_sim_disk::{Crash, Faults, SimDisk};
 
-use super::TOPIC;
 use crate::net::SimClock;
 use crate::replica_snapshot::ReplicaSnapshot;
 
@@ -290,9 +289,9 @@ impl SimMachine {
         (files > most).then(|| format!("{files} files are open on its disk, at most {most} may be"))
     }
 
-    pub(super) fn topic(&self) -> Option<TopicId> {
+    pub(super) fn topic(&self, name: &str) -> Option<TopicId> {
         let catalog = self.replicas().as_ref()?.shard(ShardId::CATALOG)?;
-        catalog.read(|state| Some(state.catalog()?.topic_named(TOPIC)?.id))
+        catalog.read(|state| Some(state.catalog()?.topic_named(name)?.id))
     }
 
     /// Returns the term if this node is the ready leader of the shard that matches `holds`.

@@ -114,6 +114,13 @@ impl SimCluster {
         Self { needs: Needs { references: true, ..self.needs }, ..self }
     }
 
+    /// Sets all clocks to the true time.
+    #[must_use]
+    pub fn with_true_clocks(self) -> Self {
+        self.machines.iter().for_each(|machine| machine.clock.correct());
+        self
+    }
+
     /// Enables call faults.
     #[must_use]
     pub fn with_faulty_calls(self) -> Self {
@@ -143,7 +150,7 @@ impl SimCluster {
         leaders.max().map(|(_, node)| node)
     }
 
-    fn new_client(&self, seed: u64) -> WaymarkClient {
+    pub(crate) fn new_client(&self, seed: u64) -> WaymarkClient {
         self.beginning_at(1..=self.nodes(), seed)
     }
 

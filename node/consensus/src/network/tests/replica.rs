@@ -178,7 +178,13 @@ impl SegmentFiles for FakeFiles {
             });
             let from_byte = segments.get(&base_offset).map_or(0, |bytes| bytes.len() as u64);
             if from_byte < to_byte {
-                missing.push(MissingRange { at: at(), base_offset, from_byte, to_byte });
+                missing.push(MissingRange {
+                    at: at(),
+                    base_offset,
+                    generation: 0,
+                    from_byte,
+                    to_byte,
+                });
             }
         }
         Ok(missing)

@@ -13,6 +13,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use waymark_client::{Client, ClientConfig};
+use waymark_node_base::compute::Compute;
 use waymark_node_config::Config;
 use waymark_node_consensus::env::{Clock, Env, Random, SystemClock};
 use waymark_node_storage::real_disk::RealDisk;
@@ -101,6 +102,7 @@ impl NodeFixture {
         );
         let config = Config::parse(&settings, []).expect("legal settings");
         let env = Env {
+            compute: Compute::Threads,
             clock: Arc::new(clock),
             random: Arc::new(Random::from_os()),
             disk: Arc::new(RealDisk::open(folder.path()).expect("a disk")),

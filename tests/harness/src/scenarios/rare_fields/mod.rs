@@ -85,5 +85,6 @@ async fn round(caller: &mut FieldCaller, name: &str) -> Checked {
     groups::join_and_leave(caller, &topic).await?;
     groups::list_and_delete(caller, &topic).await?;
     topics::inspect(caller, &topic).await?;
+    topics::compact(caller, &topic).await?;
     topics::delete(caller, &topic).await
 }

@@ -1,6 +1,6 @@
 //! The steps of a round that create, alter, inspect and delete its topic.
 
-use waymark_proto::v1::FailureCode::{ConditionFailed, TopicNotFound};
+use waymark_proto::v1::FailureCode::{ConditionFailed, PolicyViolation, TopicNotFound};
 use waymark_proto::v1::{self, TopicRef};
 
 use super::caller::{Checked, FieldCaller, same};
@@ -71,6 +71,23 @@ pub(super) async fn inspect(caller: &mut FieldCaller, topic: &TopicRef) -> Check
     caller.send(&v1::TransferLeadersRequest { moves: vec![one], timeout_ms }).await?;
     caller.send(&v1::VerifyReplicasRequest { topics, timeout_ms }).await?;
     caller.send(&v1::VerifyStateRequest { timeout_ms }).await
+}
+
+/// Checks that only a compacted topic has a backlog and erases a key.
+pub(super) async fn compact(caller: &mut FieldCaller, topic: &TopicRef) -> Checked {
+    let describe = v1!(DescribeCompactionRequest { topic: topic.clone() });
+    let before = caller.ask::<v1::DescribeCompactionResponse>(&describe).await?.partitions;
+    same(&before.len(), &0, "a topic has a backlog without being compacted")?;
+    let (erasure_id, timeout_ms) = (caller.draw(1..i32::MAX), caller.draw(1..200));
+    let erase = v1! { EraseKeyRequest {
+        topic: topic.clone(), partition: 1, key: "nobody", erasure_id: erasure_id, timeout_ms: timeout_ms,
+    } };
+    caller.refused(&erase, PolicyViolation).await?;
+    let node = caller.draw(1..4);
+    let files = v1! { EraseFilesRequest {
+        topic: topic.clone(), node: node, erasure_id: erasure_id, timeout_ms: timeout_ms,
+    } };
+    caller.send(&files).await
 }
 
 pub(super) async fn delete(caller: &mut FieldCaller, topic: &TopicRef) -> Checked {

@@ -1,0 +1,207 @@
+//! Compacted topics: their backlog, and the erasure of a key.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::time::{Instant, sleep_until};
+use tonic::transport::Channel;
+use waymark_proto::v1 as wire;
+use wire::compaction_service_client::CompactionServiceClient;
+
+use super::topics::millis;
+use super::{Admin, TopicConfig, may_repeat, only};
+use crate::connections::NodeLink;
+use crate::error::{Error, Result};
+use crate::rpc::topic_ref;
+
+/// The pause between two rounds of an erasure doubles, because a round may read whole partitions.
+const FIRST_PAUSE: Duration = Duration::from_millis(250);
+const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+
+/// The backlog and the last pass of a compacted partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PartitionCompaction {
+    /// The partition.
+    pub partition: i32,
+    /// The records below this offset have had a pass.
+    pub clean_offset: i64,
+    /// Bytes of the segments from there on, the active one included.
+    pub dirty_bytes: i64,
+    /// The end of the last pass, Unix ms.
+    pub last_pass_ms: Option<i64>,
+}
+
+/// How far the erasure of a key has come.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+#[must_use = "an erasure that has run out of time is not confirmed"]
+pub struct Erasure {
+    /// The offset of the key's tombstone in each partition that has one.
+    pub tombstones: BTreeMap<i32, i64>,
+    /// The nodes that have confirmed that none of their files has a value of the key.
+    pub confirmed_nodes: Vec<i32>,
+    /// A sentence for each partition or node that is not done.
+    pub pending: Vec<String>,
+}
+
+impl Erasure {
+    /// Returns whether every replica has confirmed.
+    #[must_use]
+    pub fn is_confirmed(&self) -> bool {
+        self.pending.is_empty()
+    }
+}
+
+impl TopicConfig {
+    /// Returns whether `cleanup.policy` has `compact`.
+    #[must_use]
+    pub fn is_compacted(&self) -> bool {
+        let policy = self.entries.iter().find(|entry| entry.key == "cleanup.policy");
+        policy.and_then(|it| it.value.as_ref()).is_some_and(|policy| policy.contains("compact"))
+    }
+}
+
+/// An erasure in progress.
+struct Eraser<'a> {
+    admin: &'a Admin,
+    topic: wire::TopicRef,
+    key: Bytes,
+    id: i64,
+    /// The partitions and the nodes that are not done.
+    partitions: BTreeSet<i32>,
+    nodes: BTreeSet<i32>,
+    erasure: Erasure,
+}
+
+fn service(link: &NodeLink) -> CompactionServiceClient<Channel> {
+    CompactionServiceClient::new(link.channel.clone())
+        .max_decoding_message_size(waymark_proto::transport::MAX_MESSAGE)
+}
+
+impl Admin {
+    /// Describes the partitions of a compacted topic whose leaders answer. Returns none for a topic
+    /// that is not compacted.
+    ///
+    /// # Errors
+    /// When the topic does not exist, or no node answers in time.
+    pub async fn describe_compaction(&self, topic: &str) -> Result<Vec<PartitionCompaction>> {
+        let answer = self.call("describing compaction", |link, timeout| async move {
+            let request = wire::DescribeCompactionRequest { topic: Some(topic_ref(topic)) };
+            link.answer(service(&link).describe_compaction(link.call(request, timeout)).await)
+        });
+        let described = |it: wire::PartitionCompaction| PartitionCompaction {
+            partition: it.partition,
+            clean_offset: it.clean_offset,
+            dirty_bytes: it.dirty_bytes,
+            last_pass_ms: it.last_pass_ms,
+        };
+        Ok(answer.await?.partitions.into_iter().map(described).collect())
+    }
+
+    /// Removes all values of a key from every file of every replica of a compacted topic. Tries at
+    /// least once, and begins no further attempt after `within`. Consumers see a tombstone. Values
+    /// that producers write meanwhile may stay.
+    ///
+    /// # Errors
+    /// When the topic does not exist or is not compacted. Running out of time is no error: check
+    /// [`Erasure::is_confirmed`].
+    pub async fn erase_key(
+        &self,
+        topic: &str,
+        key: impl Into<Bytes>,
+        within: Duration,
+    ) -> Result<Erasure> {
+        let began = Instant::now();
+        let described = only(self.describe_topics([topic]).await?)?;
+        let partitions = described.partitions.iter();
+        let topic_id = Bytes::copy_from_slice(&described.id.0);
+        let mut eraser = Eraser {
+            admin: self,
+            topic: wire::TopicRef { topic_id, ..topic_ref(topic) },
+            key: key.into(),
+            id: self.client.config().random.next_u64().max(1).cast_signed(),
+            partitions: partitions.clone().map(|it| it.partition).collect(),
+            nodes: partitions.flat_map(|it| it.voters.iter().copied()).collect(),
+            erasure: Erasure::default(),
+        };
+        let mut pause = FIRST_PAUSE;
+        loop {
+            let round = Instant::now();
+            eraser.round().await?;
+            let left = within.saturating_sub(began.elapsed());
+            if eraser.erasure.is_confirmed() || left.is_zero() {
+                return Ok(eraser.erasure);
+            }
+            sleep_until((round + pause).min(Instant::now() + left.min(pause))).await;
+            pause = (pause * 2).min(LONGEST_PAUSE);
+        }
+    }
+}
+
+/// Separates an answer from the reason to ask again.
+fn answer_or_pending<T>(answer: Result<T>) -> Result<std::result::Result<T, String>> {
+    match answer {
+        Ok(answer) => Ok(Ok(answer)),
+        Err(error) if matches!(error, Error::Timeout { .. }) || may_repeat(&error) => {
+            Ok(Err(error.to_string()))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+impl Eraser<'_> {
+    /// Asks each open partition once, and each open node if no partition is left.
+    async fn round(&mut self) -> Result<()> {
+        self.erasure.pending.clear();
+        for partition in self.partitions.clone() {
+            let answer = answer_or_pending(self.erase_key(partition).await)?;
+            let tombstone = answer.as_ref().ok().and_then(|it| it.tombstone_offset);
+            self.erasure.tombstones.extend(tombstone.map(|offset| (partition, offset)));
+            match answer.and_then(|it| if it.done { Ok(()) } else { Err(it.pending) }) {
+                Ok(()) => drop(self.partitions.remove(&partition)),
+                Err(why) => self.erasure.pending.push(format!("partition {partition}: {why}")),
+            }
+        }
+        if !self.partitions.is_empty() {
+            return Ok(());
+        }
+        // One at a time: a power cut may damage the file that a node is clearing.
+        for node in self.nodes.clone() {
+            let answer = answer_or_pending(self.erase_files(node).await)?;
+            match answer.and_then(|it| if it.done { Ok(()) } else { Err(it.pending) }) {
+                Ok(()) => self.erasure.confirmed_nodes.extend(self.nodes.take(&node)),
+                Err(why) => self.erasure.pending.push(format!("node {node}: {why}")),
+            }
+        }
+        Ok(())
+    }
+
+    async fn erase_key(&self, partition: i32) -> Result<wire::EraseKeyResponse> {
+        let answer = self.admin.call("erasing a key", |link, timeout| async move {
+            let request = wire::EraseKeyRequest {
+                topic: Some(self.topic.clone()),
+                partition: Some(partition),
+                key: self.key.clone(),
+                erasure_id: self.id,
+                timeout_ms: millis(timeout / 2),
+            };
+            link.answer(service(&link).erase_key(link.call(request, timeout)).await)
+        });
+        answer.await
+    }
+
+    async fn erase_files(&self, node: i32) -> Result<wire::EraseFilesResponse> {
+        let answer = self.admin.call("erasing a key from files", |link, timeout| async move {
+            let request = wire::EraseFilesRequest {
+                topic: Some(self.topic.clone()),
+                node,
+                erasure_id: self.id,
+                timeout_ms: millis(timeout / 2),
+            };
+            link.answer(service(&link).erase_files(link.call(request, timeout)).await)
+        });
+        answer.await
+    }
+}

@@ -1,0 +1,80 @@
+//! `topic erase`: removes the values of a key, and succeeds only once every replica has confirmed.
+
+use std::time::Duration;
+
+use clap::Args;
+use serde::Serialize;
+
+use super::Context;
+use super::exit::{EXIT_CODES, Exit, Failure};
+use super::format::unescape;
+use super::output::listed;
+use crate::admin::{Admin, Erasure};
+
+#[derive(Debug, Clone, Args)]
+#[command(after_help = EXIT_CODES)]
+pub struct EraseArguments {
+    /// A compacted topic
+    #[arg(value_name = "TOPIC")]
+    topic: String,
+    /// The key, as text
+    #[arg(short, long, allow_hyphen_values = true)]
+    key: String,
+    /// Read \xNN, \n, \t, \r, \0 and \\ in the key as the bytes that they stand for
+    #[arg(long)]
+    escapes: bool,
+    /// How long to keep trying while a node, a hold or a minimum lag is in the way
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = humantime::parse_duration)]
+    within: Duration,
+}
+
+#[derive(Debug, Serialize)]
+struct Tombstone {
+    partition: i32,
+    offset: i64,
+}
+
+#[derive(Debug, Serialize)]
+struct ErasureOutput {
+    topic: String,
+    confirmed: bool,
+    tombstones: Vec<Tombstone>,
+    confirmed_nodes: Vec<i32>,
+    pending: Vec<String>,
+}
+
+pub(super) async fn erase(
+    admin: &Admin,
+    EraseArguments { topic, key, escapes, within }: EraseArguments,
+    context: &mut Context<'_>,
+) -> Result<Exit, Failure> {
+    let key = if escapes { unescape(&key).map_err(Failure::unusable)? } else { key.into_bytes() };
+    let erasure = admin.erase_key(&topic, key, within).await;
+    let erasure = erasure.map_err(|error| Failure::about_topic(&topic, &error))?;
+    let confirmed = erasure.is_confirmed();
+    let Erasure { tombstones, confirmed_nodes, pending } = erasure;
+    let tombstones =
+        tombstones.into_iter().map(|(partition, offset)| Tombstone { partition, offset }).collect();
+    let output = ErasureOutput { topic, confirmed, tombstones, confirmed_nodes, pending };
+    context.out.either(&output, text)?;
+    let advice = format!(
+        "the erasure is not confirmed: {}. Run the command again once that has changed",
+        output.pending.join("; ")
+    );
+    context.finished((!confirmed).then(|| Failure::new(Exit::Refused, advice)))
+}
+
+fn text(output: &ErasureOutput) -> String {
+    let tombstone = |Tombstone { partition, offset }: &Tombstone| {
+        format!("partition {partition} has the key's tombstone at offset {offset}")
+    };
+    let mut lines: Vec<String> = output.tombstones.iter().map(tombstone).collect();
+    if lines.is_empty() && output.confirmed {
+        lines.push(format!("no partition of topic {} has the key", output.topic));
+    }
+    lines.push(match output.confirmed_nodes.as_slice() {
+        [] => "no node has confirmed".to_owned(),
+        nodes => format!("no file has a value of the key on these nodes: {}", listed(nodes)),
+    });
+    lines.join("\n")
+}

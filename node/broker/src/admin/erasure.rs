@@ -1,0 +1,50 @@
+//! The interface for erasing the values of a key.
+
+use std::fmt::Debug;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use tokio::time::Instant;
+use waymark_proto::failure::Failure;
+use waymark_proto::ids::{NodeId, TopicId, TopicPartition};
+
+/// The erasure of a key in one partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeyErasure {
+    /// Chosen by the caller, and the same in each of its attempts.
+    pub id: u64,
+    /// The partition.
+    pub at: TopicPartition,
+    /// The key.
+    pub key: Bytes,
+}
+
+/// How far the erasure of a key has come in a partition's log.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ErasureProgress {
+    /// The offset of the key's tombstone, if the partition has one and it is known yet.
+    pub tombstone: Option<i64>,
+    /// What it waits for; `None` once the log has no value of the key.
+    pub pending: Option<String>,
+}
+
+/// The two steps of an erasure. Each may outlast a call, and goes on when the call is repeated.
+#[async_trait]
+pub trait ErasureAdmin: Send + Sync + Debug + 'static {
+    /// Removes all values of a key from the log of a partition that this node leads.
+    async fn erase_key(
+        &self,
+        erasure: KeyErasure,
+        deadline: Instant,
+    ) -> Result<ErasureProgress, Failure>;
+
+    /// Has a node remove all copies of the records that have left a topic's logs. Returns what the
+    /// node waits for, if anything.
+    async fn erase_files(
+        &self,
+        id: u64,
+        topic: TopicId,
+        node: NodeId,
+        deadline: Instant,
+    ) -> Result<Option<String>, Failure>;
+}

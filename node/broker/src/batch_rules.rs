@@ -1,0 +1,56 @@
+//! Checks the records of a batch against the settings of their topic.
+
+use bytes::Bytes;
+use waymark_node_base::mutants;
+use waymark_node_state::PartitionSettings;
+use waymark_node_state::batch::BatchHeader;
+use waymark_proto::failure::{Failure, FailureCode};
+
+use super::logs::Append;
+use super::time_limits::check_time;
+use super::{BrokerCore, batch_validation};
+
+/// What a partition's settings demand of a batch.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct BatchRules {
+    pub(super) largest: i32,
+    pub(super) log_append_time: bool,
+    is_compacted: bool,
+    /// The topic's version in the partition's shard.
+    version: u64,
+}
+
+impl BatchRules {
+    pub(super) fn of(settings: &PartitionSettings) -> Self {
+        let PartitionSettings { max_message_bytes, log_append_time, version, .. } = *settings;
+        let is_compacted = settings.compaction.is_some();
+        Self { largest: max_message_bytes, log_append_time, is_compacted, version }
+    }
+}
+
+impl BrokerCore {
+    /// Checks a batch's records, and returns the batch with the largest of their timestamps.
+    pub(super) fn checked_records(
+        &self,
+        append: Append,
+        header: &BatchHeader,
+        BatchRules { log_append_time, is_compacted, version, .. }: BatchRules,
+    ) -> Result<Bytes, Failure> {
+        let times = batch_validation::check_records(&append.batch, is_compacted)?;
+        if log_append_time {
+            return Ok(append.batch);
+        }
+        let (topic, now_ms) = (append.at.topic, self.env.clock.now_ms());
+        let checked = self.catalog(|catalog| check_time(catalog, topic, version, times, now_ms))?;
+        if let Err(failure) = checked {
+            if failure.code == FailureCode::InvalidTimestamp {
+                self.log_refused_timestamp(topic, &failure);
+            }
+            return Err(failure);
+        }
+        if header.max_timestamp == times.most || mutants::planted!("header-time-is-trusted") {
+            return Ok(append.batch);
+        }
+        Ok(batch_validation::with_max_timestamp(&append.batch, times.most))
+    }
+}

@@ -1,0 +1,71 @@
+//! Checks and routes the calls of an erasure.
+
+use async_trait::async_trait;
+use tokio::time::Instant;
+use waymark_node_consensus::{EraseRequest, ErasedShard};
+use waymark_node_state::Catalog;
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::{NodeId, PartitionId, TopicId, TopicPartition};
+
+use super::scan::LONGEST_KEY;
+use crate::Broker;
+use crate::admin::{ErasureAdmin, ErasureProgress, KeyErasure};
+use crate::refusal::{failure, not_open, unproposed};
+
+#[async_trait]
+impl ErasureAdmin for Broker {
+    async fn erase_key(
+        &self,
+        erasure: KeyErasure,
+        deadline: Instant,
+    ) -> Result<ErasureProgress, Failure> {
+        if erasure.key.len() > LONGEST_KEY {
+            let why = format!("compaction removes no key of more than {LONGEST_KEY} bytes");
+            return Err(failure(FailureCode::InvalidArgument, why));
+        }
+        let shard = self.core.serving_known(erasure.at).await?;
+        let policy = shard.read(|state| Some(state.partition(erasure.at)?.settings.compaction));
+        if policy.ok_or_else(not_open)?.is_none() {
+            let why = "only a compacted topic can erase a key. cleanup.policy=compact,delete allows \
+                       it, but also removes the older records of every other key";
+            return Err(failure(FailureCode::PolicyViolation, why));
+        }
+        self.core.erasures.await_outcome(erasure, deadline).await
+    }
+
+    async fn erase_files(
+        &self,
+        id: u64,
+        topic: TopicId,
+        node: NodeId,
+        deadline: Instant,
+    ) -> Result<Option<String>, Failure> {
+        let core = &self.core;
+        core.catalog_barrier(deadline).await?;
+        let on_the_node = |catalog: &Catalog| {
+            let mut shards = catalog.topic(topic)?.by_shard();
+            shards.retain(|shard, _| {
+                catalog.shard(*shard).is_some_and(|it| it.replicas.iter().any(|it| it.node == node))
+            });
+            Some(shards)
+        };
+        let gone = || failure(FailureCode::TopicNotFound, "the topic has been deleted");
+        let mut shards = Vec::new();
+        for (shard, numbers) in core.catalog(on_the_node)?.ok_or_else(gone)? {
+            let index = core.consensus.read_index_anywhere(shard, deadline).await;
+            let index = index.map_err(|error| unproposed(&error))?;
+            let at = |number| TopicPartition { topic, partition: PartitionId(number) };
+            shards.push(ErasedShard {
+                shard,
+                index,
+                partitions: numbers.into_iter().map(at).collect(),
+            });
+        }
+        if shards.is_empty() {
+            let why = format!("node {node} has no replica of the topic");
+            return Err(failure(FailureCode::InvalidArgument, why));
+        }
+        let pending = core.consensus.erase(node, &EraseRequest { id, shards }, deadline).await;
+        Ok(pending.unwrap_or_else(|error| Some(format!("it does not answer: {error}"))))
+    }
+}

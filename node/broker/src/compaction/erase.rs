@@ -1,0 +1,202 @@
+//! Removes all values of a key from a partition's log: writes a tombstone, seals its segment, and
+//! demands a pass. That may take longer than a call, so erasures wait in a queue, and a repeated
+//! call finds its own. The files that still hold a value are each node's to remove.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, timeout_at};
+use waymark_node_state::SequenceRule;
+use waymark_node_state::compaction::CompactionStep;
+use waymark_proto::batch::{Compression, PlainRecord, UnpackedBatch, encode};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::TopicPartition;
+
+use super::pass::{DatedBatch, Pass, PassError};
+use super::plan::{CompactedLog, Limit};
+use crate::Broker;
+use crate::admin::{ErasureProgress, KeyErasure};
+use crate::logs::{Append, RecordLogs};
+use crate::refusal::failure;
+use crate::retention::PROPOSAL_TIME;
+
+/// The most erasures that a node remembers, finished or not.
+const MOST_ERASURES: usize = 64;
+
+type ProgressSender = watch::Sender<Option<ErasureProgress>>;
+
+/// The erasures of this node, oldest first.
+#[derive(Debug, Default)]
+pub(crate) struct Erasures {
+    queue: Mutex<VecDeque<(KeyErasure, ProgressSender)>>,
+    pub(super) arrived: Notify,
+}
+
+impl Erasures {
+    /// Queues an erasure unless it is known, and waits for its outcome until the deadline. The next
+    /// call after an outcome begins again.
+    pub(super) async fn await_outcome(
+        &self,
+        erasure: KeyErasure,
+        deadline: Instant,
+    ) -> Result<ErasureProgress, Failure> {
+        let mut outcome = self.find_or_add(&erasure)?;
+        let ended = timeout_at(deadline, outcome.wait_for(Option::is_some)).await;
+        let Some(progress) = ended.ok().and_then(|ended| ended.ok()?.clone()) else {
+            let pending = Some("its leader is still compacting".to_owned());
+            return Ok(ErasureProgress { tombstone: None, pending });
+        };
+        self.queue.lock().retain(|(known, _)| *known != erasure);
+        Ok(progress)
+    }
+
+    fn find_or_add(
+        &self,
+        erasure: &KeyErasure,
+    ) -> Result<watch::Receiver<Option<ErasureProgress>>, Failure> {
+        let mut queue = self.queue.lock();
+        if let Some((_, outcome)) = queue.iter().find(|(known, _)| known == erasure) {
+            return Ok(outcome.subscribe());
+        }
+        if queue.len() >= MOST_ERASURES {
+            let finished = queue.iter().position(|(_, outcome)| outcome.borrow().is_some());
+            let why = format!("{MOST_ERASURES} erasures wait at this node: try again later");
+            queue.remove(finished.ok_or_else(|| failure(FailureCode::Overloaded, why))?);
+        }
+        let (outcome, receiver) = watch::channel(None);
+        // A slice would keep the caller's whole message alive.
+        let key = Bytes::copy_from_slice(&erasure.key);
+        queue.push_back((KeyErasure { key, ..*erasure }, outcome));
+        self.arrived.notify_one();
+        Ok(receiver)
+    }
+
+    fn waiting(&self) -> Vec<(KeyErasure, ProgressSender)> {
+        let queue = self.queue.lock();
+        queue.iter().filter(|(_, outcome)| outcome.borrow().is_none()).cloned().collect()
+    }
+}
+
+/// Makes one attempt at each waiting erasure.
+pub(super) async fn run_waiting(broker: &Broker) {
+    for (erasure, outcome) in broker.core.erasures.waiting() {
+        let mut progress = ErasureProgress::default();
+        progress.pending = match broker.core.serving_partition(erasure.at) {
+            Ok(shard) => {
+                let mut pass = Pass::new(&broker.core, &shard, erasure.at);
+                let attempt = erase(broker, &mut pass, &erasure.key, &mut progress.tombstone).await;
+                attempt.unwrap_or_else(|error| Some(error.to_string()))
+            }
+            Err(failure) => Some(failure.to_string()),
+        };
+        outcome.send_replace(Some(progress));
+    }
+}
+
+/// The newest records of a key in a partition's segments.
+#[derive(Debug, Clone, Copy, Default)]
+struct Found {
+    value: Option<i64>,
+    tombstone: Option<i64>,
+    unreadable: Option<i64>,
+}
+
+impl Found {
+    fn with(mut self, batches: Vec<DatedBatch>, key: &[u8]) -> Self {
+        for (batch, _) in batches.into_iter().filter(|(batch, _)| !batch.is_control()) {
+            let base_offset = batch.base_offset;
+            let Ok(batch) = UnpackedBatch::new(batch) else {
+                self.unreadable.get_or_insert(base_offset);
+                continue;
+            };
+            for record in batch.records().filter(|record| record.key == Some(key)) {
+                let newest =
+                    if record.is_tombstone { &mut self.tombstone } else { &mut self.value };
+                *newest = Some(record.offset);
+            }
+        }
+        self
+    }
+}
+
+async fn find(pass: &Pass<'_>, log: &CompactedLog, key: &Bytes) -> Result<Found, PassError> {
+    let mut found = Found::default();
+    for segment in &log.segments {
+        let mut scan = pass.shard.store().scan(log.key_of(segment)).await?;
+        loop {
+            let (chunk, key) = (pass.chunk(&mut scan).await?, key.clone());
+            if chunk.is_empty() {
+                break;
+            }
+            found = pass.compute(move || found.with(chunk, &key)).await;
+        }
+    }
+    Ok(found)
+}
+
+/// Returns what keeps a value of the key in the log, if anything does.
+async fn erase(
+    broker: &Broker,
+    pass: &mut Pass<'_>,
+    key: &Bytes,
+    tombstone: &mut Option<i64>,
+) -> Result<Option<String>, PassError> {
+    // A deposed leader may lack the newest values.
+    let confirmed = pass.shard.read_barrier(Instant::now() + PROPOSAL_TIME).await;
+    confirmed.map_err(|_| PassError::Interrupted)?;
+    let log = pass.log()?;
+    let found = find(pass, &log, key).await?;
+    *tombstone = found.tombstone.filter(|offset| Some(*offset) > found.value);
+    if tombstone.is_none() && found.value.is_some_and(|value| value >= log.log_start) {
+        match write_tombstone(broker, pass.at, key).await {
+            Ok(offset) => *tombstone = Some(offset),
+            Err(failure) => return Ok(Some(format!("the tombstone is refused: {failure}"))),
+        }
+    }
+    // The rewrite that an earlier leader left behind may have a value that the log has lost since.
+    if found.value.is_some() || log.compaction.is_rewriting() {
+        let below = found.value.map_or(0, |value| tombstone.unwrap_or(value) + 1);
+        pass.propose(CompactionStep::SealSegment { below }).await?;
+        let (log, limit) = pass.cleanable().await?;
+        if log.end() < below {
+            return Ok(Some(describe(limit, &log, below)));
+        }
+        pass.run(&log).await?;
+    }
+    let unreadable =
+        |offset| format!("the batch at offset {offset} does not decode, and may have it");
+    Ok(found.unreadable.map(unreadable))
+}
+
+fn describe(limit: Limit, log: &CompactedLog, below: i64) -> String {
+    match limit {
+        Limit::Hold => format!(
+            "a group of retention.hold.groups ({}) has yet to commit the end of the segment with offset {}",
+            log.settings.hold_groups.join(", "),
+            below - 1
+        ),
+        Limit::MinimumLag => format!(
+            "the segments up to offset {} are younger than min.compaction.lag.ms ({})",
+            below - 1,
+            log.policy.min_lag_ms
+        ),
+        Limit::ActiveSegment => PassError::Interrupted.to_string(),
+    }
+}
+
+async fn write_tombstone(broker: &Broker, at: TopicPartition, key: &Bytes) -> Result<i64, Failure> {
+    let timestamp_ms = broker.core.env.clock.now_ms();
+    let record = PlainRecord { key: Some(key.clone()), timestamp_ms, ..PlainRecord::default() };
+    let batch = encode(&[record], Compression::None, None);
+    let append = Append {
+        at,
+        leader_epoch: None,
+        expected_base_offset: None,
+        deadline: Instant::now() + PROPOSAL_TIME,
+        batch: batch.map_err(|bad| failure(FailureCode::InvalidBatch, bad.to_string()))?,
+        sequence_rule: SequenceRule::Strict,
+    };
+    Ok(broker.append(append)?.await?.receipt.base_offset)
+}

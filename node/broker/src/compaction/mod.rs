@@ -1,0 +1,25 @@
+//! Compaction: removes the records whose keys have newer ones. Only a partition's leader decides,
+//! and it sends the surviving batches through the Raft log, so replicas stay identical (S23).
+//!
+//! | file | owns |
+//! |---|---|
+//! | `plan` | when a pass is due, where it ends, which segments it joins |
+//! | `pass` | reading in chunks, and proposing at a pace |
+//! | `scan` | which records go |
+//! | `rewrite` | the batches that stay, and the swap |
+//! | `cleaner` | the steps of a pass, in their order |
+//! | `erase` | removing all values of one key from a log |
+//! | `background` | the node's task, and its reports of failed passes |
+//! | `calls` | the calls of an erasure |
+
+mod background;
+mod calls;
+mod cleaner;
+mod erase;
+mod pass;
+mod plan;
+mod rewrite;
+mod scan;
+
+pub(crate) use background::run;
+pub(crate) use erase::Erasures;

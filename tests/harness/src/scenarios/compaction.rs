@@ -1,0 +1,76 @@
+//! Scenario: a compacted topic under faults that outlast its tombstones, with true clocks. Then it
+//! must become clean, and the erasure of a key must leave none of its values on any disk.
+
+use std::time::Duration;
+
+use waymark_client::{ConfigChange, Erasure};
+
+use crate::compacted::{Clocks, CompactedTopic, SECRET, TOPIC, connect, secret_key};
+use crate::scenarios::faults::{Fault, FaultSeries};
+use crate::sim_hosts::Broken;
+use crate::sim_run::SimRun;
+
+/// Longer than a tombstone stays, with the passes before and after.
+const AWAY_MS: std::ops::Range<u64> = 5_000..7_000;
+
+pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+    let mut topic = CompactedTopic::begin(sim, Clocks::True)?;
+    sim.pause(2_000..3_000)?;
+    let leader = sim.cluster.leader_of(TOPIC, 0).unwrap_or(1);
+    sim.hosts.cut_from_peers(leader);
+    sim.pause(AWAY_MS)?;
+    sim.hosts.heal(leader);
+    sim.wait_until_whole()?;
+    let away = sim.hosts.any_node();
+    sim.hosts.power_loss(&[away]);
+    sim.pause(AWAY_MS)?;
+    sim.hosts.restart(&[away]);
+    let faults = &[
+        Fault::PowerLossAll,
+        Fault::PowerLossAll,
+        Fault::Crash,
+        Fault::LeaderAlone,
+        Fault::SlowDisk,
+    ];
+    FaultSeries { count: 4, faults, longest_pause_ms: 2_500 }.strike(sim)?;
+    topic.settle(sim, true)?;
+    // No segment is active now, and a checkpoint records that.
+    sim.pause(3_000..3_500)?;
+    Fault::PowerLossAll.strike(sim)?;
+    topic.settle(sim, true)?;
+    erase_despite_an_absent_node(sim)
+}
+
+fn erase(sim: &mut SimRun, within: Duration) -> Result<Erasure, Broken> {
+    let client = sim.cluster.new_client(sim.hosts.draw(0, u64::MAX));
+    let erasure = async move {
+        let admin = connect(client).await.admin();
+        // Its group has stopped, and would hold the tombstone for ever.
+        let release = ConfigChange::Delete("retention.hold.groups".to_owned());
+        while admin.alter_configs(TOPIC, [release.clone()], None).await.is_err() {}
+        admin.erase_key(TOPIC, secret_key(), within).await
+    };
+    sim.complete("an erasure does not end", erasure)?.map_err(|error| Broken(error.to_string()))
+}
+
+fn erase_despite_an_absent_node(sim: &mut SimRun) -> Result<(), Broken> {
+    let nodes: Vec<u32> = sim.hosts.nodes().collect();
+    let absent = sim.hosts.any_node();
+    sim.hosts.power_loss(&[absent]);
+    let early = erase(sim, Duration::from_secs(4))?;
+    if early.is_confirmed() || sim.cluster.file_with(absent, SECRET).is_none() {
+        return Err(Broken(format!("node {absent} is off, and has erased a key: {early:?}")));
+    }
+    sim.hosts.restart(&[absent]);
+    let erasure = erase(sim, Duration::from_secs(40))?;
+    if !erasure.is_confirmed() {
+        return Err(Broken(format!("an erasure is not confirmed: {erasure:?}")));
+    }
+    // A removal that is not durable would come back.
+    sim.hosts.power_loss(&nodes);
+    let left = nodes.iter().find_map(|node| Some((node, sim.cluster.file_with(*node, SECRET)?)));
+    sim.hosts.restart(&nodes);
+    left.map_or(Ok(()), |(node, path)| {
+        Err(Broken(format!("an erased value is still in {path} on node {node}")))
+    })
+}
