@@ -1,7 +1,8 @@
 #!/bin/bash
 # Measures a three-node cluster on this machine: real processes, real disks, every acknowledgement after a sync on a quorum.
 # bench.sh RESULTS [FOLDER]: appends lines of text and JSON to RESULTS; data goes to FOLDER (up to 25 GB, removed at the end).
-# Run nothing else meanwhile. About ten minutes after the build. ONLY=load runs one part; the two of compaction are beside and passes.
+# Run nothing else meanwhile. About ten minutes after the build. ONLY=load runs one part; the others are beside and passes,
+# for compaction, and security.
 set -eu
 out=$(realpath "$1"); folder=${2:-$(mktemp -d)}
 cd "$(dirname "$0")/.."
@@ -19,6 +20,7 @@ usage() {
     done
 }
 
+# start [SETTINGS]
 start() {
     mkdir -p "$folder"
     local listed=""
@@ -42,6 +44,7 @@ address = "127.0.0.1:$((port + node + 199))"
 [compaction]
 interval = "100 ms"
 $listed
+${1:-}
 TOML
         "$waymark" node --config "$folder/$node.toml" 2> "$folder/$node.log" &
         echo $! > "$folder/$node.pid"
@@ -135,7 +138,38 @@ passes() {
     done
 }
 
-for part in ${ONLY:-load beside passes}; do
+# Prints the throughput after a warm-up, and the processor time of the nodes around it.
+measure() {
+    bench throughput --secs 3 > /dev/null
+    echo "$(usage)→ $(bench throughput --secs 5 | tr '\n' ' ')→ $(usage)" | say "$1:"
+}
+
+# Open, with TLS everywhere, and with 10,000 ACLs of the user too. They take turns, because the machine's speed changes.
+# BEFORE names an older program, which runs open in each turn too.
+security() {
+    local certs=$folder/certs
+    for _ in 1 2 3 4 5; do
+        start
+        measure plaintext
+        stop
+        if [ -n "${BEFORE:-}" ]; then waymark=$BEFORE start; measure before; stop; fi
+        for kind in tls acls; do
+            for words in "init $certs" "node $certs 1 2 3" "user $certs bench"; do xargs "$waymark" cert <<< "$words" > /dev/null; done
+            export WAYMARK_PROFILE=$certs/user-admin/profile.properties
+            start "$(printf '[tls]\ndir = "%s"\n[auth]\nmode = "enforce"\nsuper_users = ["User:admin"]' "$certs/node-1-2-3")"
+            if [ $kind = acls ]; then
+                "$waymark" acl allow bench all --topic 'bench*' --cluster > /dev/null
+                seq --format '--topic=bench-%g*' 10000 | xargs "$waymark" acl allow bench write > /dev/null
+                WAYMARK_PROFILE=$certs/user-bench/profile.properties
+            fi
+            measure $kind
+            unset WAYMARK_PROFILE
+            stop
+        done
+    done
+}
+
+for part in ${ONLY:-load beside passes security}; do
     $part
     stop
 done

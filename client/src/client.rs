@@ -7,10 +7,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tokio::time::Instant;
+use waymark_proto::tls::TlsError;
 
-use crate::config::ClientConfig;
+use crate::config::{ClientConfig, ConfigError};
 use crate::connections::{Carries, Connections, NodeLink};
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorCode, Result};
+use crate::handshakes::Handshakes;
 use crate::metadata::{Metadata, TopicView};
 use crate::retry::{Repeat, Retry};
 use crate::rpc::{self, NodeLimits};
@@ -73,9 +75,17 @@ impl Client {
     ///
     /// # Errors
     /// Fails if the configuration is invalid, or no address responds within
-    /// `default.api.timeout.ms`.
+    /// `default.api.timeout.ms`. A wrong certificate or password fails at once.
     pub async fn connect(config: ClientConfig) -> Result<Self> {
         config.validate()?;
+        config.dial.prepare().await.map_err(|error| {
+            let cause = TlsError::within(&error)
+                .map_or_else(|| error.to_string(), |it| it.message().into());
+            ConfigError::Conflict {
+                key: "security.protocol",
+                rule: format!("needs its files, but {cause}"),
+            }
+        })?;
         let bootstrap: Vec<Arc<str>> = config.bootstrap.iter().map(|a| a.as_str().into()).collect();
         // Start at a random address, so that the first node in the list does not get every client.
         let first = config.random.below(bootstrap.len() as u64);
@@ -89,9 +99,10 @@ impl Client {
             refreshing: tokio::sync::Mutex::new(()),
         };
         let timeout = shared.config.api_timeout;
+        let attempts = &Handshakes::of(shared.bootstrap.len());
         shared.limits = shared
             .any_node(Operation::quick("connecting", timeout), |link, timeout| async move {
-                rpc::limits(&link, timeout).await
+                rpc::limits(&link, timeout).await.map_err(|error| attempts.note(error))
             })
             .await?;
         Ok(Self { shared: Arc::new(shared) })
@@ -214,6 +225,13 @@ impl Client {
                 shared.refresh_once(&link, timeout, seen, None).await
             })
             .await
+    }
+
+    /// Returns why no leader of a topic will be found: the refresh with this outcome has been
+    /// refused for its credential, or the right to describe the topic is gone.
+    pub(crate) fn denial(&self, refreshed: &Result<()>, topic: &str) -> Option<Error> {
+        let of_login = refreshed.as_ref().err().filter(|it| it.is(ErrorCode::Unauthenticated));
+        of_login.cloned().or_else(|| Some(from_failure(&self.metadata().denial(topic)?)))
     }
 
     /// Whether metadata is older than `metadata.max.age.ms`.

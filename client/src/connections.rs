@@ -128,6 +128,12 @@ impl Connections {
                 headers.insert(name, value);
             }
         }
+        let credential = self.dial.authorization();
+        if let Some(mut value) = credential.and_then(|it| MetadataValue::try_from(it.expose()).ok())
+        {
+            value.set_sensitive(true);
+            headers.insert("authorization", value);
+        }
         headers
     }
 }
@@ -171,10 +177,16 @@ impl NodeLink {
         if let Some(refusal) = server_error::from_status(status) {
             return Error::Refused(Arc::new(refusal));
         }
-        if status.code() == Code::Unimplemented {
+        let lasting = match status.code() {
             // An older node does not know the call.
-            let (code, retry) = (ErrorCode::Unsupported, RetryClass::Fix);
-            return Error::Refused(Arc::new(ServerError::new(code, retry, status.message(), "")));
+            Code::Unimplemented => Some(ErrorCode::Unsupported),
+            // The address is a peer listener's, or that of a proxy.
+            Code::Unauthenticated => Some(ErrorCode::Unauthenticated),
+            _ => None,
+        };
+        if let Some(code) = lasting {
+            let refusal = ServerError::new(code, RetryClass::Fix, status.message(), "");
+            return Error::Refused(Arc::new(refusal));
         }
         let (message, sent) = (message_of(status), !never_sent(status));
         if let Some(unreachable) = self.unreachable.as_ref().filter(|_| !sent) {

@@ -62,7 +62,7 @@ pub struct ServerError {
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
     /// A node refused the request.
-    #[error("{}: {}{}", .0.code.as_str_name(), .0.message, about(&.0.subject))]
+    #[error("{}: {}{}", .0.code.as_str_name(), .0.message, about(.0))]
     Refused(Arc<ServerError>),
     /// A connection could not be established, or broke. If it broke, the request may have been
     /// applied.
@@ -292,8 +292,10 @@ fn class_of(retry: RetryClass) -> ErrorClass {
     }
 }
 
-fn about(subject: &str) -> String {
-    if subject.is_empty() { String::new() } else { format!(" ({subject})") }
+fn about(refusal: &ServerError) -> String {
+    // A denial names its subject itself, and ends with a command to paste.
+    let is_told = refusal.subject.is_empty() || refusal.code == ErrorCode::PermissionDenied;
+    if is_told { String::new() } else { format!(" ({})", refusal.subject) }
 }
 
 fn because(last: Option<&Error>) -> String {

@@ -44,6 +44,7 @@ mod client;
 mod connections;
 mod consumer;
 mod error;
+mod handshakes;
 mod metadata;
 mod partitioner;
 mod producer;
@@ -53,6 +54,9 @@ mod rpc;
 mod server_error;
 mod unreachable;
 
+pub use admin::{
+    AccessChanged, Acl, AclList, AclOperation, AclResource, AclTest, HistoryEntry, Quota, User,
+};
 pub use admin::{
     Actor, Admin, ClusterDescription, ClusterFeature, ConfigChange, ConfigEntry,
     DeleteRecordsBefore, Erasure, ExpelCause, GroupDescription, GroupEvent, GroupEventKind,
@@ -67,7 +71,7 @@ pub use async_trait::async_trait;
 pub use client::Client;
 pub use config::{
     Acks, Assignor, AutoCommit, ClientConfig, CommitAfter, Compression, ConsumerConfig,
-    OffsetReset, ProducerConfig,
+    OffsetReset, ProducerConfig, Security,
 };
 pub use consumer::{
     CommitFuture, Consumer, GroupMetadata, Notice, OwnedPartition, RebalanceContext,
@@ -82,6 +86,7 @@ pub use record::{
 };
 pub use waymark_proto::environment::{Clock, Random, SystemClock};
 pub use waymark_proto::ids::{ClusterId, TopicId};
+pub use waymark_proto::secret::Secret;
 pub use waymark_proto::transport::Dial;
 
 /// Adds a descriptive accessor to the types whose public field is named `at`.

@@ -35,7 +35,7 @@ pub(crate) struct MetadataAnswer {
     pub(crate) cluster_id: Vec<u8>,
     pub(crate) nodes: BTreeMap<i32, Arc<str>>,
     pub(crate) topics: Vec<TopicView>,
-    /// Topics that do not exist, each with the node's failure.
+    /// Topics that do not exist or may not be described, each with the node's failure.
     pub(crate) missing: Vec<(Arc<str>, wire::Failure)>,
     /// Topics that the node cannot currently describe, with the reason. Their cache entries stay.
     pub(crate) unavailable: Vec<(Arc<str>, wire::Failure)>,
@@ -51,6 +51,8 @@ struct KnownTopics {
     topics: BTreeMap<Arc<str>, TopicView>,
     names: BTreeMap<[u8; 16], Arc<str>>,
     wanted: BTreeSet<Arc<str>>,
+    /// Why a topic that was in use may no longer be described.
+    denials: BTreeMap<Arc<str>, wire::Failure>,
     /// The number of merged responses. Coalesces refreshes: a refresh requested before the latest
     /// response is skipped.
     answers: u64,
@@ -83,12 +85,17 @@ impl Metadata {
                     }
                 }
             }
+            known.denials.remove(&topic.name);
             known.names.insert(topic.id, Arc::clone(&topic.name));
             known.topics.insert(Arc::clone(&topic.name), topic);
         }
-        for (name, _) in snapshot.missing {
-            known.topics.remove(&name);
+        for (name, failure) in snapshot.missing {
+            let was_known = known.topics.remove(&name).is_some();
             known.wanted.remove(&name);
+            let was_denied = known.denials.remove(&name).is_some();
+            if (was_known || was_denied) && failure.code() == wire::FailureCode::PermissionDenied {
+                known.denials.insert(name, failure);
+            }
         }
         known.answers += 1;
         known.read_at = Some(Instant::now());
@@ -128,6 +135,11 @@ impl Metadata {
     /// Returns whether the cache has a topic with this name and id.
     pub(crate) fn is_known_as(&self, topic: &str, id: &[u8; 16]) -> bool {
         self.known.lock().topics.get(topic).is_some_and(|view| view.id == *id)
+    }
+
+    /// Returns the refusal that has removed a topic from the cache, if that was a denial.
+    pub(crate) fn denial(&self, topic: &str) -> Option<wire::Failure> {
+        self.known.lock().denials.get(topic).cloned()
     }
 
     pub(crate) fn leader(&self, topic: &str, partition: i32) -> Option<Leadership> {

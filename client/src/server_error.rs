@@ -65,6 +65,8 @@ macro_rules! call_answers {
 }
 
 call_answers! {
+    AccessChanged ListUsersResponse ListAclsResponse TestAclsResponse ListQuotasResponse
+    ListHistoryResponse
     AddPartitionsResponse AlterConfigsResponse CommitOffsetsResponse CoordinatorUpdate
     CreateTopicsResponse DeleteGroupsResponse DeleteOffsetsResponse DeleteRecordsResponse
     DeleteTopicsResponse DescribeClusterResponse DescribeConfigsResponse DescribeGroupsResponse

@@ -10,6 +10,8 @@ pub mod ids;
 pub mod names;
 pub mod partitioner;
 pub mod rpc_status;
+pub mod secret;
+pub mod tls;
 pub mod transport;
 
 /// Generated from `waymark/stored/v1`: the formats that a node stores.

@@ -18,6 +18,9 @@ use tonic::transport::server::{Connected, Server, TcpConnectInfo};
 use tonic::transport::{Channel, Endpoint};
 use tower::Service;
 
+use crate::ids::NodeId;
+use crate::secret::Secret;
+
 /// HTTP/2 flow-control window of one stream, bytes.
 pub const STREAM_WINDOW: u32 = 16 << 20;
 /// HTTP/2 flow-control window of one connection, bytes.
@@ -44,13 +47,50 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Io for T {}
 pub struct BoxedIo {
     stream: Box<dyn Io>,
     remote: Option<std::net::SocketAddr>,
+    tls: Option<Arc<TlsPeer>>,
+}
+
+/// The other end of a TLS connection, as its verified certificate names it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TlsPeer {
+    /// The user; `None` if there was no certificate, or a node's.
+    pub user: Option<String>,
+    /// The nodes of this cluster for which the certificate was issued.
+    pub nodes: Vec<NodeId>,
+}
+
+impl TlsPeer {
+    /// Returns the holder of a user's certificate.
+    #[must_use]
+    pub fn user(name: impl Into<String>) -> Self {
+        Self { user: Some(name.into()), nodes: Vec::new() }
+    }
+
+    /// Returns the holder of a node's certificate.
+    #[must_use]
+    pub fn nodes(nodes: Vec<NodeId>) -> Self {
+        Self { user: None, nodes }
+    }
 }
 
 impl BoxedIo {
     /// Wraps a stream.
     #[must_use]
     pub fn new(stream: impl Io, remote: Option<std::net::SocketAddr>) -> Self {
-        Self { stream: Box::new(stream), remote }
+        Self { stream: Box::new(stream), remote, tls: None }
+    }
+
+    /// Marks the stream as protected by TLS.
+    #[must_use]
+    pub fn with_tls(self, peer: TlsPeer) -> Self {
+        Self { tls: Some(Arc::new(peer)), ..self }
+    }
+
+    /// Returns the other end, if TLS protects the stream.
+    #[must_use]
+    pub fn tls(&self) -> Option<&Arc<TlsPeer>> {
+        self.tls.as_ref()
     }
 
     /// Returns the address of the other end, if the stream has one.
@@ -121,6 +161,22 @@ pub type Connecting = Pin<Box<dyn Future<Output = io::Result<BoxedIo>> + Send>>;
 pub trait Dial: Send + Sync + Debug + 'static {
     /// Connects to `host:port`.
     fn connect(&self, address: &str) -> Connecting;
+
+    /// Loads the credentials. A client awaits this before its first call.
+    fn prepare(&self) -> Pin<Box<dyn Future<Output = io::Result<()>> + Send + '_>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+
+    /// Returns the `authorization` header for a call over this dialler's connections.
+    fn authorization(&self) -> Option<Secret> {
+        None
+    }
+}
+
+/// Performs the handshake of the connections that arrive at one listener.
+pub trait Accept: Send + Sync + Debug + 'static {
+    /// Returns the stream with TLS, or as it is if the listener takes plaintext too.
+    fn accept(&self, stream: BoxedIo) -> Connecting;
 }
 
 /// Dials over TCP.

@@ -5,11 +5,14 @@
 //! conditional on the generation seen, and all other requests state a target, not a delta.
 //!
 //! - `topics`, `deletion`, `configs`, `offsets`, `groups`, `cluster`: the calls; `model`: types.
+//! - `access`, `acl`: users, quotas, the history of changes, and ACLs.
 //! - `compaction` describes compacted topics, and erases a key.
 //! - `leader_transfer` moves all leaderships off a node.
 //! - `explain` explains a group's behaviour from the results of the group calls.
 //! - this file has the shared retry logic for a list of items, each with its own outcome.
 
+mod access;
+mod acl;
 mod cluster;
 mod compaction;
 mod configs;
@@ -25,6 +28,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+pub use access::{AccessChanged, HistoryEntry, Quota, User};
+pub use acl::{Acl, AclList, AclOperation, AclResource, AclTest};
 pub use compaction::{Erasure, PartitionCompaction};
 #[cfg(feature = "cli")]
 pub(crate) use explain::words;

@@ -1,9 +1,11 @@
 //! Embeds the client commands in another binary's command line. Each accepts the shared options
 //! before or after its subcommand; the binary's own commands do not.
 
+use clap::error::ErrorKind;
 use clap::{ArgMatches, Args, Command as Grammar, Error, FromArgMatches, Subcommand};
 
-use super::{Command, GlobalOptions};
+use super::access::AccessCommand;
+use super::{Command, GlobalOptions, profile};
 
 /// Help lists the client commands after the binary's own.
 const FIRST: usize = 100;
@@ -17,40 +19,64 @@ pub struct Call {
     pub global: GlobalOptions,
 }
 
-fn with_options(nth: usize, command: &Grammar) -> Grammar {
+/// A command about users, ACLs or quotas with its shared options; flatten it like [`Call`].
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct AccessCall {
+    pub(super) command: AccessCommand,
+    pub(super) global: GlobalOptions,
+}
+
+fn with_options(order: usize, command: &Grammar) -> Grammar {
     // Not augmented directly: the options would bring their own description along.
-    let options = GlobalOptions::augment_args(Grammar::new("options"));
+    let options = GlobalOptions::augment_args(Grammar::new("options")).arg(profile::option());
     let options =
         options.get_arguments().cloned().map(|option| option.help_heading("Shared options"));
-    command.clone().args(options).display_order(FIRST + nth)
+    command.clone().args(options).display_order(order)
 }
 
-impl Subcommand for Call {
-    fn augment_subcommands(grammar: Grammar) -> Grammar {
-        let commands = Command::augment_subcommands(Grammar::new("commands"));
-        let commands = commands.get_subcommands().enumerate();
-        grammar.subcommands(commands.map(|(nth, command)| with_options(nth, command)))
-    }
-
-    fn augment_subcommands_for_update(grammar: Grammar) -> Grammar {
-        Self::augment_subcommands(grammar)
-    }
-
-    fn has_subcommand(name: &str) -> bool {
-        Command::has_subcommand(name)
-    }
+fn global_options(matches: &ArgMatches) -> Result<GlobalOptions, Error> {
+    // A subcommand exists, because it was just parsed.
+    let options = matches.subcommand().map_or(matches, |(_, options)| options);
+    let mut global = GlobalOptions::from_arg_matches(options)?;
+    let applied = profile::apply(&mut global, options);
+    applied.map_err(|failure| Error::raw(ErrorKind::InvalidValue, failure))?;
+    Ok(global)
 }
 
-impl FromArgMatches for Call {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
-        let command = Command::from_arg_matches(matches)?;
-        // A subcommand exists, because it was just parsed.
-        let options = matches.subcommand().map_or(matches, |(_, options)| options);
-        Ok(Self { command, global: GlobalOptions::from_arg_matches(options)? })
-    }
+macro_rules! subcommands {
+    ($call:ident of $command:ident, listed from $first:expr) => {
+        impl Subcommand for $call {
+            fn augment_subcommands(grammar: Grammar) -> Grammar {
+                let commands = $command::augment_subcommands(Grammar::new("commands"));
+                let commands = ($first..).zip(commands.get_subcommands());
+                grammar.subcommands(commands.map(|(order, command)| with_options(order, command)))
+            }
 
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
-        *self = Self::from_arg_matches(matches)?;
-        Ok(())
-    }
+            fn augment_subcommands_for_update(grammar: Grammar) -> Grammar {
+                Self::augment_subcommands(grammar)
+            }
+
+            fn has_subcommand(name: &str) -> bool {
+                $command::has_subcommand(name)
+            }
+        }
+
+        impl FromArgMatches for $call {
+            fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
+                Ok(Self {
+                    command: $command::from_arg_matches(matches)?,
+                    global: global_options(matches)?,
+                })
+            }
+
+            fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
+                *self = Self::from_arg_matches(matches)?;
+                Ok(())
+            }
+        }
+    };
 }
+
+subcommands!(Call of Command, listed from FIRST);
+subcommands!(AccessCall of AccessCommand, listed from 2 * FIRST);

@@ -1,5 +1,5 @@
-//! `cluster describe|health|verify|info|transfer|upgrade`. Only reports: the cluster decides health
-//! and verdicts.
+//! `cluster describe|health|verify|info|transfer|upgrade|history`. Only reports: the cluster
+//! decides health and verdicts.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
+use super::history::{self, ClusterHistoryArguments};
 use super::output::{or_dash, rendered, table};
 use super::upgrade::{self, UpgradeArguments};
 use super::verify::{self, VerifyArguments};
@@ -37,6 +38,8 @@ pub enum ClusterCommand {
     Transfer(TransferArguments),
     /// Show the version of each node, and the features that finishing an upgrade will activate
     Upgrade(UpgradeArguments),
+    /// Show who has changed users, ACLs, quotas and topics
+    History(ClusterHistoryArguments),
 }
 
 #[derive(Debug, Clone, Args)]
@@ -92,6 +95,7 @@ pub(super) async fn run(
         ClusterCommand::Verify(arguments) => verify::run(&admin, &arguments, context).await,
         ClusterCommand::Info => info(&admin, context).await,
         ClusterCommand::Transfer(arguments) => transfer(&admin, arguments, context).await,
+        ClusterCommand::History(arguments) => history::run(&admin, &arguments, context).await,
         ClusterCommand::Upgrade(arguments) => upgrade::run(&admin, &arguments, context).await,
     }
 }

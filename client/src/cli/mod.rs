@@ -2,8 +2,8 @@
 //! tests. Built only with the `cli` feature. Reaches a cluster only through the crate's public API.
 //!
 //! - a file (or folder) per family of commands: `topic`, `produce`, `consume`, `offsets`, `group`,
-//!   `cluster`, `bench`
-//! - `call` embeds a command and the shared options (`global`) in a binary's command line
+//!   `cluster`, `bench`, `access`
+//! - `call` embeds a command and the shared options (`global`, `profile`) in a command line
 //! - `exit` defines exit codes, `input` is the only reader of files, `output` the only writer to
 //!   standard output
 //! - `signals` handles termination signals, `reach` warns about unreachable nodes
@@ -18,6 +18,7 @@ macro_rules! print_note {
     }};
 }
 
+mod access;
 mod bench;
 mod call;
 mod cluster;
@@ -26,6 +27,7 @@ mod exit;
 mod format;
 mod global;
 mod group;
+mod history;
 mod input;
 mod measure;
 mod moment;
@@ -33,6 +35,7 @@ mod offset_arg;
 mod offsets;
 mod output;
 mod produce;
+mod profile;
 mod reach;
 mod signals;
 mod topic;
@@ -48,7 +51,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use tokio_util::sync::CancellationToken;
 
-pub use call::Call;
+pub use call::{AccessCall, Call};
 pub use exit::{EXIT_CODES, Exit, Failure};
 pub use global::{DEFAULT_BOOTSTRAP, GlobalOptions, OutputFormat};
 pub use input::{line_end, read_text_file};
@@ -112,6 +115,26 @@ impl Context<'_> {
 #[must_use]
 pub fn run(call: Call) -> ExitCode {
     let Call { command, global } = call;
+    let patient = command.ends_gracefully();
+    run_to_end(&global, patient, async |out, interrupt| {
+        execute(command, &global, out, interrupt).await
+    })
+}
+
+/// Like [`run`], for a command about users, ACLs or quotas.
+#[must_use]
+pub fn run_access(call: AccessCall) -> ExitCode {
+    let AccessCall { command, global } = call;
+    run_to_end(&global, false, async |out, interrupt| {
+        access::run(command, &mut Context { global: &global, out, interrupt }).await
+    })
+}
+
+fn run_to_end(
+    global: &GlobalOptions,
+    patient: bool,
+    work: impl AsyncFnOnce(&mut Output, CancellationToken) -> Result<Exit, Failure>,
+) -> ExitCode {
     // One thread is enough for a gigabyte per second, and a record that crosses threads waits for a
     // wake-up each time.
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
@@ -122,7 +145,8 @@ pub fn run(call: Call) -> ExitCode {
         }
     };
     let mut out = Output::standard(global.output);
-    let outcome = runtime.block_on(until_interrupted(command, &global, &mut out));
+    let outcome = runtime
+        .block_on(until_interrupted(patient, async |interrupt| work(&mut out, interrupt).await));
     // Flush any output buffered before a failure or an interrupt.
     let flushed = out.flush();
     let outcome = outcome.and_then(|exit| flushed.map(|()| exit));
@@ -142,16 +166,14 @@ pub fn run(call: Call) -> ExitCode {
 /// Runs a command. The first signal starts a graceful shutdown, or ends a command that has none; a
 /// later signal ends any command.
 async fn until_interrupted(
-    command: Command,
-    global: &GlobalOptions,
-    out: &mut Output,
+    patient: bool,
+    work: impl AsyncFnOnce(CancellationToken) -> Result<Exit, Failure>,
 ) -> Result<Exit, Failure> {
     let signals = Signals::listen();
     let mut signals =
         signals.map_err(|e| Failure::unusable(format!("cannot listen for signals: {e}")))?;
     let interrupt = CancellationToken::new();
-    let patient = command.ends_gracefully();
-    let work = execute(command, global, out, interrupt.clone());
+    let work = work(interrupt.clone());
     tokio::pin!(work);
     let asked = tokio::select! {
         outcome = &mut work => return outcome,

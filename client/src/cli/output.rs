@@ -200,6 +200,13 @@ pub(super) fn rendered(table: &Table) -> String {
     lines.join("\n")
 }
 
+/// Escapes the control characters in another user's text, so that it cannot steer the terminal.
+pub(super) fn printable(text: &str) -> String {
+    let shown =
+        |it: char| if it.is_control() { it.escape_default().to_string() } else { it.into() };
+    text.chars().map(shown).collect()
+}
+
 /// Formats an optional value, with a dash for `None`.
 pub(super) fn or_dash<T: fmt::Display>(value: Option<T>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())

@@ -6,6 +6,7 @@ use regex::Regex;
 use serde::Serialize;
 
 use super::Context;
+use super::access::note_leftovers;
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::global::key_value;
 use super::output::{rendered, table};
@@ -233,10 +234,13 @@ async fn delete(
     context: &mut Context<'_>,
 ) -> Result<Exit, Failure> {
     let outcomes = admin.delete_topics(arguments.topics.iter().cloned()).await?;
-    let mut first_failure = None;
+    let (mut first_failure, mut deleted) = (None, Vec::new());
     for (topic, outcome) in arguments.topics.into_iter().zip(outcomes) {
         let changed = match outcome {
-            Ok(()) => true,
+            Ok(()) => {
+                deleted.push(topic.clone());
+                true
+            }
             Err(error) if arguments.if_exists && error.is(ErrorCode::TopicNotFound) => false,
             Err(error) => {
                 first_failure.get_or_insert_with(|| Failure::about_topic(&topic, &error));
@@ -249,5 +253,6 @@ async fn delete(
             false => format!("topic {} does not exist", reported.topic),
         })?;
     }
+    note_leftovers(admin, &deleted).await;
     context.finished(first_failure)
 }

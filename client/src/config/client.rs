@@ -6,6 +6,8 @@ use std::time::Duration;
 use waymark_proto::transport::{Dial, TcpDial};
 
 use super::key::{ConfigError, Key, ValueType};
+use super::secure_dial::SecureDial;
+use super::security::{PROTOCOL, Security};
 use super::{capped, read_pairs};
 use waymark_proto::environment::{Clock, Random, SystemClock};
 
@@ -111,7 +113,14 @@ impl ClientConfig {
         self
     }
 
-    /// Replaces the TCP dialler.
+    /// Secures the connections of the present dialler with TLS.
+    #[must_use]
+    pub fn security(mut self, security: Security) -> Self {
+        self.dial = Arc::new(SecureDial::new(security, self.dial));
+        self
+    }
+
+    /// Replaces the dialler, and with it an earlier [`Self::security`].
     #[must_use]
     pub fn dial(mut self, dial: Arc<dyn Dial>) -> Self {
         self.dial = dial;
@@ -216,10 +225,10 @@ pub const CLIENT_KEYS: &[Key<ClientConfig>] = &[
         set: |config, value| config.metadata_max_age = value.millis(),
     },
     Key {
-        name: "security.protocol",
+        name: PROTOCOL,
         value_type: ValueType::Word(&["PLAINTEXT"]),
         default: "PLAINTEXT",
-        doc: "how connections are secured; TLS and authentication are not built yet",
+        doc: "the other protocols need the keys of TLS and credentials too",
         set: |_, _| {},
     },
 ];

@@ -1,12 +1,15 @@
 //! Configuration: typed builders, and the same settings by Kafka's key names with one documented
 //! row per key. A key that Kafka knows and we do not support is an error with a reason, never
-//! ignored. Never reads files or the environment.
+//! ignored. Never reads the environment, and only
+//! `secure_dial` reads files.
 
 mod client;
 mod consumer;
 mod consumer_keys;
 mod key;
 mod producer;
+mod secure_dial;
+mod security;
 mod unsupported;
 
 use std::time::Duration;
@@ -16,6 +19,7 @@ pub use consumer::{Assignor, AutoCommit, CommitAfter, ConsumerConfig, OffsetRese
 pub use consumer_keys::CONSUMER_KEYS;
 pub use key::{ConfigError, Key, Value, ValueType};
 pub use producer::{Acks, Compression, PRODUCER_KEYS, ProducerConfig};
+pub use security::{SECURITY_KEYS, Security};
 use unsupported::Unsupported;
 
 /// Caps a duration at 30 years, so that adding it to an instant cannot overflow.
@@ -35,9 +39,12 @@ where
     V: AsRef<str>,
 {
     let mut client = ClientConfig::new(Vec::<String>::new());
+    let mut security = Security::default();
     for (name, text) in pairs {
         let (name, text) = (name.as_ref(), text.as_ref());
-        if let Some(key) = CLIENT_KEYS.iter().find(|key| key.name == name) {
+        if let Some(key) = SECURITY_KEYS.iter().find(|key| key.name == name) {
+            key.apply(&mut security, text)?;
+        } else if let Some(key) = CLIENT_KEYS.iter().find(|key| key.name == name) {
             key.apply(&mut client, text)?;
         } else if let Some(key) = keys.iter().find(|key| key.name == name) {
             key.apply(config, text)?;
@@ -48,14 +55,18 @@ where
                     ConfigError::Unsupported { key, why, instead }
                 }
                 None => {
-                    let legal = names_of(CLIENT_KEYS).chain(names_of(keys));
+                    let shared = names_of(CLIENT_KEYS).chain(names_of(&SECURITY_KEYS[1..]));
+                    let legal = shared.chain(names_of(keys));
                     ConfigError::UnknownKey { key, nearest: key::nearest(name, legal) }
                 }
             });
         }
     }
     client.validate()?;
-    Ok(client)
+    Ok(match security.checked()? {
+        Some(security) => client.security(security),
+        None => client,
+    })
 }
 
 fn names_of<C>(keys: &[Key<C>]) -> impl Iterator<Item = &'static str> + '_ {
@@ -81,7 +92,9 @@ mod tests {
         let keys = kafka_keys(kind);
         assert!(keys.len() > 50, "the table of {kind} was read");
         for key in keys {
-            let known = supported.contains(&key) || unsupported::find(key).is_some();
+            let is_of_security = names_of(SECURITY_KEYS).any(|name| name == key);
+            let known =
+                supported.contains(&key) || is_of_security || unsupported::find(key).is_some();
             assert!(known, "{kind} key {key} is neither supported nor refused with a reason");
         }
     }

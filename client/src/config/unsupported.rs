@@ -120,11 +120,15 @@ pub(super) const UNSUPPORTED: &[Unsupported] = &[
         why: "records without a key stick to a random partition until its batch is sent",
         instead: "remove the key, or set a custom partitioner",
     },
-    Unsupported { names: SASL, why: "authentication is not built", instead: REMOVE },
+    Unsupported {
+        names: SASL,
+        why: "the setting belongs to Java's login modules",
+        instead: "set sasl.username and sasl.password, or sasl.oauthbearer.token.location",
+    },
     Unsupported {
         names: SSL,
-        why: "TLS is not built",
-        instead: "remove the key and keep security.protocol=PLAINTEXT on a network you trust",
+        why: "TLS is configured by librdkafka's names, with PEM files",
+        instead: "set ssl.ca.location, and perhaps ssl.certificate.location and ssl.key.location",
     },
 ];
 
@@ -146,7 +150,6 @@ const SASL: &[&str] = &[
     "sasl.login.refresh.window.jitter",
     "sasl.login.retry.backoff.max.ms",
     "sasl.login.retry.backoff.ms",
-    "sasl.mechanism",
     "sasl.oauthbearer.assertion.algorithm",
     "sasl.oauthbearer.assertion.claim.aud",
     "sasl.oauthbearer.assertion.claim.exp.seconds",

@@ -133,9 +133,10 @@ impl Driver {
             DriverEvent::Broken { stream, error } => self.stream_failed(stream, &error),
             DriverEvent::Refreshed(outcome) => {
                 self.refreshing = false;
-                if let Err(error) = outcome {
+                if let Err(error) = &outcome {
                     tracing::warn!(%error, "metadata could not be read");
                 }
+                self.fail_denied(&outcome);
             }
         }
     }

@@ -22,6 +22,8 @@ pub(super) struct BrokerSender {
     pub(super) unanswered: usize,
     /// The time of the node's last response, or of the first request after an idle period.
     pub(super) heard: Instant,
+    /// A quota has been reported on this stream.
+    was_throttled: bool,
     /// The node throttles requests until this time.
     pub(super) quiet_until: Instant,
     /// The node is about to stop, so the producer looks up its partitions' new leaders.
@@ -37,6 +39,7 @@ impl Default for BrokerSender {
             line: VecDeque::new(),
             unanswered: 0,
             heard: now,
+            was_throttled: false,
             quiet_until: now,
             draining: false,
         }
@@ -64,6 +67,9 @@ impl BrokerSender {
         self.heard = now;
         self.unanswered = self.unanswered.saturating_sub(answer.receipts.len());
         self.quiet_until = self.quiet_until.max(now + throttle(answer.throttle_ms));
+        if answer.throttle_ms > 0 && !std::mem::replace(&mut self.was_throttled, true) {
+            tracing::warn!(pause_ms = answer.throttle_ms, "a quota slows this producer down");
+        }
         let notice = answer.notice.as_ref().map(wire::Notice::kind);
         self.draining |= notice == Some(wire::NoticeKind::Draining);
     }

@@ -177,7 +177,7 @@ impl Driver {
         match event {
             SenderEvent::Answer { stream, answer } => self.answered(stream, answer),
             SenderEvent::Broken { stream, error } => self.stream_failed(stream, &error),
-            SenderEvent::Refreshed(outcome) => self.refreshed(outcome),
+            SenderEvent::Refreshed(outcome) => self.refreshed(&outcome),
             SenderEvent::Renewed { index, identity } => {
                 let Some(partition) = self.partitions.get_mut(index as usize) else { return };
                 partition.renewing = false;

@@ -12,13 +12,13 @@ use crate::retry::LEADER_PAUSE;
 use crate::rpc;
 
 impl Driver {
-    pub(super) fn refreshed(&mut self, outcome: Result<()>) {
+    pub(super) fn refreshed(&mut self, outcome: &Result<()>) {
         self.refresh = Refresh::Idle;
         if let Err(error) = outcome {
             tracing::warn!(%error, "metadata could not be read");
         }
         self.shared.follow_topics();
-        self.leave_lost_topics();
+        self.leave_lost_topics(outcome);
         self.leave_deposed_leaders();
         for index in std::mem::take(&mut self.leaderless) {
             if let Some(partition) = self.partitions.get_mut(index as usize) {
@@ -28,16 +28,17 @@ impl Driver {
         }
     }
 
-    /// Fails the records of deleted topics. A topic recreated under the same name is a different
-    /// topic, so it must not receive them.
-    fn leave_lost_topics(&mut self) {
+    /// Fails the records of topics that are deleted, or denied to this client. A topic recreated
+    /// under the same name is a different topic, so it must not receive them.
+    fn leave_lost_topics(&mut self, refreshed: &Result<()>) {
         for number in 0..self.partitions.len() {
             let partition = &mut self.partitions[number];
             let (at, id) = (&partition.queue.at, &partition.queue.topic_id);
-            if self.shared.client.metadata().is_known_as(&at.topic, id) {
+            let denial = self.shared.client.denial(refreshed, &at.topic);
+            if denial.is_none() && self.shared.client.metadata().is_known_as(&at.topic, id) {
                 continue;
             }
-            let error = rpc::lost_topic(&at.topic);
+            let error = denial.unwrap_or_else(|| rpc::lost_topic(&at.topic));
             let completed = partition.sequencer.fail_lost(&error);
             self.complete_batches(completed);
             self.fail_unsent(number, &error);

@@ -5,3 +5,4 @@ pub mod compute;
 pub mod coverage_marks;
 pub mod metrics;
 pub mod mutants;
+pub mod refusal_log;

@@ -15,6 +15,13 @@ const OVERLOAD_PAUSE_MS: i32 = 20;
 /// The journal and the segments do not signal that they have freed room, so a waiter polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
+/// Returns the refusal of a batch for which there is no memory now.
+pub(super) fn overloaded(why: &str) -> Failure {
+    let mut failure = failure(FailureCode::Overloaded, why);
+    failure.retry_after_ms = OVERLOAD_PAUSE_MS;
+    failure
+}
+
 impl BrokerCore {
     /// Admits a batch of this size and counts its bytes as pending, if they fit. An idle node
     /// admits any batch.
@@ -25,9 +32,7 @@ impl BrokerCore {
         }
         self.pending.fetch_sub(bytes, Ordering::Relaxed);
         mark!("overloaded");
-        let mut failure = failure(FailureCode::Overloaded, "too many bytes wait for the disks");
-        failure.retry_after_ms = OVERLOAD_PAUSE_MS;
-        Err(failure)
+        Err(overloaded("too many bytes wait for the disks"))
     }
 
     /// Returns the bytes that this node buffers until they are written to disk (S8). Pending
@@ -46,6 +51,12 @@ impl BrokerCore {
                 return;
             }
         }
+    }
+
+    /// Returns how many more bytes may wait for the disks.
+    pub(super) fn free_bytes(&self) -> usize {
+        let waiting = self.waiting_bytes(self.pending.load(Ordering::Relaxed));
+        self.options.settings.pending_bytes.in_memory().saturating_sub(waiting)
     }
 
     fn fits(&self, pending: usize, bytes: usize) -> bool {

@@ -5,6 +5,7 @@
 //! | file | owns |
 //! |---|---|
 //! | `logs`, `admin` | the interfaces for the services |
+//! | `access` | who calls, and the checks between the listeners and those interfaces |
 //! | `limits`, `other_nodes` | what listeners share: limits on ids, and calls to another node |
 //! | `routing` | shard lookup and leadership checks |
 //! | `batch_validation`, `batch_rules`, `time_limits` | checks of a batch, its keys and its timestamps |
@@ -26,6 +27,7 @@
 //! | `stats` | the broker's counters |
 //! | `refusal` | mapping refusals to failures |
 
+pub mod access;
 pub mod admin;
 mod admission;
 mod batch_rules;
@@ -74,10 +76,11 @@ use read_barrier::Barriers;
 use retention_holds::RetentionHolds;
 pub use stats::{BrokerStats, Failures, QueueUsage, TopicStats};
 use topics::Barrier;
-use waymark_node_config::{BrokerSection, ClusterSection, CompactionSection};
+use waymark_node_config::{AuthSection, BrokerSection, ClusterSection, CompactionSection};
 use waymark_node_consensus::env::Env;
 use waymark_node_consensus::{ConfiguredNode, Consensus};
 use waymark_node_state::Feature;
+use waymark_node_state::access::AuditRecord;
 use waymark_proto::ids::{NodeId, ShardId, TopicPartition};
 
 /// The settings that the broker reads, and what the node derives for it.
@@ -87,6 +90,8 @@ pub struct BrokerOptions {
     pub settings: BrokerSection,
     /// The section `[cluster]`.
     pub cluster: ClusterSection,
+    /// The section `[auth]`.
+    pub auth: AuthSection,
     /// The section `[compaction]`.
     pub compaction: CompactionSection,
     /// A shard whose entries take longer than this to commit sends fewer of them at a time.
@@ -111,6 +116,8 @@ impl BrokerOptions {
 #[derive(Debug, Clone)]
 pub struct Broker {
     core: Arc<BrokerCore>,
+    /// The record that a change of a topic through this handle leaves in the history.
+    audit: Option<Arc<AuditRecord>>,
 }
 
 #[derive(Debug)]
@@ -179,7 +186,7 @@ impl Broker {
             erasures: compaction::Erasures::default(),
             stats: BrokerStats::default(),
         };
-        Self { core: Arc::new(core) }
+        Self { core: Arc::new(core), audit: None }
     }
 
     /// Returns a topic's name from the local catalog.

@@ -34,7 +34,7 @@ impl OldTimestamps {
     pub(super) fn publish(&mut self, core: &BrokerCore) {
         self.topics.retain(|_, last| last.elapsed() < NOTED_FOR);
         let names = self.topics.keys().filter_map(|topic| core.topic_name(*topic));
-        core.consensus.set_notes(names.map(|name| health_note(&name)).collect());
+        core.consensus.set_notes("timestamps", names.map(|name| health_note(&name)).collect());
     }
 }
 

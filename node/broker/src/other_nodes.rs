@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::{NodeId, TopicPartition};
 
+use super::access::Caller;
 use super::admin::GroupCommit;
 
 /// A call to another node, which does not forward it again.
@@ -16,8 +17,8 @@ use super::admin::GroupCommit;
 pub struct NodeCall<'a> {
     /// The node that is asked.
     pub node: NodeId,
-    /// The id under which that node logs the call.
-    pub request_id: &'a str,
+    /// The client for which this node asks. That node checks its rights again.
+    pub caller: &'a Caller,
     /// The time by which the answer must arrive.
     pub deadline: Instant,
 }

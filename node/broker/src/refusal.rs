@@ -45,6 +45,7 @@ pub(super) fn refused(refusal: &Refusal) -> Failure {
         Refusal::VersionMismatch { .. }
         | Refusal::ConditionFailed { .. }
         | Refusal::Outdated
+        | Refusal::UserCondition { .. }
         | Refusal::MovedSince { .. } => FailureCode::ConditionFailed,
         Refusal::OnlyCompacted => FailureCode::PolicyViolation,
         Refusal::NoPool(_) => FailureCode::InvalidReplication,
@@ -190,6 +191,7 @@ mod tests {
             Refusal::MembersAssign,
             Refusal::OnlyCompacted,
             Refusal::Outdated,
+            Refusal::UserCondition { exists: true },
         ];
         all.iter().for_each(stands_here);
         all
@@ -231,6 +233,7 @@ mod tests {
             | Refusal::Rebalancing
             | Refusal::MembersAssign
             | Refusal::OnlyCompacted
+            | Refusal::UserCondition { .. }
             | Refusal::Outdated
             | Refusal::Misplaced(_) => {}
         }
@@ -241,12 +244,12 @@ mod tests {
         let codes: Vec<FailureCode> =
             refusals().iter().map(|refusal| refused(refusal).code).collect();
         let different: BTreeSet<String> = codes.iter().map(|code| format!("{code:?}")).collect();
-        // A topic version mismatch, an unexpected next offset, an outdated pass and a concurrent
-        // group reset share a code, because the caller rereads and decides again in each case. A
-        // partition that another member owns shares a code with one that another member has written
-        // to since, and with a rebalance: the member joins again. Two say that the group is of
-        // another kind.
-        assert_eq!(different.len(), codes.len() - 6, "{codes:?}");
+        // A topic version mismatch, an unexpected next offset, an outdated pass, a user that exists
+        // or not, and a concurrent group reset share a code, because the caller rereads and decides
+        // again in each case. A partition that another member owns shares a code with one that
+        // another member has written to since, and with a rebalance: the member joins again. Two
+        // say that the group is of another kind.
+        assert_eq!(different.len(), codes.len() - 7, "{codes:?}");
         assert!(refusals().iter().all(|refusal| !refused(refusal).message.is_empty()));
     }
 

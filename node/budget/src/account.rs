@@ -7,15 +7,16 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 
 use parking_lot::Mutex;
-use tokio::io::AsyncWrite as _;
+use tokio::io::{AsyncRead as _, AsyncWrite as _, ReadBuf};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use waymark_proto::transport::BoxedIo;
+use waymark_proto::transport::{BoxedIo, TlsPeer};
 
 use super::lanes::{Holdings, LANES, Lanes, POOLS};
+use super::shares::CountedConnection;
 
 /// Why the node closes a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,6 +24,7 @@ pub(super) enum Closed {
     Idle,
     Slow,
     NoMemory,
+    NoLogin,
 }
 
 /// The direction of an operation on a socket.
@@ -52,14 +54,21 @@ pub struct Account {
     pub(super) progress: AtomicUsize,
     pub(super) remote: Option<SocketAddr>,
     pub(super) is_write_vectored: bool,
+    /// The principals for which the connection counts. A proxy's connection may serve several.
+    pub(super) principals: Mutex<Vec<CountedConnection<Arc<str>>>>,
+    /// Held while a credential is checked, until one has been right.
+    pub(super) logins: tokio::sync::Mutex<()>,
     socket: Mutex<SocketState>,
     closed: CancellationToken,
 }
 
 #[derive(Debug)]
 struct SocketState {
-    /// `None` once the connection is closed.
+    /// `None` during a handshake, and once the connection is closed.
     stream: Option<BoxedIo>,
+    tls: Option<Arc<TlsPeer>>,
+    /// The bytes that may still be read before the connection has authenticated.
+    unread_limit: Option<usize>,
     /// The task that serves the connection.
     waker: Option<Waker>,
     /// The time of the last transfer, or of the connection's start.
@@ -73,7 +82,9 @@ impl Account {
         let remote = stream.remote();
         let is_write_vectored = stream.is_write_vectored();
         let socket = SocketState {
+            tls: stream.tls().cloned(),
             stream: Some(stream),
+            unread_limit: None,
             waker: None,
             active_at: Instant::now(),
             has_sent: false,
@@ -89,6 +100,8 @@ impl Account {
             progress: AtomicUsize::new(0),
             remote,
             is_write_vectored,
+            logins: tokio::sync::Mutex::default(),
+            principals: Mutex::default(),
             socket: Mutex::new(socket),
             closed: CancellationToken::new(),
         })
@@ -111,8 +124,59 @@ impl Account {
     }
 
     pub(super) fn drop_socket(&self) {
-        self.socket.lock().stream = None;
+        drop(self.take_stream());
+        self.principals.lock().clear();
         self.wake();
+    }
+
+    pub(super) fn take_stream(&self) -> Option<BoxedIo> {
+        self.socket.lock().stream.take()
+    }
+
+    pub(super) fn put_stream(&self, stream: BoxedIo) {
+        let mut socket = self.socket.lock();
+        socket.tls = stream.tls().cloned();
+        socket.stream = Some(stream).filter(|_| !self.closed.is_cancelled());
+    }
+
+    /// Returns the other end, if TLS protects the connection.
+    pub fn tls(&self) -> Option<Arc<TlsPeer>> {
+        self.socket.lock().tls.clone()
+    }
+
+    /// Returns how many more bytes are read, if the connection has yet to authenticate.
+    pub fn unread_limit(&self) -> Option<usize> {
+        self.socket.lock().unread_limit
+    }
+
+    pub(super) fn limit_reads(&self, limit: Option<usize>) {
+        if std::mem::replace(&mut self.socket.lock().unread_limit, limit).is_some() {
+            self.wake();
+        }
+    }
+
+    /// Reads from the socket, but no more than the limit before a login.
+    pub(super) fn poll_read(
+        &self,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let read = self.poll_limited(cx, Transfer::Read, |stream, cx, limit| {
+            let before = buf.filled().len();
+            match limit {
+                None => ready!(stream.poll_read(cx, buf))?,
+                Some(0) => return Poll::Pending,
+                Some(limit) => {
+                    let mut part =
+                        ReadBuf::new(buf.initialize_unfilled_to(limit.min(buf.remaining())));
+                    ready!(stream.poll_read(cx, &mut part))?;
+                    let read = part.filled().len();
+                    buf.advance(read);
+                }
+            }
+            Poll::Ready(Ok(buf.filled().len() - before))
+        });
+        read.map_ok(drop)
     }
 
     /// Wakes the task that serves the connection.
@@ -128,11 +192,25 @@ impl Account {
         transfer: Transfer,
         operation: impl FnOnce(Pin<&mut BoxedIo>, &mut Context<'_>) -> Poll<io::Result<usize>>,
     ) -> Poll<io::Result<usize>> {
+        self.poll_limited(cx, transfer, |stream, cx, _| operation(stream, cx))
+    }
+
+    fn poll_limited(
+        &self,
+        cx: &mut Context<'_>,
+        transfer: Transfer,
+        operation: impl FnOnce(
+            Pin<&mut BoxedIo>,
+            &mut Context<'_>,
+            Option<usize>,
+        ) -> Poll<io::Result<usize>>,
+    ) -> Poll<io::Result<usize>> {
         let mut socket = self.socket.lock();
+        let limit = socket.unread_limit;
         let Some(stream) = &mut socket.stream else {
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         };
-        let polled = operation(Pin::new(stream), cx);
+        let polled = operation(Pin::new(stream), cx, limit);
         match polled {
             Poll::Pending => {
                 socket.is_write_blocked |= transfer == Transfer::Write;
@@ -143,8 +221,12 @@ impl Account {
                 (socket.active_at, socket.has_sent) =
                     (Instant::now(), socket.has_sent || transfer == Transfer::Read);
                 self.progress.fetch_add(bytes, Relaxed);
+                if transfer == Transfer::Read {
+                    socket.unread_limit = limit.map(|limit| limit - bytes);
+                }
             }
-            Poll::Ready(_) => {}
+            // TLS writes its last bytes in a flush.
+            Poll::Ready(_) => socket.is_write_blocked &= transfer == Transfer::Read,
         }
         polled
     }

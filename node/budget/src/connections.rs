@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -11,9 +11,13 @@ use std::task::{Context, Poll};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Duration, Instant};
+use tonic::transport::server::Connected;
 use waymark_node_base::mutants;
+use waymark_node_base::refusal_log::RefusalLog;
+use waymark_proto::transport::TlsPeer;
 
 use super::account::{Account, Closed, Transfer};
+use super::shares::CountedConnection;
 
 /// A connection is idle after this time without a transfer: longer than between two heartbeats of a
 /// group's member. One that has never sent a byte is idle at once.
@@ -35,6 +39,7 @@ struct ConnectionTable {
     open: BTreeMap<u64, Arc<Account>>,
     next: u64,
     logged_at: Option<Instant>,
+    refusals: RefusalLog,
 }
 
 impl Connections {
@@ -45,6 +50,11 @@ impl Connections {
 
     pub(super) fn most(&self) -> usize {
         self.most
+    }
+
+    /// Returns whether a refusal has not been logged lately.
+    pub(super) fn is_new_refusal(&self, address: IpAddr, why: &str) -> bool {
+        self.table.lock().refusals.is_new(Some(address), why, Instant::now())
     }
 
     /// Returns all open connections with their numbers.
@@ -70,7 +80,7 @@ impl Connections {
         let number = table.next;
         table.next += 1;
         table.open.insert(number, Arc::clone(&account));
-        Some(Socket { account, number, table: Arc::clone(&self.table) })
+        Some(Socket { account, number, table: Arc::clone(&self.table), of_address: None })
     }
 }
 
@@ -91,6 +101,7 @@ pub struct Socket {
     account: Arc<Account>,
     number: u64,
     table: Arc<Mutex<ConnectionTable>>,
+    pub(super) of_address: Option<CountedConnection<IpAddr>>,
 }
 
 impl Socket {
@@ -99,9 +110,27 @@ impl Socket {
         &self.account
     }
 
+    /// Logs why the connection is refused, once a minute for each address and cause.
+    pub fn log_refusal(&self, why: &str) {
+        let address = self.remote();
+        if self.table.lock().refusals.is_new(address.map(|it| it.ip()), why, Instant::now()) {
+            let address = address.map(tracing::field::display);
+            tracing::warn!(address, why, "a connection was refused");
+        }
+    }
+
     /// Returns the client's address, if the stream has one.
     pub fn remote(&self) -> Option<SocketAddr> {
         self.account.remote
+    }
+}
+
+/// Tells each gRPC call on the connection who is at the other end.
+impl Connected for Socket {
+    type ConnectInfo = Option<Arc<TlsPeer>>;
+
+    fn connect_info(&self) -> Self::ConnectInfo {
+        self.account.tls()
     }
 }
 
@@ -118,11 +147,7 @@ impl AsyncRead for Socket {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let before = buf.filled().len();
-        let read = self.account.poll_socket(cx, Transfer::Read, |stream, cx| {
-            stream.poll_read(cx, buf).map_ok(|()| buf.filled().len() - before)
-        });
-        read.map_ok(drop)
+        self.account.poll_read(cx, buf)
     }
 }
 

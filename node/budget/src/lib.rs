@@ -5,6 +5,8 @@
 //! | file | owns |
 //! |---|---|
 //! | `connections` | the limit on connections, and which one makes room for a new one |
+//! | `shares` | the limits for one address and for one principal |
+//! | `login` | the handshake, and the cost of a connection that has yet to authenticate |
 //! | `account` | what one connection holds, and its socket |
 //! | `lanes` | the pools of memory, their sizes and their queues |
 //! | `lease` | the memory of one request or response |
@@ -15,9 +17,12 @@ mod account;
 mod connections;
 mod lanes;
 mod lease;
+mod login;
 mod repeats;
+mod shares;
 mod slow_clients;
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use tokio_util::task::AbortOnDropHandle;
@@ -28,7 +33,9 @@ pub use self::connections::{Connections, Socket};
 use self::lanes::Lanes;
 pub use self::lanes::{MEDIUM, Pool, SHORT};
 pub use self::lease::{ALLOWANCE, Lease, RECORDS_WAIT};
+pub use self::login::LOGIN_BYTES;
 pub use self::repeats::{MOST_REPEATS, Repeats};
+use self::shares::ConnectionCounts;
 pub use self::slow_clients::POLL_CHECK;
 
 /// The connections and the memory of the listeners that share it. Clones share both.
@@ -36,6 +43,10 @@ pub use self::slow_clients::POLL_CHECK;
 pub struct Budget {
     connections: Connections,
     lanes: Arc<Lanes>,
+    by_address: ConnectionCounts<IpAddr>,
+    /// The most connections from one address, for the listener that has this clone.
+    address_limit: Option<usize>,
+    by_principal: ConnectionCounts<Arc<str>>,
     _closing_slow_clients: Arc<AbortOnDropHandle<()>>,
 }
 
@@ -45,12 +56,38 @@ impl Budget {
         let lanes = Arc::new(Lanes::new(pending_bytes));
         let closing = tokio::spawn(slow_clients::close(Arc::clone(&lanes), connections.clone()));
         let _closing_slow_clients = Arc::new(AbortOnDropHandle::new(closing));
-        Self { connections, lanes, _closing_slow_clients }
+        let (by_address, address_limit, by_principal) = Default::default();
+        Self { connections, lanes, by_address, address_limit, by_principal, _closing_slow_clients }
+    }
+
+    /// Returns a clone that admits at most so many connections from one address.
+    #[must_use]
+    pub fn limiting_addresses(&self, most: usize) -> Self {
+        Self { address_limit: Some(most), ..self.clone() }
+    }
+
+    /// Returns the limit on connections from one address, if there is one.
+    pub fn address_limit(&self) -> Option<usize> {
+        self.address_limit
     }
 
     /// Takes in a new connection, or closes it and returns `None` if there is no room.
     pub fn admit(&self, stream: BoxedIo) -> Option<Socket> {
-        self.connections.admit(Account::new(Arc::clone(&self.lanes), stream))
+        let limited = stream.remote().map(|remote| remote.ip()).zip(self.address_limit);
+        let of_address = limited.and_then(|(address, most)| self.by_address.enter(address, most));
+        if let (Some((address, connections)), None) = (limited, &of_address) {
+            if self.connections.is_new_refusal(address, "too many") {
+                tracing::warn!(
+                    %address,
+                    connections,
+                    "a client was refused: its address has listen.connections_per_address"
+                );
+            }
+            return None;
+        }
+        let mut socket = self.connections.admit(Account::new(Arc::clone(&self.lanes), stream))?;
+        socket.of_address = of_address;
+        Some(socket)
     }
 
     /// Returns the limit on connections.

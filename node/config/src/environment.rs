@@ -1,7 +1,10 @@
 //! Reads settings from environment variables. Ignores the service variables that Kubernetes injects
 //! into every container, which have our prefix if a service is named like `waymark-node`.
 
-use super::{ConfigError, is_section, present_name, unknown_section};
+use super::{
+    AuthSection, ConfigError, Section as _, Setting, TlsSection, is_section, present_name,
+    unknown_section,
+};
 
 /// The prefix of variables that hold settings.
 pub(super) const PREFIX: &str = "WAYMARK_";
@@ -18,7 +21,7 @@ pub(super) fn override_from(
     };
     let rest = rest.to_ascii_lowercase();
     let split = rest.split_once('_');
-    let Some((section, key)) = split.filter(|(section, _)| is_section(section)) else {
+    let Some((section, key)) = split.filter(|(section, key)| is_read(section, key)) else {
         return Ok(());
     };
     // Parse the value as TOML, and fall back to treating it as an unquoted string.
@@ -32,6 +35,17 @@ pub(super) fn override_from(
         .ok_or_else(|| unknown_section(section))?;
     settings.insert(present_name(section, key).to_owned(), raw);
     Ok(())
+}
+
+/// Returns whether a variable counts as a setting, be it an unknown one. Releases without `[tls]`
+/// and `[auth]` ignored their variables, so there only the real settings count.
+pub(super) fn is_read(section: &str, key: &str) -> bool {
+    let has_key = |settings: Vec<Setting>| settings.iter().any(|setting| setting.key == key);
+    match section {
+        TlsSection::NAME => has_key(TlsSection::settings()),
+        AuthSection::NAME => has_key(AuthSection::settings()),
+        _ => is_section(section),
+    }
 }
 
 /// Matches Kubernetes service variables: `X_SERVICE_HOST`, `X_SERVICE_PORT`, `X_SERVICE_PORT_NAME`,

@@ -3,7 +3,7 @@
 //!
 //! | file | owns |
 //! |---|---|
-//! | `sections` | the settings themselves |
+//! | `sections`, `security`, `kafka_listeners`, `listed_nodes` | the settings themselves |
 //! | `section` | how they are declared |
 //! | `value` | sizes, times, counts |
 //! | `advertised` | the advertised addresses |
@@ -15,32 +15,36 @@
 
 mod advertised;
 mod environment;
+mod kafka_listeners;
+mod listed_nodes;
 mod malformed;
 mod open_files;
 mod page;
 mod section;
 mod sections;
+mod security;
 mod slips;
 mod value;
 
 use std::collections::BTreeSet;
 
 pub use advertised::{DerivedAddress, reached_from_here};
+use kafka_listeners::{KAFKA_LISTENERS, read_listeners};
+pub use kafka_listeners::{KafkaListenerSettings, KafkaProtocol};
+pub use listed_nodes::ListedNode;
+use listed_nodes::{NODES, read_nodes};
 pub use malformed::MalformedAddress;
 pub use open_files::OpenFiles;
 pub use page::commented_defaults;
+use section::Section;
 pub use section::Setting;
-use section::{Section, is_address};
 pub use sections::{
     AdvertiseSection, BrokerSection, ClusterSection, CompactionSection, ConsensusSection,
     JournalSection, ListenSection, LogSection, MetricsSection, NetworkSection, NodeSection,
     StoreSection,
 };
+pub use security::{AuthMode, AuthSection, CertificateName, TlsSection, TlsUse};
 pub use value::Size;
-
-/// The one setting that is a list.
-const NODES: &str = "nodes";
-const ENTRY_KEYS: [&str; 5] = ["id", "rack", "client", "peer", "kafka"];
 
 /// Former setting names, which remain valid: section, old name, new name.
 const FORMER_NAMES: [(&str, &str, &str); 7] = [
@@ -52,21 +56,6 @@ const FORMER_NAMES: [(&str, &str, &str); 7] = [
     ("store", "last_reserve_bytes", "critical_free_bytes"),
     ("store", "reserve_bytes", "min_free_bytes"),
 ];
-
-/// A node of the cluster, as all nodes list it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ListedNode {
-    /// Its id.
-    pub id: u32,
-    /// The node's rack; may be empty. Replicas of a shard prefer different racks.
-    pub rack: String,
-    /// The `host:port` advertised to clients.
-    pub client: String,
-    /// `host:port` that the other nodes dial.
-    pub peer: String,
-    /// The `host:port` advertised to Kafka clients; empty if the node has no Kafka listener.
-    pub kafka: String,
-}
 
 /// Why a configuration is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -125,6 +114,12 @@ pub struct Config {
     pub node: NodeSection,
     /// `[listen]`.
     pub listen: ListenSection,
+    /// `listen.kafka_listeners`, as written.
+    pub kafka_listeners: Vec<KafkaListenerSettings>,
+    /// `[tls]`.
+    pub tls: TlsSection,
+    /// `[auth]`.
+    pub auth: AuthSection,
     /// `[advertise]`.
     pub advertise: AdvertiseSection,
     /// `[cluster]`, without its list.
@@ -157,6 +152,8 @@ macro_rules! each_section {
         $do!(listen: ListenSection);
         $do!(advertise: AdvertiseSection);
         $do!(cluster: ClusterSection);
+        $do!(tls: TlsSection);
+        $do!(auth: AuthSection);
         $do!(journal: JournalSection);
         $do!(store: StoreSection);
         $do!(consensus: ConsensusSection);
@@ -232,6 +229,10 @@ impl Config {
             self.nodes = read_nodes(raw)?;
             return Ok(());
         }
+        if (section, key) == (ListenSection::NAME, KAFKA_LISTENERS) {
+            self.kafka_listeners = read_listeners(raw)?;
+            return Ok(());
+        }
         macro_rules! set {
             ($field:ident: $section:ty) => {
                 if section == <$section>::NAME {
@@ -280,6 +281,9 @@ impl Config {
         if let Some((_, why)) = contradictions.into_iter().find(|(is_one, _)| *is_one) {
             return Err(ConfigError::Contradiction(why.to_owned()));
         }
+        if let Some(why) = self.listener_contradiction().or_else(|| self.security_contradiction()) {
+            return Err(ConfigError::Contradiction(why));
+        }
         if let Some(malformed) = self.malformed_listener() {
             return Err(ConfigError::Address(malformed));
         }
@@ -314,44 +318,6 @@ impl Config {
         }
         Ok(())
     }
-}
-
-fn read_nodes(raw: &toml::Value) -> Result<Vec<ListedNode>, ConfigError> {
-    let wrong = |value: &toml::Value| ConfigError::WrongKind {
-        key: "cluster.nodes".to_owned(),
-        value: value.to_string(),
-        form: "a list of tables with id, rack, client and peer",
-    };
-    let entries = raw.as_array().ok_or_else(|| wrong(raw))?;
-    entries.iter().map(|entry| read_node(entry, &wrong(entry))).collect()
-}
-
-fn read_node(raw: &toml::Value, wrong: &ConfigError) -> Result<ListedNode, ConfigError> {
-    let entry = raw.as_table().ok_or_else(|| wrong.clone())?;
-    if let Some(key) = entry.keys().find(|key| !ENTRY_KEYS.contains(&key.as_str())) {
-        let (key, known) = (format!("cluster.nodes.{key}"), ENTRY_KEYS.join(", "));
-        return Err(ConfigError::UnknownKey { key, known });
-    }
-    let text = |key: &str| entry.get(key).and_then(toml::Value::as_str).map(str::to_owned);
-    let reached_at = |key: &str| {
-        let address = text(key).ok_or_else(|| wrong.clone())?;
-        if is_address(&address) {
-            return Ok(address);
-        }
-        let (key, legal) = (format!("cluster.nodes.{key}"), "host:port".to_owned());
-        Err(ConfigError::OutOfRange { key, value: format!("{address:?}"), legal })
-    };
-    let id = entry.get("id").and_then(toml::Value::as_integer);
-    Ok(ListedNode {
-        id: id
-            .and_then(|id| u32::try_from(id).ok())
-            .filter(|id| *id > 0)
-            .ok_or_else(|| wrong.clone())?,
-        rack: text("rack").unwrap_or_default(),
-        client: reached_at("client")?,
-        peer: reached_at("peer")?,
-        kafka: if entry.contains_key("kafka") { reached_at("kafka")? } else { String::new() },
-    })
 }
 
 /// Returns the current name of a setting that may have been renamed.
@@ -390,6 +356,8 @@ fn unknown(section: &str, key: &str) -> ConfigError {
     let mut known: Vec<&str> = settings.into_iter().flatten().map(|setting| setting.key).collect();
     if section == ClusterSection::NAME {
         known.push(NODES);
+    } else if section == ListenSection::NAME {
+        known.push(KAFKA_LISTENERS);
     }
     ConfigError::UnknownKey { key: format!("{section}.{key}"), known: known.join(", ") }
 }

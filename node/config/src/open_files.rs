@@ -9,8 +9,8 @@ use super::Config;
 /// higher limit adds its share, because a larger node has a longer journal.
 const RESERVED: u32 = 256;
 const RESERVED_PART: u32 = 32;
-/// Connections that the peer listener takes from each node. A node needs two, and more while broken
-/// ones have not timed out. Half as many are reserved for connections to each node.
+/// Connections that the peer listener takes from each node. A node needs three, and more while
+/// broken ones have not timed out. Half as many are reserved for connections to each node.
 const PER_PEER: u32 = 8;
 /// The least and the most of each derived number. The most bounds memory.
 const LEAST: u32 = 16;

@@ -3,7 +3,7 @@
 
 use std::fmt::Write;
 
-use super::{ClusterSection, Config, Setting};
+use super::{ClusterSection, Config, ListenSection, Setting};
 use crate::section::Section;
 
 const OPENING: &str = "\
@@ -27,6 +27,17 @@ const NODES: &str = "\
 nodes = []
 ";
 
+const KAFKA_LISTENERS: &str = "\
+# Further listeners for Kafka clients. `advertise` gives each node's address, by default its client host with this port.
+# `mechanisms` lists the SASL mechanisms: by default SCRAM, and over TLS also PLAIN and OAUTHBEARER.
+#
+# [[listen.kafka_listeners]]
+# name = \"external\"
+# address = \"0.0.0.0:9094\"
+# protocol = \"SASL_SSL\"
+# advertise = { 1 = \"k1.example:9094\", 2 = \"k2.example:9094\", 3 = \"k3.example:9094\" }
+";
+
 /// Returns the text of `deploy/node.toml`.
 #[must_use]
 pub fn commented_defaults() -> String {
@@ -45,6 +56,9 @@ pub fn commented_defaults() -> String {
         if name == ClusterSection::NAME {
             page.push('\n');
             page.push_str(NODES);
+        } else if name == ListenSection::NAME {
+            page.push('\n');
+            page.push_str(KAFKA_LISTENERS);
         }
     }
     page

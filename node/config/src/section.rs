@@ -32,6 +32,11 @@ pub(super) fn either() -> Legal<bool> {
     Legal { words: "true or false".to_owned(), holds: Box::new(|_| true) }
 }
 
+/// Accepts every word of a value that has few.
+pub(super) fn any_word<T: Value>() -> Legal<T> {
+    Legal { words: T::FORM.to_owned(), holds: Box::new(|_| true) }
+}
+
 pub(super) fn any_text() -> Legal<String> {
     Legal { words: "any text".to_owned(), holds: Box::new(|_| true) }
 }
@@ -153,7 +158,7 @@ macro_rules! section {
                     key: stringify!($field),
                     about: &[$( $doc, )+],
                     default: default.$field.in_file(),
-                    legal: $legal.words,
+                    legal: { let legal: $crate::section::Legal<$kind> = $legal; legal.words },
                 }, )+ ]
             }
 

@@ -3,9 +3,10 @@
 
 use std::time::Duration;
 
+use super::kafka_listeners::KafkaProtocol;
 use super::section::{
-    OFF, address, address_of_a_host, address_or_off, any_text, between, derived_or_between, either,
-    not_empty, one_of, section,
+    OFF, address, address_of_a_host, address_or_off, any_text, any_word, between,
+    derived_or_between, either, not_empty, one_of, section,
 };
 use super::value::Size;
 
@@ -37,17 +38,25 @@ section! {
     /// Addresses on which this node listens. Others may reach the node at different addresses,
     /// which `advertise` or the list of nodes gives.
     ListenSection = "listen" {
-        /// Listen address for clients. The default is local because there is no authentication.
+        /// Listen address for clients. The default is local because a node is open until `tls`
+        /// and `auth` are set.
         client: String = "127.0.0.1:7001".to_owned(), address();
         /// Listen address for the other nodes. Use a network that only they can reach.
         peer: String = "127.0.0.1:7101".to_owned(), address();
         /// Listen address for Kafka clients. Kafka's usual port is 9092.
         kafka: String = OFF.to_owned(), address_or_off();
+        /// Security protocol of that listener, by Kafka's name.
+        kafka_protocol: KafkaProtocol = KafkaProtocol::Plaintext, any_word();
         /// Maximum number of client connections, of both protocols together. At the limit, the one
         /// that has been idle longest makes room for a new one. 0 derives the number from the
         /// process's limit of open files: about a third of it, at most 20000. A number that the
         /// limit cannot hold is lowered, with a warning.
         connections: u32 = 0, derived_or_between(16, 1_000_000);
+        /// Maximum connections from one address to the Kafka listeners. With `auth.mode` enforce,
+        /// the limit also holds for `client`.
+        connections_per_address: u32 = 5_000, between(1, 1_000_000);
+        /// Maximum concurrent calls on one gRPC connection, with `auth.mode` enforce.
+        streams_per_connection: u32 = 1_000, between(1, 1_000_000);
     }
 }
 

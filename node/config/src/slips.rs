@@ -3,8 +3,8 @@
 
 use strsim::{damerau_levenshtein, jaro};
 
-use super::environment::{PREFIX, is_of_kubernetes};
-use super::{ClusterSection, Config, NODES, Section, is_section};
+use super::environment::{PREFIX, is_of_kubernetes, is_read};
+use super::{ClusterSection, Config, NODES, Section};
 
 /// A name counts as misspelt within this many edits of a known one.
 const MOST_EDITS: usize = 2;
@@ -18,6 +18,9 @@ const OF_KAFKA: [(&str, &str); 3] = [
     ("KAFKA_LISTENERS", "WAYMARK_LISTEN_KAFKA"),
     ("WAYMARK_LISTENERS", "WAYMARK_LISTEN_KAFKA"),
 ];
+
+/// The beginnings of variables that must not be ignored in silence.
+const SECURITY: [&str; 2] = ["WAYMARK_TLS_", "WAYMARK_AUTH_"];
 
 /// A setting as the environment names it.
 struct SettingVariable {
@@ -42,11 +45,16 @@ pub(super) fn of_environment(environment: &[(String, String)]) -> Vec<String> {
     let known = setting_variables();
     let is_ignored = |name: &str, value: &str| match name.strip_prefix(PREFIX) {
         Some(rest) if is_of_kubernetes(rest, value) => false,
-        Some(rest) => rest.split_once('_').is_none_or(|(it, _)| !is_section(&it.to_lowercase())),
+        Some(rest) => rest.to_lowercase().split_once('_').is_none_or(|(it, key)| !is_read(it, key)),
         None => true,
     };
     let slip = |(name, value): &(String, String)| {
         let meant = is_ignored(name, value).then(|| likely_meant(name, &known))?;
+        if meant.is_empty() && SECURITY.iter().any(|prefix| name.starts_with(prefix)) {
+            return (!is_of_kubernetes(name, value)).then(|| {
+                format!("the variable {name} is no setting and is ignored: see docs/security.md")
+            });
+        }
         // Whoever sets both knows the right name, and the other one is for another program.
         let is_set = |meant: &&str| environment.iter().any(|(name, _)| name == meant);
         (!meant.is_empty() && !meant.iter().any(is_set)).then(|| {

@@ -135,6 +135,63 @@ impl Value for u32 {
     }
 }
 
+impl Value for Vec<String> {
+    const FORM: &'static str = "a list of texts in quotes";
+
+    /// Also reads one text with semicolons, as Kafka writes lists of principals.
+    fn read(raw: &toml::Value) -> Option<Self> {
+        if let Some(text) = raw.as_str() {
+            let items = text.split(';').map(str::trim).filter(|item| !item.is_empty());
+            return Some(items.map(str::to_owned).collect());
+        }
+        raw.as_array()?.iter().map(String::read).collect()
+    }
+
+    fn show(&self) -> String {
+        self.join(";")
+    }
+
+    fn in_file(&self) -> String {
+        toml::Value::from(self.clone()).to_string()
+    }
+}
+
+/// Declares a value that is one of a few words, in any letter case.
+macro_rules! words {
+    (
+        $(#[$about:meta])+
+        $name:ident = $form:literal { $( $(#[$doc:meta])+ $value:ident = $word:literal, )+ }
+    ) => {
+        $(#[$about])+
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd)]
+        pub enum $name {
+            $( $(#[$doc])+ $value, )+
+        }
+
+        impl std::fmt::Display for $name {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.write_str(match self {
+                    $( Self::$value => $word, )+
+                })
+            }
+        }
+
+        impl $crate::value::Value for $name {
+            const FORM: &'static str = $form;
+
+            fn read(raw: &toml::Value) -> Option<Self> {
+                let text = raw.as_str()?;
+                [$( Self::$value, )+].into_iter().find(|it| it.show().eq_ignore_ascii_case(text))
+            }
+
+            fn show(&self) -> String {
+                self.to_string()
+            }
+        }
+    };
+}
+pub(super) use words;
+
 impl Value for bool {
     const FORM: &'static str = "true or false";
 

@@ -41,8 +41,8 @@ pub use bootstrap::upgrade::{Program, Programs, UpgradeError};
 use bootstrap::{catalog_bootstrap, formation};
 pub use network::{
     CatchUpProgress, CompactionStatus, ConfiguredNode, DiskSpace, DiskSpaceOptions, EraseRequest,
-    ErasedShard, HealthIssue, HeartbeatInfo, LedShard, MOST_POSITIONS, NetworkOptions, NodeReport,
-    Note, OffsetStatus, PartitionStatus, PeerError, RemovalForecast, ReplicaStatus,
+    ErasedShard, FROM_HEADER, HealthIssue, HeartbeatInfo, LedShard, MOST_POSITIONS, NetworkOptions,
+    NodeReport, Note, OffsetStatus, PartitionStatus, PeerError, RemovalForecast, ReplicaStatus,
     ReplicaStatusRequest, SpaceLevel, StatusRequest,
 };
 use node::context::NodeContext;

@@ -1,12 +1,12 @@
 //! Parses the metadata of one call: its id, its deadline, whether another node forwarded it, and
 //! the required features. Owns the names of the metadata keys. Never inspects a message.
 
-use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderValue};
 use tokio::time::Instant;
+use waymark_node_broker::access::Caller;
 use waymark_node_broker::groups::coordinator::Actor;
 use waymark_node_budget::Account;
 use waymark_proto::failure::{Failure, FailureCode};
@@ -27,8 +27,6 @@ pub(super) const HOP: &str = "waymark-hop";
 pub(super) const FOR_KAFKA: &str = "waymark-for-kafka";
 /// The name that a client gives itself.
 pub(super) const CLIENT_ID: &str = "waymark-client-id";
-/// The address of the original client, sent together with [`HOP`].
-pub(super) const CLIENT_ADDRESS: &str = "waymark-client-address";
 /// gRPC's own deadline.
 pub(super) const GRPC_TIMEOUT: &str = "grpc-timeout";
 
@@ -59,31 +57,6 @@ pub(super) struct CallContext {
     relay: Option<Arc<OnceLock<String>>>,
 }
 
-/// The caller's identity, taken from the transport and the metadata, never from the message.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Caller {
-    /// The name that the client gave itself; may be empty.
-    pub(super) client_id: String,
-    /// The client's address; empty if the transport does not know it.
-    pub(super) address: String,
-}
-
-/// Maximum length of a client id, in bytes.
-const MAX_CLIENT_ID: usize = 1024;
-
-impl Caller {
-    /// Reads the caller's identity. A forwarded call carries the original client's address.
-    fn read(headers: &HeaderMap, remote: Option<SocketAddr>) -> Self {
-        let text = |name| headers.get(name).and_then(|value: &HeaderValue| value.to_str().ok());
-        let passed_on = headers.get(HOP).and(text(CLIENT_ADDRESS));
-        let remote = || remote.map(|address| address.to_string()).unwrap_or_default();
-        Self {
-            client_id: text(CLIENT_ID).unwrap_or_default().chars().take(MAX_CLIENT_ID).collect(),
-            address: passed_on.map_or_else(remote, str::to_owned),
-        }
-    }
-}
-
 impl CallContext {
     /// Reads the metadata of a call.
     ///
@@ -91,7 +64,7 @@ impl CallContext {
     /// Fails if the call is for another cluster or requires an inactive feature.
     pub(super) fn read(
         headers: &HeaderMap,
-        remote: Option<SocketAddr>,
+        caller: Caller,
         account: Arc<Account>,
         id: Arc<str>,
         cluster: Option<ClusterId>,
@@ -100,7 +73,6 @@ impl CallContext {
         check_required(headers)?;
         let relay = headers.get(HOP).is_none().then(Arc::default);
         let require = headers.get(REQUIRE).cloned();
-        let caller = Caller::read(headers, remote);
         Ok(Self { id, deadline: deadline(headers), caller, require, account, relay })
     }
 
@@ -145,8 +117,7 @@ impl CallContext {
 
     /// Returns the actor to record in a group's history; `member` is empty for an operator.
     pub(super) fn actor(&self, member: &str) -> Actor {
-        let Caller { client_id, address } = self.caller.clone();
-        Actor { member: member.to_owned(), client_id, address }
+        self.caller.actor(member)
     }
 
     /// Returns the deadline for a message's own timeout, capped at the call's deadline.
@@ -246,7 +217,7 @@ mod tests {
     fn read(pairs: &[(&'static str, &str)]) -> Result<CallContext, Failure> {
         CallContext::read(
             &headers(pairs),
-            None,
+            Caller::default(),
             Account::detached(),
             "id".into(),
             Some(ClusterId([7; 16])),
@@ -287,16 +258,6 @@ mod tests {
         let call = read(&[]).expect("a good call");
         assert!(call.pass_on("n2:7001".into()));
         assert_eq!(call.relay_target(), Some("n2:7001"));
-    }
-
-    #[tokio::test]
-    async fn where_a_call_came_from_is_the_transports_word_unless_a_node_passed_it_on() {
-        let remote = Some("10.0.0.7:5000".parse().expect("an address"));
-        let caller = |pairs: &[(&'static str, &str)]| Caller::read(&headers(pairs), remote);
-        let claimed = caller(&[(CLIENT_ADDRESS, "1.1.1.1:1"), (CLIENT_ID, "billing")]);
-        assert_eq!((&*claimed.address, &*claimed.client_id), ("10.0.0.7:5000", "billing"));
-        let passed_on = caller(&[(HOP, "1"), (CLIENT_ADDRESS, "1.1.1.1:1")]);
-        assert_eq!(passed_on.address, "1.1.1.1:1");
     }
 
     #[test]

@@ -8,15 +8,16 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
-use http::HeaderValue;
-use tonic::metadata::{AsciiMetadataKey, MetadataMap};
+use http::{Extensions, HeaderMap, HeaderName, HeaderValue};
+use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::v1;
 
 use super::Api;
-use super::call::{CLIENT_ADDRESS, CLIENT_ID, CallContext, HOP, REQUEST_ID, REQUIRE};
+use super::authentication::vouch;
+use super::call::{CallContext, REQUEST_ID, REQUIRE};
 use super::convert::cluster::node_number;
 use super::forwarding::silenced;
 use super::node_clients;
@@ -108,7 +109,7 @@ pub(super) async fn ask_other_leaders<Q, A, F>(
     let nodes = misplaced(answers, node_number(api.parts.node));
     let asked = nodes.into_iter().map(|(address, items)| {
         let part = items.iter().filter_map(|item| queries.get(*item).cloned()).collect();
-        let sent = api.peers.channel(&address).map(|channel| ask(channel, request(call, part)));
+        let sent = api.parts.channels.to(&address).map(|channel| ask(channel, request(call, part)));
         async move {
             match sent {
                 Some(sent) => (items, Some(answer(api, &address, sent).await)),
@@ -143,7 +144,7 @@ where
 {
     let others = api.admin().nodes().into_iter().filter(|view| view.node != api.parts.node);
     let asked = others.map(|view| {
-        let channel = api.peers.channel(&view.address);
+        let channel = api.parts.channels.to(&view.address);
         let sent = channel.map(|channel| ask(channel, request(call, question.clone())));
         async move {
             let answered = match sent {
@@ -185,22 +186,16 @@ fn unanswered<A: ItemAnswer>(
 
 /// Builds a request for part of a call, carrying the call's metadata.
 fn request<Q>(call: &CallContext, part: Q) -> Request<Q> {
-    let mut request = Request::new(part);
-    request.set_timeout(call.remaining());
-    let metadata: &mut MetadataMap = request.metadata_mut();
-    let id = HeaderValue::from_str(&call.id).ok();
-    let pairs = [
-        (HOP, Some(HeaderValue::from_static("1"))),
-        (REQUEST_ID, id),
-        (REQUIRE, call.require.clone()),
-        (CLIENT_ADDRESS, HeaderValue::from_str(&call.caller.address).ok()),
-        (CLIENT_ID, HeaderValue::from_str(&call.caller.client_id).ok()),
-    ];
+    let mut headers = HeaderMap::new();
+    vouch(&call.caller, &mut headers);
+    let pairs =
+        [(REQUEST_ID, HeaderValue::from_str(&call.id).ok()), (REQUIRE, call.require.clone())];
     for (name, value) in pairs {
-        if let Some(Ok(value)) = value.map(|value| value.as_bytes().try_into()) {
-            metadata.insert(AsciiMetadataKey::from_static(name), value);
-        }
+        headers.extend(value.map(|value| (HeaderName::from_static(name), value)));
     }
+    let mut request =
+        Request::from_parts(MetadataMap::from_headers(headers), Extensions::new(), part);
+    request.set_timeout(call.remaining());
     request
 }
 
@@ -216,6 +211,7 @@ pub(super) async fn list_offsets_elsewhere(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::call::HOP;
 
     fn led_by(node_id: i32) -> v1::OffsetAnswer {
         let endpoint =
@@ -236,11 +232,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_part_of_a_call_hops_once_and_keeps_what_the_caller_requires() {
-        let mut headers = http::HeaderMap::new();
+        let mut headers = HeaderMap::new();
         headers.insert(REQUIRE, HeaderValue::from_static("commit-seq"));
         let call = CallContext::read(
             &headers,
-            None,
+            Default::default(),
             waymark_node_budget::Account::detached(),
             "abc".into(),
             None,

@@ -23,6 +23,7 @@ use super::fetch_stream;
 use super::frame::{FetchFrameBuilder, Fit};
 use super::read_consistency::{RequestedPosition, new_enough};
 use super::status::whole_call;
+use super::throttling::charge_consume;
 use super::{Api, draining_notice};
 
 #[async_trait::async_trait]
@@ -32,7 +33,8 @@ impl FetchService for Api {
         request: Request<v1::FetchRequest>,
     ) -> Result<Response<v1::FetchResponse>, Status> {
         let (call, request) = CallContext::split(request);
-        let limits = request_limits(&request).map_err(whole_call)?;
+        let mut limits = request_limits(&request).map_err(whole_call)?;
+        limits.max_bytes = self.guard.fetch_limit(limits.max_bytes);
         let asked = freshness(request.consistency.as_ref()).map_err(whole_call)?;
         let positions = request.positions.iter().map(position);
         let positions = new_enough(self.logs(), positions, &asked).await;
@@ -40,7 +42,8 @@ impl FetchService for Api {
         // The lease ends here, and the encoded response gets one of its own right away.
         let frame = poll(self.logs(), &call.account, &positions, limits, until).await;
         let notice = self.draining().is_cancelled().then(draining_notice);
-        let answer = v1::FetchResponse { data: frame.data, notice, ..Default::default() };
+        let mut answer = v1::FetchResponse { data: frame.data, notice, ..Default::default() };
+        answer.throttle_ms = charge_consume(&self.guard, &answer);
         Ok(Response::new(answer))
     }
 

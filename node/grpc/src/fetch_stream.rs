@@ -3,6 +3,7 @@
 //! decides which cursor is read, and how much.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -11,6 +12,7 @@ use futures::stream::FuturesUnordered;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
+use waymark_node_broker::access::{Guard, Rate};
 use waymark_node_broker::logs::{Freshness, SharedLogs, Watermarks};
 use waymark_node_budget::{Lease, POLL_CHECK};
 use waymark_proto::failure::Failure;
@@ -26,6 +28,7 @@ use super::cursors::{Cursors, DueCursor};
 use super::frame::{FetchFrameBuilder, Fit};
 use super::read_consistency::new_enough;
 use super::status::{translated, whole_call};
+use super::throttling::charge_consume;
 use super::{Api, draining_notice};
 
 /// Interval at which an idle stream reports its partitions' watermarks.
@@ -40,10 +43,10 @@ type CursorWait = FuturesUnordered<Abortable<BoxFuture<'static, i32>>>;
 
 /// Serves a stream until the client ends it.
 pub(super) fn open(api: &Api, controls: Streaming<v1::FetchControl>, out: MessageSender) {
-    let (logs, draining) = (api.logs().clone(), api.draining());
+    let (guard, draining) = (Arc::clone(&api.guard), api.draining());
     tokio::spawn(async move {
         // An error means that the client is gone, so there is nobody to report it to.
-        let _ = serve(logs, controls, out, draining).await;
+        let _ = serve(guard, controls, out, draining).await;
     });
 }
 
@@ -51,7 +54,7 @@ pub(super) fn open(api: &Api, controls: Streaming<v1::FetchControl>, out: Messag
 struct StreamEnded;
 
 async fn serve(
-    logs: SharedLogs,
+    guard: Arc<Guard>,
     mut controls: Streaming<v1::FetchControl>,
     out: MessageSender,
     draining: CancellationToken,
@@ -62,7 +65,7 @@ async fn serve(
         Ok(given) => given,
         Err(failure) => return refuse(&out, failure).await,
     };
-    let mut session = FetchSession::new(logs, limits, asked, out);
+    let mut session = FetchSession::new(guard, limits, asked, out);
     session.control(first).await?;
     let (mut open, mut reported) = (true, false);
     loop {
@@ -83,7 +86,9 @@ async fn serve(
             Some(woken) = session.waiting.next(), if !session.waiting.is_empty() => {
                 session.wake(woken.ok());
             }
-            () = std::future::ready(()), if session.cursors.has_turn() => session.frame().await?,
+            () = session.guard.until_paid(Rate::Consume), if session.cursors.has_turn() => {
+                session.frame().await?;
+            }
             () = tokio::time::sleep_until(held_until), if session.held.is_some() => {
                 session.check_held().await?;
             }
@@ -119,6 +124,8 @@ struct Held {
 }
 
 struct FetchSession {
+    guard: Arc<Guard>,
+    /// The same, as the interface that reads take.
     logs: SharedLogs,
     limits: FetchLimits,
     /// The freshness required of a cursor's first read.
@@ -138,9 +145,10 @@ struct FetchSession {
 }
 
 impl FetchSession {
-    fn new(logs: SharedLogs, limits: FetchLimits, asked: Freshness, out: MessageSender) -> Self {
+    fn new(guard: Arc<Guard>, limits: FetchLimits, asked: Freshness, out: MessageSender) -> Self {
         Self {
-            logs,
+            logs: Arc::clone(&guard) as _,
+            guard,
             limits,
             asked,
             cursors: Cursors::new(MAX_CURSORS),
@@ -239,7 +247,8 @@ impl FetchSession {
     }
 
     fn empty_frame(&self) -> FetchFrameBuilder {
-        FetchFrameBuilder::new(self.limits.max_bytes, self.limits.max_message_bytes)
+        let most = self.guard.fetch_limit(self.limits.max_bytes);
+        FetchFrameBuilder::new(most, self.limits.max_message_bytes)
     }
 
     /// Sends the held frame, if any.
@@ -329,6 +338,7 @@ impl FetchSession {
         lease: Lease,
     ) -> Result<(), StreamEnded> {
         frame.applied_control_seq = self.cursors.applied();
+        frame.throttle_ms = charge_consume(&self.guard, &frame);
         self.last_frame = Instant::now();
         self.out.send(frame, lease).await.then_some(()).ok_or(StreamEnded)
     }

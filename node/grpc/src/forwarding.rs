@@ -1,11 +1,9 @@
-//! Forwards calls to the leader. Owns the buffered bytes of a forwardable call and the channels to
-//! the other nodes. A call is forwarded at most once, byte for byte, and its response is returned
-//! unchanged.
+//! Forwards calls to the leader. Owns the buffered bytes of a forwardable call. A call is
+//! forwarded at most once, byte for byte, and its response is returned unchanged.
 //!
 //! A call that was certainly never sent gets this node's own response. A mutating call that may
 //! have been sent fails with an unknown outcome.
 
-use std::collections::BTreeMap;
 use std::error::Error;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -15,48 +13,21 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use http::{HeaderMap, HeaderValue, Request, Response, Uri, header};
 use http_body::{Body as _, Frame};
-use parking_lot::Mutex;
 use tokio::time::sleep;
 use tonic::Code;
 use tonic::body::Body;
-use tonic::transport::Channel;
 use tower::{Service as _, ServiceExt as _};
 use waymark_node_base::mutants;
 use waymark_node_broker::admin::SharedAdmin;
 use waymark_proto::failure::{Failure, FailureCode};
-use waymark_proto::transport::{Dial, MAX_MESSAGE, Purpose, channel};
+use waymark_proto::transport::MAX_MESSAGE;
 
 use super::Api;
-use super::call::{CLIENT_ADDRESS, CallContext, GRPC_TIMEOUT, HOP, REQUEST_ID, write_timeout};
+use super::authentication::vouch;
+use super::call::{CallContext, GRPC_TIMEOUT, REQUEST_ID, write_timeout};
 use super::methods::Method;
 use super::refusal::{refuse, too_large};
 use super::status::whole_call;
-
-/// Connections to other nodes at their client addresses, made when first needed.
-#[derive(Debug)]
-pub(super) struct Peers {
-    dial: Arc<dyn Dial>,
-    /// By address. Addresses come from the catalog, so there are as many as nodes; a node that
-    /// changed its address leaves one idle channel behind.
-    channels: Mutex<BTreeMap<String, Channel>>,
-}
-
-impl Peers {
-    pub(super) fn new(dial: Arc<dyn Dial>) -> Self {
-        Self { dial, channels: Mutex::default() }
-    }
-
-    /// Returns the channel to an address, or `None` if the address is invalid.
-    pub(super) fn channel(&self, address: &str) -> Option<Channel> {
-        let mut channels = self.channels.lock();
-        if let Some(open) = channels.get(address) {
-            return Some(open.clone());
-        }
-        let opened = channel(Arc::clone(&self.dial), address, Purpose::Peer).ok()?;
-        channels.insert(address.to_owned(), opened.clone());
-        Some(opened)
-    }
-}
 
 /// A call with the bytes of its message.
 #[derive(Debug)]
@@ -84,6 +55,9 @@ pub(super) async fn buffer(
         let frame = frame.map_err(|status| {
             if status.code() == Code::OutOfRange {
                 return refuse(FailureCode::RequestTooLarge, status.message());
+            }
+            if status.code() == Code::Unavailable {
+                return refuse(FailureCode::ExpiredUnsent, status.message());
             }
             tracing::debug!(id = %call.id, %status, "a request ended before all of it had arrived");
             refuse(FailureCode::InvalidArgument, "the request broke off")
@@ -122,8 +96,7 @@ impl BufferedCall {
             headers.remove(name);
         }
         headers.insert(header::TE, HeaderValue::from_static("trailers"));
-        headers.insert(HOP, HeaderValue::from_static("1"));
-        headers.insert(CLIENT_ADDRESS, HeaderValue::from_str(&self.call.caller.address).ok()?);
+        vouch(&self.call.caller, &mut headers);
         let left = HeaderValue::from_str(&write_timeout(self.call.remaining()));
         headers.insert(GRPC_TIMEOUT, left.ok()?);
         headers.insert(REQUEST_ID, HeaderValue::from_str(&self.call.id).ok()?);
@@ -163,7 +136,7 @@ pub(super) async fn pass_on(
     here: Response<Body>,
 ) -> Response<Body> {
     let (id, changes) = (Arc::clone(&buffered.call.id), buffered.method.changes);
-    let (Some(mut channel), Some(request)) = (api.peers.channel(address), buffered.outgoing())
+    let (Some(mut channel), Some(request)) = (api.parts.channels.to(address), buffered.outgoing())
     else {
         return here;
     };

@@ -5,9 +5,11 @@
 //! | file | owns |
 //! |---|---|
 //! | `middleware`, `call`, `methods`, `features`, `status`, `refusal` | metadata of calls, deadlines, refusals |
+//! | `authentication`, `throttling` | who calls; applying quotas |
+//! | `access` | users, ACLs and quotas |
 //! | `budget` | counting requests and responses against the memory that all clients share |
 //! | `topic_refs` | resolving topic references |
-//! | `forwarding`, `fan_out`, `node_clients` | forwarding a call, or its items, to the leader |
+//! | `forwarding`, `fan_out`, `node_channels`, `node_clients` | forwarding a call, or its items, to the leader |
 //! | `other_nodes` | calls to another node for the Kafka listener |
 //! | `produce`, `produce_stream`, `receipt_order` | appending |
 //! | `fetch`, `fetch_stream`, `cursors`, `frame`, `read_consistency` | reading |
@@ -16,6 +18,8 @@
 //! | `reflection` | gRPC reflection |
 //! | `convert` | wire ⇄ domain |
 
+mod access;
+mod authentication;
 mod budget;
 mod call;
 mod cluster;
@@ -32,6 +36,7 @@ mod groups;
 mod metadata_stream;
 mod methods;
 mod middleware;
+mod node_channels;
 mod node_clients;
 mod offsets;
 mod other_nodes;
@@ -45,6 +50,7 @@ mod refusal;
 mod status;
 #[cfg(test)]
 mod tests;
+mod throttling;
 mod topic_refs;
 mod topics;
 
@@ -53,15 +59,18 @@ use std::sync::Arc;
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
-use tonic::service::{Routes, RoutesBuilder};
+use tonic::service::Routes;
+use waymark_node_broker::access::{AccessControl, Guard};
 use waymark_node_broker::admin::SharedAdmin;
 use waymark_node_broker::groups::coordinator::SharedGroups;
 use waymark_node_broker::logs::SharedLogs;
+use waymark_node_budget::Budget;
 use waymark_node_consensus::env::{Clock, Random};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{ClusterId, NodeId};
-use waymark_proto::transport::{Dial, MAX_MESSAGE};
+use waymark_proto::transport::MAX_MESSAGE;
 use waymark_proto::v1;
+use waymark_proto::v1::access_service_server::AccessServiceServer;
 use waymark_proto::v1::cluster_service_server::ClusterServiceServer;
 use waymark_proto::v1::compaction_service_server::CompactionServiceServer;
 use waymark_proto::v1::fetch_service_server::FetchServiceServer;
@@ -71,11 +80,12 @@ use waymark_proto::v1::produce_service_server::ProduceServiceServer;
 use waymark_proto::v1::record_service_server::RecordServiceServer;
 use waymark_proto::v1::topic_service_server::TopicServiceServer;
 
+pub use self::authentication::{ClientPolicy, login_over_tls};
 pub use self::budget::{CountRequests, GrpcSocket};
 use self::call::CallContext;
-use self::forwarding::Peers;
-use self::middleware::CallMiddleware;
-pub use self::other_nodes::GrpcNodes;
+use self::middleware::{CallMiddleware, Entrance};
+pub use self::node_channels::NodeChannels;
+use self::reflection::Reflection;
 
 /// The dependencies of the services.
 #[derive(Debug, Clone)]
@@ -84,14 +94,14 @@ pub struct ApiParts {
     pub node: NodeId,
     /// The cluster, once bootstrapped.
     pub cluster: watch::Receiver<Option<ClusterId>>,
-    /// The partitions.
-    pub logs: SharedLogs,
-    /// Topics, offsets, the cluster.
-    pub admin: SharedAdmin,
-    /// Consumer groups.
-    pub groups: SharedGroups,
-    /// Opens connections to other nodes.
-    pub dial: Arc<dyn Dial>,
+    /// Authenticates callers, and gives each its handle to the broker.
+    pub access: Arc<AccessControl>,
+    /// What the client listener demands of a connection.
+    pub policy: ClientPolicy,
+    /// Counts the connections of each principal.
+    pub budget: Budget,
+    /// The connections to other nodes.
+    pub channels: Arc<NodeChannels>,
     /// Generates request ids for calls that have none.
     pub random: Arc<Random>,
     /// Supplies timestamps for records that have none.
@@ -110,17 +120,29 @@ fn draining_notice() -> v1::Notice {
     }
 }
 
-/// The implementation of every service. Clones share their state.
-#[derive(Debug, Clone)]
-struct Api {
+/// What all calls share.
+#[derive(Debug)]
+struct ApiShared {
     parts: Arc<ApiParts>,
-    peers: Arc<Peers>,
-    /// Limits the CPU use of calls that encode or decode batches.
     codec: Arc<Semaphore>,
 }
 
+/// The implementation of every service, for one call.
+#[derive(Debug, Clone)]
+struct Api {
+    parts: Arc<ApiParts>,
+    /// Limits the CPU use of calls that encode or decode batches.
+    codec: Arc<Semaphore>,
+    guard: Arc<Guard>,
+    /// The guard again, as each of the broker's interfaces.
+    logs: SharedLogs,
+    admin: SharedAdmin,
+    groups: SharedGroups,
+}
+
 /// The public services, for health and reflection.
-pub const SERVICES: [&str; 8] = [
+pub const SERVICES: [&str; 9] = [
+    "waymark.v1.AccessService",
     "waymark.v1.ClusterService",
     "waymark.v1.CompactionService",
     "waymark.v1.FetchService",
@@ -131,26 +153,31 @@ pub const SERVICES: [&str; 8] = [
     "waymark.v1.TopicService",
 ];
 
-/// The public services, to be served at the client address.
+/// Adds the public services to the routes of the client listener, and to those of the peer listener
+/// for the calls that other nodes forward.
 #[must_use]
-pub fn routes(parts: ApiParts) -> Routes {
-    let peers = Arc::new(Peers::new(Arc::clone(&parts.dial)));
+pub fn routes(parts: ApiParts, of_peers: Routes) -> (Routes, Routes) {
     let codec = Arc::new(Semaphore::new(records::CODEC_PERMITS));
-    let api = Api { parts: Arc::new(parts), peers, codec };
+    let shared = Arc::new(ApiShared { parts: Arc::new(parts), codec });
+    let clients = with_services(Routes::default(), &shared, Entrance::Client);
+    (clients, with_services(of_peers, &shared, Entrance::Peer))
+}
+
+fn with_services(routes: Routes, shared: &Arc<ApiShared>, entrance: Entrance) -> Routes {
     macro_rules! served {
-        ($server:ident) => {{
-            let service = $server::new(api.clone())
-                .max_decoding_message_size(MAX_MESSAGE)
-                .max_encoding_message_size(MAX_MESSAGE);
-            CallMiddleware::new(service, api.clone())
-        }};
+        ($server:ident) => {
+            served!(|api| {
+                $server::new(api)
+                    .max_decoding_message_size(MAX_MESSAGE)
+                    .max_encoding_message_size(MAX_MESSAGE)
+            })
+        };
+        ($build:expr) => {
+            CallMiddleware { build: $build, shared: Arc::clone(shared), entrance }
+        };
     }
-    let described = reflection::routes().unwrap_or_else(|error| {
-        tracing::error!(%error, "gRPC reflection is off: the services cannot be described");
-        Routes::default()
-    });
-    let mut routes = RoutesBuilder::from(described);
     routes
+        .add_service(served!(AccessServiceServer))
         .add_service(served!(ClusterServiceServer))
         .add_service(served!(CompactionServiceServer))
         .add_service(served!(FetchServiceServer))
@@ -158,17 +185,29 @@ pub fn routes(parts: ApiParts) -> Routes {
         .add_service(served!(OffsetServiceServer))
         .add_service(served!(ProduceServiceServer))
         .add_service(served!(RecordServiceServer))
-        .add_service(served!(TopicServiceServer));
-    routes.routes()
+        .add_service(served!(TopicServiceServer))
+        .add_service(served!(|_| Reflection::<false>))
+        .add_service(served!(|_| Reflection::<true>))
 }
 
 impl Api {
+    fn new(shared: &ApiShared, guard: Arc<Guard>) -> Self {
+        Self {
+            parts: Arc::clone(&shared.parts),
+            codec: Arc::clone(&shared.codec),
+            logs: Arc::clone(&guard) as _,
+            admin: Arc::clone(&guard) as _,
+            groups: Arc::clone(&guard) as _,
+            guard,
+        }
+    }
+
     fn admin(&self) -> &SharedAdmin {
-        &self.parts.admin
+        &self.admin
     }
 
     fn logs(&self) -> &SharedLogs {
-        &self.parts.logs
+        &self.logs
     }
 
     fn cluster(&self) -> Option<ClusterId> {
@@ -177,10 +216,6 @@ impl Api {
 
     fn draining(&self) -> CancellationToken {
         self.parts.draining.clone()
-    }
-
-    fn new_request_id(&self) -> Arc<str> {
-        format!("{:016x}", self.parts.random.next_u64()).into()
     }
 
     /// Returns a `map_err` function that converts a failure to the status of the whole call. If

@@ -1,4 +1,19 @@
-//! The table of all RPC methods: whether any node can serve a method, and whether it mutates state.
+//! The table of all RPC methods: where each is served, whether it mutates state, and what a caller
+//! needs for it.
+
+use waymark_node_broker::access::Operation::{self, Alter, Describe};
+use waymark_node_broker::access::Rate;
+
+/// What a caller needs before a method's handler runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Needs {
+    /// Not even a credential.
+    Nothing,
+    /// To be let in. The caller's guard checks each topic and group.
+    Login,
+    /// This right to the cluster.
+    Cluster(Operation),
+}
 
 /// The properties of an RPC method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -11,67 +26,103 @@ pub(super) struct Method {
     pub(super) changes: bool,
     /// The method is served before the cluster is formed.
     pub(super) unformed: bool,
+    /// The response is a stream.
+    pub(super) streams: bool,
+    pub(super) needs: Needs,
+    /// The quotas that must have no debt. Each call counts as a request if that is among them.
+    pub(super) quotas: [Option<Rate>; 2],
+}
+
+/// Describes a method that is never forwarded.
+const fn here(name: &'static str, changes: bool) -> Method {
+    let (needs, quotas) = (Needs::Login, [Some(Rate::Requests), None]);
+    Method { name, any_node: false, changes, unformed: false, streams: false, needs, quotas }
 }
 
 const fn read(name: &'static str) -> Method {
-    Method { name, any_node: true, changes: false, unformed: false }
+    Method { any_node: true, ..here(name, false) }
 }
 
 const fn change(name: &'static str) -> Method {
-    Method { name, any_node: true, changes: true, unformed: false }
+    Method { any_node: true, ..here(name, true) }
 }
 
-const fn at_leader(name: &'static str, changes: bool) -> Method {
-    Method { name, any_node: false, changes, unformed: false }
+impl Method {
+    const fn on_cluster(self, operation: Operation) -> Self {
+        Self { needs: Needs::Cluster(operation), ..self }
+    }
+
+    const fn stream(self) -> Self {
+        Self { streams: true, ..self }
+    }
+
+    const fn charged(self, bytes: Rate) -> Self {
+        Self { quotas: [Some(Rate::Requests), Some(bytes)], ..self }
+    }
+
+    /// A member that is throttled must still keep its partitions and commit its work.
+    const fn free(self) -> Self {
+        Self { quotas: [None; 2], ..self }
+    }
 }
 
 /// A node always knows its own identity, so this method needs no cluster.
 const SERVER_INFO: Method =
-    Method { name: "get_server_info", any_node: false, changes: false, unformed: true };
-
-/// Unknown methods are treated as mutating and are never forwarded.
-const UNKNOWN: Method = at_leader("unknown", true);
+    Method { unformed: true, needs: Needs::Nothing, ..here("get_server_info", false) };
+const HEALTH: Method = Method { unformed: true, ..read("get_health").on_cluster(Describe) };
+const REFLECTION: Method = Method { unformed: true, ..here("reflection", false).stream() };
 
 /// Sorted by path.
-const METHODS: [(&str, Method); 47] = [
-    ("/waymark.v1.ClusterService/DescribeCluster", read("describe_cluster")),
-    ("/waymark.v1.ClusterService/DescribeUpgrade", read("describe_upgrade")),
-    ("/waymark.v1.ClusterService/FinalizeFeatures", change("finalize_features")),
+const METHODS: [(&str, Method); 58] = [
+    ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
+    ("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", REFLECTION),
+    ("/waymark.v1.AccessService/AlterAcls", here("alter_acls", true)),
+    ("/waymark.v1.AccessService/DeleteUser", here("delete_user", true)),
+    ("/waymark.v1.AccessService/ListAcls", here("list_acls", false)),
+    ("/waymark.v1.AccessService/ListHistory", here("list_history", false)),
+    ("/waymark.v1.AccessService/ListQuotas", here("list_quotas", false)),
+    ("/waymark.v1.AccessService/ListUsers", here("list_users", false)),
+    ("/waymark.v1.AccessService/SetPassword", here("set_password", true)),
+    ("/waymark.v1.AccessService/SetQuota", here("set_quota", true)),
+    ("/waymark.v1.AccessService/TestAcls", here("test_acls", false)),
+    ("/waymark.v1.ClusterService/DescribeCluster", read("describe_cluster").on_cluster(Describe)),
+    ("/waymark.v1.ClusterService/DescribeUpgrade", read("describe_upgrade").on_cluster(Describe)),
+    ("/waymark.v1.ClusterService/FinalizeFeatures", change("finalize_features").on_cluster(Alter)),
     ("/waymark.v1.ClusterService/FindCoordinators", read("find_coordinators")),
-    ("/waymark.v1.ClusterService/GetHealth", Method { unformed: true, ..read("get_health") }),
+    ("/waymark.v1.ClusterService/GetHealth", HEALTH),
     ("/waymark.v1.ClusterService/GetMetadata", read("get_metadata")),
     ("/waymark.v1.ClusterService/GetServerInfo", SERVER_INFO),
-    ("/waymark.v1.ClusterService/TransferLeaders", change("transfer_leaders")),
-    ("/waymark.v1.ClusterService/VerifyReplicas", read("verify_replicas")),
-    ("/waymark.v1.ClusterService/VerifyState", read("verify_state")),
-    ("/waymark.v1.ClusterService/WatchMetadata", at_leader("watch_metadata", false)),
+    ("/waymark.v1.ClusterService/TransferLeaders", change("transfer_leaders").on_cluster(Alter)),
+    ("/waymark.v1.ClusterService/VerifyReplicas", read("verify_replicas").on_cluster(Alter)),
+    ("/waymark.v1.ClusterService/VerifyState", read("verify_state").on_cluster(Alter)),
+    ("/waymark.v1.ClusterService/WatchMetadata", here("watch_metadata", false).stream()),
     ("/waymark.v1.CompactionService/DescribeCompaction", read("describe_compaction")),
     ("/waymark.v1.CompactionService/EraseFiles", change("erase_files")),
     ("/waymark.v1.CompactionService/EraseKey", change("erase_key")),
-    ("/waymark.v1.FetchService/Fetch", at_leader("fetch", false)),
-    ("/waymark.v1.FetchService/FetchStream", at_leader("fetch_stream", false)),
+    ("/waymark.v1.FetchService/Fetch", here("fetch", false).charged(Rate::Consume)),
+    ("/waymark.v1.FetchService/FetchStream", here("fetch_stream", false).stream()),
     ("/waymark.v1.GroupService/DeleteGroups", change("delete_groups")),
     ("/waymark.v1.GroupService/DescribeGroups", read("describe_groups")),
     ("/waymark.v1.GroupService/GetLag", read("get_lag")),
-    ("/waymark.v1.GroupService/Heartbeat", change("heartbeat")),
+    ("/waymark.v1.GroupService/Heartbeat", change("heartbeat").free()),
     ("/waymark.v1.GroupService/ListGroupEvents", read("list_group_events")),
     ("/waymark.v1.GroupService/ListGroups", read("list_groups")),
     ("/waymark.v1.GroupService/ListOffsetHistory", read("list_offset_history")),
     ("/waymark.v1.GroupService/RemoveMembers", change("remove_members")),
     ("/waymark.v1.GroupService/ResetOffsets", change("reset_offsets")),
-    ("/waymark.v1.GroupService/Session", at_leader("session", true)),
+    ("/waymark.v1.GroupService/Session", here("session", true).stream().free()),
     ("/waymark.v1.GroupService/UndoOffsets", change("undo_offsets")),
-    ("/waymark.v1.OffsetService/CommitOffsets", change("commit_offsets")),
+    ("/waymark.v1.OffsetService/CommitOffsets", change("commit_offsets").free()),
     ("/waymark.v1.OffsetService/DeleteOffsets", change("delete_offsets")),
     ("/waymark.v1.OffsetService/EpochEndOffsets", read("epoch_end_offsets")),
     ("/waymark.v1.OffsetService/FetchOffsets", read("fetch_offsets")),
     ("/waymark.v1.OffsetService/ListOffsets", read("list_offsets")),
     ("/waymark.v1.ProduceService/InitProducer", change("init_producer")),
-    ("/waymark.v1.ProduceService/Produce", at_leader("produce", true)),
-    ("/waymark.v1.ProduceService/ProduceStream", at_leader("produce_stream", true)),
-    ("/waymark.v1.RecordService/Append", change("append")),
-    ("/waymark.v1.RecordService/Read", read("read")),
-    ("/waymark.v1.RecordService/Tail", read("tail")),
+    ("/waymark.v1.ProduceService/Produce", here("produce", true).charged(Rate::Produce)),
+    ("/waymark.v1.ProduceService/ProduceStream", here("produce_stream", true).stream()),
+    ("/waymark.v1.RecordService/Append", change("append").charged(Rate::Produce)),
+    ("/waymark.v1.RecordService/Read", read("read").charged(Rate::Consume)),
+    ("/waymark.v1.RecordService/Tail", read("tail").stream()),
     ("/waymark.v1.TopicService/AddPartitions", change("add_partitions")),
     ("/waymark.v1.TopicService/AlterConfigs", change("alter_configs")),
     ("/waymark.v1.TopicService/CreateTopics", change("create_topics")),
@@ -83,9 +134,9 @@ const METHODS: [(&str, Method); 47] = [
     ("/waymark.v1.TopicService/ListTopics", read("list_topics")),
 ];
 
-/// Returns the properties of the method at a path.
-pub(super) fn method(path: &str) -> Method {
-    METHODS.iter().find(|(known, _)| *known == path).map_or(UNKNOWN, |(_, method)| *method)
+/// Returns the properties of the method at a path. A call without them is refused.
+pub(super) fn method(path: &str) -> Option<Method> {
+    METHODS.iter().find(|(known, _)| *known == path).map(|(_, method)| *method)
 }
 
 #[cfg(test)]
@@ -94,8 +145,7 @@ mod tests {
 
     use super::*;
 
-    /// Every public method must be in the table; otherwise a new one would silently never be
-    /// forwarded.
+    /// Every public method must be in the table; otherwise a new one would be refused.
     #[test]
     fn the_table_knows_every_call_of_the_contract() {
         let all = prost_types::FileDescriptorSet::decode(waymark_proto::DESCRIPTORS)
@@ -104,7 +154,8 @@ mod tests {
         for (file, service) in public.flat_map(|f| f.service.iter().map(move |s| (f, s))) {
             for rpc in &service.method {
                 let path = format!("/{}.{}/{}", file.package(), service.name(), rpc.name());
-                assert_ne!(method(&path), UNKNOWN, "{path}");
+                let streams = method(&path).map(|method| method.streams);
+                assert_eq!(streams, Some(rpc.server_streaming()), "{path}");
             }
         }
     }

@@ -1,6 +1,6 @@
-//! The outermost layer of every service: parses a call's metadata, assigns an id and a deadline,
-//! forwards the call if a handler asks for it, and adds our failure code to tonic's own errors.
-//! Never inspects a message.
+//! The outermost layer of every service: admits the caller, assigns an id and a deadline, forwards
+//! the call if a handler asks for it, and adds our failure code to tonic's own errors. Never
+//! inspects a message.
 //!
 //! The body of a forwardable call is buffered unchanged, so that fields unknown to this node
 //! survive the hop.
@@ -12,36 +12,50 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use http::request::Parts;
 use http::{HeaderValue, Request, Response};
+use tokio::time::timeout_at;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::server::NamedService;
 use tonic::transport::server::TcpConnectInfo;
 use tower::Service;
 use tracing::Instrument as _;
+use waymark_node_base::mutants;
+use waymark_node_broker::access::Guard;
 use waymark_node_budget::Account;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::rpc_status::VERSION_WITHOUT_STATUS;
 
-use super::Api;
+use super::authentication::{
+    forwarded, login_ended, needs_credential, of_client, request_while_valid, until_invalid,
+    while_valid,
+};
 use super::budget::counted_response;
 use super::call::{CallContext, REQUEST_ID, given_id};
 use super::forwarding;
-use super::methods::{Method, method};
-use super::refusal::{UNFORMED, refuse};
+use super::methods::{Method, Needs, method};
+use super::refusal::{UNFORMED, refuse, unsupported};
 use super::status::{for_first_version, translated, whole_call};
+use super::throttling::check_quotas;
+use super::{Api, ApiParts, ApiShared};
 
-/// A service wrapped in the middleware.
-#[derive(Debug, Clone)]
-pub(super) struct CallMiddleware<S> {
-    service: S,
-    api: Api,
+/// The listener at which services are served.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Entrance {
+    /// Callers authenticate here.
+    Client,
+    /// Other nodes forward calls here, and vouch for their callers.
+    Peer,
 }
 
-impl<S> CallMiddleware<S> {
-    pub(super) fn new(service: S, api: Api) -> Self {
-        Self { service, api }
-    }
+/// Builds a service for each call, around the guard of its caller. So no handler can reach the
+/// broker in any other way.
+#[derive(Debug, Clone)]
+pub(super) struct CallMiddleware<S> {
+    pub(super) build: fn(Api) -> S,
+    pub(super) shared: Arc<ApiShared>,
+    pub(super) entrance: Entrance,
 }
 
 impl<S: NamedService> NamedService for CallMiddleware<S> {
@@ -67,58 +81,109 @@ where
     type Error = Infallible;
     type Future = Answering;
 
-    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        self.service.poll_ready(cx)
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
     }
 
     fn call(&mut self, request: Request<Body>) -> Answering {
-        // Take the service that was polled; its clone may not be ready.
-        let next = self.service.clone();
-        let service = std::mem::replace(&mut self.service, next);
-        let api = self.api.clone();
-        Box::pin(async move { Ok(answer(service, &api, request).await) })
+        let this = self.clone();
+        Box::pin(async move { Ok(this.answer(request).await) })
     }
 }
 
-async fn answer<S>(service: S, api: &Api, request: Request<Body>) -> Response<Body>
+impl<S> CallMiddleware<S>
 where
     S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
 {
-    let id = given_id(request.headers()).unwrap_or_else(|| api.new_request_id());
-    let method = method(request.uri().path());
-    let span = tracing::info_span!("call", id = %id, method = method.name);
-    let is_first_version =
-        request.headers().get(CLIENT_VERSION).is_some_and(|value| value == VERSION_WITHOUT_STATUS);
-    let remote = request.extensions().get::<TcpConnectInfo>().and_then(TcpConnectInfo::remote_addr);
-    let account = request.extensions().get().cloned().unwrap_or_else(Account::detached);
-    let read = ready(api, method).and_then(|()| {
-        CallContext::read(
-            request.headers(),
-            remote,
-            Arc::clone(&account),
-            Arc::clone(&id),
-            api.cluster(),
-        )
-    });
-    let mut response = match read {
-        Ok(call) => {
-            let deadline = call.deadline + GRACE;
-            let answering = handle(service, api, request, call, method).instrument(span.clone());
-            match tokio::time::timeout_at(deadline, answering).await {
-                Ok(response) => counted_response(coded(response), account),
-                Err(_) => whole_call(late(method)).into_http(),
-            }
+    async fn answer(self, request: Request<Body>) -> Response<Body> {
+        let new_id = || format!("{:016x}", self.shared.parts.random.next_u64()).into();
+        let id = given_id(request.headers()).unwrap_or_else(new_id);
+        let method = method(request.uri().path());
+        let span =
+            tracing::info_span!("call", id = %id, method = method.map_or("unknown", |it| it.name));
+        let version = request.headers().get(CLIENT_VERSION);
+        let is_first_version = version.is_some_and(|value| value == VERSION_WITHOUT_STATUS);
+        let answered = match method {
+            Some(method) => self.serve(request, method, &id).instrument(span.clone()).await,
+            None => Err(unsupported("this node does not know the call")),
+        };
+        let mut response = answered.unwrap_or_else(|failure| whole_call(failure).into_http());
+        // For a stream, this logs only its start.
+        let refused = response
+            .headers()
+            .get(GRPC_STATUS)
+            .map(|code| String::from_utf8_lossy(code.as_bytes()));
+        tracing::debug!(parent: &span, refused = refused.as_deref(), "call answered");
+        if let Ok(id) = HeaderValue::from_str(&id) {
+            response.headers_mut().insert(REQUEST_ID, id);
         }
-        Err(failure) => whole_call(failure).into_http(),
-    };
-    // For a stream, this logs only its start.
-    let refused =
-        response.headers().get(GRPC_STATUS).map(|code| String::from_utf8_lossy(code.as_bytes()));
-    tracing::debug!(parent: &span, refused = refused.as_deref(), "call answered");
-    if let Ok(id) = HeaderValue::from_str(&id) {
-        response.headers_mut().insert(REQUEST_ID, id);
+        if is_first_version { for_first_version(response) } else { response }
     }
-    if is_first_version { for_first_version(response) } else { response }
+
+    async fn serve(
+        &self,
+        request: Request<Body>,
+        method: Method,
+        id: &Arc<str>,
+    ) -> Result<Response<Body>, Failure> {
+        let (head, body) = request.into_parts();
+        let account = head.extensions.get().cloned().unwrap_or_else(Account::detached);
+        let guard = admit(&self.shared.parts, self.entrance, &head, &account, method).await?;
+        let (caller, api) = (guard.caller().clone(), Api::new(&self.shared, guard));
+        ready(&api, method)?;
+        let (access, login) = (&api.parts.access, caller.login.clone());
+        let call = CallContext::read(
+            &head.headers,
+            caller,
+            Arc::clone(&account),
+            Arc::clone(id),
+            api.cluster(),
+        )?;
+        let body = request_while_valid(body, access, &login);
+        let (deadline, request) = (call.deadline + GRACE, Request::from_parts(head, body));
+        let answering = handle((self.build)(api.clone()), &api, request, call, method);
+        let response = tokio::select! {
+            biased;
+            response = timeout_at(deadline, answering) => response.map_err(|_| late(method))?,
+            // A change is answered, because its caller needs the outcome.
+            () = until_invalid(access, &login), if !method.changes => login_ended().into_http(),
+        };
+        let response = counted_response(coded(response), account);
+        Ok(if method.streams { while_valid(response, Arc::clone(access), login) } else { response })
+    }
+}
+
+/// Returns the guard of a call's caller, if that may make the call now.
+async fn admit(
+    parts: &ApiParts,
+    entrance: Entrance,
+    head: &Parts,
+    account: &Account,
+    method: Method,
+) -> Result<Arc<Guard>, Failure> {
+    let guard = match entrance {
+        Entrance::Peer => parts.access.guard(forwarded(&head.headers)),
+        Entrance::Client => {
+            let remote = head.extensions.get::<TcpConnectInfo>().and_then(|it| it.remote_addr());
+            let tls = account.tls();
+            // Otherwise one connection could guess a thousand passwords at once.
+            let _turn = account.login_turn().await;
+            let caller = of_client(parts, &head.headers, tls.as_deref(), remote).await?;
+            let is_let_in = !caller.login.is_anonymous() || parts.policy.admits(tls.as_deref());
+            let guard = parts.access.guard(caller);
+            if is_let_in || mutants::planted!("anonymous-passes") {
+                parts.budget.log_in(account, &guard)?;
+            } else if method.needs != Needs::Nothing {
+                return Err(needs_credential());
+            }
+            guard
+        }
+    };
+    check_quotas(&guard, method, entrance == Entrance::Peer)?;
+    match method.needs {
+        Needs::Cluster(operation) => guard.for_cluster(operation),
+        Needs::Nothing | Needs::Login => Ok(guard),
+    }
 }
 
 /// Refuses every call except server info and health until the cluster is formed.

@@ -1,50 +1,34 @@
 //! Asks another node over gRPC on behalf of the Kafka listener, in one hop.
 
-use std::sync::Arc;
-
 use async_trait::async_trait;
+use http::{HeaderMap, HeaderValue};
 use tokio::time::Instant;
 use tonic::Request;
-use tonic::metadata::MetadataValue;
+use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
-use waymark_node_broker::admin::{GroupCommit, SharedAdmin};
+use waymark_node_broker::admin::GroupCommit;
 use waymark_node_broker::other_nodes::{NodeCall, OtherNodes};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, TopicPartition};
-use waymark_proto::transport::Dial;
 use waymark_proto::v1::{FetchOffsetsRequest, LeaderMove, TopicRef, TransferLeadersRequest};
 
-use super::call::{FOR_KAFKA, HOP, REQUEST_ID};
+use super::authentication::vouch;
+use super::call::{FOR_KAFKA, REQUEST_ID};
 use super::convert::cluster::node_number;
 use super::convert::offsets::group_commit;
 use super::convert::topics::id_bytes;
-use super::forwarding::Peers;
+use super::node_channels::NodeChannels;
 use super::node_clients;
 use super::refusal::refuse;
 
-/// Calls the public services of other nodes.
-#[derive(Debug)]
-pub struct GrpcNodes {
-    admin: SharedAdmin,
-    peers: Peers,
-}
-
-impl GrpcNodes {
-    /// Reaches the nodes at the addresses that `admin` knows.
-    #[must_use]
-    pub fn new(admin: SharedAdmin, dial: Arc<dyn Dial>) -> Self {
-        Self { admin, peers: Peers::new(dial) }
-    }
-
+impl NodeChannels {
     fn channel_to(&self, node: NodeId) -> Result<Channel, Failure> {
-        let found = self.admin.nodes().into_iter().find(|view| view.node == node);
-        let channel = found.and_then(|found| self.peers.channel(&found.address));
-        channel.ok_or_else(|| not_reached(node, "its address is not known"))
+        self.to_node(node).ok_or_else(|| not_reached(node, "its address is not known"))
     }
 }
 
 #[async_trait]
-impl OtherNodes for GrpcNodes {
+impl OtherNodes for NodeChannels {
     async fn fetch_offsets(
         &self,
         call: NodeCall<'_>,
@@ -85,13 +69,15 @@ impl OtherNodes for GrpcNodes {
 /// Builds a request that its receiver does not forward.
 fn in_one_hop<T>(message: T, call: NodeCall<'_>) -> Request<T> {
     let mut request = Request::new(message);
-    request.set_timeout(call.deadline.saturating_duration_since(Instant::now()));
-    let metadata = request.metadata_mut();
-    metadata.insert(HOP, MetadataValue::from_static("1"));
-    metadata.insert(FOR_KAFKA, MetadataValue::from_static("1"));
-    if let Ok(id) = call.request_id.parse() {
-        metadata.insert(REQUEST_ID, id);
+    let mut headers = HeaderMap::new();
+    vouch(call.caller, &mut headers);
+    headers.insert(FOR_KAFKA, HeaderValue::from_static("1"));
+    // The other node logs the call under the client's address.
+    if let Ok(id) = call.caller.address_text().try_into() {
+        headers.insert(REQUEST_ID, id);
     }
+    *request.metadata_mut() = MetadataMap::from_headers(headers);
+    request.set_timeout(call.deadline.saturating_duration_since(Instant::now()));
     request
 }
 

@@ -12,6 +12,7 @@ use super::call::CallContext;
 use super::convert::produce::{PartitionOrder, init_producer, receipt, request_timeout};
 use super::produce_stream;
 use super::status::whole_call;
+use super::throttling::{charge_produce, throttle_ms};
 
 #[async_trait::async_trait]
 impl ProduceService for Api {
@@ -22,6 +23,7 @@ impl ProduceService for Api {
         let (call, request) = CallContext::split(request);
         let timeout = request_timeout(&request).map_err(whole_call)?;
         let deadline = call.deadline_within(Some(timeout));
+        let throttle_ms = throttle_ms(charge_produce(&self.guard, &request));
         let mut order = PartitionOrder::default();
         let outcomes = request.batches.into_iter().map(|batch| {
             let tag = batch.tag;
@@ -34,7 +36,11 @@ impl ProduceService for Api {
         // Collect before awaiting, so that all batches are submitted at once and in order.
         let outcomes: Vec<_> = outcomes.collect();
         let receipts = join_all(outcomes).await;
-        Ok(Response::new(v1::ProduceResponse { receipts, ..v1::ProduceResponse::default() }))
+        Ok(Response::new(v1::ProduceResponse {
+            receipts,
+            throttle_ms,
+            ..v1::ProduceResponse::default()
+        }))
     }
 
     type ProduceStreamStream = ReceiverStream<Result<v1::ProduceResponse, Status>>;

@@ -4,6 +4,7 @@
 //! stream.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures::stream::FuturesUnordered;
@@ -13,13 +14,15 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
-use waymark_node_broker::logs::{AppendReceipt, Appending, SharedLogs};
+use waymark_node_broker::access::{Guard, Rate};
+use waymark_node_broker::logs::{AppendReceipt, Appending, RecordLogs as _};
 use waymark_proto::failure::Failure;
 use waymark_proto::v1;
 
 use super::convert::produce::{PartitionOrder, receipt, refused_receipt, request_timeout};
 use super::receipt_order::{DueReceipt, Receipts};
 use super::status::translated;
+use super::throttling::{charge_produce, throttle_ms};
 use super::{Api, draining_notice};
 
 /// Maximum bytes in flight per stream.
@@ -28,6 +31,8 @@ pub(super) const WINDOW_BYTES: usize = 64 << 20;
 const BATCH_COST: usize = 512;
 /// Maximum receipts per response: well below the default receive limit of any library.
 const RECEIPTS_AT_ONCE: usize = 4_096;
+/// The quotas that pause a stream.
+const PAUSING: [Rate; 2] = [Rate::Produce, Rate::Requests];
 /// Responses that wait for the transport.
 const RESPONSES_WAITING: usize = 4;
 
@@ -58,7 +63,9 @@ pub(super) fn open(
 ) -> ReceiverStream<Result<v1::ProduceResponse, Status>> {
     let (out, responses) = mpsc::channel(RESPONSES_WAITING);
     let session = ProduceSession {
-        logs: api.logs().clone(),
+        guard: Arc::clone(&api.guard),
+        // A new stream must not escape the debt of an earlier one.
+        is_paused: PAUSING.iter().any(|rate| !api.guard.pause(*rate).is_zero()),
         flights: FuturesUnordered::new(),
         in_flight: 0,
         receipts: Receipts::default(),
@@ -73,7 +80,9 @@ pub(super) fn open(
 }
 
 struct ProduceSession {
-    logs: SharedLogs,
+    guard: Arc<Guard>,
+    /// A quota is used up, so no request is read.
+    is_paused: bool,
     /// Submitted batches, bounded by `in_flight`.
     flights: FuturesUnordered<PendingBatch>,
     /// Total cost of `flights`, at most [`WINDOW_BYTES`] unless a single request is larger.
@@ -114,12 +123,13 @@ impl ProduceSession {
                     reported = true;
                     send(&out, v1::ProduceResponse { notice: Some(draining_notice()), ..Default::default() }).await?;
                 }
-                request = requests.message(), if open && waiting.is_none() => match request {
+                request = requests.message(), if open && waiting.is_none() && !self.is_paused => match request {
                     Ok(Some(request)) => waiting = Some(request),
                     Ok(None) => open = false,
                     // Batches that were already submitted still get their receipts.
                     Err(status) => (open, broken) = (false, translated(&status)),
                 },
+                () = until_paid(&self.guard), if self.is_paused => self.is_paused = false,
                 () = out.closed() => return Err(ClientGone),
             }
         }
@@ -132,6 +142,8 @@ impl ProduceSession {
     }
 
     fn hand_over(&mut self, request: v1::ProduceRequest) {
+        let pause = charge_produce(&self.guard, &request).max(self.guard.charge(Rate::Requests, 1));
+        self.is_paused = !pause.is_zero();
         let timeout = match request_timeout(&request) {
             Ok(timeout) => timeout,
             Err(failure) => {
@@ -144,7 +156,7 @@ impl ProduceSession {
         let mut order = PartitionOrder::default();
         for batch in request.batches {
             let (tag, cost) = (batch.tag, cost(&batch));
-            let passed = order.pass(batch, deadline, |append| self.logs.append(append));
+            let passed = order.pass(batch, deadline, |append| self.guard.append(append));
             let ticket = self.receipts.expect(passed.partition, tag);
             match passed.taken {
                 Ok(outcome) => {
@@ -176,9 +188,17 @@ impl ProduceSession {
         while !self.leaving.is_empty() {
             let at_once = self.leaving.len().min(RECEIPTS_AT_ONCE);
             let receipts = self.leaving.drain(..at_once).collect();
-            send(out, v1::ProduceResponse { receipts, ..Default::default() }).await?;
+            let pauses = PAUSING.iter().filter(|_| self.is_paused).map(|it| self.guard.pause(*it));
+            let throttle_ms = throttle_ms(pauses.max().unwrap_or_default());
+            send(out, v1::ProduceResponse { receipts, throttle_ms, ..Default::default() }).await?;
         }
         Ok(())
+    }
+}
+
+async fn until_paid(guard: &Guard) {
+    for rate in PAUSING {
+        guard.until_paid(rate).await;
     }
 }
 

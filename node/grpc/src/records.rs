@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
+use prost::Message as _;
 use tokio::time::{Instant, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
+use waymark_node_broker::access::Rate;
 use waymark_node_broker::admin::Topic;
 use waymark_node_broker::logs::{Append, AppendReceipt, Batches, ReadAt};
 use waymark_node_budget::{Account, Pool};
@@ -32,6 +34,7 @@ use super::fan_out::ask_leaders;
 use super::node_clients;
 use super::refusal::{invalid, refuse};
 use super::status::whole_call;
+use super::throttling::{charge_consume, throttle_ms};
 
 const RECORDS: usize = 500;
 const BYTES: usize = 1 << 20;
@@ -68,8 +71,9 @@ impl RecordService for Api {
         for (answer, (_, records)) in appended.iter_mut().zip(groups) {
             answer.records = records.into_iter().filter_map(|at| i32::try_from(at).ok()).collect();
         }
+        let throttle_ms = throttle_ms(self.guard.charge(Rate::Produce, request.encoded_len()));
         let topic = Some(topic_ref(&topic));
-        Ok(Response::new(v1::AppendResponse { topic, appended, ..Default::default() }))
+        Ok(Response::new(v1::AppendResponse { topic, appended, throttle_ms, ..Default::default() }))
     }
 
     async fn read(
@@ -225,7 +229,7 @@ impl Api {
                 offset,
                 leader_epoch: None,
                 last_fetched_epoch: None,
-                max_bytes: limits.bytes,
+                max_bytes: self.guard.fetch_limit(limits.bytes),
             };
             let mut lease = account.lease(Pool::Responses);
             let read = lease.read(self.logs(), 0, read).await?.unwrap_or_else(|| {
@@ -238,7 +242,7 @@ impl Api {
                 batch::decode(bytes.join()).map_err(|error| unreadable(&error))?
             };
             let (records, next_offset) = page(records, offset, next, limits);
-            let answer = v1::ReadResponse {
+            let mut answer = v1::ReadResponse {
                 topic: Some(topic_ref(topic)),
                 partition: Some(at.partition.0),
                 records,
@@ -249,6 +253,7 @@ impl Api {
                 failure: None,
             };
             if !answer.records.is_empty() || Instant::now() >= until {
+                answer.throttle_ms = charge_consume(&self.guard, &answer);
                 return Ok(answer);
             }
             // These batches had no records for the caller: read past them before waiting.
@@ -280,7 +285,10 @@ impl Api {
         }
         loop {
             let until = Instant::now() + MAX_WAIT;
-            let read = self.read_until(out.account(), &topic, at, next, page, until);
+            let read = async {
+                self.guard.until_paid(Rate::Consume).await;
+                self.read_until(out.account(), &topic, at, next, page, until).await
+            };
             let answer = tokio::select! {
                 answer = read => answer,
                 () = out.closed() => return,

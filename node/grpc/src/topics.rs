@@ -153,7 +153,9 @@ impl TopicService for Api {
         bounded(request.topics.len())?;
         let keys = &request.keys;
         let each = request.topics.into_iter().map(|given| async move {
-            let topic = self.named(Some(&given)).await;
+            let topic =
+                async { self.admin().topic_to_show_configs(&topic("topic", Some(&given))?).await };
+            let topic = topic.await;
             match topic.and_then(|topic| Ok((config_entries(&topic, keys)?, topic))) {
                 Ok((entries, topic)) => v1::TopicConfigs {
                     topic: Some(topic_ref(&topic)),
@@ -231,7 +233,8 @@ impl Api {
         change: ConfigOperation,
     ) -> Result<Topic, Failure> {
         let expected = optional("expected_version", given.expected_version)?;
-        let topic = self.newest(given.topic.as_ref()).await?;
+        let topic =
+            self.admin().topic_to_alter_configs(&topic("topic", given.topic.as_ref())?).await?;
         let words = [v1::ConfigOp::Append, v1::ConfigOp::Subtract];
         let relative = given.changes.iter().any(|change| words.contains(&change.op()));
         let ops = config_ops(&given.changes, topic.clone())?;

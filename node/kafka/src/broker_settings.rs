@@ -9,10 +9,10 @@ use waymark_node_state::topic_config::{TopicConfig, all_keys};
 
 use super::KafkaService;
 use super::configs::config_type;
-use super::connection::{IDLE, LONGEST};
+use super::connection::IDLE;
 use super::consumer_group_heartbeat::SESSION_MS;
+use super::frames::LONGEST;
 use super::join_group::{INITIAL_DELAY, SESSIONS};
-use super::listener::BY_ADDRESS;
 use super::log_dirs::FOLDER;
 
 /// Kafka's config sources: the node's file, and a default.
@@ -58,12 +58,13 @@ impl KafkaService {
     }
 
     fn configured(&self) -> Vec<Setting> {
-        let (node, options, nodes) =
-            (self.parts.node, &self.parts.broker, self.parts.admin.nodes());
+        let (node, options, nodes) = (self.parts.node, &self.parts.broker, self.admin().nodes());
         let factor = usize::try_from(options.cluster.replication).unwrap_or(1).min(nodes.len());
         let retention =
             options.offset_retention().and_then(|time| i32::try_from(time.as_secs() / 60).ok());
         let idle_ms = i32::try_from(options.settings.producer_idle.as_millis()).unwrap_or(i32::MAX);
+        let budget = &self.parts.budget;
+        let by_address = budget.address_limit().unwrap_or(budget.most_connections());
         let mut all = vec![
             (
                 "auto.create.topics.enable",
@@ -77,16 +78,17 @@ impl KafkaService {
                 Long,
                 options.settings.retention_interval.as_millis().to_string(),
             ),
-            ("max.connections", Int, self.parts.budget.most_connections().to_string()),
+            ("max.connections", Int, budget.most_connections().to_string()),
+            ("max.connections.per.ip", Int, by_address.to_string()),
             ("node.id", Int, node.to_string()),
             ("num.partitions", Int, options.default_partitions().to_string()),
             ("offsets.retention.minutes", Int, retention.unwrap_or(i32::MAX).to_string()),
             ("offsets.topic.replication.factor", Int, factor.to_string()),
             ("producer.id.expiration.ms", Int, idle_ms.to_string()),
         ];
-        if let Some(at) = self.parts.addresses.get(&node) {
+        if let Some(at) = self.listener.addresses.get(&node) {
             let host = if at.host.contains(':') { &format!("[{}]", at.host) } else { &at.host };
-            let listener = format!("PLAINTEXT://{host}:{}", at.port);
+            let listener = format!("{}://{host}:{}", self.listener.protocol(), at.port);
             all.extend(
                 ["advertised.listeners", "listeners"].map(|key| (key, List, listener.clone())),
             );
@@ -110,7 +112,6 @@ fn fixed() -> impl Iterator<Item = Setting> {
         ("group.min.session.timeout.ms", Int, SESSIONS.start().to_string()),
         ("log.dirs", List, FOLDER.to_owned()),
         ("log.retention.hours", Int, retention_hours.to_string()),
-        ("max.connections.per.ip", Int, BY_ADDRESS.to_string()),
         ("offset.metadata.max.bytes", Int, MAX_METADATA.to_string()),
         ("process.roles", List, "broker,controller".to_owned()),
         ("socket.request.max.bytes", Int, LONGEST.to_string()),

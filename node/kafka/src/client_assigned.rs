@@ -15,12 +15,12 @@ use waymark_node_broker::groups::coordinator::{
 use waymark_node_state::groups::MAX_GROUP_BYTES;
 use waymark_proto::failure::{Failure, FailureCode};
 
+use super::KafkaService;
 use super::consumer_protocol::{CONSUMER, assigned_partitions, subscription};
 use super::error_codes::{
     Family, ILLEGAL_GENERATION, INCONSISTENT_GROUP_PROTOCOL, NONE, REBALANCE_IN_PROGRESS, code_of,
 };
 use super::members::{legal_names, limits_of};
-use super::{Caller, KafkaService};
 
 /// From this version on, a leader can be told not to assign.
 const SKIP_ASSIGNMENT: i16 = 9;
@@ -41,7 +41,6 @@ impl KafkaService {
         asked: &JoinGroupRequest,
         (member, is_new): (&StrBytes, bool),
         version: i16,
-        caller: &Caller,
     ) -> Result<JoinGroupResponse, Failure> {
         let protocol = |offer: &JoinGroupRequestProtocol| MemberProtocol {
             name: offer.name.to_string(),
@@ -56,7 +55,8 @@ impl KafkaService {
             topics: subscribed_topics(asked),
             limits: limits_of(asked),
         };
-        let joining = self.parts.groups.join_classic(&asked.group_id, join, caller.actor(member));
+        let joining =
+            self.groups().join_classic(&asked.group_id, join, self.caller().actor(member));
         let joined = self.while_connected(joining).await?;
         Ok(generation(joined, version)
             .with_member_id(member.clone())
@@ -68,7 +68,6 @@ impl KafkaService {
         &self,
         asked: SyncGroupRequest,
         rebalance: RebalanceView,
-        caller: &Caller,
     ) -> SyncGroupResponse {
         let differs =
             |said: &Option<StrBytes>, is: &str| said.as_deref().is_some_and(|it| it != is);
@@ -93,15 +92,15 @@ impl KafkaService {
             instance: asked.group_instance_id.as_ref().map(ToString::to_string),
             generation: asked.generation_id,
             shares: shares.collect(),
-            actor: caller.actor(&asked.member_id),
+            actor: self.caller().actor(&asked.member_id),
         };
-        match self.while_connected(self.parts.groups.sync_classic(sync)).await {
+        match self.while_connected(self.groups().sync_classic(sync)).await {
             Ok(assignment) => SyncGroupResponse::default()
                 .with_assignment(assignment)
                 .with_protocol_type(Some(StrBytes::from_string(rebalance.protocol_type)))
                 .with_protocol_name(Some(StrBytes::from_string(rebalance.protocol))),
             Err(failure) => {
-                self.log_refused_member("SyncGroup", &asked.group_id, &failure, caller);
+                self.log_refused_member("SyncGroup", &asked.group_id, &failure);
                 SyncGroupResponse::default().with_error_code(code_of(&failure, Family::Groups))
             }
         }
@@ -117,18 +116,12 @@ impl KafkaService {
     }
 
     /// Logs the cause of a failure that no retry cures, for the response has only a code.
-    pub(super) fn log_refused_member(
-        &self,
-        call: &str,
-        group: &str,
-        failure: &Failure,
-        by: &Caller,
-    ) {
+    pub(super) fn log_refused_member(&self, call: &str, group: &str, failure: &Failure) {
         use FailureCode::{BatchTooLarge, GroupKindMismatch, RequestTooLarge, Unsupported};
         if matches!(failure.code, GroupKindMismatch | RequestTooLarge | BatchTooLarge | Unsupported)
         {
             let why = format!("{call} for {group:?} failed, because {failure}");
-            self.log_unsupported(&by.client_id, &why);
+            self.log_unsupported(&why);
         }
     }
 }

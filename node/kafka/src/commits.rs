@@ -18,6 +18,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::{Duration, Instant, sleep};
 use waymark_node_base::mutants;
+use waymark_node_broker::access::{Operation, Resource};
 use waymark_node_broker::admin::{GroupCommit, WantedOffsets};
 use waymark_node_broker::limits::MAX_METADATA;
 use waymark_node_budget::{MOST_REPEATS, Repeats};
@@ -26,13 +27,16 @@ use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{PartitionId, TopicPartition};
 
 use super::error_codes::{
-    COORDINATOR_NOT_AVAILABLE, Family, GROUP_ID_NOT_FOUND, ILLEGAL_GENERATION, NONE,
-    OFFSET_METADATA_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION, code_of, is_retriable_commit,
+    COORDINATOR_NOT_AVAILABLE, Family, GROUP_AUTHORIZATION_FAILED, GROUP_ID_NOT_FOUND,
+    ILLEGAL_GENERATION, NONE, OFFSET_METADATA_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION, code_of,
+    is_retriable_commit,
 };
 use super::group_order::GroupTurn;
 use super::members::check_ids;
-use super::{Caller, KafkaService, Unanswerable};
+use super::{KafkaService, Unanswerable};
 
+/// First version of `OffsetFetch` with an error code for the whole group.
+const WHOLE_ERROR: i16 = 2;
 /// First version with several groups per request.
 const SEVERAL: i16 = 8;
 const WITHIN: Duration = Duration::from_secs(5);
@@ -49,27 +53,27 @@ struct Committed {
     offset: i64,
     epoch: i32,
     metadata: Option<StrBytes>,
+    code: i16,
 }
 
 impl KafkaService {
     pub(super) async fn commit_offsets(
         &self,
         asked: OffsetCommitRequest,
-        caller: Caller,
         mut turn: GroupTurn,
     ) -> OffsetCommitResponse {
         if turn.wait().await && self.connection.closing.is_cancelled() {
             // The client may be committing later offsets on another connection by now.
             turn.retried = Some(COORDINATOR_NOT_AVAILABLE);
         }
-        let checked = asked.topics.iter().map(|topic| self.checked(topic));
+        let checked = asked.topics.iter().map(|topic| self.checked(&asked.group_id, topic));
         let checked: Vec<Vec<Result<OffsetCommit, i16>>> = join_all(checked).await;
         let items: Vec<OffsetCommit> =
             checked.iter().flatten().filter_map(|item| item.clone().ok()).collect();
         let allows_negative = items.iter().any(|item| item.offset < 0);
         let mut epoch = asked.generation_id_or_member_epoch;
         if mutants::planted!("kafka-commits-in-any-generation")
-            && let Ok(now) = self.parts.groups.assignment(&asked.group_id, &asked.member_id).await
+            && let Ok(now) = self.groups().assignment(&asked.group_id, &asked.member_id).await
         {
             epoch = now.generation;
         }
@@ -88,7 +92,7 @@ impl KafkaService {
             commit_time_ms: 0,
             cause: 0,
             note: String::new(),
-            actor: caller.actor(&asked.member_id),
+            actor: self.caller().actor(&asked.member_id),
             allows_negative,
         };
         let instance = asked.group_instance_id.as_ref();
@@ -111,7 +115,7 @@ impl KafkaService {
         let is_consumer = self.consumers.knows(&commit.group, &commit.actor.member);
         let family = if is_consumer { Family::ConsumerCommit } else { Family::Groups };
         let (group, deadline) = (commit.group.clone(), Instant::now() + WITHIN);
-        let done = self.parts.admin.commit_offsets(commit, deadline).await;
+        let done = self.admin().commit_offsets(commit, deadline).await;
         let verdicts = done.map_or_else(|failure| vec![Err(failure); count], |done| done.verdicts);
         let is_unknown = |verdict: &Result<(), Failure>| {
             verdict.as_ref().is_err_and(|failure| failure.code == FailureCode::UnknownMember)
@@ -119,8 +123,7 @@ impl KafkaService {
         // Kafka uses a different code when the member's whole group no longer exists.
         let is_gone = verdicts.iter().any(is_unknown)
             && self
-                .parts
-                .groups
+                .groups()
                 .describe(&group, deadline)
                 .await
                 .is_err_and(|failure| failure.code == FailureCode::GroupNotFound);
@@ -134,9 +137,17 @@ impl KafkaService {
         verdicts.iter().map(|verdict| verdict.as_ref().map_or_else(code, |()| NONE)).collect()
     }
 
-    async fn checked(&self, topic: &OffsetCommitRequestTopic) -> Vec<Result<OffsetCommit, i16>> {
+    async fn checked(
+        &self,
+        group: &str,
+        topic: &OffsetCommitRequestTopic,
+    ) -> Vec<Result<OffsetCommit, i16>> {
         let indexes: Vec<i32> = topic.partitions.iter().map(|row| row.partition_index).collect();
-        let known = self.names.topic_with(&self.parts, &topic.name, &indexes).await;
+        let known = async {
+            self.guard.check(Operation::Read, Resource::group(group))?;
+            self.names.topic_with(&self.guard, &topic.name, &indexes).await
+        };
+        let known = known.await;
         let item =
             |row: &kafka_protocol::messages::offset_commit_request::OffsetCommitRequestPartition| {
                 let known = known.as_ref().map_err(|failure| code_of(failure, Family::Groups))?;
@@ -174,7 +185,7 @@ impl KafkaService {
             let topics = asked.topics.map(|topics| {
                 topics.into_iter().map(|topic| (topic.name, topic.partition_indexes)).collect()
             });
-            let found = self.committed(&asked.group_id, topics).await?;
+            let (code, found) = self.committed_if_allowed(&asked.group_id, topics, version).await?;
             let topics = found.into_iter().map(|(name, partitions)| {
                 let partitions = partitions.into_iter().map(|commit| {
                     OffsetFetchResponsePartition::default()
@@ -182,19 +193,22 @@ impl KafkaService {
                         .with_committed_offset(commit.offset)
                         .with_committed_leader_epoch(commit.epoch)
                         .with_metadata(commit.metadata)
+                        .with_error_code(commit.code)
                 });
                 OffsetFetchResponseTopic::default()
                     .with_partitions(partitions.collect())
                     .with_name(name)
             });
-            return Ok(OffsetFetchResponse::default().with_topics(topics.collect()));
+            return Ok(OffsetFetchResponse::default()
+                .with_topics(topics.collect())
+                .with_error_code(code));
         }
         let mut groups = Vec::with_capacity(asked.groups.len());
         for group in Repeats::limit(asked.groups, |group| group.group_id.clone()) {
             let topics = group.topics.map(|topics| {
                 topics.into_iter().map(|topic| (topic.name, topic.partition_indexes)).collect()
             });
-            let found = self.committed(&group.group_id, topics).await?;
+            let (code, found) = self.committed_if_allowed(&group.group_id, topics, version).await?;
             let topics = found.into_iter().map(|(name, partitions)| {
                 let partitions = partitions.into_iter().map(|commit| {
                     OffsetFetchResponsePartitions::default()
@@ -202,6 +216,7 @@ impl KafkaService {
                         .with_committed_offset(commit.offset)
                         .with_committed_leader_epoch(commit.epoch)
                         .with_metadata(commit.metadata)
+                        .with_error_code(commit.code)
                 });
                 OffsetFetchResponseTopics::default()
                     .with_partitions(partitions.collect())
@@ -210,10 +225,33 @@ impl KafkaService {
             groups.push(
                 OffsetFetchResponseGroup::default()
                     .with_topics(topics.collect())
+                    .with_error_code(code)
                     .with_group_id(group.group_id),
             );
         }
         Ok(OffsetFetchResponse::default().with_groups(groups))
+    }
+
+    /// Like [`Self::committed`], and also returns the error code of the whole group.
+    async fn committed_if_allowed(
+        &self,
+        group: &str,
+        asked: Option<Asked>,
+        version: i16,
+    ) -> Result<(i16, Vec<(TopicName, Vec<Committed>)>), Unanswerable> {
+        let code = match self.guard.check(Operation::Describe, Resource::group(group)) {
+            Ok(()) => return Ok((NONE, self.committed(group, asked).await?)),
+            Err(denial) if denial.code == FailureCode::PermissionDenied => {
+                GROUP_AUTHORIZATION_FAILED
+            }
+            Err(failure) => return Err(unreadable(group, &failure)),
+        };
+        if version >= WHOLE_ERROR {
+            return Ok((code, Vec::new()));
+        }
+        let denied = |index| Committed { code, ..committed_or_none(index, None) };
+        let each = asked.into_iter().flatten();
+        Ok((NONE, each.map(|(name, all)| (name, all.into_iter().map(denied).collect())).collect()))
     }
 
     /// Returns the committed offsets of the requested partitions, or all of the group's offsets if
@@ -224,12 +262,12 @@ impl KafkaService {
         asked: Option<Asked>,
     ) -> Result<Vec<(TopicName, Vec<Committed>)>, Unanswerable> {
         let stored = self.stored(group).await?;
-        let learned = self.parts.admin.learn_topics_of(&stored).await;
+        let learned = self.admin().learn_topics_of(&stored).await;
         learned.map_err(|failure| unreadable(group, &failure))?;
         let Some(asked) = asked else {
             let mut all: Vec<(TopicName, Vec<Committed>)> = Vec::new();
             for commit in &stored {
-                let Some(name) = self.parts.admin.topic_name(commit.at.topic) else { continue };
+                let Some(name) = self.admin().topic_name(commit.at.topic) else { continue };
                 let found = committed_or_none(commit.at.partition.0, Some(commit));
                 match all.last_mut().filter(|(known, _)| *known.0 == *name) {
                     Some((_, partitions)) => partitions.push(found),
@@ -244,15 +282,21 @@ impl KafkaService {
         let mut repeats = Repeats::up_to(MOST_REPEATS);
         for (name, mut indexes) in asked {
             indexes.retain(|index| repeats.admits((name.clone(), *index), 1));
-            let id = match self.names.id(&self.parts, &name).await {
-                Ok(id) => Some(id),
+            let (id, code) = match self.names.id(&self.guard, &name).await {
+                Ok(id) => (Some(id), NONE),
                 // A deleted topic has no committed offsets.
-                Err(failure) if failure.code == FailureCode::TopicNotFound => None,
+                Err(failure) if failure.code == FailureCode::TopicNotFound => (None, NONE),
+                Err(denial) if denial.code == FailureCode::PermissionDenied => {
+                    (None, code_of(&denial, Family::Groups))
+                }
                 Err(failure) => return Err(unreadable(group, &failure)),
             };
             let found = indexes.into_iter().map(|index| {
                 let at = id.map(|topic| TopicPartition { topic, partition: PartitionId(index) });
-                committed_or_none(index, at.and_then(|at| stored.get(&at).copied()))
+                Committed {
+                    code,
+                    ..committed_or_none(index, at.and_then(|at| stored.get(&at).copied()))
+                }
             });
             all.push((name, found.collect()));
         }
@@ -266,11 +310,8 @@ impl KafkaService {
         }
         let deadline = Instant::now() + FOUND_WITHIN;
         loop {
-            let mut stored = self
-                .parts
-                .admin
-                .fetch_offsets(group, WantedOffsets::AllWithNegative, deadline)
-                .await;
+            let mut stored =
+                self.admin().fetch_offsets(group, WantedOffsets::AllWithNegative, deadline).await;
             if stored.as_ref().is_err_and(|failure| failure.code == FailureCode::NotCoordinator) {
                 stored = self.stored_elsewhere(group, deadline).await;
             }
@@ -292,7 +333,7 @@ impl KafkaService {
         group: &str,
         deadline: Instant,
     ) -> Result<Vec<GroupCommit>, Failure> {
-        let node = self.parts.admin.coordinator(group).await?.node;
+        let node = self.admin().coordinator(group).await?.node;
         self.parts.other_nodes.fetch_offsets(self.call_to(node, deadline), group).await
     }
 }
@@ -332,5 +373,6 @@ fn committed_or_none(index: i32, stored: Option<&GroupCommit>) -> Committed {
         offset: stored.map_or(-1, |commit| commit.offset),
         epoch: stored.and_then(|commit| commit.leader_epoch).unwrap_or(-1),
         metadata: Some(StrBytes::from_string(metadata)),
+        code: NONE,
     }
 }

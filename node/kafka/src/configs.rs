@@ -13,16 +13,16 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::{Duration, Instant};
+use waymark_node_broker::access::{Operation, Resource};
 use waymark_node_broker::admin::stage_config;
-use waymark_node_broker::admin::{ConfigOperation, NewConfigs, Topic};
+use waymark_node_broker::admin::{ConfigOperation, NamedTopic, NewConfigs, Topic};
 use waymark_node_budget::Repeats;
 use waymark_node_state::topic_config::{TopicKey, ValueKind, all_keys};
 use waymark_proto::failure::{Failure, FailureCode};
 
 use super::KafkaService;
-use super::error_codes::{Family, NONE, code_of, message_of};
+use super::error_codes::{Family, code_of, message_of, outcome_of};
 use super::metadata::legal_name;
-use super::topic_names::{look_up, look_up_newest};
 use super::turns::in_turns;
 
 /// Kafka's config resource types.
@@ -96,10 +96,14 @@ impl KafkaService {
         resource: &DescribeConfigsResource,
         documented: bool,
     ) -> Result<Vec<DescribeConfigsResourceResult>, Failure> {
+        if resource.resource_type == NODE {
+            self.guard.check(Operation::DescribeConfigs, Resource::CLUSTER)?;
+        }
         let mut all = match resource.resource_type {
             TOPIC => {
                 legal_name(&resource.resource_name)?;
-                let topic = look_up(&self.parts, Some(&resource.resource_name), None).await?;
+                let named = NamedTopic { name: Some(resource.resource_name.to_string()), id: None };
+                let topic = self.admin().topic_to_show_configs(&named).await?;
                 topic_settings(&topic, documented).collect()
             }
             NODE if resource.resource_name.parse() == Ok(self.parts.node.0) => {
@@ -151,7 +155,7 @@ impl KafkaService {
                     self.topic_to_change(resource.resource_type, &resource.resource_name).await?;
                 self.change_topic(&topic, changes?, asked.validate_only).await
             };
-            let (code, message) = outcome(done.await);
+            let (code, message) = outcome_of(&done.await);
             incremental_alter_configs_response::AlterConfigsResourceResponse::default()
                 .with_error_code(code)
                 .with_error_message(message)
@@ -185,7 +189,7 @@ impl KafkaService {
                 });
                 self.change_topic(&topic, others.chain(set).collect(), asked.validate_only).await
             };
-            let (code, message) = outcome(done.await);
+            let (code, message) = outcome_of(&done.await);
             alter_configs_response::AlterConfigsResourceResponse::default()
                 .with_error_code(code)
                 .with_error_message(message)
@@ -198,8 +202,10 @@ impl KafkaService {
     async fn topic_to_change(&self, kind: i8, name: &str) -> Result<Topic, Failure> {
         if kind == TOPIC {
             legal_name(name)?;
-            look_up_newest(&self.parts, name).await
+            let named = NamedTopic { name: Some(name.to_owned()), id: None };
+            self.admin().topic_to_alter_configs(&named).await
         } else {
+            self.guard.check(Operation::AlterConfigs, Resource::CLUSTER)?;
             Err(not_of_a_topic())
         }
     }
@@ -219,14 +225,7 @@ impl KafkaService {
             return Ok(());
         }
         let change = ConfigOperation { validate_only, deadline: Instant::now() + WITHIN };
-        self.parts.admin.alter_configs(configs, change).await.map(drop)
-    }
-}
-
-fn outcome(done: Result<(), Failure>) -> (i16, Option<StrBytes>) {
-    match done {
-        Ok(()) => (NONE, None),
-        Err(failure) => (code_of(&failure, Family::Topics), message_of(&failure)),
+        self.admin().alter_configs(configs, change).await.map(drop)
     }
 }
 

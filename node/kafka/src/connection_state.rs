@@ -1,8 +1,10 @@
 //! The state that the requests of one connection share.
 
-use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::AtomicBool;
 
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use waymark_node_broker::access::Login;
 
 use super::group_order::GroupOrder;
 use super::pipelined_batches::PipelinedBatches;
@@ -10,19 +12,19 @@ use super::pipelined_batches::PipelinedBatches;
 /// One connection, as the handlers of its requests see it.
 #[derive(Debug, Default)]
 pub(super) struct ConnectionState {
-    /// The client's address. Used as the request id in the logs of all nodes.
-    pub(super) address: String,
-    pub(super) ip: Option<IpAddr>,
     pub(super) batches: PipelinedBatches,
     pub(super) group_order: GroupOrder,
     /// Fires once no more requests are read: the client has closed the connection, the node stops,
     /// or a handler sends the client away.
     pub(super) closing: CancellationToken,
+    /// The latest login, whose revocation ends the connection.
+    pub(super) login: watch::Sender<Login>,
+    /// A request has exceeded a quota, so the next one is read only after a pause.
+    pub(super) is_throttled: AtomicBool,
 }
 
 impl ConnectionState {
-    pub(super) fn new(remote: Option<SocketAddr>, closing: CancellationToken) -> Self {
-        let address = remote.map(|remote| remote.to_string()).unwrap_or_default();
-        Self { address, ip: remote.map(|remote| remote.ip()), closing, ..Self::default() }
+    pub(super) fn new(closing: CancellationToken) -> Self {
+        Self { closing, ..Self::default() }
     }
 }

@@ -11,14 +11,15 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::Instant;
+use waymark_node_broker::access::{Operation, Resource};
 use waymark_node_broker::groups::coordinator::{Assigned, GroupDescription, MemberState};
 use waymark_node_budget::Repeats;
+use waymark_proto::failure::Failure;
 
 use super::KafkaService;
 use super::error_codes::{Family, GROUP_ID_NOT_FOUND, code_of, message_of};
 use super::group_admin::{WITHIN, client_host, state_of_kip_848};
 use super::members::{assignor_name, is_classic};
-use super::operations::{OF_GROUPS, if_asked};
 use super::topic_names::to_uuid;
 use super::turns::in_turns;
 
@@ -34,10 +35,11 @@ impl KafkaService {
         _: i16,
     ) -> ConsumerGroupDescribeResponse {
         let deadline = Instant::now() + WITHIN;
-        let operations = if_asked(asked.include_authorized_operations, OF_GROUPS);
+        let operations =
+            |id: &str| self.operations(asked.include_authorized_operations, Resource::group(id));
         let described = Repeats::limit(asked.group_ids, Clone::clone).into_iter().map(async |id| {
             let answer = DescribedGroup::default().with_group_id(id.clone());
-            match self.parts.groups.describe(&id, deadline).await {
+            match self.describe_with_topics(&id, deadline).await {
                 // Tools take this for the type of the group, and go on with `DescribeGroups`.
                 Ok(group) if is_classic(&group.summary) => {
                     answer.with_error_code(GROUP_ID_NOT_FOUND).with_error_message(Some(
@@ -45,7 +47,7 @@ impl KafkaService {
                     ))
                 }
                 Ok(group) => {
-                    self.consumer_group(&group, answer).with_authorized_operations(operations)
+                    self.consumer_group(&group, answer).with_authorized_operations(operations(&id))
                 }
                 Err(failure) => answer
                     .with_error_code(code_of(&failure, Family::GroupAdmin))
@@ -53,6 +55,20 @@ impl KafkaService {
             }
         });
         ConsumerGroupDescribeResponse::default().with_groups(in_turns(described).await)
+    }
+
+    /// Describes a group to a client that may describe all of its members' topics too.
+    async fn describe_with_topics(
+        &self,
+        id: &str,
+        deadline: Instant,
+    ) -> Result<GroupDescription, Failure> {
+        let group = self.groups().describe(id, deadline).await?;
+        let assigned = group.members.iter().flat_map(|member| &member.assigned);
+        for held in assigned.filter(|_| !is_classic(&group.summary)) {
+            self.guard.check(Operation::Describe, Resource::topic(&held.topic))?;
+        }
+        Ok(group)
     }
 
     fn consumer_group(&self, group: &GroupDescription, answer: DescribedGroup) -> DescribedGroup {

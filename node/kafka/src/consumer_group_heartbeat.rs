@@ -17,12 +17,12 @@ use waymark_node_broker::groups::coordinator::{
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{PartitionId, TopicId, TopicPartition};
 
+use super::KafkaService;
 use super::error_codes::{Family, code_of, message_of};
 use super::members::{
     LONGEST_DRAIN_MS, LONGEST_WORK_MS, UNIFORM, WITHIN, check_ids, kept, legal_names, since,
 };
 use super::topic_names::{from_uuid, to_uuid};
-use super::{Caller, KafkaService};
 
 /// The special epochs for joining, leaving, and leaving temporarily as a static member.
 const JOINS: i32 = 0;
@@ -58,7 +58,6 @@ impl KafkaService {
         &self,
         mut asked: ConsumerGroupHeartbeatRequest,
         _: i16,
-        caller: Caller,
     ) -> ConsumerGroupHeartbeatResponse {
         if asked.member_id.is_empty() && asked.member_epoch == JOINS {
             // In the first version, the server generates the member id.
@@ -68,11 +67,9 @@ impl KafkaService {
             _ if asked.member_id.is_empty() => {
                 Err(refusal(FailureCode::InvalidArgument, "a member needs an id"))
             }
-            JOINS.. => self.member_heard(&asked, &caller).await,
-            LEAVES => self.member_leaves(&asked, &caller).await,
-            LEAVES_TO_RETURN if asked.instance_id.is_some() => {
-                self.member_leaves(&asked, &caller).await
-            }
+            JOINS.. => self.member_heard(&asked).await,
+            LEAVES => self.member_leaves(&asked).await,
+            LEAVES_TO_RETURN if asked.instance_id.is_some() => self.member_leaves(&asked).await,
             _ => Err(refusal(FailureCode::InvalidArgument, "no member has such an epoch")),
         };
         let answer = heard.unwrap_or_else(|failure| {
@@ -86,13 +83,12 @@ impl KafkaService {
     async fn member_heard(
         &self,
         asked: &ConsumerGroupHeartbeatRequest,
-        caller: &Caller,
     ) -> Result<ConsumerGroupHeartbeatResponse, Failure> {
         let (group, member) = (asked.group_id.as_str(), asked.member_id.as_str());
         check_ids(group, member, asked.instance_id.as_ref())?;
         let joins = asked.member_epoch == JOINS;
         let view = self.view(asked)?;
-        let before = self.parts.groups.assignment(group, member).await.ok();
+        let before = self.groups().assignment(group, member).await.ok();
         let epoch = match &before {
             Some(before) if joins => before.generation,
             _ => asked.member_epoch,
@@ -111,10 +107,10 @@ impl KafkaService {
             protocol: joins.then(|| GroupProtocol { is_classic: false, assignor: name.to_owned() }),
             limits: limits(asked)?,
             owned: before.map(|before| still_owned(&before, &view.may_own)),
-            actor: caller.actor(member),
+            actor: self.caller().actor(member),
             ..MemberUpdate::default()
         };
-        let after = self.parts.groups.update(update, Instant::now() + WITHIN).await?;
+        let after = self.groups().update(update, Instant::now() + WITHIN).await?;
         let must_give_up = |held: &Assigned| {
             view.may_own.contains(&held.at) && (held.revoked.is_some() || since(held) > epoch)
         };
@@ -172,7 +168,6 @@ impl KafkaService {
     async fn member_leaves(
         &self,
         asked: &ConsumerGroupHeartbeatRequest,
-        caller: &Caller,
     ) -> Result<ConsumerGroupHeartbeatResponse, Failure> {
         let (group, member) = (asked.group_id.as_str(), asked.member_id.as_str());
         self.consumers.forget(group, member);
@@ -181,10 +176,10 @@ impl KafkaService {
             member: member.to_owned(),
             member_epoch: Some(0),
             leave: Some(asked.member_epoch == LEAVES_TO_RETURN),
-            actor: caller.actor(member),
+            actor: self.caller().actor(member),
             ..MemberUpdate::default()
         };
-        self.parts.groups.update(update, Instant::now() + WITHIN).await?;
+        self.groups().update(update, Instant::now() + WITHIN).await?;
         Ok(ConsumerGroupHeartbeatResponse::default().with_member_epoch(asked.member_epoch))
     }
 }

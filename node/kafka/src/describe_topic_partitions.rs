@@ -13,11 +13,11 @@ use kafka_protocol::messages::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
+use waymark_node_broker::access::Resource;
 use waymark_proto::failure::Failure;
 
 use super::error_codes::{Family, LEADER_NOT_AVAILABLE, NONE, code_of};
 use super::metadata::legal_name;
-use super::operations::OF_TOPICS;
 use super::topic_names::{look_up, to_uuid};
 use super::{KafkaService, Unanswerable};
 
@@ -40,7 +40,7 @@ impl KafkaService {
                 break;
             }
             let found = match legal_name(&name) {
-                Ok(()) => look_up(&self.parts, Some(&name), None).await,
+                Ok(()) => look_up(self.admin(), Some(&name), None).await,
                 Err(failure) => Err(failure),
             };
             let count = found.as_ref().map_or(0, |topic| topic.partitions);
@@ -53,11 +53,12 @@ impl KafkaService {
                 break;
             }
         }
-        let locate = self.parts.admin.locator();
+        let locate = self.admin().locator();
         for (name, found, numbers) in page {
+            let operations = self.operations(true, Resource::topic(&name));
             let named =
                 DescribedTopic::default().with_name(Some(TopicName(StrBytes::from_string(name))));
-            let named = named.with_topic_authorized_operations(OF_TOPICS);
+            let named = named.with_topic_authorized_operations(operations);
             answer.topics.push(match found {
                 Ok(topic) => {
                     let all = locate(topic.id);

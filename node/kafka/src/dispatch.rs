@@ -16,7 +16,7 @@ use waymark_node_budget::{Account, Lease};
 use super::decoding::{Decoding, Lengths};
 use super::fetch_session::ConnectionSession;
 use super::response::encoded;
-use super::{Answering, Caller, KafkaService, Unanswerable};
+use super::{Answering, KafkaService, Unanswerable};
 
 /// From this version on, the header of a request ends with tagged fields.
 const HEADER_WITH_TAGS: i16 = 2;
@@ -42,7 +42,7 @@ fn bytes_per_field(key: ApiKey) -> usize {
 pub(super) struct Request<'a> {
     pub(super) key: ApiKey,
     pub(super) version: i16,
-    pub(super) caller: Caller,
+    pub(super) client_id: String,
     /// The connection's fetch session.
     pub(super) session: ConnectionSession,
     /// Changes when another request arrives on the connection.
@@ -55,7 +55,7 @@ pub(super) struct Request<'a> {
 
 impl Request<'_> {
     /// Decodes the body once there is memory to handle it. Only the bytes are kept meanwhile.
-    async fn read<T: Decodable>(&mut self) -> Result<T, Unanswerable> {
+    pub(super) async fn read<T: Decodable>(&mut self) -> Result<T, Unanswerable> {
         loop {
             let needed = {
                 let (asked, fields) = self.decode()?;
@@ -84,7 +84,7 @@ impl Request<'_> {
         let most_fields = MOST_WORK / bytes_per_field(self.key);
         let rules = Decoding { version: self.version, lengths, is_lossy, most_fields };
         rules.read(&mut self.body.clone()).map_err(|why| {
-            let Self { key, version, caller: Caller { client_id, .. }, .. } = self;
+            let Self { key, version, client_id, .. } = self;
             Unanswerable::Never(format!(
                 "{key:?} version {version} of client {client_id:?} cannot be read: {why}"
             ))
@@ -97,6 +97,7 @@ impl KafkaService {
     /// been submitted, and the returned future yields the outcome.
     pub(super) async fn begin(&self, mut request: Request<'_>) -> Result<Answering, Unanswerable> {
         let (this, version) = (self.clone(), request.version);
+        self.charge_request(request.key);
         match request.key {
             ApiKey::Produce => self.produce(request.read().await?, version).await,
             ApiKey::Fetch => {
@@ -106,9 +107,8 @@ impl KafkaService {
                     .boxed())
             }
             ApiKey::Metadata => {
-                let (asked, next, caller) = (request.read().await?, request.next, request.caller);
-                Ok(async move { this.metadata(asked, version, next, &caller).await.map(Some) }
-                    .boxed())
+                let (asked, next) = (request.read().await?, request.next);
+                Ok(async move { this.metadata(asked, version, next).await.map(Some) }.boxed())
             }
             ApiKey::DescribeTopicPartitions => {
                 let asked = request.read().await?;
@@ -129,11 +129,11 @@ impl KafkaService {
                 in_order!($asked, $answer, |asked| [asked.group_id.as_str()])
             };
             ($asked:ty, $answer:ident, |$name:ident| $groups:expr) => {{
-                let ($name, caller): ($asked, _) = (request.read().await?, request.caller);
+                let $name: $asked = request.read().await?;
                 let mut turn = order.enqueue($groups);
                 let answering = async move {
                     turn.wait().await;
-                    encoded(&self.$answer($name, version, caller).await, version).map(Some)
+                    encoded(&self.$answer($name, version).await, version).map(Some)
                 };
                 Ok(answering.boxed())
             }};
@@ -143,8 +143,7 @@ impl KafkaService {
                 let asked: OffsetCommitRequest = request.read().await?;
                 let turn = order.enqueue([asked.group_id.as_str()]);
                 let answering = async move {
-                    encoded(&self.commit_offsets(asked, request.caller, turn).await, version)
-                        .map(Some)
+                    encoded(&self.commit_offsets(asked, turn).await, version).map(Some)
                 };
                 Ok(answering.boxed())
             }
@@ -175,28 +174,28 @@ impl KafkaService {
     }
 
     /// Handles a request that needs no ordering.
+    #[expect(clippy::cognitive_complexity, reason = "it is a table with a row for each call")]
     async fn answer(self, mut request: Request<'_>) -> Result<Answering, Unanswerable> {
         let version = request.version;
         macro_rules! answered {
-            ($answer:ident $(, $more:expr)?) => {{
+            ($answer:ident) => {{
                 let asked = request.read().await?;
-                let answering = async move {
-                    encoded(&self.$answer(asked, version $(, $more)?).await, version).map(Some)
-                };
+                let answering =
+                    async move { encoded(&self.$answer(asked, version).await, version).map(Some) };
                 Ok(answering.boxed())
             }};
         }
         match request.key {
             ApiKey::ListOffsets => answered!(list_offsets),
             ApiKey::OffsetForLeaderEpoch => answered!(epoch_ends),
-            ApiKey::InitProducerId => answered!(init_producer_id, request.caller),
+            ApiKey::InitProducerId => answered!(init_producer_id),
             ApiKey::DescribeProducers => answered!(describe_producers),
             ApiKey::CreateTopics => answered!(create_topics),
             ApiKey::DeleteTopics => answered!(delete_topics),
             ApiKey::CreatePartitions => answered!(create_partitions),
             ApiKey::DeleteRecords => answered!(delete_records),
             ApiKey::ElectLeaders => answered!(elect_leaders),
-            ApiKey::FindCoordinator => answered!(find_coordinator, request.caller),
+            ApiKey::FindCoordinator => answered!(find_coordinator),
             ApiKey::ListGroups => answered!(list_groups),
             ApiKey::DescribeGroups => answered!(describe_groups),
             ApiKey::ConsumerGroupDescribe => answered!(describe_consumer_groups),
@@ -209,7 +208,10 @@ impl KafkaService {
             ApiKey::DeleteAcls => answered!(delete_acls),
             ApiKey::DescribeAcls => answered!(describe_acls),
             ApiKey::ListPartitionReassignments => answered!(list_reassignments),
-            ApiKey::SaslHandshake => answered!(refuse_sasl, request.caller),
+            ApiKey::DescribeUserScramCredentials => answered!(describe_credentials),
+            ApiKey::AlterUserScramCredentials => answered!(alter_credentials),
+            ApiKey::DescribeClientQuotas => answered!(describe_quotas),
+            ApiKey::AlterClientQuotas => answered!(alter_quotas),
             other => Err(Unanswerable::Never(format!("{other:?} is not served"))),
         }
     }

@@ -6,6 +6,7 @@ use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaE
 use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::{Duration, Instant, sleep};
+use waymark_node_broker::access::Operation;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, PartitionId, TopicPartition};
 
@@ -26,6 +27,28 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl KafkaService {
     pub(super) async fn elect_leaders(
+        &self,
+        asked: ElectLeadersRequest,
+        version: i16,
+    ) -> ElectLeadersResponse {
+        let failure = match self.for_cluster(Operation::Alter) {
+            Ok(allowed) => return allowed.hold_elections(asked, version).await,
+            Err(failure) => failure,
+        };
+        let refused = asked.topic_partitions.into_iter().flatten().map(|topic| {
+            let each =
+                topic.partitions.iter().map(|it| partition_result(*it, Err(failure.clone())));
+            ReplicaElectionResult::default()
+                .with_partition_result(each.collect())
+                .with_topic(topic.topic)
+        });
+        let code = if version < WHOLE_FAILS { NONE } else { code_of(&failure, Family::Topics) };
+        ElectLeadersResponse::default()
+            .with_error_code(code)
+            .with_replica_election_results(refused.collect())
+    }
+
+    async fn hold_elections(
         &self,
         asked: ElectLeadersRequest,
         version: i16,
@@ -78,14 +101,14 @@ impl KafkaService {
         topic: &TopicName,
         partition: i32,
     ) -> Result<TopicPartition, Failure> {
-        let known = self.names.topic_with(&self.parts, topic, &[partition]).await?;
+        let known = self.names.topic_with(&self.guard, topic, &[partition]).await?;
         Ok(TopicPartition { topic: known.id, partition: PartitionId(partition) })
     }
 
     /// Refuses an unclean election, unless the partition has a leader and needs none.
     async fn elect_unclean(&self, topic: &TopicName, partition: i32) -> Result<Election, Failure> {
         let at = self.partition_to_elect(topic, partition).await?;
-        let mut locations = self.parts.admin.locations(at.topic).into_iter();
+        let mut locations = self.admin().locations(at.topic).into_iter();
         let found = locations.find(|location| location.partition == at.partition);
         match found.map(|location| self.partition(location).error_code) {
             None => Err(Failure::new(FailureCode::PartitionNotFound, "no such partition")),
@@ -105,7 +128,7 @@ impl KafkaService {
         let at = self.partition_to_elect(topic, partition).await?;
         let mut election = Election::NotNeeded;
         loop {
-            let mut locations = self.parts.admin.locations(at.topic).into_iter();
+            let mut locations = self.admin().locations(at.topic).into_iter();
             let found = locations.find(|location| location.partition == at.partition);
             let Some(location) = found else {
                 return Err(Failure::new(FailureCode::PartitionNotFound, "no such partition"));
@@ -144,7 +167,7 @@ impl KafkaService {
         deadline: Instant,
     ) -> Result<(), Failure> {
         let Some(leader) = leader.filter(|leader| *leader != self.parts.node) else {
-            return self.parts.admin.transfer_leader(at, Some(to), deadline).await;
+            return self.admin().transfer_leader(at, Some(to), deadline).await;
         };
         self.parts.other_nodes.transfer_leader(self.call_to(leader, deadline), at, to).await
     }

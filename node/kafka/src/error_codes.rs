@@ -4,6 +4,7 @@
 
 use kafka_protocol::protocol::StrBytes;
 use waymark_node_base::mutants;
+use waymark_node_broker::access::{ResourceType, denied_type};
 use waymark_proto::failure::{Failure, FailureCode};
 
 pub(super) const NONE: i16 = 0;
@@ -18,11 +19,16 @@ pub(super) const INCONSISTENT_GROUP_PROTOCOL: i16 = 23;
 pub(super) const UNKNOWN_MEMBER_ID: i16 = 25;
 pub(super) const INVALID_SESSION_TIMEOUT: i16 = 26;
 pub(super) const REBALANCE_IN_PROGRESS: i16 = 27;
+pub(super) const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
+pub(super) const GROUP_AUTHORIZATION_FAILED: i16 = 30;
+const CLUSTER_AUTHORIZATION_FAILED: i16 = 31;
+pub(super) const UNSUPPORTED_SASL_MECHANISM: i16 = 33;
 pub(super) const ILLEGAL_SASL_STATE: i16 = 34;
 pub(super) const UNSUPPORTED_VERSION: i16 = 35;
 pub(super) const INVALID_REPLICA_ASSIGNMENT: i16 = 39;
 pub(super) const INVALID_REQUEST: i16 = 42;
 pub(super) const SECURITY_DISABLED: i16 = 54;
+pub(super) const SASL_AUTHENTICATION_FAILED: i16 = 58;
 pub(super) const FETCH_SESSION_ID_NOT_FOUND: i16 = 70;
 pub(super) const INVALID_FETCH_SESSION_EPOCH: i16 = 71;
 pub(super) const UNSUPPORTED_COMPRESSION_TYPE: i16 = 76;
@@ -31,6 +37,9 @@ pub(super) const PREFERRED_LEADER_NOT_AVAILABLE: i16 = 80;
 pub(super) const ELECTION_NOT_NEEDED: i16 = 84;
 pub(super) const GROUP_SUBSCRIBED_TO_TOPIC: i16 = 86;
 pub(super) const INVALID_RECORD: i16 = 87;
+pub(super) const RESOURCE_NOT_FOUND: i16 = 91;
+pub(super) const DUPLICATE_RESOURCE: i16 = 92;
+pub(super) const UNACCEPTABLE_CREDENTIAL: i16 = 93;
 pub(super) const UNKNOWN_TOPIC_ID: i16 = 100;
 pub(super) const MISMATCHED_ENDPOINT_TYPE: i16 = 114;
 const UNKNOWN_SERVER_ERROR: i16 = -1;
@@ -92,6 +101,14 @@ pub(super) enum Family {
 
 /// The code of a failure for a family of calls.
 pub(super) fn code_of(failure: &Failure, family: Family) -> i16 {
+    if let Some(denied) = denied_type(failure) {
+        return match denied {
+            ResourceType::Topic => TOPIC_AUTHORIZATION_FAILED,
+            ResourceType::Group => GROUP_AUTHORIZATION_FAILED,
+            ResourceType::Cluster => CLUSTER_AUTHORIZATION_FAILED,
+            ResourceType::TransactionalId => TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+        };
+    }
     match family {
         Family::Produce => produce(failure.code),
         Family::Fetch => fetch(failure.code),
@@ -109,6 +126,14 @@ pub(super) fn code_of(failure: &Failure, family: Family) -> i16 {
 /// Returns a failure's text, for responses that carry an error message.
 pub(super) fn message_of(failure: &Failure) -> Option<StrBytes> {
     Some(StrBytes::from_string(failure.message.clone()))
+}
+
+/// Returns the code and the message for the outcome of an administrative call.
+pub(super) fn outcome_of<T>(done: &Result<T, Failure>) -> (i16, Option<StrBytes>) {
+    match done {
+        Ok(_) => (NONE, None),
+        Err(failure) => (code_of(failure, Family::Topics), message_of(failure)),
+    }
 }
 
 /// Whether a Produce error says that batches before this one are missing.
@@ -231,7 +256,7 @@ fn topics(code: FailureCode) -> i16 {
         Is::InvalidReplication => INVALID_REPLICATION_FACTOR,
         Is::InvalidConfig => INVALID_CONFIG,
         Is::PolicyViolation => POLICY_VIOLATION,
-        Is::InvalidArgument => INVALID_REQUEST,
+        Is::InvalidArgument | Is::Unsupported => INVALID_REQUEST,
         _ => UNKNOWN_SERVER_ERROR,
     }
 }

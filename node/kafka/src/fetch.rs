@@ -9,6 +9,7 @@ use futures::future::join_all;
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use tokio::time::{Duration, Instant, sleep, timeout, timeout_at};
+use waymark_node_broker::access::Rate;
 use waymark_node_broker::logs::{Batches, ReadAt};
 use waymark_node_budget::{Account, Lease, POLL_CHECK, Pool, RECORDS_WAIT};
 use waymark_node_storage::pieces::Pieces;
@@ -91,15 +92,20 @@ impl KafkaService {
                 return FetchResponse { error_code, ..FetchResponse::default() }.encode(version);
             }
         };
+        self.guard.until_paid(Rate::Consume).await;
         let limits = FetchLimits {
             least: usize::try_from(asked.min_bytes).unwrap_or(0),
-            most: usize::try_from(asked.max_bytes).unwrap_or(0).min(LARGEST),
+            most: self
+                .guard
+                .fetch_limit(usize::try_from(asked.max_bytes).unwrap_or(0).min(LARGEST)),
             until: after(asked.max_wait_ms),
             version,
         };
         session.begin(asked.topics, &asked.forgotten_topics_data);
-        let Round { read, lease, .. } = self.gather(&mut session, account, limits).await;
-        let mut answer = FetchResponse { session_id: session.number, ..FetchResponse::default() };
+        let Round { read, lease, bytes, .. } = self.gather(&mut session, account, limits).await;
+        let throttle_ms = self.charge_bytes(Rate::Consume, bytes);
+        let mut answer =
+            FetchResponse { session_id: session.number, throttle_ms, ..FetchResponse::default() };
         for (number, read) in read {
             if session.has_changed(number, &read) {
                 answer.add(&session.partition(number).name, read);
@@ -205,7 +211,7 @@ impl KafkaService {
             Err(failure) => return PartitionRead::UnknownTopic(failure),
         };
         let Some(max_bytes) = max_bytes else { return PartitionRead::NoRoom(at) };
-        let read = self.parts.logs.read(read_at(at, &partition.asked, max_bytes)).await;
+        let read = self.logs().read(read_at(at, &partition.asked, max_bytes)).await;
         PartitionRead::Done(at, read)
     }
 
@@ -227,7 +233,7 @@ impl KafkaService {
             PartitionRead::NoRoom(at) => {
                 // Report only watermarks, and the client fetches again.
                 session.read_next_time(number);
-                self.parts.logs.marks(at).map_or_else(
+                self.logs().marks(at).map_or_else(
                     || FetchedPartition::refused(index, NONE),
                     |marks| FetchedPartition::at(index, marks, Pieces::default()),
                 )
@@ -237,7 +243,7 @@ impl KafkaService {
                 let records = read.bytes.join_small();
                 let is_at_end = read.next_offset >= read.marks.high_watermark;
                 if is_at_end {
-                    session.read_after(number, self.parts.logs.changed(at, read.marks));
+                    session.read_after(number, self.logs().changed(at, read.marks));
                 }
                 if !is_at_end || !records.is_empty() {
                     session.read_next_time(number);
@@ -264,7 +270,7 @@ impl KafkaService {
     async fn located(&self, name: &PartitionName) -> Result<TopicPartition, Failure> {
         let topic = match from_uuid(name.topic_id) {
             Some(id) => id,
-            None => self.names.id(&self.parts, &name.topic).await?,
+            None => self.names.id(&self.guard, &name.topic).await?,
         };
         Ok(TopicPartition { topic, partition: PartitionId(name.index) })
     }
@@ -275,8 +281,8 @@ impl KafkaService {
         at: TopicPartition,
         asked: &FetchPartition,
     ) -> Option<FetchedPartition> {
-        let end = self.parts.admin.epoch_end(at, asked.last_fetched_epoch, None).await.ok()??;
-        let marks = self.parts.logs.marks(at)?;
+        let end = self.admin().epoch_end(at, asked.last_fetched_epoch, None).await.ok()??;
+        let marks = self.logs().marks(at)?;
         let mut fetched = FetchedPartition::at(asked.partition, marks, Pieces::default());
         fetched.diverging = Some((end.epoch, end.end_offset));
         Some(fetched)

@@ -34,6 +34,7 @@ pub(super) struct FetchResponse {
     pub(super) error_code: i16,
     /// The fetch session's id, or 0 if there is no session.
     pub(super) session_id: i32,
+    pub(super) throttle_ms: i32,
     pub(super) topics: Vec<FetchedTopic>,
 }
 
@@ -103,8 +104,7 @@ impl FetchResponse {
 
     pub(super) fn encode(self, version: i16) -> Response {
         let mut out = PieceWriter { flexible: version >= FLEXIBLE, ..PieceWriter::default() };
-        // The throttle time is always 0: socket backpressure slows clients down.
-        out.open.put_i32(0);
+        out.open.put_i32(self.throttle_ms);
         if version >= WHOLE_ERROR {
             out.open.put_i16(self.error_code);
             out.open.put_i32(self.session_id);
@@ -291,6 +291,7 @@ mod tests {
             topics in proptest::collection::vec(proptest::collection::vec(partition(), 0..4), 0..4),
         ) {
             let written = FetchResponse {
+                throttle_ms: 0,
                 error_code: 0,
                 session_id: 9,
                 topics: topics.iter().map(|partitions| FetchedTopic {

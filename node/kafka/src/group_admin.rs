@@ -16,23 +16,23 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::{Duration, Instant};
+use waymark_node_broker::access::{Operation, Resource};
 use waymark_node_broker::groups::coordinator::{
     GroupDescription, GroupPhase, GroupSummary, MemberState, RebalancePhase, RebalanceView,
 };
 use waymark_node_broker::limits;
 use waymark_node_budget::Repeats;
-use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::failure::{Failure, FailureCode, RetryClass};
 use waymark_proto::ids::{PartitionId, TopicPartition};
 
+use super::KafkaService;
 use super::consumer_protocol::{CONSUMER, assignment, subscribed};
 use super::duplicates::first_of_each;
 use super::error_codes::{
     Family, GROUP_SUBSCRIBED_TO_TOPIC, NONE, UNKNOWN_TOPIC_OR_PARTITION, code_of, message_of,
 };
 use super::members::{assignor_name, is_classic};
-use super::operations::{OF_GROUPS, if_asked};
 use super::turns::in_turns;
-use super::{Caller, KafkaService};
 
 /// From this version on, a group that does not exist is an error; before, it is a dead group.
 const NOT_FOUND_IS_ERROR: i16 = 6;
@@ -78,7 +78,12 @@ fn passes(filter: &[StrBytes], name: &str) -> bool {
 impl KafkaService {
     /// Lists the groups that this node coordinates. Clients query every node.
     pub(super) async fn list_groups(&self, asked: ListGroupsRequest, _: i16) -> ListGroupsResponse {
-        let all = self.parts.groups.led().into_iter();
+        // A node that does not know the ACLs yet must not answer with an empty list.
+        if let Err(failure) = self.guard.may(Operation::Describe, Resource::CLUSTER) {
+            return ListGroupsResponse::default()
+                .with_error_code(code_of(&failure, Family::Groups));
+        }
+        let all = self.groups().led().into_iter();
         let listed = all.map(|group| {
             let (kind, state) = match is_classic(&group) {
                 true => ("classic", state(&group)),
@@ -103,11 +108,12 @@ impl KafkaService {
         version: i16,
     ) -> DescribeGroupsResponse {
         let deadline = Instant::now() + WITHIN;
-        let operations = if_asked(asked.include_authorized_operations, OF_GROUPS);
+        let operations =
+            |id: &str| self.operations(asked.include_authorized_operations, Resource::group(id));
         let described = Repeats::limit(asked.groups, GroupId::clone).into_iter().map(async |id| {
             let answer = DescribedGroup::default().with_group_id(id.clone());
-            match self.parts.groups.describe(&id, deadline).await {
-                Ok(group) => described(&group, answer).with_authorized_operations(operations),
+            match self.groups().describe(&id, deadline).await {
+                Ok(group) => described(&group, answer).with_authorized_operations(operations(&id)),
                 Err(failure) => {
                     let is_dead = failure.code == FailureCode::GroupNotFound;
                     let state = StrBytes::from_static_str(if is_dead { "Dead" } else { "" });
@@ -129,12 +135,11 @@ impl KafkaService {
         &self,
         asked: DeleteGroupsRequest,
         _: i16,
-        caller: Caller,
     ) -> DeleteGroupsResponse {
         let deadline = Instant::now() + WITHIN;
         let groups = first_of_each(asked.groups_names, GroupId::clone);
         let deleted = groups.into_iter().map(async |(id, _)| {
-            let done = self.parts.groups.delete(&id, caller.actor(""), deadline).await;
+            let done = self.groups().delete(&id, self.caller().actor(""), deadline).await;
             let code = done.map_or_else(|failure| code_of(&failure, Family::GroupAdmin), |()| NONE);
             DeletableGroupResult::default().with_group_id(id).with_error_code(code)
         });
@@ -146,10 +151,9 @@ impl KafkaService {
         &self,
         asked: OffsetDeleteRequest,
         _: i16,
-        caller: Caller,
     ) -> OffsetDeleteResponse {
         let answer = OffsetDeleteResponse::default();
-        match self.offsets_deleted(asked, &caller).await {
+        match self.offsets_deleted(asked).await {
             Ok(topics) => answer.with_topics(topics),
             // Clients retry only on an error of the whole request.
             Err(failure) => answer.with_error_code(code_of(&failure, Family::GroupAdmin)),
@@ -159,11 +163,11 @@ impl KafkaService {
     async fn offsets_deleted(
         &self,
         asked: OffsetDeleteRequest,
-        caller: &Caller,
     ) -> Result<Vec<OffsetDeleteResponseTopic>, Failure> {
         let (group, deadline) = (limits::group_id(&asked.group_id)?, Instant::now() + WITHIN);
+        self.guard.check(Operation::Delete, Resource::group(group))?;
         let GroupDescription { summary, members, .. } =
-            self.parts.groups.describe(group, deadline).await?;
+            self.groups().describe(group, deadline).await?;
         if !members.is_empty() && &*protocol_type(&summary) != CONSUMER {
             return Err(Failure::new(FailureCode::GroupNotEmpty, "its members may read any topic"));
         }
@@ -171,16 +175,23 @@ impl KafkaService {
         let (mut topics, mut deleted) = (Vec::new(), Vec::new());
         for topic in &asked.topics {
             let indexes: Vec<i32> = topic.partitions.iter().map(|it| it.partition_index).collect();
-            let known = match self.names.topic_with(&self.parts, &topic.name, &indexes).await {
-                Err(failure) if failure.code == FailureCode::TopicNotFound => None,
-                known => Some(known?),
+            let known = async {
+                self.guard.check(Operation::Read, Resource::topic(&topic.name))?;
+                self.names.topic_with(&self.guard, &topic.name, &indexes).await
+            };
+            let known = match known.await {
+                Err(failure) if failure.code.retry() != RetryClass::Fix => return Err(failure),
+                known => known.map_err(|failure| code_of(&failure, Family::GroupAdmin)),
             };
             let partitions = topic.partitions.iter().map(|named| {
                 let index = named.partition_index;
-                let code = match known.filter(|known| (0..known.partitions).contains(&index)) {
-                    None => UNKNOWN_TOPIC_OR_PARTITION,
-                    Some(_) if read.contains(topic.name.as_str()) => GROUP_SUBSCRIBED_TO_TOPIC,
-                    Some(known) => {
+                let code = match known {
+                    Err(code) => code,
+                    Ok(known) if !(0..known.partitions).contains(&index) => {
+                        UNKNOWN_TOPIC_OR_PARTITION
+                    }
+                    Ok(_) if read.contains(topic.name.as_str()) => GROUP_SUBSCRIBED_TO_TOPIC,
+                    Ok(known) => {
                         deleted.push(TopicPartition {
                             topic: known.id,
                             partition: PartitionId(index),
@@ -200,9 +211,8 @@ impl KafkaService {
             return Ok(topics);
         }
         match self
-            .parts
-            .admin
-            .delete_offsets(group, Some(deleted), caller.actor(""), deadline)
+            .admin()
+            .delete_offsets(group, Some(deleted), self.caller().actor(""), deadline)
             .await
         {
             // A member has joined meanwhile, and nothing was deleted.
@@ -225,9 +235,9 @@ fn topics_of(member: &MemberState) -> impl Iterator<Item = &str> {
 
 /// Returns a member's host as Kafka writes it. Tools cut the slash off and expect no port.
 pub(super) fn client_host(member: &MemberState) -> StrBytes {
-    let address = &member.actor.address;
+    let address = member.actor.network_address();
     let host = address.parse().map(|address: SocketAddr| format!("/{}", address.ip()));
-    StrBytes::from_string(host.unwrap_or_else(|_| address.clone()))
+    StrBytes::from_string(host.unwrap_or_else(|_| address.to_owned()))
 }
 
 fn described(group: &GroupDescription, answer: DescribedGroup) -> DescribedGroup {

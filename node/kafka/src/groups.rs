@@ -15,20 +15,21 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::Instant;
-use waymark_node_broker::groups::coordinator::{Actor, MemberAssignment, MemberUpdate};
+use waymark_node_broker::access::{Operation, Resource};
+use waymark_node_broker::groups::coordinator::{MemberAssignment, MemberUpdate};
 use waymark_proto::failure::FailureCode;
 
+use super::KafkaService;
 use super::client_assigned::heartbeat_code;
 use super::consumer_protocol::assignment;
 use super::error_codes::{
     COORDINATOR_NOT_AVAILABLE, FENCED_INSTANCE_ID, Family, INVALID_REQUEST, NONE,
-    REBALANCE_IN_PROGRESS, UNKNOWN_MEMBER_ID, code_of,
+    REBALANCE_IN_PROGRESS, UNKNOWN_MEMBER_ID, code_of, message_of,
 };
 use super::members::{WITHIN, kept};
 use super::metadata::broker;
 use super::turns::in_turns;
 use super::versions::NO_TRANSACTIONS;
-use super::{Caller, KafkaService};
 
 /// First version with several groups per request.
 const SEVERAL: i16 = 4;
@@ -48,15 +49,14 @@ impl KafkaService {
         &self,
         asked: FindCoordinatorRequest,
         version: i16,
-        caller: Caller,
     ) -> FindCoordinatorResponse {
         let answer = FindCoordinatorResponse::default();
         if version >= SEVERAL {
             let keys = asked.coordinator_keys.into_iter();
-            let found = keys.map(|key| self.coordinator(key, asked.key_type, &caller));
+            let found = keys.map(|key| self.coordinator(key, asked.key_type));
             return answer.with_coordinators(in_turns(found).await);
         }
-        let found = self.coordinator(asked.key, asked.key_type, &caller).await;
+        let found = self.coordinator(asked.key, asked.key_type).await;
         answer
             .with_error_code(found.error_code)
             .with_error_message(found.error_message)
@@ -65,21 +65,27 @@ impl KafkaService {
             .with_port(found.port)
     }
 
-    async fn coordinator(&self, key: StrBytes, kind: i8, caller: &Caller) -> Coordinator {
+    async fn coordinator(&self, key: StrBytes, kind: i8) -> Coordinator {
         let answer = Coordinator::default().with_node_id(BrokerId(-1)).with_port(-1);
         if kind != OF_GROUPS {
             let (code, why) = if kind == OF_TRANSACTIONS {
-                (self.refuse_transactions("FindCoordinator", caller), NO_TRANSACTIONS)
+                (self.refuse_transactions("FindCoordinator"), NO_TRANSACTIONS)
             } else {
                 let why = format!("FindCoordinator failed, because {NO_SHARE_GROUPS}");
-                self.log_unsupported(&caller.client_id, &why);
+                self.log_unsupported(&why);
                 (INVALID_REQUEST, NO_SHARE_GROUPS)
             };
             let why = StrBytes::from_static_str(why);
             return answer.with_key(key).with_error_code(code).with_error_message(Some(why));
         }
-        let found = self.parts.admin.coordinator(&key).await.ok();
-        let at = found.and_then(|view| Some((view.node, self.parts.addresses.get(&view.node)?)));
+        let found = match self.admin().coordinator(&key).await {
+            Err(denial) if denial.code == FailureCode::PermissionDenied => {
+                let answer = answer.with_key(key).with_error_message(message_of(&denial));
+                return answer.with_error_code(code_of(&denial, Family::Groups));
+            }
+            found => found.ok(),
+        };
+        let at = found.and_then(|view| Some((view.node, self.listener.addresses.get(&view.node)?)));
         if at.is_none_or(|(node, _)| node != self.parts.node) {
             self.send_away_if_cut_off();
         }
@@ -94,16 +100,11 @@ impl KafkaService {
         }
     }
 
-    pub(super) async fn sync_group(
-        &self,
-        asked: SyncGroupRequest,
-        _: i16,
-        caller: Caller,
-    ) -> SyncGroupResponse {
+    pub(super) async fn sync_group(&self, asked: SyncGroupRequest, _: i16) -> SyncGroupResponse {
         let (group, member) = (asked.group_id.as_str(), asked.member_id.as_str());
-        let code = match self.parts.groups.assignment(group, member).await {
+        let code = match self.groups().assignment(group, member).await {
             Ok(MemberAssignment { rebalance: Some(rebalance), .. }) => {
-                return self.sync_rebalance(asked, rebalance, &caller).await;
+                return self.sync_rebalance(asked, rebalance).await;
             }
             Ok(reported) => {
                 self.generations.record(group, member, asked.generation_id);
@@ -129,7 +130,7 @@ impl KafkaService {
 
     /// Returns the id of the member that has this instance id, or an error code.
     async fn static_member(&self, group: &str, instance: &str) -> Result<String, i16> {
-        let members = match self.parts.groups.describe(group, Instant::now() + WITHIN).await {
+        let members = match self.groups().describe(group, Instant::now() + WITHIN).await {
             Ok(described) => described.members,
             Err(failure) if failure.code == FailureCode::GroupNotFound => Vec::new(),
             Err(failure) => return Err(code_of(&failure, Family::Groups)),
@@ -140,21 +141,16 @@ impl KafkaService {
         found.map(|state| state.member).ok_or(UNKNOWN_MEMBER_ID)
     }
 
-    pub(super) async fn heartbeat(
-        &self,
-        asked: HeartbeatRequest,
-        _: i16,
-        caller: Caller,
-    ) -> HeartbeatResponse {
+    pub(super) async fn heartbeat(&self, asked: HeartbeatRequest, _: i16) -> HeartbeatResponse {
         let update = MemberUpdate {
             group: asked.group_id.to_string(),
             member: asked.member_id.to_string(),
             member_epoch: Some(asked.generation_id),
             instance: asked.group_instance_id.as_ref().map(ToString::to_string),
-            actor: caller.actor(&asked.member_id),
+            actor: self.caller().actor(&asked.member_id),
             ..MemberUpdate::default()
         };
-        let code = match self.parts.groups.update(update, Instant::now() + WITHIN).await {
+        let code = match self.groups().update(update, Instant::now() + WITHIN).await {
             Ok(MemberAssignment { rebalance: Some(rebalance), .. }) => {
                 heartbeat_code(&rebalance, asked.generation_id)
             }
@@ -172,13 +168,16 @@ impl KafkaService {
         &self,
         asked: LeaveGroupRequest,
         version: i16,
-        caller: Caller,
     ) -> LeaveGroupResponse {
+        if let Err(failure) = self.guard.check(Operation::Read, Resource::group(&asked.group_id)) {
+            return LeaveGroupResponse::default()
+                .with_error_code(code_of(&failure, Family::Groups));
+        }
         let one = MemberIdentity::default().with_member_id(asked.member_id);
         let all = if version < 3 { vec![one] } else { asked.members };
         let mut members = Vec::with_capacity(all.len());
         for member in all {
-            let code = self.leaves(&asked.group_id, &member, &caller).await;
+            let code = self.leaves(&asked.group_id, &member).await;
             members.push(
                 MemberResponse::default()
                     .with_member_id(member.member_id)
@@ -194,7 +193,7 @@ impl KafkaService {
         }
     }
 
-    async fn leaves(&self, group: &str, member: &MemberIdentity, caller: &Caller) -> i16 {
+    async fn leaves(&self, group: &str, member: &MemberIdentity) -> i16 {
         let deadline = Instant::now() + WITHIN;
         let mut id = member.member_id.to_string();
         let instance = member.group_instance_id.as_deref().unwrap_or_default();
@@ -212,24 +211,13 @@ impl KafkaService {
             member: id,
             member_epoch: Some(0),
             leave: Some(false),
-            actor: caller.actor(&member.member_id),
+            actor: self.caller().actor(&member.member_id),
             ..MemberUpdate::default()
         };
-        match self.parts.groups.update(update, deadline).await {
+        match self.groups().update(update, deadline).await {
             Ok(_) => NONE,
             Err(failure) if failure.code == FailureCode::MemberFenced => UNKNOWN_MEMBER_ID,
             Err(failure) => code_of(&failure, Family::Groups),
-        }
-    }
-}
-
-impl Caller {
-    /// Returns the actor to record in the group's history.
-    pub(super) fn actor(&self, member: &str) -> Actor {
-        Actor {
-            member: member.to_owned(),
-            client_id: self.client_id.clone(),
-            address: self.address.clone(),
         }
     }
 }

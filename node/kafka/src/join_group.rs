@@ -13,6 +13,8 @@ use kafka_protocol::messages::{ConsumerProtocolSubscription, JoinGroupRequest, J
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::{Duration, Instant, sleep, sleep_until};
 use waymark_node_base::mutants;
+use waymark_node_broker::access::Operation::Read;
+use waymark_node_broker::access::Resource;
 use waymark_node_broker::groups::coordinator::{
     Assigned, Assigner, GroupProtocol, MemberAssignment, MemberUpdate, Subscription,
 };
@@ -20,12 +22,12 @@ use waymark_node_broker::limits::MAX_ID;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{PartitionId, TopicPartition};
 
+use super::KafkaService;
 use super::consumer_protocol::{CONSUMER, subscription};
 use super::error_codes::{
     COORDINATOR_NOT_AVAILABLE, Family, INVALID_SESSION_TIMEOUT, MEMBER_ID_REQUIRED, code_of,
 };
 use super::members::{WITHIN, assignor, check_ids, legal_names, limits_of, since};
-use super::{Caller, KafkaService};
 
 /// From this version on, a member asks for its id before it joins.
 const ID_FIRST: i16 = 4;
@@ -104,7 +106,6 @@ impl KafkaService {
         &self,
         asked: JoinGroupRequest,
         version: i16,
-        caller: Caller,
     ) -> JoinGroupResponse {
         let answer = JoinGroupResponse::default()
             .with_generation_id(-1)
@@ -116,19 +117,19 @@ impl KafkaService {
         if !SESSIONS.contains(&asked.session_timeout_ms) {
             return answer.with_error_code(INVALID_SESSION_TIMEOUT);
         }
-        let assigner = self.parts.groups.assigner(&asked.group_id);
+        let assigner = self.groups().assigner(&asked.group_id);
         let joined = match assigner.clone() {
-            Ok(assigner) => self.join_by(assigner, &asked, version, &caller).await,
+            Ok(assigner) => self.join_by(assigner, &asked, version).await,
             Err(failure) => Err(failure),
         };
         joined.unwrap_or_else(|failure| {
             // A member of the other kind has joined first. The next attempt finds that out.
             let was_overtaken = failure.code == FailureCode::GroupKindMismatch
-                && self.parts.groups.assigner(&asked.group_id) != assigner;
+                && self.groups().assigner(&asked.group_id) != assigner;
             if was_overtaken {
                 return answer.with_error_code(COORDINATOR_NOT_AVAILABLE);
             }
-            self.log_refused_member("JoinGroup", &asked.group_id, &failure, &caller);
+            self.log_refused_member("JoinGroup", &asked.group_id, &failure);
             answer.with_error_code(code_of(&failure, Family::Groups))
         })
     }
@@ -138,12 +139,14 @@ impl KafkaService {
         assigner: Assigner,
         asked: &JoinGroupRequest,
         version: i16,
-        caller: &Caller,
     ) -> Result<JoinGroupResponse, Failure> {
         let known = known_offer(asked, assigner)?;
         let (is_new, instance) = (asked.member_id.is_empty(), asked.group_instance_id.as_ref());
+        if is_new && let Some((_, said)) = &known {
+            self.check_any_readable(said)?;
+        }
         let member = match is_new {
-            true => self.issued_ids.issue(&caller.client_id),
+            true => self.issued_ids.issue(&self.caller().client_id),
             false => asked.member_id.clone(),
         };
         if is_new && version >= ID_FIRST && instance.is_none() {
@@ -152,12 +155,12 @@ impl KafkaService {
         }
         let is_new_id = self.issued_ids.redeem(&member) || is_new;
         let Some((offer, said)) = known else {
-            return self.join_rebalance(asked, (&member, is_new_id), version, caller).await;
+            return self.join_rebalance(asked, (&member, is_new_id), version).await;
         };
         if is_new_id && asked.protocols.first().is_some_and(|first| first.name != offer.name) {
             let (group, why) = (asked.group_id.as_str(), why_not_its_own(asked, assigner));
             let why = format!("JoinGroup for {group:?} got {:?}, because {why}", &*offer.name);
-            self.log_unsupported(&caller.client_id, &why);
+            self.log_unsupported(&why);
         }
         let update = MemberUpdate {
             group: asked.group_id.to_string(),
@@ -173,12 +176,19 @@ impl KafkaService {
             assignor_only_if_first: true,
             protocol: Some(GroupProtocol { is_classic: true, assignor: offer.name.to_string() }),
             limits: Some(limits_of(asked)),
-            actor: caller.actor(&member),
+            actor: self.caller().actor(&member),
             ..MemberUpdate::default()
         };
         let held_until = (&*offer.name != COOPERATIVE).then(|| held_until(asked));
         let generation = self.joined(update, &said, held_until).await?;
         Ok(admitted(asked, offer, member).with_generation_id(generation))
+    }
+
+    /// Refuses a member that may read none of its topics. It would get no partition, and so never
+    /// meet the denial of a fetch, by which Kafka tells it.
+    fn check_any_readable(&self, said: &ConsumerProtocolSubscription) -> Result<(), Failure> {
+        let checks = said.topics.iter().map(|name| self.guard.check(Read, Resource::topic(name)));
+        checks.reduce(Result::or).unwrap_or(Ok(()))
     }
 
     /// Adds a member, or records the partitions it has released. Returns its new generation.
@@ -191,14 +201,14 @@ impl KafkaService {
         let (group, member) = (&update.group, &update.member);
         let deadline = Instant::now() + WITHIN;
         let (mut heard, mut still_read) = (update.clone(), BTreeSet::new());
-        if let Ok(before) = self.parts.groups.assignment(group, member).await {
+        if let Ok(before) = self.groups().assignment(group, member).await {
             let generation = self.generations.of(group, member).unwrap_or(said.generation_id);
             still_read = self.named(said).await?;
             heard.member_epoch = Some(if generation < 0 { before.generation } else { generation });
             heard.owned = Some(owned(&before, &still_read));
         }
         let adopted = heard.member_epoch;
-        let mut after = self.parts.groups.update(heard, deadline).await?;
+        let mut after = self.groups().update(heard, deadline).await?;
         if adopted.is_none() {
             // Even a cooperative member outwaits the delay of those that started with it.
             held_until.get_or_insert(Instant::now() + 2 * INITIAL_DELAY);
@@ -227,7 +237,7 @@ impl KafkaService {
         mut known: MemberAssignment,
         until: Instant,
     ) -> MemberAssignment {
-        let (groups, group, member) = (&self.parts.groups, &join.group, &join.member);
+        let (groups, group, member) = (&self.groups(), &join.group, &join.member);
         let mut changes = groups.changes(group);
         loop {
             // In this order, so that the assignment includes what is no longer awaited.
@@ -267,10 +277,12 @@ impl KafkaService {
     ) -> Result<BTreeSet<TopicPartition>, Failure> {
         let mut all = BTreeSet::new();
         for topic in &said.owned_partitions {
-            let id = match self.names.id(&self.parts, &topic.topic).await {
+            let id = match self.names.id(&self.guard, &topic.topic).await {
                 Ok(id) => id,
                 // A deleted topic has no partitions left to release.
                 Err(failure) if failure.code == FailureCode::TopicNotFound => continue,
+                // Nor has a revoked one, and Java's consumer expects no denial of a topic here.
+                Err(failure) if failure.code == FailureCode::PermissionDenied => continue,
                 Err(failure) => return Err(failure),
             };
             let partitions = topic.partitions.iter().map(|number| PartitionId(*number));

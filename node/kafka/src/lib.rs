@@ -4,11 +4,12 @@
 //!
 //! | file | owns |
 //! |---|---|
-//! | `listener`, `connection` | accepting connections; framing and response order |
+//! | `listener`, `connection`, `frames` | accepting connections; response order; framing |
 //! | `connection_state` | what the requests of one connection share |
 //! | `dispatch`, `group_order` | the handler of each request; the order of a group's requests |
-//! | `address_limit` | the connection limit per address |
-//! | `stats`, `refusal_log` | counters; rate-limited logging |
+//! | `sasl`, `throttling` | authentication; applying quotas |
+//! | `acls`, `credentials`, `client_quotas` | the calls of `kafka-acls` and `kafka-configs` |
+//! | `stats` | counters |
 //! | `versions` | the supported APIs and versions |
 //! | `decoding` | decoding requests from untrusted bytes |
 //! | `response` | encoded responses, without copying records |
@@ -36,9 +37,10 @@
 //! Only elections and reads of committed offsets are forwarded. Any other request to the wrong node
 //! gets an error, and the client refreshes its metadata.
 
-mod address_limit;
+mod acls;
 mod broker_settings;
 mod client_assigned;
+mod client_quotas;
 mod cluster;
 mod commits;
 mod configs;
@@ -47,6 +49,7 @@ mod connection_state;
 mod consumer_group_describe;
 mod consumer_group_heartbeat;
 mod consumer_protocol;
+mod credentials;
 mod decoding;
 mod describe_topic_partitions;
 mod dispatch;
@@ -56,6 +59,7 @@ mod error_codes;
 mod fetch;
 mod fetch_response;
 mod fetch_session;
+mod frames;
 mod group_admin;
 mod group_order;
 mod groups;
@@ -71,13 +75,14 @@ mod operations;
 mod pipelined_batches;
 mod produce;
 mod producers;
-mod refusal_log;
 mod remembered_members;
 mod replica_lists;
 mod response;
+mod sasl;
 mod stats;
 #[cfg(test)]
 mod tests;
+mod throttling;
 mod topic_names;
 mod topics;
 mod turns;
@@ -92,13 +97,17 @@ use tokio::sync::watch;
 use tokio::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 use waymark_node_base::mutants;
+use waymark_node_base::refusal_log::RefusalLog;
 use waymark_node_broker::BrokerOptions;
-use waymark_node_broker::admin::SharedAdmin;
-use waymark_node_broker::groups::coordinator::SharedGroups;
-use waymark_node_broker::logs::SharedLogs;
+use waymark_node_broker::access::{AccessControl, Caller, Guard, Operation};
+use waymark_node_broker::admin::Admin;
+use waymark_node_broker::groups::coordinator::GroupCoordinator;
+use waymark_node_broker::logs::RecordLogs;
 use waymark_node_broker::other_nodes::{NodeCall, SharedOtherNodes};
 use waymark_node_budget::Budget;
+use waymark_proto::failure::Failure;
 use waymark_proto::ids::{ClusterId, NodeId};
+use waymark_proto::transport::Accept;
 
 use self::connection_state::ConnectionState;
 use self::consumer_group_heartbeat::MemberView;
@@ -106,7 +115,6 @@ use self::fetch_session::FetchSessions;
 use self::issued_ids::IssuedIds;
 pub use self::listener::KafkaListener;
 use self::metadata_cache::MetadataCache;
-use self::refusal_log::RefusalLog;
 use self::remembered_members::RememberedMembers;
 use self::response::Response;
 pub use self::stats::KafkaStats;
@@ -120,14 +128,8 @@ pub struct KafkaParts {
     pub node: NodeId,
     /// The cluster id, once the cluster is bootstrapped.
     pub cluster: watch::Receiver<Option<ClusterId>>,
-    /// The advertised Kafka address of each node that has a listener.
-    pub addresses: BTreeMap<NodeId, HostPort>,
-    /// The partitions.
-    pub logs: SharedLogs,
-    /// Topics, offsets, the cluster.
-    pub admin: SharedAdmin,
-    /// Consumer groups.
-    pub groups: SharedGroups,
+    /// Authenticates callers, and gives each its handle to the broker.
+    pub access: Arc<AccessControl>,
     /// The broker's limits and defaults.
     pub broker: BrokerOptions,
     /// The connections and the memory that all clients share.
@@ -136,11 +138,29 @@ pub struct KafkaParts {
     pub other_nodes: SharedOtherNodes,
 }
 
-/// The client's identity, as recorded in group history.
+/// What differs between the Kafka listeners of a node.
 #[derive(Debug, Clone, Default)]
-struct Caller {
-    client_id: String,
-    address: String,
+pub struct ListenerSettings {
+    /// The address of each node that this listener's clients are given.
+    pub addresses: BTreeMap<NodeId, HostPort>,
+    /// Performs the TLS handshake, if the protocol has one.
+    pub tls: Option<Arc<dyn Accept>>,
+    /// The SASL mechanisms, of which a client must use one. Empty if the protocol has no SASL.
+    pub mechanisms: Vec<String>,
+    /// Without SASL, whether a TLS client needs no certificate.
+    pub allows_anonymous: bool,
+}
+
+impl ListenerSettings {
+    /// Returns Kafka's `security.protocol` for this listener.
+    fn protocol(&self) -> &'static str {
+        match (self.tls.is_some(), self.mechanisms.is_empty()) {
+            (false, true) => "PLAINTEXT",
+            (true, true) => "SSL",
+            (false, false) => "SASL_PLAINTEXT",
+            (true, false) => "SASL_SSL",
+        }
+    }
 }
 
 /// An address in Kafka's form.
@@ -168,8 +188,11 @@ struct KafkaService {
     sessions: Arc<FetchSessions>,
     refusals: Arc<RefusalLog>,
     stats: Arc<KafkaStats>,
-    /// The connection that this clone serves.
+    /// The listener and the connection that this clone serves.
+    listener: Arc<ListenerSettings>,
     connection: Arc<ConnectionState>,
+    /// The broker, as the connection's client may use it.
+    guard: Arc<Guard>,
 }
 
 /// A pending response. Resolves to `None` if the client expects no response.
@@ -216,7 +239,9 @@ impl Unanswerable {
 impl KafkaService {
     fn new(parts: KafkaParts) -> Self {
         Self {
+            guard: parts.access.guard(Caller::default()),
             parts: Arc::new(parts),
+            listener: Arc::default(),
             names: Arc::default(),
             metadata_cache: Arc::default(),
             unconfirmed: Arc::default(),
@@ -230,20 +255,47 @@ impl KafkaService {
         }
     }
 
-    /// Returns the service for a new connection, which ends when `closing` fires.
-    fn for_connection(&self, remote: Option<SocketAddr>, closing: CancellationToken) -> Self {
-        Self { connection: Arc::new(ConnectionState::new(remote, closing)), ..self.clone() }
+    /// Returns the service for the connections of one listener.
+    fn for_listener(&self, settings: ListenerSettings) -> Self {
+        Self { listener: Arc::new(settings), metadata_cache: Arc::default(), ..self.clone() }
     }
 
-    /// Returns a call to `node`, which logs it under the client's address.
+    /// Returns the service for a new connection, which ends when `closing` fires.
+    fn for_connection(&self, address: Option<SocketAddr>, closing: CancellationToken) -> Self {
+        let guard = self.parts.access.guard(Caller { address, ..Caller::default() });
+        Self { connection: Arc::new(ConnectionState::new(closing)), guard, ..self.clone() }
+    }
+
+    /// Returns the service for a call that needs this right to the cluster, and then no other.
+    fn for_cluster(&self, operation: Operation) -> Result<Self, Failure> {
+        Ok(Self { guard: self.guard.for_cluster(operation)?, ..self.clone() })
+    }
+
+    fn caller(&self) -> &Caller {
+        self.guard.caller()
+    }
+
+    fn admin(&self) -> &dyn Admin {
+        &*self.guard
+    }
+
+    fn logs(&self) -> &dyn RecordLogs {
+        &*self.guard
+    }
+
+    fn groups(&self) -> &dyn GroupCoordinator {
+        &*self.guard
+    }
+
+    /// Returns a call to `node` for this connection's client.
     fn call_to(&self, node: NodeId, deadline: Instant) -> NodeCall<'_> {
-        NodeCall { node, request_id: &self.connection.address, deadline }
+        NodeCall { node, caller: self.caller(), deadline }
     }
 
     /// Logs why a client cannot go on, because the response carries no more than an error code.
-    fn log_unsupported(&self, client_id: &str, why: &str) {
-        if self.refusals.is_new(self.connection.ip, why, Instant::now()) {
-            let address = &self.connection.address;
+    fn log_unsupported(&self, why: &str) {
+        if self.refusals.is_new(self.caller().ip(), why, Instant::now()) {
+            let (address, client_id) = (self.caller().address_text(), &self.caller().client_id);
             tracing::warn!(address, client_id, why, "a request of a Kafka client was refused");
         }
     }
@@ -251,8 +303,7 @@ impl KafkaService {
     /// Closes the connection after its responses if this node hears no majority of the nodes. Most
     /// clients ask the node that they asked last, and would never learn what the others know.
     fn send_away_if_cut_off(&self) {
-        if !self.parts.admin.hears_majority()
-            && !mutants::planted!("kafka-cut-off-node-keeps-clients")
+        if !self.admin().hears_majority() && !mutants::planted!("kafka-cut-off-node-keeps-clients")
         {
             self.connection.closing.cancel();
         }

@@ -1,39 +1,48 @@
-//! The listener for Kafka clients: accepts connections and limits their number per address.
+//! The listeners for Kafka clients: accepts connections, secures them as each listener's protocol
+//! says, and ends them when their password is revoked.
 
 use std::io;
 use std::sync::Arc;
 
 use futures::StreamExt as _;
+use futures::future::join_all;
 use futures::stream::BoxStream;
 use tokio::task::{JoinHandle, JoinSet};
-use tokio::time::{Duration, Instant, timeout};
+use tokio::time::{Duration, Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument as _;
+use waymark_node_broker::access::Login;
 use waymark_node_budget::Socket;
 use waymark_proto::transport::BoxedIo;
 
-use super::address_limit::AddressLimit;
-use super::connection::{ConnectionError, serve};
-use super::{KafkaParts, KafkaService, KafkaStats, Unanswerable};
+use super::connection::serve;
+use super::frames::ConnectionError;
+use super::{KafkaParts, KafkaService, KafkaStats, ListenerSettings, Unanswerable};
 
-/// Maximum open connections from one address.
-pub(super) const BY_ADDRESS: usize = 5_000;
+/// The time for the last responses on a connection whose password is revoked. One of them may be
+/// the answer to that very change.
+const LAST_RESPONSES: Duration = Duration::from_millis(500);
+
+type Incoming = BoxStream<'static, io::Result<BoxedIo>>;
 
 /// Accepts Kafka clients until it is closed.
 #[derive(Debug)]
 pub struct KafkaListener {
-    task: JoinHandle<()>,
+    task: JoinHandle<Vec<()>>,
     closing: CancellationToken,
     stats: Arc<KafkaStats>,
 }
 
 impl KafkaListener {
-    /// Serves each connection that arrives.
-    pub fn open(parts: KafkaParts, incoming: BoxStream<'static, io::Result<BoxedIo>>) -> Self {
+    /// Serves each connection that arrives at any of the listeners.
+    pub fn open(parts: KafkaParts, listeners: Vec<(ListenerSettings, Incoming)>) -> Self {
         let closing = CancellationToken::new();
         let service = KafkaService::new(parts);
         let stats = Arc::clone(&service.stats);
-        let task = tokio::spawn(accept(service, incoming, closing.clone()));
+        let all = listeners.into_iter().map(|(settings, incoming)| {
+            accept(service.for_listener(settings), incoming, closing.clone())
+        });
+        let task = tokio::spawn(join_all(all));
         Self { task, closing, stats }
     }
 
@@ -51,40 +60,19 @@ impl KafkaListener {
     }
 }
 
-async fn accept(
-    service: KafkaService,
-    mut incoming: BoxStream<'static, io::Result<BoxedIo>>,
-    closing: CancellationToken,
-) {
+async fn accept(service: KafkaService, mut incoming: Incoming, closing: CancellationToken) {
     let mut connections = JoinSet::new();
-    let limit = AddressLimit::new(BY_ADDRESS);
     loop {
         tokio::select! {
             () = closing.cancelled() => break,
             next = incoming.next() => match next {
                 Some(Ok(stream)) => {
-                    let remote = stream.remote();
-                    let permit = remote.map(|remote| (remote, limit.enter(remote.ip())));
-                    if let Some((remote, None)) = permit {
-                        service.stats.refused();
-                        if service.refusals.is_new(Some(remote.ip()), "too many", Instant::now()) {
-                            tracing::warn!(
-                                address = %remote.ip(),
-                                connections = BY_ADDRESS,
-                                "a Kafka client was refused: its address has too many connections"
-                            );
-                        }
-                        continue;
-                    }
                     let Some(socket) = service.parts.budget.admit(stream) else {
                         service.stats.refused();
                         continue;
                     };
-                    let attended = attend(socket, service.for_connection(remote, closing.child_token()));
-                    connections.spawn(async move {
-                        attended.await;
-                        drop(permit);
-                    });
+                    let service = service.for_connection(socket.remote(), closing.child_token());
+                    connections.spawn(attend(socket, service));
                 }
                 Some(Err(error)) => tracing::warn!(%error, "a connection to the Kafka port failed"),
                 None => {
@@ -98,13 +86,56 @@ async fn accept(
     while connections.join_next().await.is_some() {}
 }
 
-async fn attend(socket: Socket, service: KafkaService) {
-    let (ip, address) = (service.connection.ip, service.connection.address.clone());
+/// Performs the handshake of TLS, and logs the client in unless SASL will.
+async fn secure(mut socket: Socket, service: &mut KafkaService) -> Option<Socket> {
+    let listener = Arc::clone(&service.listener);
+    if listener.tls.is_some() || !listener.mechanisms.is_empty() {
+        socket.await_login();
+    }
+    if let Some(tls) = &listener.tls {
+        let closing = &service.connection.closing;
+        socket = closing.run_until_cancelled(socket.handshake(tls.as_ref())).await??;
+    }
+    let Some(peer) = socket.account().tls().filter(|_| listener.mechanisms.is_empty()) else {
+        return Some(socket);
+    };
+    let login = Login::of_certificate(&peer).or(listener.allows_anonymous.then(Login::default));
+    let refusal = match login.map(|login| service.log_in(socket.account(), login)) {
+        Some(Ok(())) => return Some(socket),
+        Some(Err(failure)) => failure.to_string(),
+        None => "the client's certificate names no user: see auth.certificate_name".to_owned(),
+    };
+    socket.log_refusal(&refusal);
+    None
+}
+
+/// Resolves a moment after the password of the connection's latest login has been revoked.
+async fn until_revoked(service: &KafkaService) {
+    let mut logins = service.connection.login.subscribe();
+    loop {
+        let login = logins.borrow_and_update().clone();
+        tokio::select! {
+            biased;
+            _ = logins.changed() => {}
+            () = service.parts.access.until_revoked(&login) => break,
+        }
+    }
+    service.connection.closing.cancel();
+    sleep(LAST_RESPONSES).await;
+}
+
+async fn attend(socket: Socket, mut service: KafkaService) {
+    let (ip, address) = (service.caller().ip(), service.caller().address_text());
     let span = tracing::info_span!("call", id = address);
     let (stats, refusals) = (Arc::clone(&service.stats), Arc::clone(&service.refusals));
     let _open = stats.opened();
+    let Some(socket) = secure(socket, &mut service).await else { return stats.refused() };
     let closed = socket.account().closed().clone();
-    let served = closed.run_until_cancelled(serve(socket, service).instrument(span)).await;
+    let served = tokio::select! {
+        biased;
+        served = closed.run_until_cancelled(serve(socket, service.clone()).instrument(span)) => served,
+        () = until_revoked(&service) => return,
+    };
     // The budget has logged why it closed the connection.
     let Some(served) = served.filter(|_| !closed.is_cancelled()) else { return stats.refused() };
     match served {

@@ -8,6 +8,7 @@ use kafka_protocol::messages::describe_log_dirs_response::{
 use kafka_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::{Duration, Instant};
+use waymark_node_broker::access::Operation;
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::TopicPartition;
 
@@ -27,11 +28,12 @@ impl KafkaService {
         _: i16,
     ) -> DescribeLogDirsResponse {
         let answer = DescribeLogDirsResponse::default();
-        let space = self.parts.admin.disk_space().await;
+        let space = self.admin().disk_space().await;
         let bytes = |count: Option<u64>| {
             count.map_or(UNKNOWN, |count| i64::try_from(count).unwrap_or(i64::MAX))
         };
-        match self.topics_on_disk(asked).await {
+        let topics = async { self.for_cluster(Operation::Describe)?.topics_on_disk(asked).await };
+        match topics.await {
             Ok(topics) => answer.with_results(vec![
                 DescribeLogDirsResult::default()
                     .with_log_dir(StrBytes::from_static_str(FOLDER))
@@ -58,8 +60,8 @@ impl KafkaService {
             .retain(|topic| wanted.as_ref().is_none_or(|wanted| wanted.contains_key(&topic.name)));
         let ids: Vec<_> = topics.iter().map(|topic| topic.id).collect();
         // A follower is assumed to hold the size that its leader reports.
-        let sizes = self.parts.admin.statuses(&ids, Instant::now() + WITHIN).await;
-        let locate = self.parts.admin.locator();
+        let sizes = self.admin().statuses(&ids, Instant::now() + WITHIN).await;
+        let locate = self.admin().locator();
         let on_disk = topics.iter().map(|topic| {
             let numbers = wanted.as_ref().and_then(|wanted| wanted.get(&topic.name));
             let here = locate(topic.id)

@@ -10,6 +10,7 @@ use kafka_protocol::protocol::StrBytes;
 use tokio::sync::watch;
 use tokio::time::{Duration, Instant};
 use waymark_node_base::mutants;
+use waymark_node_broker::access::Resource;
 use waymark_node_broker::admin::{ConfigOperation, NewTopic, PartitionLocation, Topic};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, TopicId};
@@ -21,11 +22,10 @@ use super::error_codes::{
     REQUEST_TIMED_OUT, UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION, code_of,
 };
 use super::metadata_cache::{MetadataKey, Operations};
-use super::operations::{OF_THE_CLUSTER, OF_TOPICS, if_asked};
 use super::response::{Response, encoded};
 use super::topic_names::{KnownTopic, from_uuid, look_up, to_uuid};
 use super::turns::in_turns;
-use super::{Caller, KafkaService, Unanswerable};
+use super::{KafkaService, Unanswerable};
 
 /// From this version on, a topic may be named by its id alone.
 const BY_ID: i16 = 12;
@@ -48,16 +48,15 @@ impl KafkaService {
         asked: MetadataRequest,
         version: i16,
         next: watch::Receiver<()>,
-        caller: &Caller,
     ) -> Result<Response, Unanswerable> {
         let all_wanted = match &asked.topics {
             None => true,
             Some(topics) => topics.is_empty() && version < EMPTY_MEANS_NONE,
         };
-        let operations = Operations {
-            of_topics: if_asked(asked.include_topic_authorized_operations, OF_TOPICS),
-            of_the_cluster: if_asked(asked.include_cluster_authorized_operations, OF_THE_CLUSTER),
-        };
+        let of_the_cluster =
+            self.operations(asked.include_cluster_authorized_operations, Resource::CLUSTER);
+        let operations =
+            Operations { of_topics: asked.include_topic_authorized_operations, of_the_cluster };
         if all_wanted {
             self.send_away_if_cut_off();
             return self.metadata_of_all_topics(version, operations).await;
@@ -71,8 +70,7 @@ impl KafkaService {
             (topic.name.clone().filter(|_| !is_by_id), topic.topic_id)
         });
         let named = named.into_iter().map(|(topic, _)| topic);
-        let topics =
-            in_turns(named.map(|topic| self.one_topic(topic, version, creates, caller))).await;
+        let topics = in_turns(named.map(|topic| self.one_topic(topic, version, creates))).await;
         self.until_led(&topics, next).await;
         let response = self.metadata_response(self.brokers().await, topics, operations);
         let is_led = |topic: &MetadataResponseTopic| {
@@ -89,17 +87,18 @@ impl KafkaService {
         version: i16,
         operations: Operations,
     ) -> Result<Response, Unanswerable> {
-        let metadata_version = *self.parts.admin.metadata_version().borrow();
+        let metadata_version = *self.admin().metadata_version().borrow();
         // A client would take the topics missing from a partial list for deleted. It asks another
         // node when its connection is closed.
         let topics = self.topics().await.map_err(|failure| {
             Unanswerable::NotNow(format!("topics cannot be listed: {failure}"))
         })?;
+        let rights = |it: &Topic| self.operations(operations.of_topics, Resource::topic(&it.name));
         let key = MetadataKey {
             metadata_version,
             operations,
             brokers: self.brokers().await,
-            topics: topics.iter().map(KnownTopic::from).collect(),
+            topics: topics.iter().map(|topic| (KnownTopic::from(topic), rights(topic))).collect(),
         };
         if let Some(response) = self.metadata_cache.get(version, &key) {
             return Ok(response);
@@ -117,9 +116,11 @@ impl KafkaService {
         mut topics: Vec<MetadataResponseTopic>,
         operations: Operations,
     ) -> MetadataResponse {
-        topics
-            .iter_mut()
-            .for_each(|topic| topic.topic_authorized_operations = operations.of_topics);
+        for topic in &mut topics {
+            let name = topic.name.as_ref().map_or("", |name| name.as_str());
+            topic.topic_authorized_operations =
+                self.operations(operations.of_topics, Resource::topic(name));
+        }
         let cluster = *self.parts.cluster.borrow();
         MetadataResponse::default()
             .with_brokers(brokers)
@@ -139,14 +140,14 @@ impl KafkaService {
             return;
         }
         tokio::select! {
-            () = self.parts.admin.until_led(&ids, Instant::now() + LED_WITHIN) => {}
+            () = self.admin().until_led(&ids, Instant::now() + LED_WITHIN) => {}
             _ = next.changed() => {}
         }
     }
 
     /// Adds the partitions to each topic that was found.
     fn with_partitions(&self, topics: Vec<MetadataResponseTopic>) -> Vec<MetadataResponseTopic> {
-        let locate = self.parts.admin.locator();
+        let locate = self.admin().locator();
         let partitions = |id| locate(id).into_iter();
         let now = |topic: MetadataResponseTopic| match from_uuid(topic.topic_id) {
             Some(id) if topic.error_code == NONE => {
@@ -168,10 +169,10 @@ impl KafkaService {
     /// Lists the live nodes that Kafka's clients can reach. A node that hears no majority lists all
     /// of them: it may be the one that is cut off, and clients forget the nodes that are missing.
     pub(super) async fn brokers(&self) -> Vec<MetadataResponseBroker> {
-        let states = self.parts.admin.node_states().await.unwrap_or_default();
+        let states = self.admin().node_states().await.unwrap_or_default();
         let state_of = |node: &NodeId| states.iter().find(|state| state.view.node == *node);
-        let can_tell = self.parts.admin.hears_majority()
-            || mutants::planted!("kafka-cut-off-node-lists-itself");
+        let can_tell =
+            self.admin().hears_majority() || mutants::planted!("kafka-cut-off-node-lists-itself");
         // A listed node without a state does not belong to the cluster.
         let is_down = |node: &NodeId| match state_of(node) {
             Some(state) => can_tell && !state.alive,
@@ -180,7 +181,7 @@ impl KafkaService {
         let rack = |node: &NodeId| {
             state_of(node).map(|state| state.view.rack.clone()).filter(|rack| !rack.is_empty())
         };
-        let reachable = self.parts.addresses.iter().filter(|(node, _)| !is_down(node));
+        let reachable = self.listener.addresses.iter().filter(|(node, _)| !is_down(node));
         let brokers = reachable.map(|(node, at)| {
             MetadataResponseBroker::default()
                 .with_node_id(broker(*node))
@@ -195,7 +196,7 @@ impl KafkaService {
     pub(super) async fn topics(&self) -> Result<Vec<Topic>, Failure> {
         let (mut all, mut after) = (Vec::new(), String::new());
         loop {
-            let page = self.parts.admin.topics(&after, PAGE).await?;
+            let page = self.admin().topics(&after, PAGE).await?;
             let is_full = page.len() == PAGE;
             all.extend(page);
             match all.last().filter(|_| is_full) {
@@ -210,7 +211,6 @@ impl KafkaService {
         asked: MetadataRequestTopic,
         version: i16,
         creates: bool,
-        caller: &Caller,
     ) -> MetadataResponseTopic {
         let (name, id) = (asked.name.as_deref().map(StrBytes::as_str), from_uuid(asked.topic_id));
         // A client that asks by id may leave the name empty instead of null, or send both.
@@ -230,11 +230,11 @@ impl KafkaService {
             Some(name) if legal_name(name).is_err() => return refused(INVALID_TOPIC_EXCEPTION),
             _ => {}
         }
-        let found = match look_up(&self.parts, name, id).await {
+        let found = match look_up(self.admin(), name, id).await {
             Err(failure) if failure.code == FailureCode::TopicNotFound => match name {
                 None => Err(UNKNOWN_TOPIC_ID),
                 Some(name) if INTERNAL_TOPICS.contains(&name) => {
-                    Err(self.refuse_internal_topic(name, creates, caller))
+                    Err(self.refuse_internal_topic(name, creates))
                 }
                 Some(name) if creates && id.is_none() => {
                     self.auto_create(name).await.map_err(|failure| not_created(&failure))
@@ -247,12 +247,12 @@ impl KafkaService {
     }
 
     /// An empty topic of such a name would look like a cluster without groups or transactions.
-    fn refuse_internal_topic(&self, name: &str, creates: bool, caller: &Caller) -> i16 {
+    fn refuse_internal_topic(&self, name: &str, creates: bool) -> i16 {
         let why = format!(
             "Metadata named {name}, but Kafka's internal topics do not exist: read committed \
              offsets with OffsetFetch or `waymark group lag`"
         );
-        self.log_unsupported(&caller.client_id, &why);
+        self.log_unsupported(&why);
         if creates { INVALID_TOPIC_EXCEPTION } else { UNKNOWN_TOPIC_OR_PARTITION }
     }
 
@@ -266,10 +266,10 @@ impl KafkaService {
         };
         let deadline = Instant::now() + CREATED_WITHIN;
         let change = ConfigOperation { validate_only: false, deadline };
-        match self.parts.admin.create_topic(topic, change).await {
+        match self.admin().create_topic(topic, change).await {
             // Another client was faster.
             Err(failure) if failure.code == FailureCode::TopicExists => {
-                look_up(&self.parts, Some(name), None).await
+                look_up(self.admin(), Some(name), None).await
             }
             created => created,
         }
@@ -279,7 +279,7 @@ impl KafkaService {
         // A leader that may be stale, or that Kafka's clients cannot reach, is none for them.
         let leader = location.leader.filter(|node| {
             let is_stale = location.lacks_quorum || location.offline.contains(node);
-            !is_stale && self.parts.addresses.contains_key(node)
+            !is_stale && self.listener.addresses.contains_key(node)
         });
         let brokers = |nodes: Vec<NodeId>| nodes.into_iter().map(broker).collect();
         // Kafka's tools take the first replica for the preferred leader.

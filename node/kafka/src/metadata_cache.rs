@@ -24,14 +24,15 @@ pub(super) struct MetadataKey {
     pub(super) operations: Operations,
     pub(super) brokers: Vec<MetadataResponseBroker>,
     /// The version rises a moment after the catalog changes, but a client that has created a topic
-    /// must find it at once.
-    pub(super) topics: Vec<KnownTopic>,
+    /// must find it at once. Clients also differ in the topics that they see, and in their rights.
+    pub(super) topics: Vec<(KnownTopic, i32)>,
 }
 
 /// The authorized operations that a response shows.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(super) struct Operations {
-    pub(super) of_topics: i32,
+    /// Whether the client has asked for those of topics.
+    pub(super) of_topics: bool,
     pub(super) of_the_cluster: i32,
 }
 
@@ -90,7 +91,7 @@ mod tests {
         for changed in [
             MetadataKey { metadata_version: 2, ..key() },
             MetadataKey { brokers: vec![MetadataResponseBroker::default()], ..key() },
-            MetadataKey { topics: vec![topic], ..key() },
+            MetadataKey { topics: vec![(topic, 0)], ..key() },
         ] {
             assert!(cache_with_version_12().get(12, &changed).is_none(), "{changed:?}");
         }

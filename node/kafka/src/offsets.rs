@@ -68,7 +68,7 @@ impl KafkaService {
         };
         let found = async {
             let at = self.partition_of(topic, asked.partition_index).await?;
-            self.parts.admin.find_offset(at, spec, known(asked.current_leader_epoch)).await
+            self.admin().find_offset(at, spec, known(asked.current_leader_epoch)).await
         };
         match found.await {
             Ok(found) => {
@@ -107,7 +107,7 @@ impl KafkaService {
         let found = async {
             let at = self.partition_of(topic, asked.partition).await?;
             let own = known(asked.current_leader_epoch);
-            self.parts.admin.epoch_end(at, asked.leader_epoch, own).await
+            self.admin().epoch_end(at, asked.leader_epoch, own).await
         };
         match found.await {
             Ok(Some(end)) => answer.with_leader_epoch(end.epoch).with_end_offset(end.end_offset),
@@ -132,7 +132,7 @@ impl KafkaService {
                     let at = self.partition_of(&topic.name, partition.partition_index).await?;
                     // Any other negative offset is out of range: clients use those for "none".
                     let before = Some(partition.offset).filter(|offset| *offset != HIGH_WATERMARK);
-                    self.parts.admin.delete_records(at, before, deadline).await
+                    self.admin().delete_records(at, before, deadline).await
                 };
                 match done.await {
                     Ok(log_start) => answer.with_low_watermark(log_start),
@@ -158,7 +158,7 @@ impl KafkaService {
         topic: &TopicName,
         partition: i32,
     ) -> Result<TopicPartition, Failure> {
-        let topic = self.names.id(&self.parts, topic).await?;
+        let topic = self.names.id(&self.guard, topic).await?;
         Ok(TopicPartition { topic, partition: PartitionId(partition) })
     }
 }

@@ -1,22 +1,45 @@
-//! The operations that a client may perform, as bit sets of Kafka's ACL operations. There is no
-//! access control, so they are all that a resource has. Consoles hide what is not in the set.
+//! The operations that a client may perform, as bit sets of Kafka's ACL operations. Consoles hide
+//! what is not in the set.
 
-const READ: i32 = 1 << 3;
-const WRITE: i32 = 1 << 4;
-const CREATE: i32 = 1 << 5;
-const DELETE: i32 = 1 << 6;
-const ALTER: i32 = 1 << 7;
-const DESCRIBE: i32 = 1 << 8;
-const CLUSTER_ACTION: i32 = 1 << 9;
-const CONFIGS: i32 = 1 << 10 | 1 << 11;
-const IDEMPOTENT_WRITE: i32 = 1 << 12;
+use waymark_node_broker::access::Operation::{
+    self, Alter, AlterConfigs, ClusterAction, Create, Delete, Describe, DescribeConfigs,
+    IdempotentWrite, Read, Write,
+};
+use waymark_node_broker::access::{Resource, ResourceType};
 
-pub(super) const OF_TOPICS: i32 = READ | WRITE | CREATE | DELETE | ALTER | DESCRIBE | CONFIGS;
-pub(super) const OF_GROUPS: i32 = READ | DELETE | DESCRIBE | CONFIGS;
-pub(super) const OF_THE_CLUSTER: i32 =
-    CREATE | ALTER | DESCRIBE | CLUSTER_ACTION | CONFIGS | IDEMPOTENT_WRITE;
+use super::KafkaService;
 
-/// Returns the operations if the client has asked for them, and otherwise the value for "not told".
-pub(super) const fn if_asked(is_asked: bool, operations: i32) -> i32 {
-    if is_asked { operations } else { i32::MIN }
+/// The value for a client that has not asked.
+const NOT_ASKED: i32 = i32::MIN;
+
+/// Returns the operations that resources of a type have.
+fn of_type(kind: ResourceType) -> &'static [Operation] {
+    match kind {
+        ResourceType::Topic => {
+            &[Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs]
+        }
+        ResourceType::Group => &[Read, Delete, Describe, DescribeConfigs, AlterConfigs],
+        ResourceType::Cluster => &[
+            Create,
+            Alter,
+            Describe,
+            ClusterAction,
+            DescribeConfigs,
+            AlterConfigs,
+            IdempotentWrite,
+        ],
+        ResourceType::TransactionalId => &[Write, Describe],
+    }
+}
+
+impl KafkaService {
+    /// Returns the operations that the client may perform, if it has asked for them.
+    pub(super) fn operations(&self, is_asked: bool, resource: Resource<'_>) -> i32 {
+        let may = |operation: Operation| self.guard.may(operation, resource) == Ok(true);
+        match resource.kind {
+            _ if !is_asked => NOT_ASKED,
+            ResourceType::Cluster if !may(Describe) => 0,
+            kind => of_type(kind).iter().filter(|it| may(**it)).map(|it| 1 << *it as i32).sum(),
+        }
+    }
 }

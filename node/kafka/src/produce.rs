@@ -12,6 +12,7 @@ use kafka_protocol::messages::{ProduceRequest, ProduceResponse, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::{Duration, Instant, timeout_at};
 use uuid::Uuid;
+use waymark_node_broker::access::Rate;
 use waymark_node_broker::logs::{Append, AppendReceipt, Appending};
 use waymark_proto::batch::Compression;
 use waymark_proto::batch::header::{
@@ -82,12 +83,16 @@ impl KafkaService {
         // As in Kafka, only a batch's own flag makes it transactional, not the request's id.
         let ProduceRequest { acks, timeout_ms, topic_data, .. } = asked;
         let whole = (!(-1..=1).contains(&acks)).then_some(INVALID_REQUIRED_ACKS);
+        let batches = topic_data.iter().flat_map(|topic| &topic.partition_data);
+        let bytes = batches.filter_map(|data| data.records.as_ref().map(Bytes::len)).sum();
+        let answer = ProduceResponse::default()
+            .with_throttle_time_ms(self.charge_bytes(Rate::Produce, bytes));
         let deadline = deadline(timeout_ms);
         let mut topics = Vec::with_capacity(topic_data.len());
         for topic in topic_data {
             let id = match from_uuid(topic.topic_id).filter(|_| version >= BY_ID) {
                 Some(id) => Ok(id),
-                None => self.names.id(&self.parts, &topic.name).await,
+                None => self.names.id(&self.guard, &topic.name).await,
             };
             let mut submitted = Vec::with_capacity(topic.partition_data.len());
             for data in topic.partition_data {
@@ -121,17 +126,17 @@ impl KafkaService {
             topics.push((topic.name, topic.topic_id, submitted));
         }
         let this = self.clone();
-        Ok(async move { this.outcomes(topics, acks, version).await }.boxed())
+        Ok(async move { this.outcomes(answer, topics, acks, version).await }.boxed())
     }
 
     /// Waits for the outcome of every batch, and builds the response if the client expects one.
     async fn outcomes(
         &self,
+        mut answer: ProduceResponse,
         topics: Vec<(TopicName, Uuid, Vec<SubmittedBatch>)>,
         acks: i16,
         version: i16,
     ) -> Result<Option<Response>, Unanswerable> {
-        let mut answer = ProduceResponse::default();
         for (name, topic_id, submitted) in topics {
             let outcomes = submitted.into_iter().map(|batch| batch.outcome(version));
             let partitions: Vec<_> = join_all(outcomes).await;
@@ -179,7 +184,7 @@ impl KafkaService {
     /// Waits for room until the deadline. The connection reads no request meanwhile, so no later
     /// batch overtakes this one.
     async fn append_when_room(&self, append: Append) -> Result<Appending, Failure> {
-        let logs = &self.parts.logs;
+        let logs = self.logs();
         loop {
             let overloaded = match logs.append(append.clone()) {
                 Err(failure) if failure.code == FailureCode::Overloaded => failure,
@@ -197,7 +202,8 @@ impl KafkaService {
     fn endpoints(&self, mut leaders: Vec<NodeId>) -> Vec<NodeEndpoint> {
         leaders.sort_unstable();
         leaders.dedup();
-        let known = leaders.iter().filter_map(|node| Some((node, self.parts.addresses.get(node)?)));
+        let known =
+            leaders.iter().filter_map(|node| Some((node, self.listener.addresses.get(node)?)));
         let endpoint = known.map(|(node, at)| {
             NodeEndpoint::default()
                 .with_node_id(broker(*node))

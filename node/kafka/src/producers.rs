@@ -11,12 +11,12 @@ use tokio::time::{Duration, Instant};
 use waymark_node_broker::logs::ProducerInfo;
 use waymark_node_budget::{MOST_REPEATS, Repeats};
 
+use super::KafkaService;
 use super::error_codes::{
     Family, INVALID_REQUEST, TRANSACTIONAL_ID_AUTHORIZATION_FAILED, code_of, message_of,
 };
 use super::turns::{in_turns, topics_in_turns};
 use super::versions::NO_TRANSACTIONS;
-use super::{Caller, KafkaService};
 
 /// Timeout for allocating a producer id.
 const ID_WITHIN: Duration = Duration::from_secs(3);
@@ -27,13 +27,12 @@ impl KafkaService {
         &self,
         asked: InitProducerIdRequest,
         _: i16,
-        caller: Caller,
     ) -> InitProducerIdResponse {
         let answer = InitProducerIdResponse::default();
         let code = match asked.transactional_id {
             Some(id) if id.is_empty() => INVALID_REQUEST,
-            Some(_) => self.refuse_transactions("InitProducerId", &caller),
-            None => match self.parts.logs.new_producer_id(Instant::now() + ID_WITHIN).await {
+            Some(_) => self.refuse_transactions("InitProducerId"),
+            None => match self.logs().new_producer_id(Instant::now() + ID_WITHIN).await {
                 Ok(id) => return answer.with_producer_id(id.into()).with_producer_epoch(0),
                 Err(failure) => {
                     self.send_away_if_cut_off();
@@ -46,11 +45,8 @@ impl KafkaService {
 
     /// Logs the cause and returns the one code that ends a transactional producer of every library
     /// at once. librdkafka retries all others until its timeout.
-    pub(super) fn refuse_transactions(&self, call: &str, caller: &Caller) -> i16 {
-        self.log_unsupported(
-            &caller.client_id,
-            &format!("{call} failed, because {NO_TRANSACTIONS}"),
-        );
+    pub(super) fn refuse_transactions(&self, call: &str) -> i16 {
+        self.log_unsupported(&format!("{call} failed, because {NO_TRANSACTIONS}"));
         TRANSACTIONAL_ID_AUTHORIZATION_FAILED
     }
 
@@ -69,7 +65,7 @@ impl KafkaService {
                 let answer = PartitionResponse::default().with_partition_index(*index);
                 let found = async {
                     let at = self.partition_of(&topic.name, *index).await?;
-                    self.parts.logs.producers(at).await
+                    self.logs().producers(at).await
                 };
                 match found.await {
                     Ok(all) => answer.with_active_producers(all.iter().map(producer).collect()),

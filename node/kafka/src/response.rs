@@ -65,6 +65,19 @@ impl Response {
 #[derive(Debug)]
 pub(super) struct Frame(VecDeque<Bytes>);
 
+impl Frame {
+    /// Returns a frame that has only a length before its bytes.
+    pub(super) fn bare(bytes: Bytes) -> Self {
+        let length = i32::try_from(bytes.len()).unwrap_or(i32::MAX).to_be_bytes();
+        Self(
+            [Bytes::copy_from_slice(&length), bytes]
+                .into_iter()
+                .filter(|it| !it.is_empty())
+                .collect(),
+        )
+    }
+}
+
 impl Buf for Frame {
     fn remaining(&self) -> usize {
         self.0.iter().map(Bytes::len).sum()

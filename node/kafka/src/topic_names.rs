@@ -5,11 +5,11 @@ use std::collections::HashMap;
 
 use parking_lot::Mutex;
 use uuid::Uuid;
-use waymark_node_broker::admin::{NamedTopic, Topic};
+use waymark_node_base::mutants;
+use waymark_node_broker::access::{Guard, Operation, Resource};
+use waymark_node_broker::admin::{Admin, ClusterAdmin as _, NamedTopic, Topic};
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::TopicId;
-
-use super::KafkaParts;
 
 /// Maximum number of cached topics. At the limit, the cache is cleared.
 const MOST: usize = 100_000;
@@ -39,34 +39,37 @@ impl From<&Topic> for KnownTopic {
 
 impl TopicNames {
     /// The id of a topic.
-    pub(super) async fn id(&self, parts: &KafkaParts, name: &str) -> Result<TopicId, Failure> {
-        self.topic(parts, name).await.map(|topic| topic.id)
+    pub(super) async fn id(&self, guard: &Guard, name: &str) -> Result<TopicId, Failure> {
+        self.topic(guard, name).await.map(|topic| topic.id)
     }
 
     /// Returns a topic that the caller expects to have these partitions. If the result lacks one,
     /// so does the newest catalog.
     pub(super) async fn topic_with(
         &self,
-        parts: &KafkaParts,
+        guard: &Guard,
         name: &str,
         partitions: &[i32],
     ) -> Result<KnownTopic, Failure> {
-        let known = self.topic(parts, name).await?;
+        let known = self.topic(guard, name).await?;
         if partitions.iter().all(|partition| *partition < known.partitions) {
             return Ok(known);
         }
-        Ok(KnownTopic::from(&look_up_newest(parts, name).await?))
+        Ok(KnownTopic::from(&look_up_newest(guard, name).await?))
     }
 
-    async fn topic(&self, parts: &KafkaParts, name: &str) -> Result<KnownTopic, Failure> {
-        let version = *parts.admin.metadata_version().borrow();
+    async fn topic(&self, guard: &Guard, name: &str) -> Result<KnownTopic, Failure> {
+        if !mutants::planted!("cache-skips-acls") {
+            guard.check(Operation::Describe, Resource::topic(name))?;
+        }
+        let version = *guard.metadata_version().borrow();
         {
             let known = self.0.lock();
             if let Some(topic) = known.topics.get(name).filter(|_| known.version == version) {
                 return Ok(*topic);
             }
         }
-        let topic = KnownTopic::from(&look_up(parts, Some(name), None).await?);
+        let topic = KnownTopic::from(&look_up(guard, Some(name), None).await?);
         let mut known = self.0.lock();
         if known.version != version || known.topics.len() >= MOST {
             *known = Known { version, topics: HashMap::new() };
@@ -78,16 +81,16 @@ impl TopicNames {
 
 /// Looks up a topic by name, or by id if no name is given.
 pub(super) async fn look_up(
-    parts: &KafkaParts,
+    admin: &dyn Admin,
     name: Option<&str>,
     id: Option<TopicId>,
 ) -> Result<Topic, Failure> {
-    parts.admin.topic(&NamedTopic { name: name.map(str::to_owned), id }).await
+    admin.topic(&NamedTopic { name: name.map(str::to_owned), id }).await
 }
 
 /// Looks up a topic in the newest catalog.
-pub(super) async fn look_up_newest(parts: &KafkaParts, name: &str) -> Result<Topic, Failure> {
-    parts.admin.newest_topic(&NamedTopic { name: Some(name.to_owned()), id: None }).await
+pub(super) async fn look_up_newest(admin: &dyn Admin, name: &str) -> Result<Topic, Failure> {
+    admin.newest_topic(&NamedTopic { name: Some(name.to_owned()), id: None }).await
 }
 
 /// Converts a topic id to Kafka's UUID.

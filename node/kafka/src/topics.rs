@@ -17,6 +17,7 @@ use kafka_protocol::protocol::StrBytes;
 use parking_lot::Mutex;
 use tokio::time::{Duration, Instant};
 use uuid::Uuid;
+use waymark_node_broker::access::{Operation, Resource};
 use waymark_node_broker::admin::{ConfigOperation, NamedTopic, NewTopic, Topic};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicId;
@@ -24,7 +25,8 @@ use waymark_proto::ids::TopicId;
 use super::configs::topic_settings;
 use super::duplicates::{NAMED_TWICE, first_of_each};
 use super::error_codes::{
-    Family, INVALID_REQUEST, REQUEST_TIMED_OUT, UNKNOWN_TOPIC_ID, code_of, message_of,
+    Family, INVALID_REQUEST, REQUEST_TIMED_OUT, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_ID,
+    code_of, message_of,
 };
 use super::metadata::legal_name;
 use super::replica_lists::{check_added_lists, size_by_replica_lists};
@@ -86,7 +88,7 @@ impl KafkaService {
             let answer = CreatableTopicResult::default().with_name(topic.name.clone());
             let checked = match is_repeated {
                 true => Err((INVALID_REQUEST, NAMED_TWICE)),
-                false => size_by_replica_lists(&mut topic, &self.parts.admin.nodes()),
+                false => size_by_replica_lists(&mut topic, &self.admin().nodes()),
             };
             if let Err((code, why)) = checked {
                 return answer
@@ -94,18 +96,25 @@ impl KafkaService {
                     .with_error_message(Some(StrBytes::from_static_str(why)));
             }
             match self.create_topic(topic, change).await {
-                Ok(topic) => answer
-                    .with_error_message(None)
-                    .with_configs(Some(settings_of_new(&topic)))
-                    .with_topic_id(to_uuid(topic.id))
-                    .with_num_partitions(topic.partitions)
-                    .with_replication_factor(i16::try_from(topic.replication).unwrap_or(i16::MAX)),
+                Ok(topic) => self.created(answer, &topic),
                 Err(failure) => answer
                     .with_error_code(code_of(&failure, Family::Topics))
                     .with_error_message(message_of(&failure)),
             }
         });
         CreateTopicsResponse::default().with_topics(in_turns(created).await)
+    }
+
+    /// Shows the size and the settings only to a client that may describe them.
+    fn created(&self, answer: CreatableTopicResult, topic: &Topic) -> CreatableTopicResult {
+        let answer = answer.with_error_message(None).with_topic_id(to_uuid(topic.id));
+        if self.guard.may(Operation::DescribeConfigs, Resource::topic(&topic.name)) != Ok(true) {
+            return answer.with_topic_config_error_code(TOPIC_AUTHORIZATION_FAILED);
+        }
+        answer
+            .with_configs(Some(settings_of_new(topic)))
+            .with_num_partitions(topic.partitions)
+            .with_replication_factor(i16::try_from(topic.replication).unwrap_or(i16::MAX))
     }
 
     async fn create_topic(
@@ -138,7 +147,7 @@ impl KafkaService {
             configs: configs.into_iter().collect(),
         };
         if change.validate_only {
-            return self.parts.admin.create_topic(topic, change).await;
+            return self.admin().create_topic(topic, change).await;
         }
         // A new id first: an unconfirmed topic may have been deleted, and its id must not return.
         let id = TopicId(Uuid::new_v4().into_bytes());
@@ -146,7 +155,7 @@ impl KafkaService {
             Err(failure) if failure.code == FailureCode::TopicExists => failure,
             outcome => return outcome,
         };
-        match look_up(&self.parts, Some(&topic.name), None).await {
+        match look_up(self.admin(), Some(&topic.name), None).await {
             // The catalog accepts the same id again if the settings are the same too.
             Ok(found) if self.unconfirmed.contains(found.id) => {
                 self.create_with_id(topic, found.id, change).await
@@ -162,7 +171,7 @@ impl KafkaService {
         change: ConfigOperation,
     ) -> Result<Topic, Failure> {
         let topic = NewTopic { id: Some(id), ..topic };
-        let outcome = self.parts.admin.create_topic(topic, change).await;
+        let outcome = self.admin().create_topic(topic, change).await;
         match outcome.as_ref().map_err(|failure| code_of(failure, Family::Topics)) {
             Ok(_) => self.unconfirmed.remove(id),
             Err(REQUEST_TIMED_OUT) => self.unconfirmed.insert(id),
@@ -192,7 +201,7 @@ impl KafkaService {
             let deleted = match named.id.is_some() == by_id {
                 _ if is_repeated => invalid(NAMED_TWICE),
                 false => invalid("give either the name or the id of a topic"),
-                true => self.parts.admin.delete_topic(&named, change).await,
+                true => self.admin().delete_topic(&named, change).await,
             };
             match deleted {
                 Ok(topic) => answer
@@ -219,9 +228,9 @@ impl KafkaService {
         let topics = first_of_each(asked.topics, |topic| topic.name.clone());
         let grown = topics.into_iter().map(async |(topic, is_repeated)| {
             let answer = CreatePartitionsTopicResult::default().with_name(topic.name.clone());
-            let checked = match look_up_newest(&self.parts, &topic.name).await {
+            let checked = match look_up_newest(self.admin(), &topic.name).await {
                 _ if is_repeated => Err((INVALID_REQUEST, NAMED_TWICE)),
-                Ok(present) => check_added_lists(&topic, &present, &self.parts.admin.nodes()),
+                Ok(present) => check_added_lists(&topic, &present, &self.admin().nodes()),
                 Err(failure) => {
                     return answer
                         .with_error_code(code_of(&failure, Family::Topics))
@@ -234,7 +243,7 @@ impl KafkaService {
                     .with_error_message(Some(StrBytes::from_static_str(why)));
             }
             let named = NamedTopic { name: Some(topic.name.to_string()), id: None };
-            match self.parts.admin.add_partitions(&named, topic.count, change).await {
+            match self.admin().add_partitions(&named, topic.count, change).await {
                 Ok(_) => answer,
                 Err(failure) => answer
                     .with_error_code(code_of(&failure, Family::Topics))

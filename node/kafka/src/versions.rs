@@ -33,7 +33,7 @@ const fn served(key: ApiKey, least: i16, most: i16) -> Served {
 
 /// Clients infer features from this list. Produce is advertised from version 0, although versions
 /// below 3 are refused, because librdkafka up to 2.11 otherwise disables compression.
-const TABLE: [Served; 37] = [
+const TABLE: [Served; 42] = [
     served(ApiKey::Produce, 0, 13),
     served(ApiKey::Fetch, 4, 16),
     served(ApiKey::ListOffsets, 1, 8),
@@ -59,12 +59,17 @@ const TABLE: [Served; 37] = [
     served(ApiKey::DeleteAcls, 1, 3),
     served(ApiKey::DescribeConfigs, 1, 4),
     served(ApiKey::AlterConfigs, 0, 2),
+    served(ApiKey::SaslAuthenticate, 0, 2),
     served(ApiKey::CreatePartitions, 0, 3),
     served(ApiKey::DeleteGroups, 0, 2),
     served(ApiKey::ElectLeaders, 0, 2),
     served(ApiKey::IncrementalAlterConfigs, 0, 1),
     served(ApiKey::ListPartitionReassignments, 0, 0),
     served(ApiKey::OffsetDelete, 0, 0),
+    served(ApiKey::DescribeClientQuotas, 0, 1),
+    served(ApiKey::AlterClientQuotas, 0, 1),
+    served(ApiKey::DescribeUserScramCredentials, 0, 0),
+    served(ApiKey::AlterUserScramCredentials, 0, 0),
     served(ApiKey::DescribeCluster, 0, 2),
     served(ApiKey::DescribeLogDirs, 1, 4),
     served(ApiKey::DescribeProducers, 0, 0),
@@ -86,10 +91,9 @@ const OF_TRANSACTIONS: [ApiKey; 7] = [
     ApiKey::DescribeTransactions,
     ApiKey::ListTransactions,
 ];
-/// The cause and the cure for a client that needs transactions, or authentication.
+/// The cause and the cure for a client that needs transactions.
 pub(super) const NO_TRANSACTIONS: &str =
     "there are no transactions: remove transactional.id, and use an idempotent producer";
-pub(super) const NO_SASL: &str = "there is no authentication: set security.protocol=PLAINTEXT";
 
 /// The header of a request.
 #[derive(Debug)]
@@ -150,7 +154,6 @@ fn not_served(number: i16, version: i16, row: Option<&Served>, client_id: &str) 
             row.most
         ),
         (None, Some(key)) if OF_TRANSACTIONS.contains(&key) => NO_TRANSACTIONS.to_owned(),
-        (None, Some(ApiKey::SaslAuthenticate)) => NO_SASL.to_owned(),
         (None, _) => "the call is not served: let the client ask for ApiVersions first, and see \
                       docs/kafka.md for what to use instead"
             .to_owned(),

@@ -3,12 +3,16 @@
 //! runs on a real machine and under simulation.
 
 mod health;
+mod issuer_keys;
 mod listener;
 mod message_chunks;
 mod metrics;
 mod options;
+mod peer_check;
 mod running_node;
+mod serving;
 mod stopped_node;
+mod tls;
 
 use std::fmt;
 use std::io;
@@ -20,11 +24,13 @@ use futures::future::BoxFuture;
 pub use metrics::ProcessUsage;
 pub use running_node::RunningNode;
 pub use stopped_node::StoppedNode;
+pub use tls::{Certificate, check_node_files, node_name};
 use waymark_node_config::{Config, MalformedAddress};
 use waymark_node_consensus::StartError;
 use waymark_node_consensus::env::Env;
 use waymark_node_storage::journal::JournalError;
 use waymark_node_storage::shard_store::StoreError;
+use waymark_proto::tls::TlsError;
 use waymark_proto::transport::BoxedIo;
 
 /// The grace period for client requests in flight at shutdown.
@@ -47,8 +53,8 @@ pub struct Listeners {
     pub peer: Incoming,
     /// The metrics listener, if enabled.
     pub metrics: Option<MetricsListener>,
-    /// The Kafka listener, if enabled.
-    pub kafka: Option<Incoming>,
+    /// The Kafka listeners, in the order of [`Config::all_kafka_listeners`].
+    pub kafka: Vec<Incoming>,
 }
 
 /// The listener that serves a node's metrics.
@@ -77,6 +83,9 @@ pub enum NodeError {
     /// A new node would advertise an address to which nobody can connect.
     #[error("{0}")]
     Address(MalformedAddress),
+    /// The certificates cannot be used.
+    #[error("{}", .0.message())]
+    Tls(#[from] TlsError),
     /// The journal cannot be opened.
     #[error(transparent)]
     Journal(#[from] JournalError),
@@ -111,7 +120,7 @@ impl NodeError {
             Self::Store(error) => matches!(error, StoreError::Damaged { .. }),
             Self::Start(error) => error.is_permanent(),
             Self::Listener { .. } | Self::Fatal(_) => false,
-            Self::Address(_) | Self::Refused(_) => true,
+            Self::Address(_) | Self::Tls(_) | Self::Refused(_) => true,
         }
     }
 }

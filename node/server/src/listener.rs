@@ -1,25 +1,55 @@
-//! A gRPC listener. Owns its task and its shutdown, and is independent of the services.
+//! A gRPC listener: admits and secures its connections. Owns its task and its shutdown, and is
+//! independent of the services.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::ready;
-use futures::{Stream, TryStreamExt as _};
+use futures::stream::BoxStream;
+use futures::{StreamExt as _, TryStreamExt as _};
 use http::Request;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 use tonic::body::Body;
 use tonic::service::Routes;
-use tonic::transport::server::Connected;
 use tower::layer::layer_fn;
 use tower::util::MapRequestLayer;
-use waymark_node_budget::Budget;
-use waymark_node_grpc::{CountRequests, GrpcSocket};
-use waymark_proto::transport::{BoxedIo, Io, Purpose, server};
+use waymark_node_base::mutants;
+use waymark_node_budget::{Budget, Socket};
+use waymark_node_grpc::{ClientPolicy, CountRequests, GrpcSocket};
+use waymark_proto::transport::{Accept, Purpose, server};
 
 use super::message_chunks::MessageChunks;
+use super::peer_check::{PeerCheck, refusal};
 use super::{Incoming, NodeError};
+
+/// The connections of one listener, and what they must pass.
+pub(super) struct Arrivals {
+    pub(super) incoming: Incoming,
+    pub(super) budget: Budget,
+    pub(super) tls: Option<Arc<dyn Accept>>,
+}
+
+impl Arrivals {
+    /// Returns each admitted connection after its handshake, which has a task of its own.
+    fn secured(self) -> BoxStream<'static, io::Result<Socket>> {
+        let Self { incoming, budget, tls } = self;
+        let admitted = incoming.try_filter_map(move |stream| ready(Ok(budget.admit(stream))));
+        let Some(tls) = tls else { return admitted.boxed() };
+        let handshakes = admitted.map_ok(move |socket| {
+            socket.await_login();
+            let tls = Arc::clone(&tls);
+            let task = tokio::spawn(async move { socket.handshake(tls.as_ref()).await });
+            async move { Ok(AbortOnDropHandle::new(task).await.ok().flatten()) }
+        });
+        // The budget bounds the connections, and so their handshakes.
+        let at_once = if mutants::planted!("handshake-in-accept-loop") { 1 } else { usize::MAX };
+        handshakes.try_buffer_unordered(at_once).try_filter_map(|socket| ready(Ok(socket))).boxed()
+    }
+}
 
 /// Accepts connections until closed. Dropping it leaves the task running until the process exits.
 #[derive(Debug)]
@@ -30,35 +60,51 @@ pub(super) struct Listener {
 }
 
 impl Listener {
-    /// Opens the listener for clients, whose requests count against `budget`.
-    pub(super) fn for_clients(routes: Routes, incoming: Incoming, budget: Budget) -> Self {
-        let admit = move |stream| ready(Ok(budget.admit(stream).map(GrpcSocket::new)));
-        Self::open("client", Purpose::Client, routes, incoming.try_filter_map(admit))
+    /// Opens the listener for clients, whose requests count against the budget.
+    pub(super) fn for_clients(
+        routes: Routes,
+        arrivals: Arrivals,
+        policy: ClientPolicy,
+        most_streams: Option<u32>,
+    ) -> Self {
+        let sockets = arrivals.secured().map_ok(move |socket| {
+            if policy.admits(socket.account().tls().as_deref()) {
+                socket.account().let_in();
+            }
+            GrpcSocket::new(socket)
+        });
+        let closing = CancellationToken::new();
+        let serving = server(Purpose::Client).max_concurrent_streams(most_streams);
+        let serving = serving
+            .layer(MapRequestLayer::new(in_chunks))
+            .layer(layer_fn(CountRequests))
+            .add_routes(routes);
+        let task = tokio::spawn(
+            serving.serve_with_incoming_shutdown(sockets, closing.clone().cancelled_owned()),
+        );
+        Self { name: "client", task, closing }
     }
 
     /// Opens the listener for other nodes. Their windows bound their memory, so only their
-    /// connections count against `budget`.
-    pub(super) fn for_peers(routes: Routes, incoming: Incoming, budget: Budget) -> Self {
-        let admit = move |stream: BoxedIo| {
-            let remote = stream.connect_info().remote_addr();
-            ready(Ok(budget.admit(stream).map(|socket| BoxedIo::new(socket, remote))))
-        };
-        Self::open("peer", Purpose::Peer, routes, incoming.try_filter_map(admit))
-    }
-
-    fn open<S: Io + Connected>(
-        name: &'static str,
-        purpose: Purpose,
-        routes: Routes,
-        incoming: impl Stream<Item = io::Result<S>> + Send + 'static,
-    ) -> Self {
-        let closing = CancellationToken::new();
-        let closed = closing.clone().cancelled_owned();
-        let chunks = |request: Request<Body>| request.map(MessageChunks::wrap);
-        let serving = server(purpose).layer(MapRequestLayer::new(chunks));
-        let serving = serving.layer(layer_fn(CountRequests)).add_routes(routes);
-        let task = tokio::spawn(serving.serve_with_incoming_shutdown(incoming, closed));
-        Self { name, task, closing }
+    /// connections count against the budget.
+    pub(super) fn for_peers(routes: Routes, arrivals: Arrivals, requires_tls: bool) -> Self {
+        let sockets = arrivals.secured().map_ok(move |socket| {
+            match refusal(socket.account().tls().as_deref(), requires_tls) {
+                Some(why) => socket.log_refusal(why),
+                None => socket.account().let_in(),
+            }
+            socket
+        });
+        let (closing, check) =
+            (CancellationToken::new(), move |service| PeerCheck { service, requires_tls });
+        let serving = server(Purpose::Peer)
+            .layer(MapRequestLayer::new(in_chunks))
+            .layer(layer_fn(check))
+            .add_routes(routes);
+        let task = tokio::spawn(
+            serving.serve_with_incoming_shutdown(sockets, closing.clone().cancelled_owned()),
+        );
+        Self { name: "peer", task, closing }
     }
 
     /// Resolves when the server task ends, which is always a failure while the listener is open.
@@ -78,6 +124,10 @@ impl Listener {
             self.task.abort();
         }
     }
+}
+
+fn in_chunks(request: Request<Body>) -> Request<Body> {
+    request.map(MessageChunks::wrap)
 }
 
 /// Formats an error with its sources, because the transport's own message has no details.

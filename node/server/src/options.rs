@@ -1,15 +1,23 @@
 //! Gives each layer its sections of the configuration, and derives what follows from several.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
+use waymark_node_base::mutants;
 use waymark_node_broker::BrokerOptions;
+use waymark_node_broker::access::KeySource;
 use waymark_node_budget::{Budget, Connections};
-use waymark_node_config::{Config, MalformedAddress, StoreSection};
-use waymark_node_consensus::env::Random;
+use waymark_node_config::{
+    AuthSection, Config, KafkaListenerSettings, MalformedAddress, StoreSection, TlsUse,
+};
+use waymark_node_consensus::env::{Env, Random};
 use waymark_node_consensus::{ConfiguredNode, ConsensusOptions, Identity, Note};
+use waymark_node_grpc::ClientPolicy;
 use waymark_node_kafka::HostPort;
 use waymark_node_storage::journal::JournalOptions;
 use waymark_proto::ids::NodeId;
+
+use super::issuer_keys::IssuerKeys;
 
 pub(super) fn nodes(config: &Config) -> Vec<ConfiguredNode> {
     let listed = config.listed_nodes().into_iter();
@@ -22,15 +30,57 @@ pub(super) fn nodes(config: &Config) -> Vec<ConfiguredNode> {
     configured.collect()
 }
 
-/// Returns the advertised Kafka address of each node that has one.
-pub(super) fn kafka_addresses(config: &Config) -> BTreeMap<NodeId, HostPort> {
-    let listed = config.listed_nodes().into_iter();
-    let advertised = listed.filter_map(|node| {
-        let (host, port) = node.kafka.rsplit_once(':')?;
+/// Returns the address of each node that the clients of a Kafka listener are given.
+pub(super) fn kafka_addresses(listener: &KafkaListenerSettings) -> BTreeMap<NodeId, HostPort> {
+    let advertised = listener.advertise.iter().filter_map(|(node, address)| {
+        let (host, port) = address.rsplit_once(':')?;
         let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
-        Some((NodeId(node.id), HostPort { host, port: port.parse().ok()? }))
+        Some((NodeId(*node), HostPort { host, port: port.parse().ok()? }))
     });
     advertised.collect()
+}
+
+/// Returns what a listener with this setting of `[tls]` demands of its clients.
+pub(super) fn policy(config: &Config, setting: TlsUse) -> ClientPolicy {
+    let requires_tls = config.tls.in_effect(setting) == TlsUse::Required;
+    ClientPolicy { requires_tls, allows_anonymous: config.tls.allow_anonymous }
+}
+
+/// Returns the source of the OIDC issuer's keys, if there is an issuer.
+pub(super) fn token_keys(config: &Config, env: &Env) -> Option<Arc<dyn KeySource>> {
+    let (settings, dial) = (config.auth.clone(), Arc::clone(&env.dial));
+    let has_issuer = !settings.oidc_issuer.is_empty();
+    has_issuer.then(|| Arc::new(IssuerKeys { settings, dial, compute: env.compute }) as _)
+}
+
+/// Returns the note of a node that other machines can reach without TLS or without ACLs.
+pub(super) fn openness(config: &Config) -> Option<Note> {
+    let gaps = config.unprotected();
+    (!gaps.is_empty() && !mutants::planted!("open-listener-unreported")).then(|| Note {
+        subject: format!("security of node {}", config.node.id),
+        message: format!(
+            "it is open: {}. docs/security.md shows how to secure it",
+            gaps.join("; ")
+        ),
+    })
+}
+
+/// Describes the settings of `[auth]` on which the outcome of a call depends.
+fn auth_settings(auth: &AuthSection) -> String {
+    let super_users: BTreeSet<&String> = auth.super_users.iter().collect();
+    let AuthSection {
+        mode,
+        certificate_name,
+        oidc_issuer,
+        oidc_audience,
+        oidc_principal_claim,
+        ..
+    } = auth;
+    let tokens = match oidc_issuer.is_empty() {
+        true => String::new(),
+        false => format!(", tokens of {oidc_issuer} for {oidc_audience} by {oidc_principal_claim}"),
+    };
+    format!("mode {mode}, super users {super_users:?}, certificates by {certificate_name}{tokens}")
 }
 
 /// Returns the budget that the clients of both protocols share.
@@ -71,6 +121,7 @@ pub(super) fn broker(config: &Config) -> BrokerOptions {
     BrokerOptions {
         settings: config.broker.clone(),
         cluster: config.cluster.clone(),
+        auth: config.auth.clone(),
         compaction: config.compaction.clone(),
         // The window overshoots by up to a factor of two, which must not cause an election.
         commit_target: config.consensus.election_min / 2,
@@ -83,8 +134,14 @@ pub(super) fn consensus(config: &Config) -> ConsensusOptions {
         cluster: config.cluster.clone(),
         room: config.into(),
         network: config.network.clone().into(),
-        kafka_listener: config.listen.kafka_at().is_some(),
-        notes: config.malformed_advertised().iter().map(address_note).collect(),
+        kafka_listener: !config.all_kafka_listeners().is_empty(),
+        auth_settings: auth_settings(&config.auth),
+        notes: config
+            .malformed_advertised()
+            .iter()
+            .map(address_note)
+            .chain(openness(config))
+            .collect(),
     }
 }
 

@@ -8,12 +8,10 @@ use futures::future::{BoxFuture, OptionFuture};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use waymark_node_broker::{Broker, ChangeNotifier};
-use waymark_node_budget::Budget;
 use waymark_node_config::Config;
 use waymark_node_consensus::env::Env;
 use waymark_node_consensus::{ConfiguredNode, Consensus, ConsensusParts, recognise};
-use waymark_node_grpc::{ApiParts, GrpcNodes, routes};
-use waymark_node_kafka::{KafkaListener, KafkaParts};
+use waymark_node_kafka::KafkaListener;
 use waymark_node_state::Features;
 use waymark_node_storage::journal::Journal;
 use waymark_node_storage::shard_store::Store;
@@ -21,9 +19,9 @@ use waymark_proto::ids::NodeId;
 
 use super::listener::Listener;
 use super::metrics::{Endpoint, Sources};
-use super::{
-    GOODBYE, HAND_OVER, LAST_CHECKPOINTS, LAST_WRITES, Listeners, NodeError, health, options,
-};
+use super::serving::Serving;
+use super::tls::Tls;
+use super::{GOODBYE, HAND_OVER, LAST_CHECKPOINTS, LAST_WRITES, Listeners, NodeError, options};
 
 /// A started node. Dropping it leaves the node running until its runtime ends; only
 /// [`RunningNode::run_until`] shuts it down gracefully.
@@ -75,10 +73,12 @@ impl RunningNode {
     async fn open(
         features: Features,
         config: &Config,
-        env: Env,
+        mut env: Env,
         listeners: Listeners,
     ) -> Result<Self, NodeError> {
         let (node, nodes) = (NodeId(config.node.id), options::nodes(config));
+        let token_keys = options::token_keys(config, &env);
+        let tls = Tls::open(config, &mut env).await?;
         let (journal, store) = open_storage(config, &env, &nodes).await?;
         let notifier = Arc::new(ChangeNotifier::default());
         let parts = ConsensusParts {
@@ -90,31 +90,12 @@ impl RunningNode {
         let mut replication = options::consensus(config);
         replication.network.features = features;
         let consensus = Consensus::start(node, nodes.clone(), replication, parts).await?;
-        let peers =
-            Listener::for_peers(consensus.peer_routes(), listeners.peer, options::peers(config));
-        let (reporter, health_service) = tonic_health::server::health_reporter();
         let limits = options::broker(config);
         let broker = Broker::new(node, nodes, consensus.clone(), env.clone(), notifier, limits);
-        let (budget, draining) = (options::clients(config), CancellationToken::new());
-        let routes = routes(ApiParts {
-            node,
-            cluster: consensus.cluster_id(),
-            logs: Arc::new(broker.clone()),
-            admin: Arc::new(broker.clone()),
-            groups: Arc::new(broker.clone()),
-            dial: Arc::clone(&env.dial),
-            random: Arc::clone(&env.random),
-            clock: Arc::clone(&env.clock),
-            draining: draining.clone(),
-        })
-        .add_service(health_service);
-        health::begin(&reporter).await;
-        let clients = Listener::for_clients(routes, listeners.client, budget.clone());
-        let kafka = listeners.kafka.map(|incoming| {
-            KafkaListener::open(kafka_parts(config, &env, &consensus, &broker, budget), incoming)
-        });
-        let background = CancellationToken::new();
-        tokio::spawn(health::report(reporter, consensus.clone(), draining.clone()));
+        let serving = Serving::new(config, &env, &consensus, &broker, tls.clone(), token_keys);
+        let (clients, peers) = serving.grpc(listeners.client, listeners.peer).await;
+        let kafka = serving.kafka(listeners.kafka);
+        let Serving { access, draining, .. } = serving;
         let metrics = listeners.metrics.map(|listener| {
             let sources = Sources {
                 node,
@@ -124,13 +105,25 @@ impl RunningNode {
                 store: store.clone(),
                 disk: Arc::clone(&env.disk),
                 kafka: kafka.as_ref().map(KafkaListener::stats),
+                access: Arc::clone(&access),
+                tls: tls.clone(),
+                policy: options::policy(config, config.tls.metrics),
                 usage: listener.usage,
                 started: Instant::now(),
                 draining: draining.clone(),
             };
             Endpoint::open(sources, listener.incoming)
         });
-        let upkeep = async move { broker.run().await };
+        let (background, is_secured, noted) =
+            (CancellationToken::new(), config.is_secured(), consensus.clone());
+        let upkeep = async move {
+            let access = OptionFuture::from(is_secured.then(|| access.run()));
+            futures::join!(
+                broker.run(),
+                access,
+                OptionFuture::from(tls.as_ref().map(|tls| tls.run(&env, &noted)))
+            );
+        };
         tokio::spawn(background.clone().run_until_cancelled_owned(upkeep));
         Ok(Self { consensus, journal, store, clients, peers, metrics, kafka, draining, background })
     }
@@ -222,24 +215,4 @@ fn check_advertised(config: &Config, has_data: bool) -> Result<(), NodeError> {
         tracing::warn!("nobody can connect to an advertised address: {malformed}");
     }
     Ok(())
-}
-
-fn kafka_parts(
-    config: &Config,
-    env: &Env,
-    consensus: &Consensus,
-    broker: &Broker,
-    budget: Budget,
-) -> KafkaParts {
-    KafkaParts {
-        node: NodeId(config.node.id),
-        cluster: consensus.cluster_id(),
-        addresses: options::kafka_addresses(config),
-        logs: Arc::new(broker.clone()),
-        admin: Arc::new(broker.clone()),
-        groups: Arc::new(broker.clone()),
-        broker: options::broker(config),
-        budget,
-        other_nodes: Arc::new(GrpcNodes::new(Arc::new(broker.clone()), Arc::clone(&env.dial))),
-    }
 }

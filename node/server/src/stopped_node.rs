@@ -17,6 +17,7 @@ use waymark_node_storage::shard_store::Store;
 use waymark_proto::ids::{NodeId, ShardId, TopicId};
 use waymark_proto::transport::Dial;
 
+use super::tls::Tls;
 use super::{NodeError, options};
 
 /// The opened disk of a node that does not run.
@@ -40,7 +41,8 @@ impl StoppedNode {
         Self::opened(config, env).boxed()
     }
 
-    async fn opened(config: &Config, env: Env) -> Result<Self, NodeError> {
+    async fn opened(config: &Config, mut env: Env) -> Result<Self, NodeError> {
+        Tls::open(config, &mut env).await?;
         let (node, nodes) = (NodeId(config.node.id), options::nodes(config));
         let identity = recognise(env.disk.as_ref(), node, &nodes).await?;
         let identity = identity.ok_or(StartError::EmptyDisk(node))?;

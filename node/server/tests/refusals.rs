@@ -59,7 +59,8 @@ async fn start(disk: &SimDisk, node: u32) -> Result<RunningNode, NodeError> {
         dial: Arc::new(Nobody),
     };
     let nobody = || stream::pending().boxed();
-    let listeners = Listeners { client: nobody(), peer: nobody(), metrics: None, kafka: None };
+    let listeners =
+        Listeners { client: nobody(), peer: nobody(), metrics: None, kafka: Vec::new() };
     RunningNode::start(&settings(node), env, listeners).await
 }
 

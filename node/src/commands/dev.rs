@@ -8,9 +8,10 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use waymark_client::cli::{OutputFormat, read_text_file};
-use waymark_client::{Client, ClientConfig};
+use waymark_client::{Client, ClientConfig, Security};
 use waymark_node::config::Config;
 
+use super::cert::{JAVA, LIBRDKAFKA, PROFILE};
 use super::local::{LocalCluster, ports_from};
 use super::{CommandFailure, process, run_async};
 
@@ -31,12 +32,15 @@ pub(crate) struct DevArguments {
     #[arg(long, value_name = "FOLDER", default_value = "waymark-data")]
     data: PathBuf,
     /// Client port of node 1; further nodes use the next ports. Peer ports are 100 higher, metrics
-    /// ports 200 higher [default: 7001].
+    /// ports 200 higher, and with --secure the ports for SASL 300 higher [default: 7001].
     #[arg(long, value_name = "PORT")]
     base_port: Option<u16>,
     /// Number of nodes [default: 3].
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=9))]
     nodes: Option<u16>,
+    /// Require TLS and enforce ACLs, with certificates in FOLDER/certs. A cluster stays secured.
+    #[arg(long)]
+    secure: bool,
     /// Output format; JSON is one object per line, whose `event` is `ready`, `node_exited` or
     /// `stopped`.
     #[arg(long, value_enum, value_name = "FORMAT", default_value = "text")]
@@ -56,17 +60,20 @@ pub(super) fn run(arguments: DevArguments) -> Result<(), CommandFailure> {
 }
 
 async fn develop(arguments: DevArguments) -> Result<(), CommandFailure> {
-    let DevArguments { data, base_port, nodes, output } = arguments;
+    let DevArguments { data, base_port, nodes, secure, output } = arguments;
     let (base_port, nodes) = with_earlier(&data, base_port, nodes)?;
     let asked_to_stop = process::asked_to_stop()?;
     let mut cluster = LocalCluster::prepare(&data, &ports_from(base_port, nodes)?)?;
+    let certificates = data.join("certs");
+    let admin =
+        (secure || certificates.exists()).then(|| cluster.secure(&certificates)).transpose()?;
     if output == OutputFormat::Text {
         list_nodes(&cluster, &data);
     }
     tokio::pin!(asked_to_stop);
     let served = tokio::select! {
         () = &mut asked_to_stop => Ok(()),
-        served = serve(&mut cluster, output) => served,
+        served = serve(&mut cluster, output, admin.as_deref()) => served,
     };
     if output == OutputFormat::Text {
         print_line!("\nStopping the nodes …");
@@ -92,42 +99,90 @@ fn list_nodes(cluster: &LocalCluster, data: &Path) {
     }
 }
 
-async fn report_ready(cluster: &LocalCluster, took: Duration, output: OutputFormat) {
-    let bootstrap = cluster.addresses().join(",");
+async fn report_ready(
+    cluster: &LocalCluster,
+    took: Duration,
+    output: OutputFormat,
+    admin: Option<&Path>,
+) {
+    let (bootstrap, notes) =
+        (cluster.addresses().join(","), notes(cluster.addresses(), admin).await);
     if output == OutputFormat::Json {
         let nodes = cluster.nodes.iter().map(|node| {
             json!({
                 "node_id": node.id, "client": node.client, "kafka": node.kafka, "metrics": node.metrics,
-                "log": node.log.display().to_string(),
+                "kafka_sasl": node.sasl, "log": node.log.display().to_string(),
             })
         });
-        let (nodes, notes) = (Vec::from_iter(nodes), notes(cluster.addresses()).await);
-        let ready =
-            json!({ "event": "ready", "bootstrap": bootstrap, "nodes": nodes, "notes": notes });
+        let (nodes, profile) =
+            (Vec::from_iter(nodes), admin.map(|it| it.join(PROFILE).display().to_string()));
+        let ready = json!({ "event": "ready", "bootstrap": bootstrap, "nodes": nodes, "notes": notes, "profile": profile });
         print_line!("{ready}");
         return;
     }
     print_line!("\nReady after {:.1} s. In another terminal:\n", took.as_secs_f64());
+    let reach = match admin {
+        Some(admin) => {
+            print_line!("  export WAYMARK_PROFILE={}", quoted(&admin.join(PROFILE)));
+            String::new()
+        }
+        None => format!(" --bootstrap {bootstrap}"),
+    };
     for line in [
         "topic create greetings --partitions 3",
         "produce greetings",
         "consume greetings --from beginning",
         "cluster describe",
     ] {
-        print_line!("  waymark {line} --bootstrap {bootstrap}");
+        print_line!("  waymark {line}{reach}");
     }
-    for note in notes(cluster.addresses()).await {
+    if let Some(admin) = admin {
+        print_line!("{}", for_kafka(cluster, admin));
+    }
+    for note in notes {
         print_line!("\n{note}");
     }
     print_line!("\nCtrl-C stops all nodes.");
 }
 
+/// Quotes a path for a shell.
+fn quoted(path: &Path) -> String {
+    format!("'{}'", path.display().to_string().replace('\'', r"'\''"))
+}
+
+/// Says how Kafka's clients connect to a secured cluster.
+fn for_kafka(cluster: &LocalCluster, admin: &Path) -> String {
+    let (kafka, sasl) =
+        cluster.nodes.first().map(|it| (&*it.kafka, it.sasl.as_deref())).unwrap_or_default();
+    let settings = |name: &str| {
+        let text = read_text_file(&admin.join(name)).unwrap_or_default();
+        let lines: Vec<&str> = text.lines().collect();
+        format!(
+            "in {}:\n\n  bootstrap.servers={kafka}\n  {}",
+            admin.join(name).display(),
+            lines.join("\n  ")
+        )
+    };
+    format!(
+        "\nJava's clients and tools act as admin with these settings, also {}\n\n\
+         librdkafka and kcat do with these, also {}\n\n\
+         `waymark user add NAME` makes a password for SASL_SSL with SCRAM or PLAIN at {}.",
+        settings(JAVA),
+        settings(LIBRDKAFKA),
+        sasl.unwrap_or_default()
+    )
+}
+
 /// Starts the nodes and restarts those that crash. Fails once all nodes are down.
-async fn serve(cluster: &mut LocalCluster, output: OutputFormat) -> Result<(), CommandFailure> {
+async fn serve(
+    cluster: &mut LocalCluster,
+    output: OutputFormat,
+    admin: Option<&Path>,
+) -> Result<(), CommandFailure> {
     let started = Instant::now();
     cluster.start_all()?;
     cluster.ready(READY_WITHIN).await?;
-    report_ready(cluster, started.elapsed(), output).await;
+    report_ready(cluster, started.elapsed(), output, admin).await;
     let mut restarts: BTreeMap<u32, Restart> = BTreeMap::new();
     loop {
         sleep(POLL_INTERVAL).await;
@@ -178,9 +233,14 @@ impl Restart {
 
 /// Returns the cluster's informational health notes, such as an unfinished upgrade. Returns none if
 /// the cluster does not respond.
-async fn notes(bootstrap: Vec<String>) -> Vec<String> {
+async fn notes(bootstrap: Vec<String>, admin: Option<&Path>) -> Vec<String> {
+    let mut config = ClientConfig::new(bootstrap);
+    if let Some(admin) = admin {
+        let tls = Security::tls().ca_file(admin.join("ca.crt"));
+        config = config.security(tls.certificate(admin.join("tls.crt"), admin.join("tls.key")));
+    }
     let health = async {
-        let client = Client::connect(ClientConfig::new(bootstrap)).await?;
+        let client = Client::connect(config).await?;
         client.admin().health().await
     };
     let notes = health.await.map(|health| health.notes).unwrap_or_default();

@@ -1,7 +1,7 @@
 //! A cluster of node processes on this machine: their configuration, startup, exit and logs. Owns
 //! the processes, and sends no requests other than readiness probes.
 
-use std::fmt::Write;
+use std::fmt::{Display, Write};
 use std::fs::{self, File, OpenOptions};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -11,13 +11,17 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep, timeout};
+use waymark_node::config::{Config, KafkaProtocol};
 
+use super::cert::{self, Authority};
 use super::{CommandFailure, probe};
 
 /// Offset of a node's peer port from its client port.
 const PEER_PORTS: u16 = 100;
 /// Offset of a node's metrics port from its client port.
 const METRICS_PORTS: u16 = 200;
+/// Offset of a secured node's port for passwords from its client port.
+const SASL_PORTS: u16 = 300;
 /// Kafka's default port, used for the first node.
 const KAFKA_PORT: u16 = 9092;
 const ASK_AGAIN: Duration = Duration::from_millis(50);
@@ -31,7 +35,9 @@ const DISK_MARKS: &str =
     "[store]\nmin_free_bytes = \"256 MiB\"\ncritical_free_bytes = \"128 MiB\"\n";
 /// Per-node settings. They are not inherited from the parent's environment, where they would
 /// describe a different node.
-const OWN: [&str; 10] = [
+const OWN: [&str; 12] = [
+    "WAYMARK_TLS_DIR",
+    "WAYMARK_LISTEN_KAFKA_LISTENERS",
     "WAYMARK_NODE_ID",
     "WAYMARK_NODE_DATA",
     "WAYMARK_LISTEN_CLIENT",
@@ -113,6 +119,8 @@ pub(super) struct LocalNode {
     pub(super) metrics: String,
     /// Address of the Kafka listener.
     pub(super) kafka: String,
+    /// Address of the Kafka listener for passwords, if the node is secured.
+    pub(super) sasl: Option<String>,
     pub(super) log: PathBuf,
     config: PathBuf,
     child: Option<Child>,
@@ -147,6 +155,7 @@ impl LocalCluster {
                 peer: format!("127.0.0.1:{}", ports.peer),
                 metrics: format!("127.0.0.1:{}", ports.metrics),
                 kafka: format!("127.0.0.1:{}", ports.kafka),
+                sasl: None,
                 log: folder.join(format!("node-{id}.log")),
                 config: folder.join(format!("node-{id}.toml")),
                 child: None,
@@ -157,6 +166,37 @@ impl LocalCluster {
             fs::write(&node.config, settings(node, &nodes, &data)).map_err(failed)?;
         }
         Ok(Self { nodes, program })
+    }
+
+    /// Gives the nodes certificates from `folder`, enforced ACLs, and a second Kafka listener for
+    /// passwords. Returns the folder of the administrator.
+    pub(super) fn secure(&mut self, folder: &Path) -> Result<PathBuf, CommandFailure> {
+        let authority = Authority::open_or_create(folder)?;
+        for node in &mut self.nodes {
+            let (host, port) = node.client.rsplit_once(':').unwrap_or_default();
+            let port = port.parse().ok().and_then(|port: u16| port.checked_add(SASL_PORTS));
+            node.sasl = port.map(|port| format!("{host}:{port}"));
+        }
+        let advertised =
+            self.nodes.iter().filter_map(|it| Some(format!("{} = {:?}", it.id, it.sasl.as_ref()?)));
+        let advertised = advertised.collect::<Vec<_>>().join(", ");
+        for node in &self.nodes {
+            let failed =
+                |error: &dyn Display| CommandFailure::because(node.config.display(), error);
+            let open = fs::read_to_string(&node.config).map_err(|error| failed(&error))?;
+            let text = open.replace("[listen]\n", "[listen]\nkafka_protocol = \"SSL\"\n")
+                + &format!(
+                    "\n[[listen.kafka_listeners]]\nname = \"passwords\"\naddress = {:?}\n\
+                 protocol = \"SASL_SSL\"\nadvertise = {{ {advertised} }}\n",
+                    node.sasl.as_deref().unwrap_or_default()
+                );
+            let mut config = Config::parse(&open, []).map_err(|error| failed(&error))?;
+            authority.complete(&config, &[])?;
+            config.listen.kafka_protocol = KafkaProtocol::Ssl;
+            let secured = cert::secured(&text, &config, &authority.folder_of_nodes(&[node.id]))?;
+            fs::write(&node.config, secured).map_err(|error| failed(&error))?;
+        }
+        Ok(authority.folder_of_user(cert::ADMIN))
     }
 
     /// Returns the bootstrap addresses for clients.

@@ -15,8 +15,9 @@ const FOREIGN_LEVELS: [(&str, &str); 7] = [
     ("none", "off"),
     ("quiet", "off"),
 ];
-/// The crates in this program that write log lines.
-const CRATES: [&str; 14] = [
+/// The crates in this program that write log lines, and the target of the audit log.
+const CRATES: [&str; 15] = [
+    "audit",
     "waymark_node",
     "waymark_client",
     "waymark_proto",

@@ -19,6 +19,7 @@ macro_rules! print_note {
 }
 
 mod address;
+mod cert;
 mod defaults;
 mod demo;
 mod dev;
@@ -56,8 +57,13 @@ enum NodeCommand {
     Demo(demo::DemoArguments),
     Recover(recover::RecoverArguments),
     Probe(probe::ProbeArguments),
+    /// Make, show, renew and rotate certificates
+    #[command(subcommand)]
+    Cert(cert::CertCommand),
     #[command(flatten)]
     Client(Box<cli::Call>),
+    #[command(flatten)]
+    Access(Box<cli::AccessCall>),
 }
 
 /// A failed command. The message gives the cause and, where possible, the remedy.
@@ -82,6 +88,8 @@ pub(crate) fn run() -> ExitCode {
         NodeCommand::Demo(arguments) => demo::run(arguments).map(|()| ExitCode::SUCCESS),
         NodeCommand::Recover(arguments) => recover::run(&arguments).map(|()| ExitCode::SUCCESS),
         NodeCommand::Probe(arguments) => probe::run(&arguments),
+        NodeCommand::Cert(command) => cert::run(command).map(|()| ExitCode::SUCCESS),
+        NodeCommand::Access(call) => return cli::run_access(*call),
         NodeCommand::Client(call) => return cli::run(*call),
     };
     match outcome {

@@ -128,14 +128,17 @@ pub(super) fn run(arguments: &NodeArguments) -> Result<(), NodeFailure> {
     ended.map_err(|failure| if is_json { failure.logged() } else { failure })
 }
 
-/// Advertises the host name in place of `0.0.0.0`, which clients and peers cannot connect to.
-fn advertise_reachable_addresses(config: &mut Config) {
+/// Returns this machine's name, or its loopback address if that name does not resolve.
+pub(super) fn machine_name() -> String {
     let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
-    // If the host name does not resolve, fall back to loopback.
     let is_known =
         (name.as_str(), 0).to_socket_addrs().is_ok_and(|mut found| found.next().is_some());
-    let name = if is_known { name } else { "127.0.0.1".to_owned() };
-    for derived in config.derive_addresses(&name) {
+    if is_known { name } else { "127.0.0.1".to_owned() }
+}
+
+/// Advertises the host name in place of `0.0.0.0`, which clients and peers cannot connect to.
+fn advertise_reachable_addresses(config: &mut Config) {
+    for derived in config.derive_addresses(&machine_name()) {
         tracing::warn!(
             configured = derived.configured,
             advertised = derived.advertised,
@@ -208,10 +211,12 @@ async fn serve(config: &Config, stop: BoxFuture<'_, ()>) -> Result<(), NodeFailu
         }
         None => None,
     };
-    let kafka = match config.listen.kafka_at() {
-        Some(at) => Some(address::bind("listen.kafka", at).await?),
-        None => None,
-    };
+    let mut kafka = Vec::new();
+    for listener in config.all_kafka_listeners() {
+        let is_first = kafka.is_empty() && config.listen.kafka_at().is_some();
+        let setting = if is_first { "listen.kafka" } else { "listen.kafka_listeners.address" };
+        kafka.push(address::bind(setting, &listener.address).await?);
+    }
     let listeners = Listeners {
         client: address::bind("listen.client", &config.listen.client).await?,
         peer: address::bind("listen.peer", &config.listen.peer).await?,

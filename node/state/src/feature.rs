@@ -26,17 +26,20 @@ pub enum Feature {
     ClientAssignedGroups,
     /// Compacted topics, and the segments that compaction writes (S23).
     Compaction,
+    /// Users, ACLs, quotas, and the history of changes to the catalog.
+    AccessControl,
 }
 
 impl Feature {
     /// Every feature that this program knows, in the order of their bits.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::ResetKeepsHandOff,
         Self::JournalReferences,
         Self::KafkaCompatibility,
         Self::JournalHead,
         Self::ClientAssignedGroups,
         Self::Compaction,
+        Self::AccessControl,
     ];
 
     /// Returns the name that is stored on disks and in catalogs.
@@ -49,6 +52,7 @@ impl Feature {
             Self::JournalHead => "journal-head",
             Self::ClientAssignedGroups => "client-assigned-groups",
             Self::Compaction => "compaction",
+            Self::AccessControl => "access-control",
         }
     }
 
@@ -68,6 +72,7 @@ impl Feature {
                 "Kafka's clients may bring an assignor or a kind of group of their own"
             }
             Self::Compaction => "a topic may keep only the newest record of each key",
+            Self::AccessControl => "the cluster stores users, ACLs, quotas, and who changed what",
         }
     }
 
@@ -258,6 +263,7 @@ impl CatalogCommand {
                 KeySet::Kafka => true,
                 KeySet::Compaction => return Some(Feature::Compaction),
             },
+            Self::Access(_) | Self::Audited(..) => return Some(Feature::AccessControl),
             Self::DeleteTopic { successor_epoch, .. } => successor_epoch.is_some(),
             Self::BootstrapCluster { .. }
             | Self::CreatePool { .. }

@@ -17,9 +17,11 @@
 //! | `deleted` | topics that are gone, so that a late command does not bring them back |
 //! | `majority` | the one definition of a majority |
 //! | `catalog`, `topic_config` | nodes, pools, topics and their configuration |
+//! | `access` | the catalog's ACLs, users and quotas, and the history of changes |
 //! | `group_slot` | group → slot |
 //! | `rows` | the state as rows of the tables, and back |
 
+pub mod access;
 pub mod batch;
 pub mod catalog;
 pub mod codec;

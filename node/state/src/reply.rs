@@ -78,6 +78,12 @@ pub enum Refusal {
         /// The version now.
         actual: u64,
     },
+    /// A user exists that should be new, or the reverse.
+    #[error("the user {}", if *exists { "exists already" } else { "does not exist" })]
+    UserCondition {
+        /// Whether the user exists.
+        exists: bool,
+    },
     /// There is no pool for this replication factor.
     #[error("no shards for replication factor {0}")]
     NoPool(u32),

@@ -252,6 +252,10 @@ impl ShardState {
             return Reply::Refused(Refusal::Misplaced("only shard 0 has a catalog"));
         };
         let before = catalog.metadata_version();
+        let (record, command) = match command {
+            CatalogCommand::Audited(record, command) => (Some(record), *command),
+            plain => (None, plain),
+        };
         let goes = match &command {
             // Its partitions would stay closed: the shards remember the id.
             CatalogCommand::CreateTopic { topic, .. }
@@ -268,6 +272,7 @@ impl ShardState {
             self.deleted.record(topic, at.index);
         }
         if catalog.metadata_version() != before {
+            record.into_iter().for_each(|record| catalog.access.record(record));
             effects.push(Effect::CatalogChanged);
         }
         reply

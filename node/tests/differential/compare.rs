@@ -6,7 +6,7 @@ use regex::Regex;
 use serde_json::Value;
 
 /// The fields that identify an element of a list. The protocol promises no order.
-const KEYS: [&str; 15] = [
+const KEYS: [&str; 16] = [
     "Name",
     "Topic",
     "GroupId",
@@ -22,6 +22,7 @@ const KEYS: [&str; 15] = [
     "Offset",
     "BaseOffset",
     "Key",
+    "User",
 ];
 /// Longer values are shown by their beginning.
 const SHOWN: usize = 120;

@@ -1,5 +1,5 @@
 //! Takes out of an answer what two correct servers need not agree on: ids, addresses, clocks, the
-//! wording of messages, and the topics and groups of other cases.
+//! wording of messages, and the topics, groups and users of other cases.
 
 use std::collections::BTreeMap;
 
@@ -37,6 +37,8 @@ const ANY_TEXT: [&str; 4] = ["ClusterId", "Documentation", "LogDir", "TopicId"];
 const OF_NODES: [&str; 4] = ["Brokers", "IsrNodes", "NodeEndpoints", "ReplicaNodes"];
 /// Lists that may name every topic or group of the cluster.
 const OF_ALL_CASES: [&str; 3] = ["Groups", "ReplicaElectionResults", "Topics"];
+/// Lists in no order whose elements have no field that identifies them.
+const UNORDERED: [&str; 3] = ["CredentialInfos", "Entity", "Entries"];
 const HOUR: i64 = 3_600_000;
 
 pub(crate) struct Normaliser<'a> {
@@ -60,22 +62,31 @@ impl Normaliser<'_> {
                 compared.map(|(name, value)| (name.clone(), self.apply(&name, value))).collect()
             }
             Value::Array(mut all) => {
-                all.retain(|element| !OF_ALL_CASES.contains(&field) || !self.is_foreign(element));
+                all.retain(|element| !self.is_foreign(field, element));
                 let mut all: Vec<Value> = all.into_iter().map(|it| self.apply(field, it)).collect();
                 if OF_NODES.contains(&field) {
                     all.dedup();
                 }
+                if UNORDERED.contains(&field) {
+                    all.sort_by_key(Value::to_string);
+                }
                 all.into()
             }
             Value::String(text) => json!(self.text(field, &text)),
-            Value::Number(number) => normal_number(field, number.as_i64().unwrap()),
+            Value::Number(number) if number.is_i64() => {
+                normal_number(field, number.as_i64().unwrap())
+            }
             other => other,
         }
     }
 
-    fn is_foreign(&self, element: &Value) -> bool {
+    fn is_foreign(&self, list: &str, element: &Value) -> bool {
+        if element["CredentialInfos"][0].is_object() || element["Values"].is_array() {
+            return !element.to_string().contains(self.prefix);
+        }
         let name = ["Name", "Topic", "GroupId"].iter().find_map(|key| element[key].as_str());
-        name.is_some_and(|name| !name.contains(self.prefix) && !mentions(self.sent, name))
+        OF_ALL_CASES.contains(&list)
+            && name.is_some_and(|name| !name.contains(self.prefix) && !mentions(self.sent, name))
     }
 
     fn text(&self, field: &str, text: &str) -> String {

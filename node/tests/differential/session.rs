@@ -25,6 +25,8 @@ use crate::state;
 const ELSEWHERE: [i64; 5] = [5, 6, 14, 15, 16];
 /// After this time such a code counts as the answer.
 const REDIRECTED_FOR: Duration = Duration::from_secs(3);
+/// The calls that are answered before every node knows of their change.
+const SPREAD_LATER: [&str; 3] = ["AlterClientQuotas", "AlterUserScramCredentials", "CreateTopics"];
 const MEMBER_ID_REQUIRED: i64 = 79;
 const PAUSE: Duration = Duration::from_millis(10);
 
@@ -63,7 +65,7 @@ impl CaseSession {
     pub(crate) async fn play(mut self, case: &Case) -> Result<Value, String> {
         for step in &case.given {
             self.insist(step).await?;
-            if step.call == "CreateTopics" {
+            if SPREAD_LATER.contains(&step.call) {
                 self.settle().await?;
             }
         }
@@ -140,8 +142,8 @@ impl CaseSession {
         self.insist(&Message::new("CreateTopics", 7, json!({ "Topics": [topic] }))).await
     }
 
-    /// Waits until every node knows of all earlier changes of topics. Both sides apply such changes
-    /// in order, but answer before all nodes have, so this makes one more and waits for that.
+    /// Waits until every node knows of all earlier changes of topics and users. Both sides apply
+    /// them in order, but answer before all nodes have, so this makes one more and waits for that.
     pub(crate) async fn settle(&mut self) -> Result<(), String> {
         self.settled += 1;
         let mark = format!("1{:06}{:03}", self.number, self.settled);

@@ -20,6 +20,10 @@ pub(crate) enum StatePart {
     Offsets,
     /// Whether `$group` and `$unknown` exist, and their members.
     Groups,
+    /// The SCRAM credentials of all users of the case.
+    Credentials,
+    /// The quotas of all users and client ids of the case.
+    Quotas,
 }
 
 impl StatePart {
@@ -41,7 +45,15 @@ pub(crate) async fn observe(session: &mut CaseSession, part: StatePart) -> Resul
         StatePart::Groups => {
             json!([group(session, "$group").await, group(session, "$unknown").await])
         }
+        StatePart::Credentials => everything(session, "DescribeUserScramCredentials").await?,
+        StatePart::Quotas => everything(session, "DescribeClientQuotas").await?,
     })
+}
+
+/// Sends a request without a filter.
+async fn everything(session: &mut CaseSession, call: &'static str) -> Result<Value, String> {
+    session.settle().await?;
+    Ok(session.read(&Message::new(call, 0, json!({}))).await)
 }
 
 async fn topic(session: &mut CaseSession, name: &str) -> Value {

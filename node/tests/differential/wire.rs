@@ -76,6 +76,7 @@ impl WireFormat {
                 out.extend(bytes.unwrap_or_default());
             }
             "bool" => out.push(value.as_bool().unwrap().into()),
+            "float64" => out.put_f64(value.as_f64().unwrap()),
             "uuid" => out.extend(Uuid::parse_str(value.as_str().unwrap()).unwrap().as_bytes()),
             _ if field.fields.is_empty() => {
                 let number = value.as_i64().unwrap_or_else(|| panic!("{}: {value}", field.name));
@@ -143,6 +144,7 @@ impl WireFormat {
         }
         match kind {
             "bool" => Some(json!(bytes.try_get_u8().ok()? != 0)),
+            "float64" => Some(json!(bytes.try_get_f64().ok()?)),
             "uuid" => Some(json!(Uuid::from_u128(bytes.try_get_u128().ok()?).to_string())),
             _ if field.fields.is_empty() => take_int(bytes, kind).map(Value::from),
             _ if self.has_null_marker(field) && bytes.try_get_i8().ok()? < 0 => Some(Value::Null),

@@ -62,7 +62,8 @@ pub(crate) struct Cluster {
     /// The Kafka listener ports; empty if those listeners are disabled.
     kafka_ports: Vec<u16>,
     children: Vec<Option<Child>>,
-    settings: &'static str,
+    /// The extra settings with which each node starts next.
+    pub(crate) settings: String,
     /// The binary that each node runs at its next start.
     programs: Vec<Program>,
     /// Relays between the nodes; `None` if they connect directly.
@@ -131,7 +132,7 @@ impl Cluster {
             metrics_ports,
             kafka_ports: Vec::new(),
             children: (0..NODES).map(|_| None).collect(),
-            settings,
+            settings: settings.to_owned(),
             programs: vec![program; NODES as usize],
             wires: None,
             open_files: None,
@@ -193,7 +194,7 @@ impl Cluster {
             )
             .unwrap();
         }
-        text + self.settings
+        text + &self.settings
     }
 
     /// Returns the configuration line for a node's Kafka listener.

@@ -72,7 +72,8 @@ impl Ledger {
         producer.send_with_callback(record(number), note).await.unwrap();
     }
 
-    /// Sends at a fixed rate until stopped, then waits for all results. Returns the number sent.
+    /// Sends at a fixed rate until stopped, then waits for all results. Goes on after the records
+    /// that are acknowledged, and returns the number of all.
     pub(crate) async fn send_at(
         &self,
         producer: &Producer,
@@ -80,7 +81,7 @@ impl Ledger {
         ends: &AtomicBool,
     ) -> u32 {
         let mut ticks = tokio::time::interval(Duration::from_millis(10));
-        let mut sent = 0;
+        let mut sent = *self.acknowledged.borrow();
         while !ends.load(Ordering::Relaxed) {
             ticks.tick().await;
             for number in sent..sent + per_second / 100 {

@@ -7,15 +7,15 @@ use crate::cluster::{Cluster, Program};
 
 const PAGE: &str = include_str!("../../../docs/first-steps.md");
 
-/// Returns each command of the page's `console` blocks with its output.
-fn steps() -> impl Iterator<Item = (&'static str, &'static str)> {
-    let blocks = PAGE.split("```").filter_map(|block| block.strip_prefix("console"));
+/// Returns each command of a page's `console` blocks with its output.
+pub(crate) fn steps(page: &str) -> impl Iterator<Item = (&str, &str)> {
+    let blocks = page.split("```").filter_map(|block| block.strip_prefix("console"));
     let steps = blocks.flat_map(|block| block.split("\n$ ").skip(1));
     steps.map(|step| step.split_once('\n').unwrap_or((step, "")))
 }
 
 /// Returns the words of each line, without numbers, units and ids, which differ between runs.
-fn words(output: &str) -> Vec<Vec<&str>> {
+pub(crate) fn words(output: &str) -> Vec<Vec<&str>> {
     let is_word = |word: &&str| (4..=16).contains(&word.len()) && !word.contains(char::is_numeric);
     output.lines().map(|line| line.split_whitespace().filter(is_word).collect()).collect()
 }
@@ -27,8 +27,8 @@ async fn the_first_steps_print_what_the_page_shows() {
     let program = Program::Current.path();
     let folder = program.parent().map(Path::display).unwrap();
     let path = format!("{folder}:{}", std::env::var("PATH").unwrap());
-    assert!(steps().count() > 5);
-    for (command, shown) in steps() {
+    assert!(steps(PAGE).count() > 5);
+    for (command, shown) in steps(PAGE) {
         let mut shell = Command::new("bash");
         shell.args(["-o", "pipefail", "-c", &format!("exec 2>&1; {command}")]).env("PATH", &path);
         let ran = shell.env("WAYMARK_BOOTSTRAP", cluster.addresses().join(",")).output().unwrap();

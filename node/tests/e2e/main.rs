@@ -55,6 +55,7 @@ mod retention;
 mod rolling;
 mod rot;
 mod running;
+mod security;
 mod short_topics;
 mod shutdown;
 mod single_node;

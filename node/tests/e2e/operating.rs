@@ -23,7 +23,12 @@ const RUN: [(&str, usize); 4] =
 
 /// The first lines of the blocks that are not run, and the commands in the text that are not, each
 /// with the reason.
-const NOT_RUN: [(&str, &str); 3] = [
+const NOT_RUN: [(&str, &str); 5] = [
+    (
+        "waymark cert init certs --config /etc/waymark/node.toml",
+        "it changes the machine; deploy/checks runs it",
+    ),
+    ("waymark cert init certs", "it needs Kubernetes; deploy/checks runs it"),
     (
         "apt install ./waymark_*.deb",
         "it changes the machine; deploy/checks runs the unit's command",

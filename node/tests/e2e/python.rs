@@ -13,8 +13,10 @@ use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 use tonic_reflection::pb::v1::{ListServiceResponse, ServerReflectionRequest};
 
 use crate::cluster::{Cluster, connect};
+use crate::kafka_clients::secured::cluster::{PASSWORD, SecuredCluster, SecuredPort};
 
 const PROGRAM: &str = include_str!("python_client.py");
+const SUCCESS: &str = "read 10 records, committed offset 10";
 /// The services that a client of any language may call, besides health and reflection.
 const SERVICES: [&str; 6] = [
     "waymark.v1.ClusterService",
@@ -26,7 +28,7 @@ const SERVICES: [&str; 6] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_python_client_generated_with_stock_tools_works_against_any_node() {
+async fn a_python_client_generated_with_stock_tools_works_against_any_node_open_or_secured() {
     let folder = tempfile::tempdir().unwrap();
     let python = match python_with(folder.path(), &["grpcio", "grpcio-status", "grpcio-tools"]) {
         Ok(python) => python,
@@ -37,15 +39,36 @@ async fn a_python_client_generated_with_stock_tools_works_against_any_node() {
     };
     generate(&python, folder.path());
     std::fs::write(folder.path().join("client.py"), PROGRAM).unwrap();
+    let outcome = |arguments: &[&str]| {
+        let mut command = Command::new(&python);
+        let ran = command.arg("client.py").args(arguments).current_dir(&folder).output().unwrap();
+        let said = if ran.status.success() { ran.stdout } else { ran.stderr };
+        String::from_utf8_lossy(&said).trim().to_owned()
+    };
     let cluster = Cluster::start("").await;
     for address in cluster.addresses() {
-        let ran =
-            Command::new(&python).arg("client.py").arg(&address).current_dir(&folder).output();
-        let ran = ran.unwrap();
-        let said = String::from_utf8_lossy(&ran.stdout);
-        assert!(ran.status.success(), "{address}: {}", String::from_utf8_lossy(&ran.stderr));
-        assert_eq!(said.trim(), "read 10 records, committed offset 10");
+        assert_eq!(outcome(&[&address]), SUCCESS, "{address}");
     }
+    drop(cluster);
+    logs_in_with_a_certificate_and_with_a_password(outcome).await;
+}
+
+/// `outcome` runs the program, and returns its output or its errors.
+async fn logs_in_with_a_certificate_and_with_a_password(outcome: impl Fn(&[&str]) -> String) {
+    let cluster = SecuredCluster::start(&[]).await;
+    let [first, second] = [1, 2].map(|node| cluster.address(node, SecuredPort::Grpc));
+    let [ca, certificate, key] = ["ca.crt", "tls.crt", "tls.key"].map(|it| cluster.admin_file(it));
+    assert_eq!(outcome(&[&first, &ca, &certificate, &key]), SUCCESS);
+
+    cluster.add_user("ann");
+    let login = format!("ann:{PASSWORD}");
+    for (login, code) in [("ann:wrong", "UNAUTHENTICATED"), (&login, "PERMISSION_DENIED")] {
+        let refusal = outcome(&[&second, &ca, login]);
+        assert!(refusal.contains(code), "{refusal}");
+    }
+    cluster.run("acl allow ann create,read,write --topic from-python-*");
+    cluster.run("acl allow ann read --group python");
+    assert_eq!(outcome(&[&second, &ca, &login]), SUCCESS);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,12 +1,27 @@
-"""Creates a topic, appends, reads and commits, on whatever node it is given. Usage: client.py HOST:PORT"""
+"""Creates a topic, appends, reads and commits, on whatever node it is given.
+
+Usage: client.py HOST:PORT [CA CERTIFICATE KEY | CA USER:PASSWORD]
+"""
+import base64
 import sys
+from pathlib import Path
 
 import grpc
 from grpc_status import rpc_status
 from waymark.v1 import offsets_pb2 as offsets, offsets_pb2_grpc, records_pb2 as records, records_pb2_grpc
 from waymark.v1 import topics_pb2 as topics, topics_pb2_grpc, types_pb2 as types
 
-channel = grpc.insecure_channel(sys.argv[1])
+match sys.argv[2:]:
+    case [ca, certificate, key]:
+        files = [Path(file).read_bytes() for file in (ca, key, certificate)]
+        channel = grpc.secure_channel(sys.argv[1], grpc.ssl_channel_credentials(*files))
+    case [ca, login]:
+        header = ("authorization", "Basic " + base64.b64encode(login.encode()).decode())
+        password = grpc.metadata_call_credentials(lambda _, send: send([header], None))
+        tls = grpc.ssl_channel_credentials(Path(ca).read_bytes())
+        channel = grpc.secure_channel(sys.argv[1], grpc.composite_channel_credentials(tls, password))
+    case _:
+        channel = grpc.insecure_channel(sys.argv[1])
 name = "from-python-" + sys.argv[1].rpartition(":")[2]
 topic = types.TopicRef(name=name)
 created = topics_pb2_grpc.TopicServiceStub(channel).CreateTopics(

@@ -13,6 +13,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
+use waymark_proto::transport::Io;
 
 /// The first bytes of an HTTP/2 client, with an empty SETTINGS frame.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
@@ -83,8 +84,17 @@ pub(crate) async fn kafka_call<R: Request>(
     request: &R,
     version: i16,
 ) -> std::io::Result<R::Response> {
-    let mut stream = TcpStream::connect(address).await?;
+    kafka_call_on(&mut TcpStream::connect(address).await?, request, version).await
+}
+
+/// Makes one call of Kafka's protocol.
+pub(crate) async fn kafka_call_on<R: Request>(
+    stream: &mut impl Io,
+    request: &R,
+    version: i16,
+) -> std::io::Result<R::Response> {
     stream.write_all(&kafka_frame(request, version)).await?;
+    stream.flush().await?;
     let mut frame = vec![0; stream.read_u32().await? as usize];
     stream.read_exact(&mut frame).await?;
     let mut body = Bytes::from(frame);

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 use std::{env, fs};
 
-use waymark_client::config::{CLIENT_KEYS, CONSUMER_KEYS, Key, PRODUCER_KEYS};
+use waymark_client::config::{CLIENT_KEYS, CONSUMER_KEYS, Key, PRODUCER_KEYS, SECURITY_KEYS};
 use waymark_node::config::Config;
 use waymark_node::state::topic_config::{TOPIC_KEYS, TopicKey, all_keys};
 
@@ -16,7 +16,8 @@ use crate::metrics::get;
 
 const REWRITE: &str = "WAYMARK_REWRITE_REFERENCE";
 /// The labels of the metrics that have no series in a quiet cluster.
-const RARE_SERIES: [(&str, &str); 8] = [
+const RARE_SERIES: [(&str, &str); 9] = [
+    ("waymark_tls_certificate_expiry_seconds", "certificate"),
     ("waymark_produce_failures_total", "code"),
     ("waymark_fetch_failures_total", "code"),
     ("waymark_offset_commit_failures_total", "code"),
@@ -136,6 +137,7 @@ fn the_page_of_client_settings_has_every_key() {
          with the reason, and with what to do instead.\n";
     let tables = [
         table("All clients", CLIENT_KEYS),
+        table("TLS and credentials", SECURITY_KEYS),
         table("Producers", PRODUCER_KEYS),
         table("Consumers", CONSUMER_KEYS),
     ];

@@ -69,8 +69,8 @@ pub(crate) fn free_base_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(20_000);
     let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
     let fits =
-        |base: &u16| (0..3).all(|at| [0, 100, 200].iter().all(|gap| is_free(base + at + gap)));
-    std::iter::repeat_with(|| NEXT.fetch_add(300, Ordering::Relaxed)).find(fits).unwrap()
+        |base: &u16| (0..3).all(|at| [0, 100, 200, 300].iter().all(|gap| is_free(base + at + gap)));
+    std::iter::repeat_with(|| NEXT.fetch_add(400, Ordering::Relaxed)).find(fits).unwrap()
 }
 
 /// The process that a development cluster has started for a node.

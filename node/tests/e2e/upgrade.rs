@@ -112,7 +112,7 @@ async fn assert_identical(client: &Client) {
 }
 
 /// Restarts one node after the other with another program, while records flow.
-async fn replace_each(cluster: &mut Cluster, program: Program) {
+pub(crate) async fn replace_each(cluster: &mut Cluster, program: Program) {
     for node in cluster.nodes() {
         cluster.stop(node).await;
         cluster.install(node, program);

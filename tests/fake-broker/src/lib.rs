@@ -2,8 +2,10 @@
 
 #![allow(missing_docs, clippy::missing_panics_doc, reason = "only tests use it")]
 
+mod access;
 mod groups;
 mod partitions;
 
+pub use self::access::{Noon, open_access};
 pub use self::groups::FakeGroups;
 pub use self::partitions::{Fake, TOPIC, at, orders};

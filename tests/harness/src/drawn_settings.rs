@@ -105,8 +105,10 @@ pub const TOPIC: [Drawn; 13] = [
     drawn("topic", "segment.ms", OneOf(&["604800000", "2000"])),
 ];
 
-/// Settings of nodes that no run draws, and why.
+/// Settings of nodes, or whole sections of them, that no run draws, and why.
 pub const NOT_DRAWN: &[(&str, &str)] = &[
+    ("auth", "the scenario `revocation` enforces ACLs; a simulation has no certificates or tokens"),
+    ("tls", "TLS is not deterministic"),
     ("advertise.client", "addresses name the hosts of the simulated network"),
     ("advertise.kafka", "clients of a simulation speak Waymark's own protocol"),
     ("advertise.peer", "addresses name the hosts of the simulated network"),
@@ -115,6 +117,9 @@ pub const NOT_DRAWN: &[(&str, &str)] = &[
     ("cluster.partitions", "every topic of a run says how many partitions it wants"),
     ("listen.client", "addresses name the hosts of the simulated network"),
     ("listen.connections", "a simulated process has no limit of open files"),
+    ("listen.connections_per_address", "all clients of a simulation share one host"),
+    ("listen.kafka_protocol", "the scenario `revocation` has a second listener for SASL"),
+    ("listen.streams_per_connection", "no client of a simulation has so many calls"),
     ("listen.kafka", "clients of a simulation speak Waymark's own protocol"),
     ("listen.peer", "addresses name the hosts of the simulated network"),
     ("log.format", "lines are judged before they are written"),
@@ -193,7 +198,11 @@ mod tests {
         let sections = Config::chapters().into_iter();
         let there_are: BTreeSet<String> = sections
             .flat_map(|(section, _, knobs)| {
-                knobs.into_iter().map(move |knob| format!("{section}.{}", knob.key))
+                let is_whole = NOT_DRAWN.iter().any(|(key, _)| *key == section);
+                knobs.into_iter().map(move |knob| match is_whole {
+                    true => section.to_owned(),
+                    false => format!("{section}.{}", knob.key),
+                })
             })
             .collect();
         let reasons = NOT_DRAWN.iter().map(|(key, _)| (*key).to_owned());

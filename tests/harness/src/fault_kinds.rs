@@ -73,6 +73,7 @@ pub(crate) fn of(plan: &Plan) -> BTreeSet<FaultKind> {
         Profile::GroupMoved => &[Down, Retention],
         Profile::GroupChaos => &[Members, Down, Cut, DiskFails, DiskSlow],
         Profile::Compaction => &[Down, Cut, DiskSlow],
+        Profile::Revocation => &[Down, Cut, DiskFails, DiskSlow],
         Profile::DiskFull => &[DiskFull],
         Profile::Rot => &[Down, RecordsRot, CheckpointRots],
         Profile::References => &[Down, RecordsRot, Retention],

@@ -255,6 +255,9 @@ pub const TABLE: &[Mutant] = &[
     mutant("seal-drops-files", "G9", Profile::Compaction, Says("does not become clean"), 1),
     mutant("spare-keeps-erased", "G9", Profile::Compaction, Says("an erased value is still in"), 1),
     mutant("edge-block-kept", "G9", Profile::Compaction, Says("an erased value is still in"), 1),
+    mutant("restart-revives-acl", "T4", Profile::Revocation, Says("after a revocation"), 1),
+    mutant("stream-keeps-rights", "T4", Profile::Revocation, Says("after a revocation"), 1),
+    mutant("deny-loses", "T4", Profile::Revocation, Says("after a revocation"), 1),
 ];
 
 /// Promises and rules that detect no bug in the table, and why. Each is tested against a
@@ -398,7 +401,10 @@ mod tests {
     #[test]
     fn every_guarantee_has_bugs_that_take_it_away() {
         let all: BTreeSet<&str> = TABLE.iter().map(|mutant| mutant.against).collect();
-        assert_eq!(Vec::from_iter(all), ["G1", "G2", "G3", "G4", "G5", "G6", "G7", "G8", "G9"]);
+        assert_eq!(
+            Vec::from_iter(all),
+            ["G1", "G2", "G3", "G4", "G5", "G6", "G7", "G8", "G9", "T4"]
+        );
     }
 
     #[test]

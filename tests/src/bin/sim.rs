@@ -271,6 +271,7 @@ fn simulate(
     let refers = matches!(plan.profile, Profile::References | Profile::FileDamage)
         || (compacts && plan.seed % 2 == 1);
     let nodes = if refers { nodes.with_references() } else { nodes };
+    let nodes = if plan.profile == Profile::Revocation { nodes.with_acls() } else { nodes };
     let cluster = Arc::new(nodes.with_kafka_clients(plan.kafka_clients()));
     if plan.profile == Profile::Upgrade {
         (1..=plan.nodes()).for_each(|node| cluster.set_program(node, ProgramVersion::Older));

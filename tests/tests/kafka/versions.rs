@@ -78,6 +78,7 @@ fn every_advertised_version_of_every_call_is_answered() {
         records(&mut tour).await;
         topics(&mut tour).await;
         cluster(&mut tour).await;
+        security(&mut tour).await;
         offsets(&mut tour).await;
         members(&mut tour).await;
         assert!(tour.left.is_empty(), "these calls need a request here: {:?}", tour.left);
@@ -164,6 +165,14 @@ async fn cluster(tour: &mut Tour) {
         partitions: vec![0]
     });
     tour.same(&[], message!(DescribeLogDirsRequest { topics: Some(vec![topic]) })).await;
+}
+
+async fn security(tour: &mut Tour) {
+    tour.same(&[], kafka::DescribeClientQuotasRequest::default()).await;
+    tour.same(&[], kafka::AlterClientQuotasRequest::default()).await;
+    tour.same(&[], kafka::DescribeUserScramCredentialsRequest::default()).await;
+    tour.same(&[], kafka::AlterUserScramCredentialsRequest::default()).await;
+    tour.same(&[34], kafka::SaslAuthenticateRequest::default()).await;
     tour.same(&[34], kafka::SaslHandshakeRequest::default()).await;
     tour.same(&[54], kafka::DescribeAclsRequest::default()).await;
     tour.same(&[54], message!(CreateAclsRequest { creations: vec![Default::default()] })).await;

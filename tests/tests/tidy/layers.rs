@@ -235,8 +235,13 @@ const OWNED: [Owned; 5] = [
     },
     Owned {
         name: "std::fs",
-        owner: "node/storage and the command line",
-        allowed: |file| in_storage(file) || in_tests(file) || file.is_command_line(),
+        owner: "node/storage, the command line and the reader of certificates",
+        allowed: |file| {
+            in_storage(file)
+                || in_tests(file)
+                || file.is_command_line()
+                || file.path() == "proto/src/tls/files.rs"
+        },
     },
     Owned {
         name: "tokio::fs",

@@ -11,6 +11,13 @@ use crate::source::RustFile;
 
 /// Each row: a request message, a file in `node/grpc/src`, and the fields that the file reads.
 const HEEDED: &[(&str, &str, &str)] = &[
+    ("SetPasswordRequest", "access.rs", "name password must_exist"),
+    ("DeleteUserRequest", "access.rs", "name"),
+    ("AlterAclsRequest", "access.rs", "add remove"),
+    ("Acl", "access.rs", "principal deny operation resource_type name prefixed"),
+    ("TestAclsRequest", "access.rs", "principal operation resource_type name"),
+    ("SetQuotaRequest", "access.rs", "quota"),
+    ("Quota", "access.rs", "user client_id producer_byte_rate consumer_byte_rate request_rate"),
     ("GetMetadataRequest", "cluster.rs", "topics all_topics consistency"),
     ("TopicRef", "convert/fields.rs", "name topic_id"),
     ("Consistency", "convert/fetch.rs", "level tokens max_age_ms"),

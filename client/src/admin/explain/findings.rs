@@ -160,7 +160,7 @@ fn busiest(starts: &[i64]) -> Option<(usize, (i64, i64))> {
 
 /// Identifies a member without an instance id by its client id and host, ignoring the port.
 fn origin(event: &GroupEvent) -> Option<String> {
-    let (client, address) = (event.actor.client_id.as_ref()?, event.actor.address.as_ref()?);
-    let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
+    let (client, address) = (event.actor.client_id.as_ref()?, event.actor.network_address()?);
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     Some(format!("{client} on {host}"))
 }

@@ -70,7 +70,11 @@ fn offsets(done: &str, event: &GroupEvent) -> String {
 
 /// Describes the caller, as the node recorded it.
 fn by(actor: &Actor, word: &str) -> String {
-    match (&actor.client_id, &actor.address) {
+    let client = match (actor.principal(), &actor.client_id) {
+        (Some(principal), Some(client)) => Some(format!("{principal} ({client})")),
+        (principal, client) => principal.map(str::to_owned).or_else(|| client.clone()),
+    };
+    match (client, actor.network_address()) {
         (Some(client), Some(address)) => format!(" {word} {client} from {address}"),
         (Some(client), None) => format!(" {word} {client}"),
         (None, Some(address)) => format!(" from {address}"),

@@ -17,8 +17,22 @@ pub struct Actor {
     pub member_id: Option<String>,
     /// The client id; `None` for the cluster itself.
     pub client_id: Option<String>,
-    /// The caller's network address.
+    /// The caller's network address, after `PRINCIPAL@` if it has authenticated.
     pub address: Option<String>,
+}
+
+impl Actor {
+    /// Returns the caller's principal, such as `User:billing`, if it has authenticated.
+    #[must_use]
+    pub fn principal(&self) -> Option<&str> {
+        Some(self.address.as_ref()?.rsplit_once('@')?.0)
+    }
+
+    /// Returns the caller's network address alone.
+    #[must_use]
+    pub fn network_address(&self) -> Option<&str> {
+        self.address.as_ref()?.rsplit('@').next()
+    }
 }
 
 impl From<wire::Actor> for Actor {

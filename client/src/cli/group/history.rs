@@ -45,6 +45,7 @@ struct ChangeRow {
     kind: &'static str,
     cause: Option<&'static str>,
     member: Option<String>,
+    principal: Option<String>,
     client_id: Option<String>,
     address: Option<String>,
     generation: i32,
@@ -74,6 +75,8 @@ pub(super) async fn run(
 }
 
 fn reported(change: OffsetChange) -> ChangeRow {
+    let [principal, address] =
+        [change.actor.principal(), change.actor.network_address()].map(|it| it.map(str::to_owned));
     ChangeRow {
         sequence: change.sequence,
         time_ms: change.time_ms,
@@ -85,7 +88,8 @@ fn reported(change: OffsetChange) -> ChangeRow {
         cause: change.cause,
         member: change.actor.member_id,
         client_id: change.actor.client_id,
-        address: change.actor.address,
+        principal,
+        address,
         generation: change.generation,
         note: change.note,
         count: change.count,
@@ -123,7 +127,10 @@ fn text(reported: &HistoryOutput) -> String {
             change.count.to_string(),
             or_dash(change.member.as_ref()),
             or_dash(change.client_id.as_ref()),
-            or_dash(change.address.as_ref()),
+            match (&change.principal, &change.address) {
+                (Some(principal), Some(address)) => format!("{principal} at {address}"),
+                (_, address) => or_dash(address.as_ref()),
+            },
             change.note.clone(),
         ]);
     }

@@ -9,7 +9,7 @@ use super::Driver;
 use crate::config::OffsetReset;
 use crate::consumer::notice::Notice;
 use crate::consumer::state::ReadingRun;
-use crate::error::{Error, ServerError};
+use crate::error::{Error, Result, ServerError};
 use crate::retry::{LEADER_PAUSE, Repeat, RetryDecision, decide};
 
 impl Driver {
@@ -42,6 +42,17 @@ impl Driver {
                 }
                 error => self.shared.lock().failed(run, error),
             },
+        }
+    }
+
+    /// Fails the partitions that look for a leader which this client may no longer know.
+    pub(super) fn fail_denied(&self, refreshed: &Result<()>) {
+        let wanted = self.shared.lock().wanted();
+        for want in wanted.iter().filter(|want| !self.cursors.contains_key(&want.run)) {
+            if let Some(denial) = self.client.denial(refreshed, &want.at.topic) {
+                self.shared.lock().failed(want.run, denial);
+                self.shared.data.notify_one();
+            }
         }
     }
 

@@ -202,6 +202,16 @@ pub trait TopicAdmin: Send + Sync + Debug + 'static {
         }
     }
 
+    /// Looks up a topic for a call that shows its settings.
+    async fn topic_to_show_configs(&self, named: &NamedTopic) -> Result<Topic, Failure> {
+        self.topic(named).await
+    }
+
+    /// Looks up a topic for a call that changes its settings.
+    async fn topic_to_alter_configs(&self, named: &NamedTopic) -> Result<Topic, Failure> {
+        self.newest_topic(named).await
+    }
+
     /// Waits for the newest catalog if the local one lacks the topic of a committed offset, which
     /// would otherwise count as deleted.
     async fn learn_topics_of(&self, commits: &[GroupCommit]) -> Result<(), Failure> {

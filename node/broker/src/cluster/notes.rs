@@ -15,12 +15,16 @@ impl BrokerCore {
         let reports = self.recent_reports();
         let others = reports.iter().filter_map(|(node, it)| Some((*node, it.kafka_listener?)));
         let listens = others.chain([(self.node, self.consensus.has_kafka_listener())]).collect();
+        let settings = reports.iter().map(|(node, it)| (*node, it.auth_settings.as_str()));
+        let of_auth =
+            of_auth(&settings.chain([(self.node, self.consensus.auth_settings())]).collect());
         let reported = reports.into_values().flat_map(|report| report.notes);
         let notes = self.consensus.notes().into_iter().chain(reported);
         let about: BTreeMap<String, String> =
             notes.map(|Note { subject, message }| (subject, message)).collect();
         let about = about.into_iter().map(|(subject, message)| Problem { subject, message });
-        self.unfinished_upgrade().into_iter().chain(of_listeners(&listens)).chain(about).collect()
+        let of_cluster = [self.unfinished_upgrade(), of_listeners(&listens), of_auth];
+        of_cluster.into_iter().flatten().chain(about).collect()
     }
 }
 
@@ -32,6 +36,20 @@ fn of_listeners(listens: &BTreeMap<NodeId, bool>) -> Option<Problem> {
     let what = "there is none, unlike on other nodes, so Kafka's clients cannot use the partitions and groups that are led there";
     let remedy = format!("Set listen.kafka on {nodes} too, and restart");
     is_mixed.then(|| Problem::with_remedy(format!("Kafka listener of {nodes}"), what, remedy))
+}
+
+/// Lists each node's settings of `[auth]`, if they differ. Older programs report none.
+fn of_auth(settings: &BTreeMap<NodeId, &str>) -> Option<Problem> {
+    let mut nodes_by_settings: BTreeMap<&str, Vec<NodeId>> = BTreeMap::new();
+    for (node, own) in settings.iter().filter(|(_, own)| !own.is_empty()) {
+        nodes_by_settings.entry(own).or_default().push(*node);
+    }
+    let each = nodes_by_settings.iter();
+    let each: Vec<_> =
+        each.map(|(own, nodes)| format!("{}: {own}", enumerated("node", nodes))).collect();
+    let what = format!("they differ, so a call's fate depends on its node ({})", each.join("; "));
+    let remedy = "Give all nodes the same section [auth], and restart them in turn";
+    (each.len() > 1).then(|| Problem::with_remedy("settings of [auth]".to_owned(), what, remedy))
 }
 
 #[cfg(test)]

@@ -155,7 +155,7 @@ impl BrokerCore {
         let mut topics = BTreeMap::new();
         if !names.is_empty() {
             self.catalog_barrier(Instant::now() + PROPOSAL_TIME).await?;
-            topics = self.topics_of(&Subscription { names, pattern: String::new() })?;
+            topics = self.topics_of(&Subscription { names, pattern: String::new() }, None)?;
         }
         let assignments = with_owners(shares, &topics);
         Ok(LeaderAssignment { leader, generation, assignments, topics })

@@ -67,7 +67,7 @@ impl BrokerCore {
         // A lagging local catalog would take topics away from a rejoining member.
         self.catalog_barrier(deadline).await?;
         check_pattern(&subscription.pattern)?;
-        let topics = self.topics_of(&subscription)?;
+        let topics = self.topics_of(&subscription, Some(update.actor.principal()))?;
         let member: MemberId = update.member.as_str().into();
         let keeps_assignor = shard.read(|state| {
             let Some(group) = state.group(&update.group) else { return false };
@@ -239,7 +239,7 @@ impl BrokerCore {
             instance: member.instance,
             takes_over: false,
             rack: member.rack,
-            topics: self.topics_of(&subscription)?,
+            topics: self.topics_of(&subscription, Some(member.actor.principal()))?,
             subscription,
             assignor: None,
             limits: update.limits.unwrap_or(member.limits),

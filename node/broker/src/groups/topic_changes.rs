@@ -1,5 +1,5 @@
-//! Updates groups when topics are created, deleted or gain partitions, by resolving their members'
-//! subscriptions again.
+//! Updates groups when topics or rights to them change, by resolving their members' subscriptions
+//! again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,12 +13,14 @@ use waymark_proto::ids::TopicId;
 use super::PROPOSAL_TIME;
 use crate::BrokerCore;
 
-/// The topics of each distinct subscription, resolved once per pass because most members share one.
-type Meanings = BTreeMap<Subscription, BTreeMap<TopicId, TopicFacts>>;
+/// A subscription, and the principal whose rights limit it.
+type Interest = (Subscription, String);
+/// The topics of each distinct interest, resolved once per pass because most members share one.
+type Meanings = BTreeMap<Subscription, BTreeMap<String, BTreeMap<TopicId, TopicFacts>>>;
 
 /// The subscriptions in a shard, and each group's incarnation and generation when they were read.
 struct Subscriptions {
-    subscriptions: BTreeSet<Subscription>,
+    subscriptions: BTreeSet<Interest>,
     /// Topics that no member subscribes to any more, but that some member has not released yet.
     unwanted: BTreeSet<TopicId>,
     seen: BTreeMap<String, (i64, i32)>,
@@ -55,8 +57,11 @@ impl BrokerCore {
     /// Returns updates for the groups whose recorded topics no longer match the catalog.
     fn topics_now(&self, shard: &Shard) -> Vec<TopicChange> {
         let wants = shard.read(wants);
-        let meaning = |wanted: &Subscription| Some((wanted.clone(), self.topics_of(wanted).ok()?));
-        let meanings: Meanings = wants.subscriptions.iter().filter_map(meaning).collect();
+        let mut meanings = Meanings::new();
+        for (wanted, principal) in &wants.subscriptions {
+            let Ok(topics) = self.topics_of(wanted, Some(principal)) else { continue };
+            meanings.entry(wanted.clone()).or_default().insert(principal.clone(), topics);
+        }
         let Ok(unwanted) = self.topics_still_there(&wants.unwanted) else { return Vec::new() };
         shard.read(|state| topic_changes(state, &wants, &meanings, &unwanted))
     }
@@ -67,8 +72,8 @@ fn busy(state: &ShardState) -> impl Iterator<Item = (&str, &Group)> {
     state.groups().filter(|(_, group)| !group.members.is_empty() && group.client_assigned.is_none())
 }
 
-fn subscriptions(group: &Group) -> BTreeSet<&Subscription> {
-    group.members.values().map(|member| &member.subscription).collect()
+fn subscriptions(group: &Group) -> BTreeSet<(&Subscription, &str)> {
+    group.members.values().map(|it| (&it.subscription, it.actor.principal())).collect()
 }
 
 /// Returns the topics with partitions that are being revoked without a next owner.
@@ -79,12 +84,12 @@ fn unwanted(group: &Group) -> BTreeSet<TopicId> {
 }
 
 fn wants(state: &ShardState) -> Subscriptions {
-    let subscriptions: BTreeSet<&Subscription> =
+    let subscriptions: BTreeSet<_> =
         busy(state).flat_map(|(_, group)| subscriptions(group)).collect();
     let seen =
         busy(state).map(|(name, group)| (name.to_owned(), (group.incarnation, group.generation)));
     Subscriptions {
-        subscriptions: subscriptions.into_iter().cloned().collect(),
+        subscriptions: subscriptions.into_iter().map(|(it, of)| (it.clone(), of.into())).collect(),
         unwanted: busy(state).flat_map(|(_, group)| unwanted(group)).collect(),
         seen: seen.collect(),
     }
@@ -113,8 +118,8 @@ fn change_of(
     still_there: &BTreeMap<TopicId, TopicFacts>,
 ) -> Option<TopicChange> {
     let mut topics: BTreeMap<TopicId, TopicFacts> = BTreeMap::new();
-    for subscription in subscriptions(group) {
-        let own = meanings.get(subscription)?;
+    for (subscription, principal) in subscriptions(group) {
+        let own = meanings.get(subscription)?.get(principal)?;
         topics.extend(own.iter().map(|(id, facts)| (*id, facts.clone())));
     }
     let unwanted = unwanted(group);
@@ -129,7 +134,7 @@ fn change_of(
         let known = group.topics.get(id).map_or(0, |topic| topic.partitions);
         facts.partitions = facts.partitions.max(known);
     }
-    let of = |member: &Member| meanings.get(&member.subscription);
+    let of = |member: &Member| meanings.get(&member.subscription)?.get(member.actor.principal());
     let is_same = |member: &Member| of(member).is_some_and(|own| own.keys().eq(&member.topics));
     if topics == group.topics && group.members.values().all(is_same) {
         return None;
@@ -152,6 +157,10 @@ mod tests {
     use waymark_proto::ids::{NodeId, ReplicaId, ShardId};
 
     use super::*;
+
+    fn meanings(topics: &[u8]) -> Meanings {
+        [(pattern(), [(crate::access::ANONYMOUS.to_owned(), meaning(topics))].into())].into()
+    }
 
     fn meaning(topics: &[u8]) -> BTreeMap<TopicId, TopicFacts> {
         let facts = |id: &u8| TopicFacts { name: format!("t{id}"), partitions: 1 };
@@ -185,7 +194,7 @@ mod tests {
         let mut state = ShardState::new(ShardId(1));
         join(&mut state, 1, "a", &[1]);
         let look = |topics: &[u8]| {
-            let meanings = [(pattern(), meaning(topics))].into();
+            let meanings = meanings(topics);
             topic_changes(&state, &wants(&state), &meanings, &BTreeMap::new())
         };
         assert!(look(&[1]).is_empty());
@@ -205,7 +214,7 @@ mod tests {
         let mut state = ShardState::new(ShardId(1));
         join(&mut state, 1, "a", &[1]);
         let wants = wants(&state);
-        let meanings = [(pattern(), meaning(&[1]))].into();
+        let meanings = meanings(&[1]);
         join(&mut state, 2, "b", &[1, 2]);
         assert!(topic_changes(&state, &wants, &meanings, &BTreeMap::new()).is_empty());
     }

@@ -11,6 +11,7 @@ use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicId;
 
 use crate::BrokerCore;
+use crate::access::may_be_assigned;
 use crate::refusal::failure;
 
 /// Memory that one compiled pattern may take, bytes.
@@ -40,10 +41,11 @@ fn compile(source: &str, pattern: &str) -> Result<Regex, Failure> {
 }
 
 impl BrokerCore {
-    /// Returns the topics that a subscription names or matches.
+    /// Returns the topics that a subscription names or matches, and that `reader` may read.
     pub(super) fn topics_of(
         &self,
         subscription: &Subscription,
+        reader: Option<&str>,
     ) -> Result<BTreeMap<TopicId, TopicFacts>, Failure> {
         let pattern = whole(&subscription.pattern)?;
         self.catalog(|catalog| {
@@ -51,7 +53,11 @@ impl BrokerCore {
                 subscription.names.contains(&topic.name)
                     || pattern.as_ref().is_some_and(|regex| regex.is_match(&topic.name))
             });
-            meant.filter_map(facts).collect()
+            let is_readable = |topic: &&TopicEntry| {
+                let (settings, access) = (&self.options.auth, catalog.access());
+                reader.is_none_or(|reader| may_be_assigned(settings, access, reader, &topic.name))
+            };
+            meant.filter(is_readable).filter_map(facts).collect()
         })
     }
 

@@ -83,6 +83,7 @@ pub(crate) fn limits_with(settings: BrokerSection) -> BrokerOptions {
         settings,
         cluster: CLUSTER,
         compaction,
+        auth: waymark_node_config::AuthSection::default(),
         commit_target: Duration::from_millis(250),
     }
 }

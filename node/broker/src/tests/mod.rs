@@ -16,3 +16,4 @@ mod reading;
 mod refusing;
 mod repeating;
 mod retaining;
+mod sharing;

@@ -4,7 +4,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{OptionFuture, join_all};
 use tokio::time::{Instant, sleep, timeout_at};
 use waymark_node_consensus::{ProposeError, StatusRequest};
 use waymark_node_state::catalog::{Catalog, TopicPhase};
@@ -41,8 +41,9 @@ impl BrokerCore {
         invalid: FailureCode,
         deadline: Instant,
     ) -> Result<Reply, Failure> {
+        let plain = if let CatalogCommand::Audited(_, inner) = &command { inner } else { &command };
         let repeatable = matches!(
-            command,
+            plain,
             CatalogCommand::CreateTopic { .. }
                 | CatalogCommand::CreatePool { .. }
                 | CatalogCommand::AddPartitions { .. }
@@ -154,17 +155,20 @@ impl BrokerCore {
 
     /// Waits until reachable peers have caught up with the local catalog and reported their
     /// leaderships, so that the caller's next request can use any node. Best effort: a timeout is
-    /// not a failure.
-    pub(super) async fn announce_catalog(&self, deadline: Instant) {
+    /// not a failure. Returns the peers that have not confirmed.
+    pub(crate) async fn announce_catalog(&self, deadline: Instant) -> Vec<NodeId> {
         let deadline = deadline.min(Instant::now() + NEWS_PATIENCE);
         let catalog =
             self.consensus.shard(ShardId::CATALOG).and_then(|shard| shard.applied_index());
         let question = StatusRequest { catalog, ..StatusRequest::default() };
-        let alive = self.nodes.iter().map(|peer| peer.node);
-        let alive: Vec<NodeId> =
-            alive.filter(|node| *node != self.node && self.is_alive(*node)).collect();
-        let asked = alive.iter().map(|node| self.ask_peer(*node, &question, deadline));
-        drop(join_all(asked).await);
+        let question = &question;
+        let others = self.nodes.iter().map(|peer| peer.node).filter(|node| *node != self.node);
+        let asked = others.map(|node| async move {
+            let report = self.is_alive(node).then(|| self.ask_peer(node, question, deadline));
+            let report = OptionFuture::from(report).await.flatten();
+            report.is_none_or(|report| report.catalog_applied < catalog).then_some(node)
+        });
+        join_all(asked).await.into_iter().flatten().collect()
     }
 
     /// Waits until the local catalog includes everything committed before the call. Calls that

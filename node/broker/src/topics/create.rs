@@ -35,19 +35,29 @@ struct Defaults {
     keys: KeySet,
 }
 
+/// A topic that has passed its checks.
+pub(super) enum Creation {
+    /// The result of a dry run.
+    Validated(Topic),
+    /// The topic's pool exists, and this command creates the topic.
+    Ready(TopicId, CatalogCommand),
+}
+
 impl BrokerCore {
-    pub(crate) async fn create_topic(
+    pub(super) async fn plan_creation(
         &self,
         mut topic: NewTopic,
         change: ConfigOperation,
-    ) -> Result<Topic, Failure> {
+    ) -> Result<Creation, Failure> {
         let id = topic.id.unwrap_or_else(|| self.new_topic_id());
         let keys = self.keys_once_founded(&topic, change).await?;
         topic.configs.retain(|(key, value)| !is_implied(keys, key, value));
         let spec = spec(topic, self.defaults(keys))?;
         if change.validate_only {
             self.catalog_barrier(change.deadline).await?;
-            return self.catalog(|catalog| prospective(catalog, id, spec))?;
+            return self
+                .catalog(|catalog| prospective(catalog, id, spec))?
+                .map(Creation::Validated);
         }
         self.have_pool(spec.replication, change).await?;
         let command = CatalogCommand::CreateTopic {
@@ -59,7 +69,7 @@ impl BrokerCore {
             keys,
             time_ms: self.env.clock.now_ms(),
         };
-        self.change_topic(id, command, FailureCode::InvalidArgument, change).await
+        Ok(Creation::Ready(id, command))
     }
 
     /// Returns the keys that topics may have by now.

@@ -20,10 +20,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 pub(super) use catalog::Barrier;
-use create::is_implied;
+use create::{Creation, is_implied};
 use plan::{grown, resettled};
 use tokio::time::Instant;
-use waymark_node_state::{Catalog, CatalogCommand};
+use waymark_node_state::{Catalog, CatalogCommand, Feature};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicId;
 
@@ -40,6 +40,16 @@ fn about(subject: impl Into<String>, code: FailureCode, message: impl Into<Strin
     let mut failure = failure(code, message);
     failure.subject = subject.into();
     failure
+}
+
+impl Broker {
+    /// Attaches this handle's record to a command, once the catalog keeps a history.
+    fn audited(&self, command: CatalogCommand) -> CatalogCommand {
+        match self.audit.as_deref().filter(|_| self.core.is_active(Feature::AccessControl)) {
+            Some(record) => CatalogCommand::Audited(record.clone(), Box::new(command)),
+            None => command,
+        }
+    }
 }
 
 #[async_trait]
@@ -65,7 +75,11 @@ impl TopicAdmin for Broker {
         topic: NewTopic,
         change: ConfigOperation,
     ) -> Result<Topic, Failure> {
-        self.core.create_topic(topic, change).await
+        let (id, command) = match self.core.plan_creation(topic, change).await? {
+            Creation::Validated(topic) => return Ok(topic),
+            Creation::Ready(id, command) => (id, self.audited(command)),
+        };
+        self.core.change_topic(id, command, FailureCode::InvalidArgument, change).await
     }
 
     async fn delete_topic(
@@ -79,7 +93,8 @@ impl TopicAdmin for Broker {
             return Ok(topic);
         }
         let successor_epoch = core.successor_epoch(topic.id, change.deadline).await;
-        let command = CatalogCommand::DeleteTopic { topic: topic.id, successor_epoch };
+        let command =
+            self.audited(CatalogCommand::DeleteTopic { topic: topic.id, successor_epoch });
         core.change_catalog(command, FailureCode::InvalidArgument, change.deadline).await?;
         let patience = change.deadline.min(Instant::now() + GONE_PATIENCE);
         let gone = |catalog: &Catalog| catalog.topic(topic.id).is_none().then_some(());
@@ -99,7 +114,7 @@ impl TopicAdmin for Broker {
             return Ok(planned);
         }
         let topic = planned.id;
-        let command = CatalogCommand::AddPartitions { topic, total };
+        let command = self.audited(CatalogCommand::AddPartitions { topic, total });
         self.core.change_topic(topic, command, FailureCode::InvalidPartitions, change).await
     }
 
@@ -121,7 +136,8 @@ impl TopicAdmin for Broker {
         let expected_version =
             configs.expected_version.and_then(|version| u64::try_from(version).ok());
         let (topic, ops) = (configs.topic, configs.ops);
-        let command = CatalogCommand::AlterTopic { topic, ops, keys, expected_version };
+        let command =
+            self.audited(CatalogCommand::AlterTopic { topic, ops, keys, expected_version });
         self.core.change_topic(topic, command, FailureCode::InvalidConfig, change).await
     }
 }

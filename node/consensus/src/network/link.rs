@@ -14,6 +14,7 @@ use tonic::metadata::{AsciiMetadataValue, MetadataMap, MetadataValue};
 use tonic::transport::Channel;
 use tonic::{Code, ConnectError, Request, Response, Status};
 use waymark_node_base::mutants;
+use waymark_node_base::refusal_log::RefusalLog;
 use waymark_node_config::NetworkSection;
 use waymark_node_state::Features;
 use waymark_proto::ids::{ClusterId, NodeId, ShardId};
@@ -29,7 +30,8 @@ use super::{ConfiguredNode, HeartbeatInfo, NetworkOptions, PeerError, PeerHandle
 /// them.
 pub(super) const CONTROL_MESSAGE: usize = 64 << 10;
 
-const FROM: &str = "waymark-from";
+/// The header in which a node names itself to a peer.
+pub const FROM: &str = "waymark-from";
 const TO: &str = "waymark-to";
 const CLUSTER: &str = "waymark-cluster";
 const FEATURES: &str = "waymark-features";
@@ -52,14 +54,15 @@ pub(super) struct Shared {
     needed: RwLock<Features>,
     /// Set by `routes`; weak, because the host owns the network.
     host: Mutex<Option<Weak<dyn PeerHandler>>>,
+    refusals: RefusalLog,
 }
 
 impl Shared {
     pub(super) fn new(node: NodeId, options: NetworkOptions) -> Self {
-        let (pulls, lacking, cluster, needed, host) = Default::default();
+        let (pulls, lacking, cluster, needed, host, refusals) = Default::default();
         let known = options.features.names().join(",").parse();
         let known = known.unwrap_or_else(|_| AsciiMetadataValue::from_static(""));
-        Self { node, options, pulls, lacking, cluster, known, needed, host }
+        Self { node, options, pulls, lacking, cluster, known, needed, host, refusals }
     }
 
     pub(super) fn set_needed(&self, features: Features) {
@@ -307,6 +310,12 @@ impl Link {
                 let reported = status.metadata().get(CLUSTER).and_then(|text| text.to_str().ok());
                 let cluster = reported.and_then(|text| text.parse().ok());
                 PeerError::Refused { node, reason, cluster }
+            }
+            Code::Unauthenticated => {
+                if self.shared.refusals.is_new(None, &format!("{node}"), Instant::now()) {
+                    tracing::warn!(%node, reason, "a peer does not accept this node");
+                }
+                PeerError::Unreachable { node, reason }
             }
             _ if never_connected(status) => PeerError::Unreachable { node, reason },
             _ => PeerError::Unanswered { node, reason },

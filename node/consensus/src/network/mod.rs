@@ -65,6 +65,7 @@ pub mod wire;
 pub use client::{ShardNetwork, ShardNetworkFactory};
 pub use disk_space::{DiskSpace, DiskSpaceOptions, SpaceLevel};
 pub use error::{PeerError, PullError, RequestRefused};
+pub use link::FROM as FROM_HEADER;
 use link::{Links, Shared};
 pub use options::{ConfiguredNode, NetworkOptions};
 pub use raft_rpc::{FilesHeld, PullHeld, RaftRpc, ReplicaStopped, SegmentFiles};

@@ -51,6 +51,10 @@ pub struct NodeReport {
     pub lost_disk: bool,
     /// Whether it listens for Kafka's clients; `None` if its program does not say.
     pub kafka_listener: Option<bool>,
+    /// Its settings of `[auth]` that all nodes should share; empty if its program does not say.
+    pub auth_settings: String,
+    /// The index up to which it has applied the catalog's log.
+    pub catalog_applied: Option<u64>,
 }
 
 /// Information for operators that does not indicate a problem.
@@ -254,6 +258,8 @@ pub(super) fn response_to(report: NodeReport, info: HeartbeatInfo) -> peer::Surv
         ready: Some(report.ready),
         lost_disk: report.lost_disk,
         kafka_listener: report.kafka_listener,
+        auth_settings: report.auth_settings,
+        catalog_applied: report.catalog_applied,
     }
 }
 
@@ -304,6 +310,8 @@ pub(super) fn response_from(answer: peer::SurveyResponse) -> Result<NodeReport, 
         ready: answer.ready.unwrap_or(true),
         lost_disk: answer.lost_disk,
         kafka_listener: answer.kafka_listener,
+        auth_settings: answer.auth_settings,
+        catalog_applied: answer.catalog_applied,
     })
 }
 
@@ -370,6 +378,8 @@ mod tests {
             ready: true,
             lost_disk: true,
             kafka_listener: Some(false),
+            auth_settings: "mode open".to_owned(),
+            catalog_applied: Some(7),
         };
         let info = HeartbeatInfo { clock_ms: 1, disk: None };
         assert_eq!(response_from(response_to(reported.clone(), info)), Ok(reported));

@@ -215,6 +215,7 @@ fn refusal_to(refusal: Refusal) -> peer::Refusal {
         Refusal::NoTopic(topic) => Kind::NoTopic(topic_to(topic)),
         Refusal::TopicExists(name) => Kind::TopicExists(name),
         Refusal::VersionMismatch { actual } => Kind::VersionMismatch(actual),
+        Refusal::UserCondition { exists } => Kind::UserCondition(exists),
         Refusal::NoPool(factor) => Kind::NoPool(factor),
         Refusal::Invalid(why) => Kind::Invalid(why),
         Refusal::ConditionFailed { actual } => {
@@ -263,6 +264,7 @@ fn refusal_from(refusal: peer::Refusal) -> Result<Refusal, Malformed> {
         Kind::NoTopic(topic) => Refusal::NoTopic(topic_from(&topic)?),
         Kind::TopicExists(name) => Refusal::TopicExists(name),
         Kind::VersionMismatch(actual) => Refusal::VersionMismatch { actual },
+        Kind::UserCondition(exists) => Refusal::UserCondition { exists },
         Kind::NoPool(factor) => Refusal::NoPool(factor),
         Kind::Invalid(why) => Refusal::Invalid(why),
         Kind::ConditionFailed(at) => Refusal::ConditionFailed { actual: at.offset },

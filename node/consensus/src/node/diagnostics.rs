@@ -1,6 +1,7 @@
 //! Node-level diagnostics for operators: repair counters, notes, and partition growth rates.
 //! Consensus never depends on them.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 
 use parking_lot::Mutex;
@@ -18,8 +19,8 @@ pub(crate) struct Diagnostics {
     pub(crate) reversions: Counter,
     /// Whether this node has lost its disk, and waits for the catalog to admit the new one.
     pub(crate) lost_disk: AtomicBool,
-    /// Notes for operators, included in this node's status report.
-    pub(crate) notes: Mutex<Vec<Note>>,
+    /// Notes for operators by their source, included in this node's status report.
+    pub(crate) notes: Mutex<BTreeMap<&'static str, Vec<Note>>>,
     /// Growth rates of the partitions that were queried.
     pub(crate) write_rates: Mutex<WriteRates>,
 }

@@ -17,6 +17,8 @@ pub struct ConsensusOptions {
     pub network: NetworkOptions,
     /// Whether this node listens for Kafka's clients, which its status report says.
     pub kafka_listener: bool,
+    /// The settings of `[auth]` that all nodes should share, for its status report.
+    pub auth_settings: String,
     /// Notes on the configuration, which the status report carries too.
     pub notes: Vec<Note>,
 }

@@ -60,21 +60,27 @@ impl Consensus {
         self.context.options.kafka_listener
     }
 
+    /// Returns the settings of `[auth]` that this node reports to others.
+    #[must_use]
+    pub fn auth_settings(&self) -> &str {
+        &self.context.options.auth_settings
+    }
+
     /// Returns this node's informational notes for operators.
     #[must_use]
     pub fn notes(&self) -> Vec<Note> {
         notes(&self.context)
     }
 
-    /// Sets the informational notes that this node includes in its status report.
-    pub fn set_notes(&self, notes: Vec<Note>) {
-        *self.context.diagnostics.notes.lock() = notes;
+    /// Replaces the notes of one source, which this node includes in its status report.
+    pub fn set_notes(&self, source: &'static str, notes: Vec<Note>) {
+        self.context.diagnostics.notes.lock().insert(source, notes);
     }
 }
 
 /// Collects this node's notes for operators.
 pub(super) fn notes(context: &NodeContext) -> Vec<Note> {
-    let mut notes = context.diagnostics.notes.lock().clone();
+    let mut notes: Vec<_> = context.diagnostics.notes.lock().values().flatten().cloned().collect();
     notes.extend_from_slice(&context.options.notes);
     notes.extend(context.parts.store.probe_failure().map(|reason| Note {
         subject: format!("file system of node {}", context.node),

@@ -53,6 +53,8 @@ pub(crate) async fn answer(
         ready: readiness::is_ready(context.node, replicas),
         lost_disk: context.diagnostics.lost_disk.load(Ordering::Relaxed),
         kafka_listener: Some(context.options.kafka_listener),
+        auth_settings: context.options.auth_settings.clone(),
+        catalog_applied: replicas.catalog().and_then(|shard| shard.applied_index()),
     }
 }
 

@@ -73,6 +73,11 @@ impl EntryScan {
         ended
     }
 
+    /// Returns the bytes that the unfinished message claims to have.
+    pub(super) fn declared_bytes(&self) -> usize {
+        self.ends.first().copied().unwrap_or(0)
+    }
+
     fn read_prefix(&mut self, byte: u8) {
         self.number = (self.number << u8::BITS | u64::from(byte)) & u64::from(u32::MAX);
         if self.current.bytes == PREFIX {

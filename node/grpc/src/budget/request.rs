@@ -14,8 +14,7 @@ use parking_lot::Mutex;
 use tonic::Status;
 use tonic::body::Body;
 use tower::Service;
-use waymark_node_budget::Lease;
-use waymark_node_budget::Pool;
+use waymark_node_budget::{LOGIN_BYTES, Lease, Pool};
 
 use super::entries::{EntryScan, MessageSize};
 use super::socket::Inflow;
@@ -119,6 +118,14 @@ impl HttpBody for CountedRequest {
             if ended.entries.max(this.scan.current.entries) > MOST_ENTRIES {
                 this.call_bytes += ended.bytes;
                 let why = format!("a request may have at most {MOST_ENTRIES} entries: split it");
+                return Poll::Ready(Some(Err(Status::out_of_range(why))));
+            }
+            // tonic reserves what a message claims.
+            if this.scan.declared_bytes() > LOGIN_BYTES
+                && this.inflow.account.unread_limit().is_some()
+            {
+                this.call_bytes += ended.bytes;
+                let why = "a request without a credential may have at most 64 KiB";
                 return Poll::Ready(Some(Err(Status::out_of_range(why))));
             }
             if ended.bytes == 0 {

@@ -105,8 +105,11 @@ pub(crate) fn counted_response(
 }
 
 fn frame(message: EncodedMessage) -> Result<Frame<Bytes>, Status> {
-    message.map(Frame::data).or_else(|status| {
-        let mut trailers = HeaderMap::new();
-        status.add_header(&mut trailers).map(|()| Frame::trailers(trailers))
-    })
+    message.map(Frame::data).or_else(|status| last_frame(&status))
+}
+
+/// Returns the trailers that end a stream with this status.
+pub(crate) fn last_frame(status: &Status) -> Result<Frame<Bytes>, Status> {
+    let mut trailers = HeaderMap::new();
+    status.add_header(&mut trailers).map(|()| Frame::trailers(trailers))
 }

@@ -21,6 +21,8 @@ use waymark_proto::transport::MAX_MESSAGE;
 const PREFACE: usize = 24;
 /// A frame's header: three bytes of length, its type, its flags, and its stream.
 const HEADER: usize = 9;
+/// The first bytes of a TLS handshake.
+const TLS: [u8; 2] = [0x16, 0x03];
 const DATA: u8 = 0;
 const PADDED: u8 = 8;
 /// The sizes to which a connection's memory is rounded up. If it grew frame by frame, many
@@ -38,6 +40,7 @@ fn rounded(bytes: usize) -> usize {
 pub struct GrpcSocket {
     socket: Socket,
     inflow: Inflow,
+    is_unread: bool,
 }
 
 /// The unprocessed input of one connection, shared by its socket and its calls.
@@ -63,7 +66,8 @@ impl GrpcSocket {
         let scan = FrameScan { skip: PREFACE, ..FrameScan::default() };
         let state = InflowState { scan, calls: 0, lease: account.lease(Pool::Frames) };
         let addresses = TcpConnectInfo { local_addr: None, remote_addr: socket.remote() };
-        Self { socket, inflow: Inflow { account, addresses, state: Arc::new(Mutex::new(state)) } }
+        let inflow = Inflow { account, addresses, state: Arc::new(Mutex::new(state)) };
+        Self { socket, inflow, is_unread: true }
     }
 }
 
@@ -113,9 +117,12 @@ impl AsyncRead for GrpcSocket {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let Self { socket, inflow } = self.get_mut();
+        let Self { socket, inflow, is_unread } = self.get_mut();
         let mut state = inflow.state.lock();
-        let needed = if mutants::planted!("requests-uncounted") { 0 } else { state.scan.needed() };
+        // Before its login a connection has only a few bytes read, and must reserve no more.
+        let is_counted =
+            inflow.account.unread_limit().is_none() && !mutants::planted!("requests-uncounted");
+        let needed = if is_counted { state.scan.needed() } else { 0 };
         if state.lease.poll_resize(cx, rounded(needed)).is_pending() {
             // Only so that this task is woken if the connection is closed.
             return inflow
@@ -126,10 +133,21 @@ impl AsyncRead for GrpcSocket {
         // The calls must not wait for a system call.
         drop(state);
         let before = buf.filled().len();
-        ready!(Pin::new(socket).poll_read(cx, buf))?;
-        inflow.state.lock().scan.advance(&buf.filled()[before..]);
+        ready!(Pin::new(&mut *socket).poll_read(cx, buf))?;
+        let read = &buf.filled()[before..];
+        if std::mem::take(is_unread) && read.starts_with(&TLS) {
+            return Poll::Ready(Err(refuse_tls(socket)));
+        }
+        inflow.state.lock().scan.advance(read);
         Poll::Ready(Ok(()))
     }
+}
+
+fn refuse_tls(socket: &Socket) -> io::Error {
+    socket.log_refusal(
+        "the client speaks TLS, and listen.client does not: set tls.dir and tls.client",
+    );
+    io::ErrorKind::InvalidData.into()
 }
 
 impl AsyncWrite for GrpcSocket {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use waymark_node_broker::access::{Operation, Resource};
 use waymark_node_broker::limits::group_id;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::v1;
@@ -38,6 +39,8 @@ impl Api {
                 && pattern.is_match(&group.group_id)
                 && (states.is_empty() || states.contains(&group.state))
         };
+        // A node that does not know the ACLs yet must not answer with an empty list.
+        self.guard.may(Operation::Describe, Resource::CLUSTER)?;
         let own = self.groups().led();
         let own = own.iter().map(|group| summary(group, self.node_view(group)));
         let mut groups: Vec<v1::GroupSummary> = own.filter(wanted).collect();

@@ -10,6 +10,7 @@ use futures::future::join_all;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
+use waymark_node_broker::access::{Operation, Resource};
 use waymark_node_broker::groups::coordinator::{GroupSummary, MemberId, SharedGroups};
 use waymark_node_broker::limits::group_id;
 use waymark_proto::failure::{Failure, FailureCode, RetryClass};
@@ -183,7 +184,7 @@ impl GroupService for Api {
 
 impl Api {
     fn groups(&self) -> &SharedGroups {
-        &self.parts.groups
+        &self.groups
     }
 
     /// Handles a member's message and returns the response.
@@ -246,6 +247,7 @@ impl Api {
     ) -> Result<(), Failure> {
         let name = group_id(name)?;
         if validate_only {
+            self.guard.check(Operation::Delete, Resource::group(name))?;
             let described = self.groups().describe(name, call.deadline).await?;
             if described.summary.members == 0 {
                 return Ok(());
@@ -269,6 +271,7 @@ impl Api {
         if request.note.len() > MAX_NOTE {
             return Err(invalid("note", "at most 1024 bytes"));
         }
+        self.guard.check(Operation::Read, Resource::group(name))?;
         let members = self.groups().describe(name, call.deadline).await?.members;
         let mut gone: Vec<MemberId> = Vec::new();
         let mut results = Vec::new();

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
+use waymark_node_broker::access::{Operation, Resource};
 use waymark_node_broker::admin::{NamedTopic, Topic, WantedOffsets};
 use waymark_node_broker::groups::coordinator::{
     ChangeKind, PartitionReset, PastOffset, ResetRequest,
@@ -119,6 +120,8 @@ impl Api {
         group: &str,
         call: &CallContext,
     ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
+        // A dry run fails where the reset would.
+        self.guard.check(Operation::Read, Resource::group(group))?;
         let stored = self.admin().fetch_offsets(group, WantedOffsets::All, call.deadline).await?;
         Ok(stored.into_iter().map(|commit| (commit.at, commit.offset)).collect())
     }

@@ -10,19 +10,19 @@ use tokio::sync::{mpsc, watch};
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
 use tonic::transport::Channel;
 use tower::layer::layer_fn;
-use waymark_fake_broker::Fake;
-use waymark_fake_broker::FakeGroups;
+use waymark_fake_broker::{Fake, FakeGroups, Noon, open_access};
 use waymark_node_broker::admin::NodeView;
 use waymark_node_budget::{Budget, Connections};
-use waymark_node_consensus::env::{Clock, Random};
+use waymark_node_consensus::env::Random;
 use waymark_proto::failure::LeaderHint;
 use waymark_proto::ids::{ClusterId, NodeId};
 use waymark_proto::transport::{BoxedIo, Connecting, Dial, Purpose, channel, server};
 
 use crate::budget::{CountRequests, GrpcSocket};
-use crate::{ApiParts, routes};
+use crate::{ApiParts, ClientPolicy, NodeChannels, routes};
 
 pub(super) const CLUSTER: ClusterId = ClusterId([9; 16]);
 
@@ -44,15 +44,6 @@ impl Dial for TestNetwork {
             listener.send(theirs).await.map_err(|_| refused())?;
             Ok(BoxedIo::new(ours, None))
         })
-    }
-}
-
-#[derive(Debug)]
-struct Noon;
-
-impl Clock for Noon {
-    fn now_ms(&self) -> i64 {
-        43_200_000
     }
 }
 
@@ -79,25 +70,26 @@ impl TestNetwork {
         let fake = Arc::new(Fake::leading(here, partitions));
         let groups = Arc::new(FakeGroups::new(node));
         let draining = CancellationToken::new();
+        let budget = Budget::new(Connections::new(1_000, ""), 0);
         let parts = ApiParts {
             node,
             cluster: watch::Sender::new((!self.unformed).then_some(CLUSTER)).subscribe(),
-            logs: fake.clone(),
-            admin: fake.clone(),
-            groups: groups.clone(),
-            dial: Arc::new(self.clone()),
+            access: open_access(&fake, &groups),
+            policy: ClientPolicy::default(),
+            budget: budget.clone(),
+            channels: Arc::new(NodeChannels::new(Arc::new(self.clone()), fake.clone(), None)),
             random: Arc::new(Random::seeded(u64::from(number))),
             clock: Arc::new(Noon),
             draining: draining.clone(),
         };
         let (listener, arriving) = mpsc::channel(8);
         self.listeners.lock().insert(address.clone(), listener);
-        let budget = Budget::new(Connections::new(1_000, ""), 0);
         let arriving = ReceiverStream::new(arriving)
             .filter_map(move |stream| budget.admit(BoxedIo::new(stream, None)))
             .map(|socket| Ok::<_, io::Error>(GrpcSocket::new(socket)));
-        let serving =
-            server(Purpose::Client).layer(layer_fn(CountRequests)).add_routes(routes(parts));
+        let serving = server(Purpose::Client)
+            .layer(layer_fn(CountRequests))
+            .add_routes(routes(parts, Routes::default()).0);
         tokio::spawn(serving.serve_with_incoming(arriving));
         let channel =
             channel(Arc::new(self.clone()), &address, Purpose::Client).expect("an address");

@@ -36,20 +36,19 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use uuid::Uuid;
-use waymark_fake_broker::FakeGroups;
-use waymark_fake_broker::{Fake, at};
+use waymark_fake_broker::{Fake, FakeGroups, at, open_access};
 use waymark_node_base::mutants;
 use waymark_node_broker::BrokerOptions;
 use waymark_node_broker::admin::NodeView;
 use waymark_node_broker::groups::coordinator::{Assigned, Reason, Revoked};
 use waymark_node_budget::{Budget, Connections};
-use waymark_node_config::{BrokerSection, ClusterSection, CompactionSection};
+use waymark_node_config::{AuthSection, BrokerSection, ClusterSection, CompactionSection};
 use waymark_proto::batch::header::field;
 use waymark_proto::failure::{Failure, FailureCode, LeaderHint};
 use waymark_proto::ids::{ClusterId, NodeId};
 use waymark_proto::transport::BoxedIo;
 
-use crate::{HostPort, KafkaListener, KafkaParts};
+use crate::{HostPort, KafkaListener, KafkaParts, ListenerSettings};
 
 const CLUSTER: ClusterId = ClusterId([9; 16]);
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -84,21 +83,24 @@ impl Client {
         let parts = KafkaParts {
             node,
             cluster: watch::Sender::new(Some(CLUSTER)).subscribe(),
-            addresses: BTreeMap::from([at(1), at(2)]),
-            logs: fake.clone(),
-            admin: fake.clone(),
-            groups: groups.clone(),
+            access: open_access(&fake, &groups),
             broker: BrokerOptions {
                 settings: BrokerSection { auto_create_topics, ..BrokerSection::default() },
                 cluster: ClusterSection { shards_per_node: 1, replication: 1, partitions: 4 },
                 compaction: CompactionSection::default(),
+                auth: AuthSection::default(),
                 commit_target: Duration::MAX,
             },
             budget: Budget::new(Connections::new(1_000, ""), 256 << 20),
             other_nodes: fake.clone(),
         };
         let (listener, incoming) = mpsc::channel(8);
-        let _goes_on = KafkaListener::open(parts, Box::pin(ReceiverStream::new(incoming)));
+        let settings = ListenerSettings {
+            addresses: BTreeMap::from([at(1), at(2)]),
+            ..ListenerSettings::default()
+        };
+        let _goes_on =
+            KafkaListener::open(parts, vec![(settings, Box::pin(ReceiverStream::new(incoming)))]);
         Self { stream: connect(&listener, 1 << 20), fake, groups, listener, correlation: 0 }
     }
 
@@ -584,12 +586,10 @@ async fn a_client_that_takes_no_answers_loses_its_connection() {
         client.send(&ApiVersionsRequest::default(), 3).await;
     }
     sleep(Duration::from_secs(120)).await;
-    let mut answered = 0;
-    while client.next().await.is_some() {
-        answered += 1;
-        assert!(answered < ASKED, "all of it waited in memory");
-    }
-    assert!(answered > 0);
+    let (_, first) = client.next().await.expect("the connection holds some answers");
+    let mut rest = Vec::new();
+    timeout(PATIENCE, client.stream.read_to_end(&mut rest)).await.expect("it ends").expect("read");
+    assert!(rest.len() < (ASKED - 1) * first.len(), "all of it waited in memory");
 }
 
 #[tokio::test(start_paused = true)]

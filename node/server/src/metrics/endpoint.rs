@@ -2,12 +2,14 @@
 //! limits monitoring to a few connections. Never knows a metric.
 
 use std::convert::Infallible;
+use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
-use http::{HeaderValue, Method, Request, Response, StatusCode, header};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::Full;
 use hyper::body::Incoming as Body;
 use hyper::server::conn::http1;
@@ -16,10 +18,15 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use waymark_proto::transport::BoxedIo;
+use waymark_node_broker::access::{Caller, Operation, Resource};
+use waymark_node_budget::LOGIN_BYTES;
+use waymark_node_grpc::login_over_tls;
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::transport::{BoxedIo, TlsPeer};
 
 use super::{Sources, scrape};
 use crate::Incoming;
+use crate::tls::Port;
 
 /// The maximum number of concurrent connections; further ones wait to be accepted.
 const CONNECTIONS: usize = 8;
@@ -71,10 +78,19 @@ async fn serve(sources: Arc<Sources>, mut incoming: Incoming) {
 }
 
 async fn serve_connection(connection: BoxedIo, sources: Arc<Sources>) {
-    let service = service_fn(move |request| answer(request, Arc::clone(&sources)));
-    let mut http = http1::Builder::new();
-    http.keep_alive(false).timer(TokioTimer::new()).header_read_timeout(PATIENCE);
-    let served = http.serve_connection(TokioIo::new(connection), service);
+    let served = async {
+        let acceptor = sources.tls.as_ref().and_then(|tls| tls.acceptor(Port::Metrics));
+        let connection = match acceptor {
+            Some(acceptor) => acceptor.accept(connection).await?,
+            None => connection,
+        };
+        let from = Scraper { tls: connection.tls().cloned(), address: connection.remote() };
+        let service = service_fn(|request| answer(request, &from, Arc::clone(&sources)));
+        let mut http = http1::Builder::new();
+        http.keep_alive(false).timer(TokioTimer::new()).header_read_timeout(PATIENCE);
+        http.max_buf_size(LOGIN_BYTES);
+        http.serve_connection(TokioIo::new(connection), service).await.map_err(io::Error::other)
+    };
     match timeout(PATIENCE, served).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => tracing::debug!(%error, "a connection to the metrics port broke"),
@@ -82,11 +98,48 @@ async fn serve_connection(connection: BoxedIo, sources: Arc<Sources>) {
     }
 }
 
+/// The other end of a connection.
+struct Scraper {
+    tls: Option<Arc<TlsPeer>>,
+    address: Option<SocketAddr>,
+}
+
+/// Refuses a scraper that may not see the metrics. Over TLS it needs to describe the cluster.
+async fn admit(headers: &HeaderMap, from: &Scraper, sources: &Sources) -> Result<(), Failure> {
+    let refused = |why| Err(Failure::new(FailureCode::Unauthenticated, why));
+    let peer = match &from.tls {
+        Some(peer) => peer,
+        None if sources.policy.requires_tls => return refused("/metrics requires TLS: use https"),
+        None => return Ok(()),
+    };
+    let login = login_over_tls(&sources.access, headers, peer, from.address).await?;
+    if login.is_anonymous() && !sources.policy.allows_anonymous {
+        return refused("/metrics needs a client certificate, a password or a token");
+    }
+    let caller = Caller { login, client_id: String::new(), address: from.address };
+    sources.access.guard(caller).check(Operation::Describe, Resource::CLUSTER)
+}
+
+fn refusal(failure: &Failure) -> Response<Full<Bytes>> {
+    let status = match failure.code {
+        FailureCode::Unauthenticated => StatusCode::UNAUTHORIZED,
+        FailureCode::PermissionDenied => StatusCode::FORBIDDEN,
+        _ => StatusCode::SERVICE_UNAVAILABLE,
+    };
+    response(status, PLAIN, format!("{failure}\n"))
+}
+
 async fn answer(
     request: Request<Body>,
+    from: &Scraper,
     sources: Arc<Sources>,
 ) -> Result<Response<Full<Bytes>>, Infallible> {
     let reads = matches!(*request.method(), Method::GET | Method::HEAD);
+    if request.uri().path() == "/metrics"
+        && let Err(failure) = admit(request.headers(), from, &sources).await
+    {
+        return Ok(refusal(&failure));
+    }
     Ok(match request.uri().path() {
         "/metrics" if reads => match scrape::page(sources).await {
             Ok(page) => response(StatusCode::OK, OPEN_METRICS, page),

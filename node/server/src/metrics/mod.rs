@@ -10,6 +10,7 @@
 //! | `partitions` | partitions led and hosted here |
 //! | `requests` | produce, fetch, offset commits, admission |
 //! | `kafka` | the listener for clients of Kafka's protocol |
+//! | `security` | certificates, logins, denials, quotas |
 //! | `groups` | consumer groups coordinated here: lag, members |
 //! | `storage` | journal, segments, checkpoints |
 //! | `raft` | replicas and their followers |
@@ -29,6 +30,7 @@ mod process;
 mod raft;
 mod requests;
 mod scrape;
+mod security;
 mod storage;
 #[cfg(test)]
 mod tests;
@@ -43,12 +45,16 @@ use scrape::Scrape;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use waymark_node_broker::Broker;
+use waymark_node_broker::access::AccessControl;
 use waymark_node_consensus::Consensus;
+use waymark_node_grpc::ClientPolicy;
 use waymark_node_kafka::KafkaStats;
 use waymark_node_storage::disk::Disk;
 use waymark_node_storage::journal::Journal;
 use waymark_node_storage::shard_store::Store;
 use waymark_proto::ids::NodeId;
+
+use super::tls::Tls;
 
 /// The components that a scrape reads.
 #[derive(Debug)]
@@ -61,6 +67,10 @@ pub(super) struct Sources {
     pub(super) disk: Arc<dyn Disk>,
     /// The Kafka listener's statistics; `None` if there is no such listener.
     pub(super) kafka: Option<Arc<KafkaStats>>,
+    pub(super) access: Arc<AccessControl>,
+    pub(super) tls: Option<Arc<Tls>>,
+    /// What the endpoint demands of a scraper.
+    pub(super) policy: ClientPolicy,
     pub(super) usage: fn() -> Option<ProcessUsage>,
     pub(super) started: Instant,
     /// Cancelled when the node begins to stop.
@@ -71,11 +81,12 @@ pub(super) struct Sources {
 type FamilyGroup = fn(&Scrape, &mut MetricsPage<'_>) -> fmt::Result;
 
 /// The family groups, in output order.
-const GROUPS: [FamilyGroup; 7] = [
+const GROUPS: [FamilyGroup; 8] = [
     process::write,
     partitions::write,
     requests::write,
     kafka::write,
+    security::write,
     groups::write,
     storage::write,
     raft::write,

@@ -22,6 +22,7 @@ pub use topic::{TopicEntry, TopicPhase};
 pub use topics::MAX_PARTITIONS;
 use waymark_proto::ids::{ClusterId, NodeId, ShardId, TopicId};
 
+use super::access::AccessState;
 use super::command::{CatalogCommand, NodeEntry, ShardEntry};
 use super::feature::Features;
 use super::group_slot::{GROUP_SLOTS, group_slot};
@@ -55,6 +56,7 @@ pub struct Catalog {
     pub(crate) names: BTreeMap<String, TopicId>,
     /// By the names of recently deleted topics.
     pub(crate) successors: BTreeMap<String, Successor>,
+    pub(crate) access: AccessState,
     pub(crate) dirty: CatalogDirty,
 }
 
@@ -94,6 +96,7 @@ impl Default for Catalog {
             topics: BTreeMap::new(),
             names: BTreeMap::new(),
             successors: BTreeMap::new(),
+            access: AccessState::default(),
             dirty: CatalogDirty::default(),
         }
     }
@@ -142,6 +145,13 @@ impl Catalog {
             CatalogCommand::ReplicaReplaced { shard, replica } => {
                 self.replica_replaced(shard, replica)
             }
+            CatalogCommand::Access(change) => {
+                if self.access.apply(change)? {
+                    self.note_change();
+                }
+                Ok(Reply::Done)
+            }
+            CatalogCommand::Audited(..) => Err(Refusal::Misplaced("a change has one record")),
             CatalogCommand::ActivateFeatures { features } => Ok(self.activate(features)),
             CatalogCommand::AllocateProducerIds { count, .. } => self.allocate_producer_ids(count),
         }
@@ -222,6 +232,12 @@ impl Catalog {
     #[must_use]
     pub fn features(&self) -> Features {
         self.features
+    }
+
+    /// The ACLs, users and quotas, and the history of changes.
+    #[must_use]
+    pub fn access(&self) -> &AccessState {
+        &self.access
     }
 
     /// The nodes, by id.

@@ -7,7 +7,9 @@ use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ShardId, TopicId};
 use waymark_proto::stored::{self, stored_command::Kind};
 
 use super::DecodeError;
+use super::access::{stored_change, stored_record};
 use super::values::{node, replica, stored_node, stored_replica, topic, topic_bytes};
+use crate::access::AuditRecord;
 use crate::command::CatalogCommand;
 use crate::topic_config::KeySet;
 
@@ -61,9 +63,16 @@ pub(super) fn to_stored(command: &CatalogCommand) -> Option<Kind> {
         CatalogCommand::ActivateFeatures { features } => {
             Kind::ActivateFeatures(stored::ActivateFeatures { names: features.names() })
         }
+        CatalogCommand::Access(change) => Kind::Access(stored_change(change)),
+        CatalogCommand::Audited(record, command) => stored_audited(record, command),
         CatalogCommand::CreateTopic { .. } => stored_create(command)?,
         CatalogCommand::AlterTopic { .. } => stored_alter(command)?,
     })
+}
+
+fn stored_audited(record: &AuditRecord, command: &CatalogCommand) -> Kind {
+    let command = Some(Box::new(stored::StoredCommand { kind: to_stored(command) }));
+    Kind::Audited(Box::new(stored::AuditedEntry { record: Some(stored_record(record)), command }))
 }
 
 fn stored_new_shard(replicas: &[ReplicaId], initializer: NodeId) -> stored::StoredShard {
@@ -240,6 +249,8 @@ impl fmt::Display for CatalogCommand {
                 write!(f, "replica {replica} of shard {shard} has taken its place")
             }
             Self::ActivateFeatures { features } => write!(f, "activate the features {features}"),
+            Self::Access(_) => f.write_str("change ACLs, a user or a quota"),
+            Self::Audited(_, command) => command.fmt(f),
             Self::AllocateProducerIds { node, count } => {
                 write!(f, "give node {node} {count} producer ids")
             }

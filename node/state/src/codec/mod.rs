@@ -5,6 +5,7 @@
 
 #![warn(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
 
+pub(crate) mod access;
 mod catalog_commands;
 pub(crate) mod client_assigned;
 mod compaction;
@@ -19,8 +20,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 use prost::Message;
 use waymark_node_base::mutants;
 use waymark_proto::ids::{InvalidId, NodeId, ShardId};
-use waymark_proto::stored::StoredCommand;
 use waymark_proto::stored::stored_command::Kind;
+use waymark_proto::stored::{AuditedEntry, StoredCommand};
 
 use self::catalog_commands::{alter, create, delete};
 use self::values::{compacted_settings, plain_settings};
@@ -191,10 +192,21 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::AllocateProducerIds(it) => {
             catalog(Catalog::AllocateProducerIds { node: NodeId(it.node), count: it.count })
         }
+        Kind::Access(it) => catalog(Catalog::Access(access::change(it)?)),
+        Kind::Audited(it) => catalog(audited(*it)?),
         Kind::ActivateFeatures(it) => {
             catalog(Catalog::ActivateFeatures { features: Features::from_names(it.names)? })
         }
     }
+}
+
+fn audited(entry: AuditedEntry) -> Result<CatalogCommand, DecodeError> {
+    let record = access::record(entry.record.unwrap_or_default());
+    let kind = entry.command.and_then(|command| command.kind);
+    let Command::Catalog(command) = from_kind(kind.ok_or(DecodeError::Missing("command"))?)? else {
+        return Err(DecodeError::Missing("command of the catalog"));
+    };
+    Ok(CatalogCommand::Audited(record, Box::new(command)))
 }
 
 /// Formats the kind and size of the command for logs, never records, keys or application text.

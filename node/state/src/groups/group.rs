@@ -11,6 +11,7 @@ use super::client_assigned::{ClassicMember, ClientAssigned, RebalancePhase};
 use super::events::Events;
 use super::holdings::Holdings;
 use super::ledger::Ledger;
+use crate::access::ANONYMOUS;
 use crate::leader::LeaderId;
 
 /// A consumer group.
@@ -112,8 +113,23 @@ pub struct Actor {
     pub member: String,
     /// The name that the client gave itself.
     pub client_id: String,
-    /// The caller's network address.
+    /// The caller's network address, after `PRINCIPAL@` if it has authenticated. Released clients
+    /// show this field, and released entries store it.
     pub address: String,
+}
+
+impl Actor {
+    /// Returns the caller's principal.
+    #[must_use]
+    pub fn principal(&self) -> &str {
+        self.address.rsplit_once('@').map_or(ANONYMOUS, |(principal, _)| principal)
+    }
+
+    /// Returns the caller's network address alone.
+    #[must_use]
+    pub fn network_address(&self) -> &str {
+        self.address.rsplit_once('@').map_or(&self.address, |(_, address)| address)
+    }
 }
 
 /// The ownership of a partition.

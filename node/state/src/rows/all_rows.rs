@@ -3,6 +3,7 @@
 
 use waymark_proto::ids::{NodeId, ShardId, TopicId, TopicPartition};
 
+use crate::access::AccessRow;
 use crate::reply::Row;
 use crate::shard::ShardState;
 
@@ -26,6 +27,7 @@ enum About {
     Shard(ShardId),
     Incarnations(NodeId),
     Successor(String),
+    Access(AccessRow),
 }
 
 impl ShardState {
@@ -57,6 +59,7 @@ impl ShardState {
             all.extend(catalog.shards.keys().map(|id| About::Shard(*id)));
             all.extend(catalog.incarnations.keys().map(|id| About::Incarnations(*id)));
             all.extend(catalog.successors.keys().cloned().map(About::Successor));
+            all.extend(catalog.access.rows().map(About::Access));
         }
         all
     }
@@ -99,6 +102,7 @@ impl ShardState {
             (About::Shard(id), Some(catalog)) => catalog.dirty.shards.extend([id]),
             (About::Incarnations(id), Some(catalog)) => catalog.dirty.incarnations.extend([id]),
             (About::Successor(name), Some(catalog)) => catalog.dirty.successors.extend([name]),
+            (About::Access(row), Some(catalog)) => catalog.access.dirty.extend([row]),
             // Only shard 0 lists them.
             (_, None) => {}
         }

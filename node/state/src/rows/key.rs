@@ -19,6 +19,10 @@ pub(super) const FACT: u8 = 12;
 pub(super) const INCARNATIONS: u8 = 13;
 pub(super) const FEATURES: u8 = 14;
 pub(super) const SUCCESSOR: u8 = 15;
+pub(super) const ACL: u8 = 16;
+pub(super) const USER: u8 = 17;
+pub(super) const QUOTA: u8 = 18;
+pub(super) const AUDIT_RECORD: u8 = 19;
 
 /// A key being written.
 pub(super) struct KeyWriter(Vec<u8>);

@@ -19,9 +19,14 @@
 //! | 13 | node | the incarnations of a node that ever lost a replica | shard 0 |
 //! | 14 | – | the features that are active | shard 0, from the first one on |
 //! | 15 | name | the first leader epoch of a deleted name | shard 0, until newer deletions evict it |
+//! | 16 | the ACL | – | shard 0, until it is removed |
+//! | 17 | name | a user's credentials | shard 0, until it is removed |
+//! | 18 | entity | its quotas | shard 0, until it is removed |
+//! | 19 | number | a record of the history | shard 0, until newer records evict it |
 //!
 //! Tags from 64 upward are reserved for other layers.
 
+mod access;
 mod all_rows;
 mod catalog;
 mod compaction;
@@ -101,6 +106,7 @@ impl ShardState {
             incarnations::drain(state, &mut rows);
             features::drain(state, &mut rows);
             successor::drain(state, &mut rows);
+            access::drain(&mut state.access, &mut rows);
         }
         rows
     }
@@ -142,13 +148,16 @@ impl ShardState {
             (key::INCARNATIONS, Some(state)) => incarnations::load(state, key, value),
             (key::FEATURES, Some(state)) => features::load(state, key, value),
             (key::SUCCESSOR, Some(state)) => successor::load(state, key, value),
+            (key::ACL..=key::AUDIT_RECORD, Some(state)) => {
+                access::load(&mut state.access, *tag, key, value)
+            }
             (
                 key::CATALOG
                 | key::TOPIC
                 | key::SHARD_ENTRY
                 | key::INCARNATIONS
                 | key::FEATURES
-                | key::SUCCESSOR,
+                | key::SUCCESSOR..=key::AUDIT_RECORD,
                 None,
             ) => Err(misplaced),
             (other, _) => Err(RowError::UnknownFamily(Some(other))),

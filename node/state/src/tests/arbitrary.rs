@@ -12,6 +12,8 @@ use waymark_proto::ids::{
     ClusterId, NodeId, PartitionId, ReplicaId, ShardId, TopicId, TopicPartition,
 };
 
+use crate::access::AuditRecord;
+use crate::access::tests::any_change;
 use crate::batch::tests::{SequenceStart, batch};
 use crate::command::{
     CatalogCommand, Command, CommitOffsets, Committer, Inheritance, LogStartRise, NodeEntry,
@@ -389,6 +391,15 @@ fn any_replica() -> impl Strategy<Value = ReplicaId> {
         .prop_map(|(node, incarnation)| ReplicaId { node: NodeId(node), incarnation })
 }
 
+fn audited(
+    command: impl Strategy<Value = CatalogCommand>,
+) -> impl Strategy<Value = CatalogCommand> {
+    ("[ab]", command).prop_map(|(principal, command)| {
+        let record = AuditRecord { time_ms: 4, principal, ..AuditRecord::default() };
+        CatalogCommand::Audited(record, Box::new(command))
+    })
+}
+
 fn of_catalog() -> impl Strategy<Value = Command> {
     let create = (any_topic(), group(), 0_i32..5, 1_u32..4, vec(pair(), 0..2), keys()).prop_map(
         |(topic, name, partitions, replication, configs, keys)| CatalogCommand::CreateTopic {
@@ -412,8 +423,10 @@ fn of_catalog() -> impl Strategy<Value = Command> {
     );
     let step = (any_topic(), 0_u64..5)
         .prop_map(|(topic, version)| CatalogCommand::TopicStep { topic, version });
-    let add = (any_topic(), 0..8)
-        .prop_map(|(topic, total)| CatalogCommand::AddPartitions { topic, total });
+    let add = || {
+        (any_topic(), 0..8)
+            .prop_map(|(topic, total)| CatalogCommand::AddPartitions { topic, total })
+    };
     prop_oneof![
         1 => Just(bootstrap(3)),
         1 => (1_u32..5, 0_u32..4).prop_map(|(replication, shards)| pool(replication, shards)),
@@ -421,7 +434,7 @@ fn of_catalog() -> impl Strategy<Value = Command> {
         6 => create,
         3 => step,
         2 => alter,
-        2 => add,
+        2 => add(),
         2 => (any_topic(), option::of(0..40)).prop_map(|(topic, successor_epoch)| {
             CatalogCommand::DeleteTopic { topic, successor_epoch }
         }),
@@ -438,6 +451,7 @@ fn of_catalog() -> impl Strategy<Value = Command> {
             CatalogCommand::ReplicaReplaced { shard: ShardId(shard), replica }
         }),
         1 => Just(CatalogCommand::ActivateFeatures { features: Features::all() }),
+        3 => audited(prop_oneof![3 => any_change().prop_map(CatalogCommand::Access), 1 => add()]),
         1 => (1_u32..4, -1_i32..1_000).prop_map(|(node, count)| {
             CatalogCommand::AllocateProducerIds { node: NodeId(node), count }
         }),

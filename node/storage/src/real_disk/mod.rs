@@ -3,6 +3,7 @@
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -56,7 +57,9 @@ impl RealDisk {
     }
 
     fn open_on(root: PathBuf, system: &'static dyn System) -> io::Result<Self> {
-        std::fs::create_dir_all(&root)?;
+        std::fs::create_dir_all(root.parent().unwrap_or(&root))?;
+        // Records and the keys of passwords are for the node's own user.
+        std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&root)?;
         let lock = OpenOptions::new()
             .write(true)
             .create(true)

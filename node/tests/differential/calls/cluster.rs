@@ -16,6 +16,7 @@ pub(super) fn all() -> Vec<Situation> {
     let mut all = vec![
         every_field("ApiVersions", "a client", software).with("ClientSoftwareName", json!(["a b"])),
         every_field("SaslHandshake", "no security", json!({ "Mechanism": "PLAIN" })),
+        every_field("SaslAuthenticate", "no security", json!({ "AuthBytes": "token" })),
         every_field("DescribeCluster", "brokers", json!({})).with("EndpointType", json!([2])),
         every_field("DescribeLogDirs", "records", json!({ "Topics": partition })).given(records()),
         every_field("ListPartitionReassignments", "a topic", reassigned).given(topic(1)),

@@ -6,6 +6,7 @@ mod offsets;
 mod produce;
 pub(crate) mod records;
 mod topics;
+mod users;
 
 use crate::cases::Situation;
 
@@ -13,6 +14,14 @@ use crate::cases::Situation;
 const AMPLE: i32 = 30_000;
 
 pub(crate) fn all() -> Vec<Situation> {
-    let all = [cluster::all, topics::all, produce::all, records::all, groups::all, offsets::all];
+    let all = [
+        cluster::all,
+        topics::all,
+        produce::all,
+        records::all,
+        groups::all,
+        offsets::all,
+        users::all,
+    ];
     all.into_iter().flat_map(|situations| situations()).collect()
 }

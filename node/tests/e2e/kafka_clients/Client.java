@@ -1,7 +1,9 @@
 // A program on Kafka's Java library: Client produce ADDRESS TOPIC COUNT, consume ADDRESS TOPIC GROUP [PROTOCOL [ASSIGNOR]],
 // or steps ADDRESS. The consumer leaves its group at SIGTERM. steps.rs describes the steps.
-// compaction.rs describes the command read.
+// compaction.rs describes the command read. The variable CLIENT_SETTINGS may name a file of further settings.
 
+import java.io.FileReader;
+import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
@@ -21,9 +23,14 @@ import org.apache.kafka.common.serialization.StringSerializer;
 public class Client {
     static volatile boolean leaving;
 
-    public static void main(String[] args) throws InterruptedException {
+    public static void main(String[] args) throws InterruptedException, IOException {
         Properties settings = new Properties();
         settings.put("bootstrap.servers", args[1]);
+        if (System.getenv("CLIENT_SETTINGS") != null) {
+            try (FileReader file = new FileReader(System.getenv("CLIENT_SETTINGS"))) {
+                settings.load(file);
+            }
+        }
         if (args[0].equals("produce")) {
             produce(settings, args[2], Integer.parseInt(args[3]));
         } else if (args[0].equals("steps")) {

@@ -1,7 +1,8 @@
 // A program on KafkaJS: client.mjs produce ADDRESS TOPIC COUNT, consume ADDRESS TOPIC GROUP, or steps ADDRESS.
 // The consumer leaves its group at SIGTERM. steps.rs describes the steps.
-// compaction.rs describes the command read.
+// compaction.rs describes the command read. secured/cluster.rs describes the variables of a login.
 
+import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { decompress as unzstd } from "fzstd";
 import kafkajs from "kafkajs";
@@ -11,7 +12,10 @@ import snappy from "kafkajs-snappy";
 import lz4 from "lz4js";
 
 const [what, address, ...rest] = process.argv.slice(2);
+const { CA_FILE: ca, SASL_MECHANISM: mechanism = "", SASL_USERNAME: username, SASL_PASSWORD: password } = process.env;
+const sasl = /** @type {kafkajs.SASLOptions} */ ({ mechanism: mechanism.toLowerCase(), username, password });
 const kafka = new kafkajs.Kafka({
+  ...(ca && mechanism ? { ssl: { ca: readFileSync(ca) }, sasl } : {}),
   brokers: address.split(","),
   logLevel: kafkajs.logLevel.WARN,
   // The tests parse standard output.

@@ -4,6 +4,7 @@ The consumer leaves its group at SIGTERM. steps.rs describes the steps.
 compaction.rs describes the command read.
 """
 
+import os
 import signal
 import sys
 import threading
@@ -12,18 +13,30 @@ from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
-from librdkafka_steps import steps
+from librdkafka_steps import reaching, steps
 
 LEAVING = threading.Event()
 signal.signal(signal.SIGTERM, lambda *_: LEAVING.set())
 
 
+def fail(why: object) -> None:
+    """Ends the program from a callback, where the library would swallow SystemExit."""
+    print(why, file=sys.stderr)
+    os._exit(1)
+
+
 def produce(address: str, topic: str, count: str) -> None:
     def stored(error: KafkaError | None, message: Message) -> None:
         if error:
-            sys.exit(f"{message.key()!r}: {error}")
+            fail(f"{message.key()!r}: {error}")
 
-    producer = Producer({"bootstrap.servers": address, "enable.idempotence": True, "compression.type": "zstd"})
+    def failed(error: KafkaError) -> None:
+        # The library would try a refused login again until the records time out.
+        if error.code() == KafkaError._AUTHENTICATION:
+            fail(error)
+
+    settings = {"enable.idempotence": True, "compression.type": "zstd", "error_cb": failed}
+    producer = Producer(reaching(address) | settings)
     for number in range(int(count)):
         producer.produce(topic, key=f"k{number}", value=f"v{number}", on_delivery=stored)
         producer.poll(0)
@@ -31,7 +44,7 @@ def produce(address: str, topic: str, count: str) -> None:
 
 
 def consume(address: str, topic: str, group: str, protocol: str = "classic") -> None:
-    settings: dict[str, Any] = {"bootstrap.servers": address, "group.id": group, "group.protocol": protocol}
+    settings = reaching(address) | {"group.id": group, "group.protocol": protocol}
     settings |= {"auto.offset.reset": "earliest", "enable.auto.commit": False}
     if protocol == "classic":
         settings |= {"partition.assignment.strategy": "cooperative-sticky"}

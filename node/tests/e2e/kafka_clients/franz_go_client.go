@@ -1,9 +1,12 @@
 // A program on franz-go: client produce ADDRESS TOPIC COUNT, or client consume ADDRESS TOPIC GROUP.
 // The consumer leaves its group at SIGTERM. compaction.rs describes the command read.
+// secured/cluster.rs describes the variables of a login.
 package main
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"log"
 	"os"
@@ -14,6 +17,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
 func main() {
@@ -40,8 +44,23 @@ func number(text string) int64 {
 	return parsed
 }
 
+// newClient logs in with SCRAM-SHA-512 if the environment has a password.
+func newClient(options ...kgo.Opt) (*kgo.Client, error) {
+	login := scram.Auth{User: os.Getenv("SASL_USERNAME"), Pass: os.Getenv("SASL_PASSWORD")}
+	if login.Pass == "" {
+		return kgo.NewClient(options...)
+	}
+	authority, err := os.ReadFile(os.Getenv("CA_FILE"))
+	if err != nil {
+		return nil, err
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(authority)
+	return kgo.NewClient(append(options, kgo.DialTLSConfig(&tls.Config{RootCAs: roots}), kgo.SASL(login.AsSha512Mechanism()))...)
+}
+
 func produce(addresses []string, topic string, count int) {
-	client, err := kgo.NewClient(kgo.SeedBrokers(addresses...), kgo.DefaultProduceTopic(topic), kgo.AllowAutoTopicCreation())
+	client, err := newClient(kgo.SeedBrokers(addresses...), kgo.DefaultProduceTopic(topic), kgo.AllowAutoTopicCreation())
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -84,7 +103,7 @@ func read(addresses []string, topic string, last int64, starts []string) {
 }
 
 func consume(addresses []string, topic, group string) {
-	client, err := kgo.NewClient(
+	client, err := newClient(
 		kgo.SeedBrokers(addresses...), kgo.ConsumeTopics(topic), kgo.ConsumerGroup(group), kgo.DisableAutoCommit(),
 		// No partition is given up between a record and its commit.
 		kgo.BlockRebalanceOnPoll(), kgo.SessionTimeout(6*time.Second), kgo.HeartbeatInterval(500*time.Millisecond),

@@ -1,9 +1,10 @@
 """A program on kafka-python: produce ADDRESS TOPIC COUNT, consume ADDRESS TOPIC GROUP, or steps ADDRESS.
 
 The consumer leaves its group at SIGTERM. steps.rs describes the steps.
-compaction.rs describes the command read.
+compaction.rs describes the command read. secured/cluster.rs describes the variables of a login.
 """
 
+import os
 import signal
 import sys
 import threading
@@ -16,9 +17,21 @@ LEAVING = threading.Event()
 signal.signal(signal.SIGTERM, lambda *_: LEAVING.set())
 
 
+def login() -> dict[str, str]:
+    if "SASL_MECHANISM" not in os.environ:
+        return {}
+    return {
+        "security_protocol": "SASL_SSL",
+        "ssl_cafile": os.environ["CA_FILE"],
+        "sasl_mechanism": os.environ["SASL_MECHANISM"],
+        "sasl_plain_username": os.environ["SASL_USERNAME"],
+        "sasl_plain_password": os.environ["SASL_PASSWORD"],
+    }
+
+
 def produce(address: str, topic: str, count: str) -> None:
     # Version 2.0 does not retry by default, and leaders move on a busy machine.
-    producer = KafkaProducer(bootstrap_servers=address, retries=20)
+    producer = KafkaProducer(bootstrap_servers=address, retries=20, **login())
     sent = [producer.send(topic, key=b"k%d" % number, value=b"v%d" % number) for number in range(int(count))]
     for receipt in sent:
         receipt.get(30)
@@ -33,6 +46,7 @@ def consume(address: str, topic: str, group: str) -> None:
         enable_auto_commit=False,
         session_timeout_ms=6000,
         heartbeat_interval_ms=500,
+        **login(),
     )
     while not LEAVING.is_set():
         for records in consumer.poll(100).values():

@@ -15,6 +15,9 @@ use crate::python::{python_with, run};
 /// garbage collector.
 const QUICK_START: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
 const KAFKA_JS_CODECS: [&str; 3] = ["kafkajs-snappy@1.1.0", "lz4js@0.2.0", "fzstd@0.1.1"];
+/// What Java's client needs besides, to get tokens from an OIDC issuer.
+const JAVA_OIDC: [&str; 2] =
+    ["org.bitbucket.b_c:jose4j:0.9.6", "com.fasterxml.jackson.core:jackson-databind:2.21.7"];
 
 /// A client library available from a package manager.
 #[derive(Debug, Clone, Copy)]
@@ -58,6 +61,8 @@ pub(crate) const MIRROR_MAKER: Library =
     Library { package: "connect-mirror 4.3.1", install: connect };
 pub(crate) const FAUST: Library = Library { package: "faust-streaming==0.15.3", install: faust };
 pub(crate) const QUIX: Library = Library { package: "quixstreams==3.28.1", install: quix };
+/// No client of Kafka: it issues OIDC tokens.
+pub(super) const ISSUER: Library = Library { package: "pyjwt==2.15.1", install: issuer };
 
 pub(super) const ALL: [Library; 12] = [
     JAVA,
@@ -80,6 +85,7 @@ pub(crate) struct ClientProgram {
     /// Package name and version, in the package manager's notation.
     pub(crate) package: &'static str,
     words: Vec<OsString>,
+    variables: Vec<(&'static str, OsString)>,
 }
 
 impl ClientProgram {
@@ -99,7 +105,7 @@ impl ClientProgram {
         let _ = fs::remove_dir_all(&own);
         fs::create_dir_all(&own).unwrap();
         match (library.install)(&own, library.package) {
-            Ok(words) => Some(Self { package: library.package, words }),
+            Ok(words) => Some(Self { package: library.package, words, variables: Vec::new() }),
             Err(why) => {
                 skipped!("{} cannot be installed here: {why}", library.package);
                 None
@@ -107,9 +113,15 @@ impl ClientProgram {
         }
     }
 
+    /// Adds a variable to the environment of [`Self::command`].
+    pub(super) fn with(mut self, name: &'static str, value: impl Into<OsString>) -> Self {
+        self.variables.push((name, value.into()));
+        self
+    }
+
     pub(crate) fn command<const N: usize>(&self, arguments: [&str; N]) -> Command {
         let mut command = Command::new(&self.words[0]);
-        command.args(&self.words[1..]).args(arguments);
+        command.args(&self.words[1..]).args(arguments).envs(self.variables.iter().cloned());
         // Without cached bytecode, Python compiles the library at every start.
         command.env_remove("PYTHONDONTWRITEBYTECODE");
         command
@@ -125,21 +137,18 @@ impl ClientProgram {
 }
 
 fn java(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
+    fetch_jars(folder, package, &JAVA_OIDC)?;
     let client = ("Client", include_str!("Client.java"));
-    compile(folder, package, &[client, ("OwnAssignor", include_str!("OwnAssignor.java"))])
+    compile(folder, &[client, ("OwnAssignor", include_str!("OwnAssignor.java"))])
 }
 
 fn streams(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
-    compile(folder, package, &[("Uppercase", include_str!("Uppercase.java"))])
+    fetch_jars(folder, package, &[])?;
+    compile(folder, &[("Uppercase", include_str!("Uppercase.java"))])
 }
 
 /// Compiles classes from their names and sources. The first one is the program.
-fn compile(
-    folder: &Path,
-    package: &str,
-    classes: &[(&str, &str)],
-) -> Result<Vec<OsString>, String> {
-    fetch_jars(folder, package, &[])?;
+fn compile(folder: &Path, classes: &[(&str, &str)]) -> Result<Vec<OsString>, String> {
     let mut javac = Command::new("javac");
     javac.args(QUICK_START.map(|option| format!("-J{option}"))).args([
         "-proc:none",
@@ -164,7 +173,8 @@ fn scripts(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
 }
 
 fn connect(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
-    fetch_jars(folder, package, &["connect-runtime"])?;
+    let (_, version) = package.split_once(' ').unwrap();
+    fetch_jars(folder, package, &[&format!("org.apache.kafka:connect-runtime:{version}")])?;
     Ok(jvm(&format!("{}/lib/*", folder.display())))
 }
 
@@ -175,18 +185,17 @@ fn jvm(class_path: &str) -> Vec<OsString> {
     words.into_iter().chain(QUICK_START).map(OsString::from).collect()
 }
 
-/// Fetches a Java library with its dependencies into `lib`, and `more` of the same version.
+/// Fetches a library of Kafka with its dependencies into `lib`, and `more`, as Maven names them.
 fn fetch_jars(folder: &Path, package: &str, more: &[&str]) -> Result<(), String> {
-    let (name, version) = package.split_once(' ').unwrap();
-    let dependency = |group, name, version| {
+    let own = format!("org.apache.kafka:{}", package.replace(' ', ":"));
+    let dependency = |artifact: &str| {
+        let [group, name, version] = Vec::from_iter(artifact.split(':')).try_into().unwrap();
         format!(
             "<dependency><groupId>{group}</groupId><artifactId>{name}</artifactId><version>{version}</version></dependency>"
         )
     };
-    let of_kafka = [&name].into_iter().chain(more);
-    let of_kafka = of_kafka.map(|name| dependency("org.apache.kafka", *name, version));
-    let dependencies =
-        of_kafka.collect::<String>() + &dependency("org.slf4j", "slf4j-simple", "1.7.36");
+    let all = [&[&*own], more, &["org.slf4j:slf4j-simple:1.7.36"]].concat();
+    let dependencies: String = all.into_iter().map(dependency).collect();
     let project = format!(
         "<project><modelVersion>4.0.0</modelVersion><groupId>tests</groupId><artifactId>client</artifactId>\
          <version>1</version><dependencies>{dependencies}</dependencies></project>"
@@ -224,6 +233,10 @@ fn faust(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
 
 fn quix(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
     python(folder, &[package], include_str!("quix_word_count.py"))
+}
+
+fn issuer(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
+    python(folder, &[package, "cryptography==51.0.1"], include_str!("issuer.py"))
 }
 
 fn franz_go(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {

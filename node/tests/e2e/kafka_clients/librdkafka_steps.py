@@ -1,7 +1,9 @@
 """The steps of the program on librdkafka, which steps.rs describes. All concern partition 0 unless they say more."""
 
 import json
+import os
 import sys
+from pathlib import Path
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicCollection, TopicPartition
@@ -18,6 +20,12 @@ def pairs(words: tuple[str, ...]) -> dict[str, Any]:
     return dict(word.split("=", 1) for word in words)
 
 
+def reaching(address: str) -> dict[str, Any]:
+    """Returns the settings of every client, with those in the file that the variable CLIENT_SETTINGS names."""
+    lines = Path(os.environ.get("CLIENT_SETTINGS", os.devnull)).read_text().splitlines()
+    return {"bootstrap.servers": address} | pairs(tuple(lines))
+
+
 class Steps:
     """Each public method is a step. The clients keep their state from step to step."""
 
@@ -30,7 +38,7 @@ class Steps:
         self._commits: list[str] = []
 
     def _settings(self, *words: str) -> dict[str, Any]:
-        return {"bootstrap.servers": self._address} | pairs(words)
+        return reaching(self._address) | pairs(words)
 
     def producer(self, *settings: str) -> None:
         """Replaces the producer, which is idempotent otherwise."""

@@ -86,6 +86,12 @@ impl ConsumerProcess {
         self.notes
     }
 
+    /// Waits until a program ends by itself, as a producer does.
+    pub(super) async fn succeeds(mut self) {
+        let ended = timeout(PATIENCE, self.process.wait()).await;
+        assert!(matches!(ended, Ok(Ok(it)) if it.success()), "{}: {ended:?}", self.notes.name);
+    }
+
     /// Kills the consumer with SIGKILL, so its group is not notified.
     pub(super) async fn die(mut self) {
         self.process.kill().await.unwrap();

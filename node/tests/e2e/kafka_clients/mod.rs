@@ -22,6 +22,7 @@ mod producers;
 mod rebalances;
 pub(crate) mod requests;
 mod scenarios;
+pub(crate) mod secured;
 pub(crate) mod steps;
 mod tools;
 pub(crate) mod word_count;

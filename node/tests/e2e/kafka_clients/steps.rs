@@ -60,6 +60,11 @@ impl Steps {
             other => panic!("{} did not answer {step:?}: {other:?}", self.package),
         }
     }
+
+    /// Returns once the program is gone.
+    pub(super) async fn kill(mut self) {
+        self.process.kill().await.unwrap();
+    }
 }
 
 pub(super) fn json(text: &str) -> Value {

@@ -4,13 +4,15 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use parking_lot::Mutex;
+
 use super::libraries::ClientProgram;
 
 const TOPIC: &str = "daily";
 const GROUP: &str = "scripts";
 
 /// Runs a command that must succeed, and returns its output.
-fn printed(command: &mut Command, input: &str) -> String {
+pub(super) fn printed(command: &mut Command, input: &str) -> String {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut process = command.spawn().unwrap();
     process.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
@@ -28,19 +30,22 @@ fn sorted(lines: &str) -> Vec<&str> {
 
 /// Archives the classes that a script loads, which halves the start-up time of later scripts.
 /// Returns the JVM option that uses the archive.
-fn share_classes(scripts: &ClientProgram, address: &str, folder: &Path) -> String {
-    let archive = folder.join("classes.jsa");
+pub(super) fn share_classes(scripts: &ClientProgram, options: &[&str], archive: &Path) -> String {
     let dump = format!("-XX:ArchiveClassesAtExit={}", archive.display());
     let mut list = scripts.command([&dump, "org.apache.kafka.tools.TopicCommand", "--list"]);
     // Not every JVM can write an archive, and a missing one is ignored.
-    let _ = list.args(["--bootstrap-server", address]).output();
+    let _ = list.args(options).output();
     format!("-XX:SharedArchiveFile={}", archive.display())
 }
 
 /// The scripts of Kafka's distribution start these classes.
 pub(super) fn scripts_work(scripts: &ClientProgram, address: &str) {
     let folder = tempfile::tempdir().unwrap();
-    let shared = share_classes(scripts, address, folder.path());
+    let shared = share_classes(
+        scripts,
+        &["--bootstrap-server", address],
+        &folder.path().join("classes.jsa"),
+    );
     let run = |class: &str, words: &str, input: &str| {
         let class = format!("org.apache.kafka.tools.{class}");
         let mut command = scripts.command([&shared, &class, "--bootstrap-server", address]);
@@ -73,12 +78,23 @@ pub(super) fn scripts_work(scripts: &ClientProgram, address: &str) {
     assert!(elected.contains("already elected"), "{elected}");
 }
 
+/// Installs a missing program from Debian's package of its name. Reports a skip if that fails.
+pub(super) fn has_program(name: &str) -> bool {
+    // Only one installation can run at a time.
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = TURN.lock();
+    let is_there = || Command::new(name).arg("-h").output().is_ok();
+    let install = ["-qq", "install", "--no-install-recommends", name];
+    if !is_there() && (Command::new("apt-get").args(install).output().is_err() || !is_there()) {
+        skipped!("{name} cannot be installed here");
+        return false;
+    }
+    true
+}
+
 /// Tests kcat, or reports a skip if it is unavailable.
 pub(super) fn kcat_works(address: &str) {
-    let is_there = || Command::new("kcat").arg("-V").output().is_ok();
-    let install = ["-qq", "install", "--no-install-recommends", "kcat"];
-    if !is_there() && (Command::new("apt-get").args(install).output().is_err() || !is_there()) {
-        skipped!("kcat cannot be installed here");
+    if !has_program("kcat") {
         return;
     }
     let run = |words: &str, input: &str| {

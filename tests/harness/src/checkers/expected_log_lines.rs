@@ -47,6 +47,11 @@ const SLOW: &[FaultKind] = &[FaultKind::DiskSlow, FaultKind::DiskFull, FaultKind
 
 /// All allowed lines, by a prefix of their target. Never list a line that indicates a product bug.
 pub(super) const EXPECTED: &[(&str, &[Expected])] = &[
+    ("audit", &[expected("a login failed", ALWAYS, "a user goes on with a revoked password")]),
+    (
+        "waymark_node_server::serving",
+        &[expected("this node is open", ALWAYS, "a simulation has no TLS")],
+    ),
     (
         "waymark_node_kafka",
         &[expected(

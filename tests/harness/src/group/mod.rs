@@ -50,6 +50,8 @@ const MOST: usize = 6;
 const AT_WORK: Duration = Duration::from_secs(1);
 /// Margin for a coordinator and a member that measure the same timeout in whole simulation steps.
 const STEP: Duration = Duration::from_millis(2);
+/// How often members that still make progress get the time to settle.
+const SETTLE_ROUNDS: usize = 3;
 
 /// A scenario for a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -136,7 +138,15 @@ impl GroupRun {
             self.members.join(sim);
         }
         let ends: BTreeMap<u32, u64> = sim.history.snapshot().iter().filter_map(end).collect();
-        let reached = sim.hosts.run_until(SETTLE, || self.members.has_reached(&ends))?;
+        let mut reached = false;
+        // After a reset, one slow member may have the records of the whole run before it.
+        for _ in 0..SETTLE_ROUNDS {
+            let before = self.members.ends();
+            reached = sim.hosts.run_until(SETTLE, || self.members.has_reached(&ends))?;
+            if reached || self.members.ends() == before {
+                break;
+            }
+        }
         note_log_starts(sim)?;
         self.members.leave_all(sim)?;
         note_ledger(sim)?;

@@ -16,7 +16,12 @@ use crate::checkers::repeated_calls::{RepeatableRequest, RepeatedAnswer};
 const HEAD: usize = 5;
 
 /// Idempotent calls. Their responses vary over time, so they are checked through the history.
-const HARMLESS: [&str; 27] = [
+const HARMLESS: [&str; 32] = [
+    "AccessService/ListUsers",
+    "AccessService/ListAcls",
+    "AccessService/TestAcls",
+    "AccessService/ListQuotas",
+    "AccessService/ListHistory",
     "ClusterService/GetServerInfo",
     "ClusterService/GetMetadata",
     "ClusterService/FindCoordinators",
@@ -313,7 +318,11 @@ mod tests {
     }
 
     /// Calls that must not be repeated on a client's behalf, and why.
-    const NEVER: [(&str, &str); 16] = [
+    const NEVER: [(&str, &str); 20] = [
+        ("AccessService/AlterAcls", "the second may undo a later change"),
+        ("AccessService/DeleteUser", "the second finds no user, or another one"),
+        ("AccessService/SetPassword", "the second may undo a later change"),
+        ("AccessService/SetQuota", "the second may undo a later change"),
         ("ClusterService/WatchMetadata", "it is a stream that says everything anew"),
         ("FetchService/FetchStream", "it is a stream, and its client begins another"),
         ("GroupService/DeleteGroups", "the second finds no group, or another one"),

@@ -16,6 +16,7 @@ pub(crate) mod lost_writes;
 pub mod profile;
 mod rare_fields;
 pub(crate) mod replaced_leaders;
+mod revocation;
 pub(crate) mod stale_catalog;
 mod storm;
 pub(crate) mod topic_churn;
@@ -57,6 +58,7 @@ pub(crate) fn pace(profile: Profile) -> Pace {
         | Profile::KafkaIdleProducer
         | Profile::FileDamage
         | Profile::Compaction
+        | Profile::Revocation
         | Profile::RareFields => Pace::STEADY,
         _ => Pace::BUSY,
     }
@@ -99,6 +101,7 @@ pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Bro
         Profile::FileDamage => file_damage::run(sim, plan.seed),
         Profile::References => journal_references::run(sim),
         Profile::Compaction => compaction::run(sim),
+        Profile::Revocation => revocation::run(sim),
         Profile::PullInterrupted => interrupted_catch_up::run(sim),
         Profile::CatalogCut => stale_catalog::run(sim),
         Profile::TopicChurn => topic_churn::run(sim),

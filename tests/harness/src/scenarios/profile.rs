@@ -97,6 +97,8 @@ named_enum! {
         /// A compacted topic is written and read while nodes are away for longer than its
         /// tombstones stay. Then a key is erased.
         Compaction = "compaction",
+        /// A user's right or password is revoked during any fault, and then all nodes restart.
+        Revocation = "revocation",
         /// Faults of several classes at once, drawn by the seed, for as long as the plan says.
         Swarm = "swarm",
     }

@@ -13,7 +13,7 @@ use waymark_node::env::{Compute, Env, Random};
 use waymark_node::node::{Listeners, NodeError};
 use waymark_node::storage::tables::MemoryTables;
 use waymark_proto::ids::{PartitionId, ShardId, TopicPartition};
-use waymark_proto::transport::Purpose;
+use waymark_proto::transport::{Dial as _, Purpose};
 use waymark_sim_disk::ArmedPoint;
 use waymark_sim_disk::conditions::{Corruption, DiskCondition, ReferenceDamage, Rot};
 use waymark_sim_disk::reference_rows::ROWS;
@@ -25,8 +25,8 @@ use super::node_client::NodeClient;
 use super::operator::{self, Operator};
 use super::single_calls::SingleCalls;
 use super::{
-    CLIENT_PORT, CLIENTS, KAFKA_PORT, PEER_PORT, SimCluster, TOPIC, journal_rot, segment_rot,
-    settings, stops,
+    CLIENT_PORT, CLIENTS, KAFKA_PORT, PEER_PORT, SASL_PORT, SimCluster, TOPIC, journal_rot,
+    segment_rot, settings, stops,
 };
 use crate::checkers::ack_checker::Ack;
 use crate::checkers::repeated_calls::RepeatedAnswer;
@@ -64,6 +64,7 @@ impl SimCluster {
         let machine = Arc::clone(self.machine(start.node));
         let config = settings::of(&start, self.seed, self.needs);
         let dial = self.dial(&host(start.node), Purpose::Peer);
+        let kafka_ports = &[KAFKA_PORT, SASL_PORT][..config.all_kafka_listeners().len()];
         // Do this before the future runs, or the node would still appear to have just stopped.
         let mut disk = machine.begin_life();
         Box::pin(async move {
@@ -81,7 +82,7 @@ impl SimCluster {
                     client: Box::pin(incoming(CLIENT_PORT)),
                     peer: Box::pin(incoming(PEER_PORT)),
                     metrics: None,
-                    kafka: Some(Box::pin(incoming(KAFKA_PORT))),
+                    kafka: kafka_ports.iter().map(|port| Box::pin(incoming(*port)) as _).collect(),
                 };
                 match machine.run(&config, env.clone(), listeners).await {
                     // Only startup fails this way. Restart the node, as a process supervisor would.
@@ -130,6 +131,15 @@ impl SimCluster {
     /// When the node does not listen.
     pub async fn kafka_connection(&self, node: u32) -> io::Result<KafkaConnection> {
         KafkaConnection::open(&SimDial::new(CLIENTS, Purpose::Client, None), node).await
+    }
+
+    /// Connects to the listener for users with passwords.
+    pub(crate) async fn sasl_connection(&self, node: u32) -> io::Result<KafkaConnection> {
+        let address = format!("{}:{SASL_PORT}", host(node));
+        SimDial::new(CLIENTS, Purpose::Client, None)
+            .connect(&address)
+            .await
+            .map(KafkaConnection::over)
     }
 
     /// Creates a member of the run's group, to run on its own host.

@@ -47,6 +47,7 @@ use crate::node_start::host;
 const CLIENT_PORT: u16 = 7001;
 const PEER_PORT: u16 = 7101;
 const KAFKA_PORT: u16 = 9092;
+const SASL_PORT: u16 = 9093;
 /// All clients share this host name for call faults.
 const CLIENTS: &str = "client";
 /// The topic of the workload.
@@ -112,6 +113,12 @@ impl SimCluster {
     #[must_use]
     pub fn with_references(self) -> Self {
         Self { needs: Needs { references: true, ..self.needs }, ..self }
+    }
+
+    /// Makes nodes enforce ACLs for the users at a second Kafka listener, who have passwords.
+    #[must_use]
+    pub fn with_acls(self) -> Self {
+        Self { needs: Needs { acls: true, ..self.needs }, ..self }
     }
 
     /// Sets all clocks to the true time.

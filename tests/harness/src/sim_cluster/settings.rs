@@ -9,7 +9,7 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use waymark_node::config::Config;
 
-use super::{CLIENT_PORT, KAFKA_PORT, PEER_PORT};
+use super::{CLIENT_PORT, KAFKA_PORT, PEER_PORT, SASL_PORT};
 use crate::drawn_settings::{Drawn, NODE, TOPIC};
 use crate::node_start::{NodeStart, host};
 
@@ -32,6 +32,8 @@ pub(super) struct Needs {
     pub(super) short_memory: bool,
     /// All nodes leave batches of any size in journal files, and no hold delays retention.
     pub(super) references: bool,
+    /// ACLs are enforced for all but anonymous callers, and users log in at a second listener.
+    pub(super) acls: bool,
 }
 
 /// Returns the replication factor. It is odd, since an even one tolerates no more failures.
@@ -49,7 +51,14 @@ pub(super) fn of(start: &NodeStart, seed: u64, needs: Needs) -> Config {
         NODE.iter().map(|setting| (setting.key, setting.by(seed_of(setting.key)).to_owned()));
     let mut values: BTreeMap<&str, String> = drawn.collect();
     values.extend(within_ranges(start, seed, needs));
-    let text = text(&values) + &addresses(start);
+    let mut text = text(&values) + &addresses(start);
+    if needs.acls {
+        let _ = writeln!(
+            text,
+            "[auth]\nmode = 'enforce'\nsuper_users = ['User:ANONYMOUS']\n[[listen.kafka_listeners]]\n\
+             name = 'users'\naddress = '0.0.0.0:{SASL_PORT}'\nprotocol = 'SASL_PLAINTEXT'\nmechanisms = ['PLAIN']"
+        );
+    }
     Config::parse(&text, []).expect("the settings above are legal")
 }
 
@@ -143,6 +152,7 @@ mod tests {
                 kept_logs: seed % 2 == 1,
                 short_memory: seed % 4 == 0,
                 references: seed % 3 == 1,
+                acls: seed % 5 == 0,
             };
             let of = |node| of(&NodeStart { node, nodes, seed: node.into() }, seed, needs);
             assert_eq!(of(1).consensus, of(3).consensus);

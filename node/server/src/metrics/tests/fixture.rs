@@ -113,7 +113,7 @@ impl NodeFixture {
             client: clients,
             peer: peers,
             metrics: Some(MetricsListener { incoming: watchers, usage }),
-            kafka: None,
+            kafka: Vec::new(),
         };
         let (stop, stopped) = oneshot::channel();
         let running = async move {

@@ -28,14 +28,14 @@ pub(super) const PAUSE: Duration = Duration::from_millis(50);
 pub(super) const TRIES: u32 = 500;
 
 /// The reason why a round ends early.
-pub(super) enum RoundEnd {
+pub(in crate::scenarios) enum RoundEnd {
     /// A call may or may not have taken effect.
     Unknown,
     /// The cluster broke its contract.
     Wrong(String),
 }
 
-pub(super) type Checked<T = ()> = Result<T, RoundEnd>;
+pub(in crate::scenarios) type Checked<T = ()> = Result<T, RoundEnd>;
 
 /// Fails with `otherwise` unless the values are equal.
 pub(super) fn same<T: PartialEq + Debug>(found: &T, expected: &T, otherwise: &str) -> Checked {
@@ -43,18 +43,18 @@ pub(super) fn same<T: PartialEq + Debug>(found: &T, expected: &T, otherwise: &st
     (found == expected).then_some(()).ok_or_else(wrong)
 }
 
-pub(super) struct FieldCaller {
+pub(in crate::scenarios) struct FieldCaller {
     nodes: SingleCalls,
     counters: Counters,
     random: SmallRng,
 }
 
 impl FieldCaller {
-    pub(super) fn new(nodes: SingleCalls, counters: Counters, seed: u64) -> Self {
+    pub(in crate::scenarios) fn new(nodes: SingleCalls, counters: Counters, seed: u64) -> Self {
         Self { nodes, counters, random: SmallRng::seed_from_u64(seed) }
     }
 
-    pub(super) fn draw(&mut self, range: Range<i32>) -> i32 {
+    pub(in crate::scenarios) fn draw(&mut self, range: Range<i32>) -> i32 {
         self.random.random_range(range)
     }
 
@@ -64,13 +64,16 @@ impl FieldCaller {
     }
 
     /// Returns the response to a request that must succeed.
-    pub(super) async fn ask<A: Message + Default>(&mut self, request: &impl Message) -> Checked<A> {
+    pub(in crate::scenarios) async fn ask<A: Message + Default>(
+        &mut self,
+        request: &impl Message,
+    ) -> Checked<A> {
         let answer = self.call(type_name_of(request), request.encode_to_vec(), None).await?;
         Ok(A::decode(answer.as_slice()).expect("the call's response type"))
     }
 
     /// Sends a request that must succeed.
-    pub(super) async fn send(&mut self, request: &impl Message) -> Checked {
+    pub(in crate::scenarios) async fn send(&mut self, request: &impl Message) -> Checked {
         self.ask(request).await
     }
 

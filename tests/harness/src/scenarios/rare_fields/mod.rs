@@ -26,7 +26,8 @@ macro_rules! pages_add_up {
     }};
 }
 
-mod caller;
+mod access;
+pub(super) mod caller;
 mod groups;
 mod records;
 mod topics;
@@ -86,5 +87,7 @@ async fn round(caller: &mut FieldCaller, name: &str) -> Checked {
     groups::list_and_delete(caller, &topic).await?;
     topics::inspect(caller, &topic).await?;
     topics::compact(caller, &topic).await?;
+    access::grant_and_revoke(caller, name).await?;
+    access::limit(caller, name).await?;
     topics::delete(caller, &topic).await
 }

@@ -29,9 +29,11 @@ pub struct KafkaConnection {
 
 impl KafkaConnection {
     pub(crate) async fn open(dial: &SimDial, node: u32) -> io::Result<Self> {
-        let stream = connect(dial, node).await?;
-        let session = ReaderSession::default();
-        Ok(Self { stream, session, sent: 0, answered: 0 })
+        connect(dial, node).await.map(Self::over)
+    }
+
+    pub(crate) fn over(stream: BoxedIo) -> Self {
+        Self { stream, session: ReaderSession::default(), sent: 0, answered: 0 }
     }
 
     pub(super) async fn send<R: Request>(&mut self, request: &R, version: i16) -> io::Result<()> {

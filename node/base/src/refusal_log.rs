@@ -2,6 +2,7 @@
 //! many times a second.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::net::IpAddr;
 
 use parking_lot::Mutex;
@@ -14,17 +15,17 @@ const MOST: usize = 1_000;
 /// Maximum number of lines about one address within [`QUIET`].
 const CAUSES: usize = 10;
 
-/// The checksums of the causes that were logged lately, with their times, oldest first.
-type Logged = VecDeque<(u32, Instant)>;
+/// The hashes of the causes that were logged lately, with their times, oldest first.
+type Logged = VecDeque<(u64, Instant)>;
 
 /// The recent log lines about each address.
 #[derive(Debug, Default)]
-pub(super) struct RefusalLog(Mutex<BTreeMap<Option<IpAddr>, Logged>>);
+pub struct RefusalLog(Mutex<BTreeMap<Option<IpAddr>, Logged>>);
 
 impl RefusalLog {
     /// Returns whether to log this refusal and, if so, records it as logged.
-    pub(super) fn is_new(&self, address: Option<IpAddr>, cause: &str, now: Instant) -> bool {
-        let is_recent = |(_, at): &(u32, Instant)| now.saturating_duration_since(*at) < QUIET;
+    pub fn is_new(&self, address: Option<IpAddr>, cause: &str, now: Instant) -> bool {
+        let is_recent = |(_, at): &(u64, Instant)| now.saturating_duration_since(*at) < QUIET;
         let mut all = self.0.lock();
         if all.len() >= MOST {
             all.retain(|_, logged| logged.back().is_some_and(is_recent));
@@ -32,7 +33,10 @@ impl RefusalLog {
                 return false;
             }
         }
-        let (logged, cause) = (all.entry(address).or_default(), crc32c::crc32c(cause.as_bytes()));
+        let (logged, cause) = (
+            all.entry(address).or_default(),
+            BuildHasherDefault::<DefaultHasher>::new().hash_one(cause),
+        );
         logged.retain(is_recent);
         let is_new = logged.len() < CAUSES && logged.iter().all(|(known, _)| *known != cause);
         if is_new {

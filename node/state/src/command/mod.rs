@@ -1,15 +1,16 @@
 //! The commands that a Raft entry may hold. Commands carry time, ids and settings as data, because
 //! the state has no other input (S16, S18). Never applies a command.
 
+mod catalog;
+
 use bytes::Bytes;
-use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ShardId, TopicId, TopicPartition};
+pub use catalog::{CatalogCommand, NodeEntry, ShardEntry};
+use waymark_proto::ids::{TopicId, TopicPartition};
 
 use super::compaction::{CompactionEntry, CompactionSettings};
-use super::feature::Features;
 use super::groups::{Actor, GroupEntry};
 use super::producer::SequenceRule;
 use super::retention_holds::Hold;
-use super::topic_config::KeySet;
 
 /// A change to a shard's state, carried by a Raft entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -244,155 +245,4 @@ pub struct OffsetCommit {
     pub expected_offset: Option<i64>,
     /// The assignment's fencing epoch.
     pub fencing_epoch: Option<i64>,
-}
-
-/// A node as the catalog knows it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NodeEntry {
-    /// Its id.
-    pub node: NodeId,
-    /// Its rack, may be empty.
-    pub rack: String,
-    /// Its client address, `host:port`.
-    pub client_address: String,
-    /// Its peer address, `host:port`.
-    pub peer_address: String,
-}
-
-/// A shard as the catalog knows it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ShardEntry {
-    /// Its id.
-    pub shard: ShardId,
-    /// Its replicas, all of which are voters.
-    pub replicas: Vec<ReplicaId>,
-    /// The one node that may initialize it, and later its preferred leader, which may change.
-    pub initializer: NodeId,
-    /// Initialized, and its first entry committed (S12).
-    pub initialized: bool,
-    /// The pool it belongs to: topics of this replication factor.
-    pub replication: u32,
-}
-
-/// Changes of the catalog.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum CatalogCommand {
-    /// The first entry of a cluster. A second one changes nothing.
-    BootstrapCluster {
-        /// Generated randomly by the bootstrap node.
-        cluster: ClusterId,
-        /// 23 bits, the high part of every producer id.
-        producer_salt: i64,
-        /// The configured nodes.
-        nodes: Vec<NodeEntry>,
-    },
-    /// Create the shards for topics of one replication factor, unless that pool exists. The first
-    /// pool also receives the 4,096 group slots.
-    CreatePool {
-        /// The factor.
-        replication: u32,
-        /// Replicas and initializer of each new shard; their ids are given by the catalog, in this
-        /// order.
-        shards: Vec<(Vec<ReplicaId>, NodeId)>,
-    },
-    /// A shard has committed its first entry.
-    ShardInitialized {
-        /// The shard.
-        shard: ShardId,
-    },
-    /// Create a topic in the `Creating` phase. A retry with the same id and spec succeeds.
-    CreateTopic {
-        /// Its id, made by the client or the node.
-        topic: TopicId,
-        /// Its name.
-        name: String,
-        /// How many partitions.
-        partitions: i32,
-        /// Replication factor; its pool must exist.
-        replication: u32,
-        /// Configuration that differs from the defaults.
-        configs: Vec<(String, String)>,
-        /// The keys that `configs` may have.
-        keys: KeySet,
-        /// Unix ms.
-        time_ms: i64,
-    },
-    /// All shards have applied a topic's step: creating or altering → ready, deleting → removed.
-    TopicStep {
-        /// The topic.
-        topic: TopicId,
-        /// The version that was propagated.
-        version: u64,
-    },
-    /// Change a topic's configuration: value, or `None` for the default.
-    AlterTopic {
-        /// The topic.
-        topic: TopicId,
-        /// Key and new value.
-        ops: Vec<(String, Option<String>)>,
-        /// The keys that the configuration may have.
-        keys: KeySet,
-        /// Only if the topic has this version.
-        expected_version: Option<u64>,
-    },
-    /// Add partitions to a topic.
-    AddPartitions {
-        /// The topic.
-        topic: TopicId,
-        /// The new number of partitions.
-        total: i32,
-    },
-    /// Delete a topic.
-    DeleteTopic {
-        /// The topic.
-        topic: TopicId,
-        /// The first leader epoch of the next topic of the same name.
-        successor_epoch: Option<i32>,
-    },
-    /// From now on another replica of an initialized shard is the preferred leader.
-    PreferLeader {
-        /// The shard.
-        shard: ShardId,
-        /// The node of the preferred leader.
-        node: NodeId,
-    },
-    /// A node has lost its data and has an empty disk: replace all its replicas under a new
-    /// incarnation (S10, S12). Idempotent for the same disk.
-    AdmitDisk {
-        /// The node.
-        node: NodeId,
-        /// The journal on its disk.
-        journal: u64,
-    },
-    /// A replica must not run under its id any more (S11): it is replaced under a new incarnation.
-    /// May be repeated.
-    ReplaceReplica {
-        /// The shard.
-        shard: ShardId,
-        /// The replica to replace.
-        old: ReplicaId,
-        /// Whether the replica still votes. If so, the command is refused while the shard needs the
-        /// replica for a majority.
-        votes: bool,
-    },
-    /// A node's new replica has replaced its earlier ones in the shard's membership. Idempotent.
-    ReplicaReplaced {
-        /// Which shard.
-        shard: ShardId,
-        /// The new replica.
-        replica: ReplicaId,
-    },
-    /// Allow nodes to write the entries of these features. Every disk in the cluster already
-    /// records that it requires a program which supports them. Idempotent.
-    ActivateFeatures {
-        /// The features to activate.
-        features: Features,
-    },
-    /// Allocate a range of producer ids to a node.
-    AllocateProducerIds {
-        /// The requesting node.
-        node: NodeId,
-        /// The number of ids.
-        count: i32,
-    },
 }

@@ -1,0 +1,197 @@
+//! ACLs: which principal may do what to which topics and groups.
+
+use waymark_proto::v1 as wire;
+pub use waymark_proto::v1::AclOperation;
+use waymark_proto::v1::AclResourceType;
+
+use super::Admin;
+use super::access::{AccessChanged, call, service};
+use crate::error::Result;
+
+/// What an ACL is for. The name `*` is every name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum AclResource {
+    /// The topic of this name.
+    Topic(String),
+    /// The group of this name.
+    Group(String),
+    /// This transactional id.
+    TransactionalId(String),
+    /// The cluster.
+    Cluster,
+}
+
+impl AclResource {
+    /// Returns the type in lower case, and the name; that of the cluster is empty.
+    #[must_use]
+    pub fn type_and_name(&self) -> (&'static str, &str) {
+        match self {
+            Self::Topic(name) => ("topic", name),
+            Self::Group(name) => ("group", name),
+            Self::TransactionalId(name) => ("transactional-id", name),
+            Self::Cluster => ("cluster", ""),
+        }
+    }
+
+    fn on_wire(self) -> (i32, String) {
+        match self {
+            Self::Topic(name) => (AclResourceType::Topic.into(), name),
+            Self::Group(name) => (AclResourceType::Group.into(), name),
+            Self::TransactionalId(name) => (AclResourceType::TransactionalId.into(), name),
+            Self::Cluster => (AclResourceType::Cluster.into(), String::new()),
+        }
+    }
+}
+
+/// Allows or denies one operation to one principal. A denial wins.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Acl {
+    /// `User:NAME`, or `User:*` for everybody who has authenticated.
+    pub principal: String,
+    /// Whether the ACL denies, or else allows.
+    pub denies: bool,
+    /// The operation.
+    pub operation: AclOperation,
+    /// The resource.
+    pub resource: AclResource,
+    /// Whether the ACL is for all names that begin with the resource's.
+    pub is_prefixed: bool,
+}
+
+impl Acl {
+    /// Returns an ACL that allows an operation.
+    pub fn allow(
+        principal: impl Into<String>,
+        operation: AclOperation,
+        resource: AclResource,
+    ) -> Self {
+        Self { principal: principal.into(), denies: false, operation, resource, is_prefixed: false }
+    }
+
+    /// Returns an ACL that denies an operation.
+    pub fn deny(
+        principal: impl Into<String>,
+        operation: AclOperation,
+        resource: AclResource,
+    ) -> Self {
+        Self { denies: true, ..Self::allow(principal, operation, resource) }
+    }
+
+    /// Makes the resource's name a prefix.
+    #[must_use]
+    pub fn prefixed(self) -> Self {
+        Self { is_prefixed: true, ..self }
+    }
+
+    fn on_wire(self) -> wire::Acl {
+        let ((resource_type, name), operation) = (self.resource.on_wire(), self.operation.into());
+        let (deny, prefixed) = (self.denies, self.is_prefixed);
+        wire::Acl { principal: self.principal, deny, operation, resource_type, name, prefixed }
+    }
+
+    /// Returns `None` for a type of resource that this client does not know.
+    fn read(acl: wire::Acl) -> Option<Self> {
+        let (operation, kind) = (acl.operation(), acl.resource_type());
+        let resource = match kind {
+            AclResourceType::Topic => AclResource::Topic(acl.name),
+            AclResourceType::Group => AclResource::Group(acl.name),
+            AclResourceType::TransactionalId => AclResource::TransactionalId(acl.name),
+            AclResourceType::Cluster => AclResource::Cluster,
+            AclResourceType::Unspecified => return None,
+        };
+        Some(Self {
+            principal: acl.principal,
+            denies: acl.deny,
+            operation,
+            resource,
+            is_prefixed: acl.prefixed,
+        })
+    }
+}
+
+/// All ACLs of a cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AclList {
+    /// The ACLs, by principal.
+    pub acls: Vec<Acl>,
+    /// `auth.mode` of the node that has answered: `open`, `report` or `enforce`.
+    pub mode: String,
+}
+
+/// What the ACLs decide about one operation.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AclTest {
+    /// Whether a node that enforces ACLs allows it.
+    pub is_allowed: bool,
+    /// The ACL that decides; `None` for a super user, and if none matches.
+    pub deciding: Option<Acl>,
+    /// Whether the principal is a super user.
+    pub is_super_user: bool,
+    /// As [`AclList::mode`].
+    pub mode: String,
+}
+
+impl Admin {
+    /// Lists all ACLs.
+    ///
+    /// # Errors
+    /// Without the right to describe the cluster, or when no node answers in time.
+    pub async fn list_acls(&self) -> Result<AclList> {
+        let all = call!(self, "listing ACLs", list_acls, wire::ListAclsRequest {});
+        Ok(AclList { acls: all.acls.into_iter().filter_map(Acl::read).collect(), mode: all.mode })
+    }
+
+    /// Adds up to 10,000 ACLs, all or none.
+    ///
+    /// # Errors
+    /// If one is invalid, or the right to alter the cluster is missing.
+    pub async fn add_acls(&self, acls: impl IntoIterator<Item = Acl>) -> Result<AccessChanged> {
+        let request = wire::AlterAclsRequest {
+            add: acls.into_iter().map(Acl::on_wire).collect(),
+            remove: Vec::new(),
+        };
+        Ok(call!(self, "adding ACLs", alter_acls, request).into())
+    }
+
+    /// Removes those of these ACLs that exist.
+    ///
+    /// # Errors
+    /// Without the right to alter the cluster, or when no node answers in time.
+    pub async fn remove_acls(&self, acls: impl IntoIterator<Item = Acl>) -> Result<AccessChanged> {
+        let request = wire::AlterAclsRequest {
+            add: Vec::new(),
+            remove: acls.into_iter().map(Acl::on_wire).collect(),
+        };
+        Ok(call!(self, "removing ACLs", alter_acls, request).into())
+    }
+
+    /// Says whether the ACLs allow a principal an operation, and which of them decides.
+    ///
+    /// # Errors
+    /// For another principal than the caller's, without the right to describe the cluster.
+    pub async fn test_acls(
+        &self,
+        principal: &str,
+        operation: AclOperation,
+        resource: AclResource,
+    ) -> Result<AclTest> {
+        let ((resource_type, name), operation) = (resource.on_wire(), operation.into());
+        let request = wire::TestAclsRequest {
+            principal: principal.to_owned(),
+            operation,
+            resource_type,
+            name,
+        };
+        let answer = call!(self, "testing ACLs", test_acls, request);
+        Ok(AclTest {
+            is_allowed: answer.allowed,
+            deciding: answer.deciding.and_then(Acl::read),
+            is_super_user: answer.super_user,
+            mode: answer.mode,
+        })
+    }
+}

@@ -1,0 +1,265 @@
+//! `acl allow|deny|list|remove|test`.
+
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{ArgGroup, Args, Subcommand};
+use serde_json::{Value, json};
+
+use super::changed::report;
+use super::user::user_name;
+use crate::admin::{Acl, AclList, AclOperation, AclResource, Admin};
+use crate::cli::exit::{EXIT_CODES, Exit, Failure};
+use crate::cli::output::{Output, printable, rendered, table};
+
+const OPERATIONS: [&str; 10] = [
+    "read",
+    "write",
+    "create",
+    "delete",
+    "alter",
+    "describe",
+    "describe-configs",
+    "alter-configs",
+    "idempotent-write",
+    "all",
+];
+/// The most ACLs of one call.
+const AT_ONCE: usize = 10_000;
+
+#[derive(Debug, Clone, Subcommand)]
+pub(in crate::cli) enum AclCommand {
+    /// Allow a user operations
+    Allow(Rule),
+    /// Deny a user operations, whatever other ACLs allow
+    Deny(Rule),
+    /// List all ACLs, or those of a user or of some resources
+    #[command(after_help = EXIT_CODES)]
+    List {
+        /// Only the ACLs that name this user
+        #[arg(value_name = "USER", value_parser = principal)]
+        principal: Option<String>,
+        #[command(flatten)]
+        resources: Resources,
+    },
+    /// Remove a user's ACLs: those that name these operations and resources, or all
+    #[command(after_help = EXIT_CODES, group = ArgGroup::new("which").required(true).multiple(true).args(["operations", "topic", "group", "transactional_id", "cluster", "all"]))]
+    Remove {
+        /// The user
+        #[arg(value_name = "USER", value_parser = principal)]
+        principal: String,
+        /// Only ACLs of these operations
+        #[arg(value_name = "OPERATION,…", value_delimiter = ',', value_parser = operation())]
+        operations: Vec<AclOperation>,
+        #[command(flatten)]
+        resources: Resources,
+        /// Every ACL of the user
+        #[arg(long, conflicts_with_all = ["operations", "topic", "group", "transactional_id", "cluster"])]
+        all: bool,
+    },
+    /// Say whether a user may do something, and which ACL decides; exit code 1 if not
+    Test(Rule),
+}
+
+#[derive(Debug, Clone, Args)]
+#[command(after_help = EXIT_CODES)]
+#[command(group = ArgGroup::new("some").required(true).multiple(true).args(["topic", "group", "transactional_id", "cluster"]))]
+pub(in crate::cli) struct Rule {
+    /// The user; '*' is everybody who has authenticated, and ANONYMOUS everybody else
+    #[arg(value_name = "USER", value_parser = principal)]
+    principal: String,
+    /// The operations; read, write, delete and alter include describe
+    #[arg(required = true, value_name = "OPERATION,…", value_delimiter = ',', value_parser = operation())]
+    operations: Vec<AclOperation>,
+    #[command(flatten)]
+    resources: Resources,
+}
+
+#[derive(Debug, Clone, Args)]
+pub(in crate::cli) struct Resources {
+    /// A topic; a * at the end stands for any rest of the name
+    #[arg(long, value_name = "NAME")]
+    topic: Vec<String>,
+    /// A group, in the same form
+    #[arg(long, value_name = "NAME")]
+    group: Vec<String>,
+    /// A transactional id, in the same form
+    #[arg(long, value_name = "NAME")]
+    transactional_id: Vec<String>,
+    /// The cluster
+    #[arg(long)]
+    cluster: bool,
+}
+
+fn principal(text: &str) -> Result<String, String> {
+    user_name(text).map(|name| format!("User:{name}"))
+}
+
+fn operation() -> impl TypedValueParser<Value = AclOperation> {
+    PossibleValuesParser::new(OPERATIONS).map(|word| {
+        let name = format!("ACL_OPERATION_{}", word.to_uppercase().replace('-', "_"));
+        AclOperation::from_str_name(&name).unwrap_or_default()
+    })
+}
+
+fn word(operation: AclOperation) -> String {
+    operation.as_str_name().trim_start_matches("ACL_OPERATION_").to_lowercase().replace('_', "-")
+}
+
+impl Resources {
+    /// Returns each resource, and whether its name is a prefix.
+    fn each(&self) -> Result<Vec<(AclResource, bool)>, Failure> {
+        let named = [
+            (&self.topic, AclResource::Topic as fn(String) -> AclResource),
+            (&self.group, AclResource::Group),
+            (&self.transactional_id, AclResource::TransactionalId),
+        ];
+        let named = named.into_iter().flat_map(|(names, of)| names.iter().map(move |it| (it, of)));
+        let named = named.map(|(name, of)| {
+            let prefix = name.strip_suffix('*').filter(|prefix| !prefix.is_empty());
+            let resource = of(prefix.unwrap_or(name).to_owned());
+            match &resource {
+                AclResource::Topic(topic) if name != "*" && topic.contains(['*', '?', ',']) => Err(Failure::unusable(
+                    format!("no topic matches {name:?}: only a * at the end is a wildcard, and each topic has its own --topic"),
+                )),
+                _ => Ok((resource, prefix.is_some())),
+            }
+        });
+        named.chain(self.cluster.then_some(Ok((AclResource::Cluster, false)))).collect()
+    }
+}
+
+impl Rule {
+    fn acls(&self, denies: bool) -> Result<Vec<Acl>, Failure> {
+        let each = self.resources.each()?.into_iter().flat_map(|(resource, is_prefixed)| {
+            self.operations.iter().map(move |&operation| {
+                let (principal, resource) = (self.principal.clone(), resource.clone());
+                Acl { principal, denies, operation, resource, is_prefixed }
+            })
+        });
+        Ok(each.collect())
+    }
+}
+
+/// Returns the permission, the principal, the operation and the resource, as a command takes them.
+fn columns(acl: &Acl) -> [String; 4] {
+    let ((kind, name), star) =
+        (acl.resource.type_and_name(), if acl.is_prefixed { "*" } else { "" });
+    let permission = if acl.denies { "deny" } else { "allow" };
+    let resource = format!("{kind} {name}{star}");
+    [permission, &acl.principal, &word(acl.operation), resource.trim_end()].map(printable)
+}
+
+fn object(acl: &Acl) -> Value {
+    let ([permission, _, operation, _], (kind, name)) =
+        (columns(acl), acl.resource.type_and_name());
+    json!({
+        "permission": permission, "principal": acl.principal, "operation": operation,
+        "resource_type": kind, "name": name, "prefixed": acl.is_prefixed,
+    })
+}
+
+fn objects(acls: &[Acl]) -> Value {
+    acls.iter().map(object).collect()
+}
+
+fn rows(acls: &[Acl]) -> String {
+    let mut rows = table(["permission", "principal", "operation", "resource"]);
+    rows.add_rows(acls.iter().map(columns));
+    if acls.is_empty() { "there is no such ACL".to_owned() } else { rendered(&rows) }
+}
+
+fn note_mode(mode: &str) {
+    if mode != "enforce" {
+        print_note!("auth.mode is {mode} on the node that answered, so it denies nothing yet.");
+    }
+}
+
+async fn selected(
+    admin: &Admin,
+    principal: Option<&str>,
+    resources: &Resources,
+) -> Result<AclList, Failure> {
+    let (wanted, mut list) = (resources.each()?, admin.list_acls().await?);
+    list.acls.retain(|acl| {
+        let names = |(resource, is_prefixed): &(AclResource, bool)| {
+            (resource, *is_prefixed) == (&acl.resource, acl.is_prefixed)
+        };
+        principal.is_none_or(|it| it == acl.principal)
+            && (wanted.is_empty() || wanted.iter().any(names))
+    });
+    Ok(list)
+}
+
+pub(super) async fn run(
+    command: AclCommand,
+    admin: &Admin,
+    out: &mut Output,
+) -> Result<Exit, Failure> {
+    match command {
+        AclCommand::Allow(rule) => add(rule.acls(false)?, admin, out).await,
+        AclCommand::Deny(rule) => add(rule.acls(true)?, admin, out).await,
+        AclCommand::Test(rule) => test(rule.acls(false)?, admin, out).await,
+        AclCommand::List { principal, resources } => {
+            let AclList { acls, mode } = selected(admin, principal.as_deref(), &resources).await?;
+            out.either(&json!({ "acls": objects(&acls), "mode": mode }), |_| rows(&acls))?;
+            note_mode(&mode);
+            Ok(Exit::Done)
+        }
+        AclCommand::Remove { principal, operations, resources, .. } => {
+            let mut acls = selected(admin, Some(&principal), &resources).await?.acls;
+            acls.retain(|acl| operations.is_empty() || operations.contains(&acl.operation));
+            let mut changed = None;
+            for part in acls.chunks(AT_ONCE) {
+                changed = Some(admin.remove_acls(part.to_vec()).await?);
+            }
+            let none =
+                || Failure::new(Exit::Refused, "no ACL names exactly that; see: waymark acl list");
+            let text = format!("removed:\n{}", rows(&acls));
+            report(out, &changed.ok_or_else(none)?, json!({ "removed": objects(&acls) }), &text)
+        }
+    }
+}
+
+async fn add(acls: Vec<Acl>, admin: &Admin, out: &mut Output) -> Result<Exit, Failure> {
+    let changed = admin.add_acls(acls.clone()).await?;
+    report(out, &changed, json!({ "added": objects(&acls) }), &rows(&acls))
+}
+
+async fn test(asked: Vec<Acl>, admin: &Admin, out: &mut Output) -> Result<Exit, Failure> {
+    let (mut results, mut lines, mut mode, mut exit) =
+        (Vec::new(), Vec::new(), String::new(), Exit::Done);
+    for acl in asked {
+        if acl.is_prefixed {
+            return Err(Failure::unusable("a test is for one name: write it without the *"));
+        }
+        let verdict = admin.test_acls(&acl.principal, acl.operation, acl.resource.clone()).await?;
+        let why = match &verdict.deciding {
+            Some(deciding) => format!("by the ACL: {}", columns(deciding).join(" ")),
+            None if verdict.is_super_user => "as a super user".to_owned(),
+            None => "for no ACL allows it".to_owned(),
+        };
+        let ([_, principal, operation, resource], may) =
+            (columns(&acl), if verdict.is_allowed { "may" } else { "may not" });
+        lines.push(format!("{principal} {may} {operation} {resource}, {why}"));
+        let (kind, name) = acl.resource.type_and_name();
+        results.push(json!({
+            "operation": operation, "resource_type": kind, "name": name, "allowed": verdict.is_allowed,
+            "super_user": verdict.is_super_user, "deciding": verdict.deciding.as_ref().map(object),
+        }));
+        (mode, exit) = (verdict.mode, if verdict.is_allowed { exit } else { Exit::Refused });
+    }
+    out.either(&json!({ "results": results, "mode": mode }), |_| lines.join("\n"))?;
+    note_mode(&mode);
+    Ok(exit)
+}
+
+/// Names the ACLs of deleted topics, which would hold for new topics of the same names. Says
+/// nothing to a caller that may not list ACLs.
+pub(in crate::cli) async fn note_leftovers(admin: &Admin, topics: &[String]) {
+    let Ok(AclList { mut acls, .. }) = admin.list_acls().await else { return };
+    acls.retain(|acl| {
+        !acl.is_prefixed && matches!(&acl.resource, AclResource::Topic(it) if topics.contains(it))
+    });
+    if !acls.is_empty() {
+        print_note!("These ACLs stay until `waymark acl remove`:\n{}", rows(&acls));
+    }
+}

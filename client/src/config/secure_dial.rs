@@ -1,0 +1,106 @@
+//! Dials nodes over TLS and supplies the credential of each call. Reads the client's files again
+//! every 10 s, so a renewed certificate or token needs no restart.
+
+use std::io;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::time::sleep;
+use waymark_proto::secret::Secret;
+use waymark_proto::tls::{self, TlsError};
+use waymark_proto::transport::{BoxedIo, Connecting, Dial};
+
+use super::security::Security;
+
+const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
+
+/// What the files held when they were last readable.
+#[derive(Debug, Clone)]
+struct Loaded {
+    tls: Arc<rustls::ClientConfig>,
+    token: Option<Secret>,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct SecureDial {
+    settings: Arc<Security>,
+    plain: Arc<dyn Dial>,
+    loaded: Arc<Mutex<Option<Loaded>>>,
+}
+
+fn read(settings: &Security) -> Result<Loaded, TlsError> {
+    let roots = settings.ca.as_deref().map_or_else(|| Ok(tls::system_roots()), tls::read_roots)?;
+    let files = settings.certificate.as_deref().zip(settings.key.as_deref());
+    let identity =
+        files.map(|(certificate, key)| tls::read_key_pair(certificate, key)).transpose()?;
+    let token = settings.token_file.as_deref().map(tls::read_token).transpose()?;
+    Ok(Loaded { tls: Arc::new(tls::client_config(roots, identity.map(Arc::new))), token })
+}
+
+#[allow(clippy::disallowed_methods, reason = "a simulation has no files of certificates")]
+async fn load(settings: Arc<Security>) -> io::Result<Loaded> {
+    Ok(tokio::task::spawn_blocking(move || read(&settings)).await??)
+}
+
+/// Reads the files again for as long as a client uses them. Half-written ones are left for later.
+async fn reload(settings: Arc<Security>, loaded: Weak<Mutex<Option<Loaded>>>) {
+    loop {
+        sleep(RELOAD_INTERVAL).await;
+        let Some(loaded) = loaded.upgrade() else { return };
+        match load(Arc::clone(&settings)).await {
+            Ok(new) => *loaded.lock() = Some(new),
+            Err(error) => tracing::warn!(%error, "the client keeps its old certificates and token"),
+        }
+    }
+}
+
+impl SecureDial {
+    pub(super) fn new(settings: Security, plain: Arc<dyn Dial>) -> Self {
+        Self { settings: Arc::new(settings), plain, loaded: Arc::default() }
+    }
+
+    async fn loaded(&self) -> io::Result<Loaded> {
+        if let Some(loaded) = self.loaded.lock().clone() {
+            return Ok(loaded);
+        }
+        let first = load(Arc::clone(&self.settings)).await?;
+        if self.loaded.lock().replace(first.clone()).is_none() {
+            tokio::spawn(reload(Arc::clone(&self.settings), Arc::downgrade(&self.loaded)));
+        }
+        Ok(first)
+    }
+}
+
+impl Dial for SecureDial {
+    fn connect(&self, address: &str) -> Connecting {
+        let (this, address) = (self.clone(), address.to_owned());
+        let connecting = async move {
+            let (loaded, stream) = (this.loaded().await?, this.plain.connect(&address).await?);
+            let ((host, _), remote) =
+                (address.rsplit_once(':').unwrap_or_default(), stream.remote());
+            Ok(BoxedIo::new(tls::connect(loaded.tls, host, stream).await?, remote))
+        };
+        connecting.boxed()
+    }
+
+    fn prepare(&self) -> BoxFuture<'_, io::Result<()>> {
+        async { self.loaded().await.map(drop) }.boxed()
+    }
+
+    fn authorization(&self) -> Option<Secret> {
+        if let Some((user, password)) =
+            self.settings.user.as_ref().zip(self.settings.password.as_ref())
+        {
+            return Some(
+                format!("Basic {}", STANDARD.encode(format!("{user}:{}", password.expose())))
+                    .into(),
+            );
+        }
+        Some(format!("Bearer {}", self.loaded.lock().as_ref()?.token.as_ref()?.expose()).into())
+    }
+}

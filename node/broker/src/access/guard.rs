@@ -1,0 +1,247 @@
+//! Decides for one caller, and words the denials.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use waymark_node_config::AuthMode;
+use waymark_node_state::access::{AuditRecord, Operation, Resource, ResourceType};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::TopicId;
+
+use super::audit::AuditLog;
+use super::caller::Caller;
+use super::{AccessControl, AccessParts, acls_allow, is_super_user};
+use crate::admin::NamedTopic;
+
+/// The longest text of a record in the history, in characters.
+const LONGEST_TEXT: usize = 1_000;
+/// The longest client id of a record, and the longest name in a denial.
+const LONGEST_NAME: usize = 255;
+
+/// The broker as one caller may use it. It implements the broker's interfaces.
+#[derive(Debug)]
+pub struct Guard {
+    pub(super) control: Arc<AccessControl>,
+    pub(super) caller: Caller,
+    /// No ACL is read: the node is open, or the caller is a super user.
+    pub(super) is_exempt: bool,
+}
+
+/// Returns the type of the resource that a denial is about, and `None` for any other failure.
+#[must_use]
+pub fn denied_type(failure: &Failure) -> Option<ResourceType> {
+    let named = |kind: &ResourceType| failure.subject.starts_with(kind.word());
+    let kind = ResourceType::VALUES.iter().copied().find(named);
+    kind.filter(|_| failure.code == FailureCode::PermissionDenied)
+}
+
+impl Guard {
+    pub(super) fn new(control: Arc<AccessControl>, caller: Caller) -> Self {
+        let settings = control.settings();
+        let is_exempt =
+            settings.mode == AuthMode::Open || is_super_user(settings, &caller.login.principal);
+        Self { control, caller, is_exempt }
+    }
+
+    /// Returns the caller.
+    #[must_use]
+    pub fn caller(&self) -> &Caller {
+        &self.caller
+    }
+
+    /// Returns the most connections that the caller's principal may have, if it is limited; 0
+    /// stands for the default.
+    #[must_use]
+    pub fn connection_limit(&self) -> Option<usize> {
+        let (settings, login) = (self.control.settings(), &self.caller.login);
+        let is_limited = !login.is_anonymous() && !is_super_user(settings, &login.principal);
+        is_limited.then_some(settings.connections_per_principal as usize)
+    }
+
+    pub(super) fn parts(&self) -> &AccessParts {
+        &self.control.parts
+    }
+
+    fn is_enforced(&self) -> bool {
+        !self.is_exempt && self.control.settings().mode == AuthMode::Enforce
+    }
+
+    /// Returns whether a list may show something. No denial is logged.
+    ///
+    /// # Errors
+    /// Retriably, while this node does not know the ACLs.
+    pub fn may(&self, operation: Operation, resource: Resource<'_>) -> Result<bool, Failure> {
+        if self.is_enforced() { self.acls_allow(operation, resource) } else { Ok(true) }
+    }
+
+    /// Checks a right, and logs a denial.
+    ///
+    /// # Errors
+    /// If the right is missing; retriably, while this node does not know the ACLs.
+    pub fn check(&self, operation: Operation, resource: Resource<'_>) -> Result<(), Failure> {
+        if self.is_exempt {
+            return Ok(());
+        }
+        self.conclude(self.acls_allow(operation, resource), operation, resource)
+    }
+
+    /// Checks a right to the cluster, and returns a guard for the rest of that one call, which may
+    /// look at every topic.
+    ///
+    /// # Errors
+    /// As [`Self::check`].
+    pub fn for_cluster(&self, operation: Operation) -> Result<Arc<Self>, Failure> {
+        self.check(operation, Resource::CLUSTER)?;
+        let (control, caller) = (Arc::clone(&self.control), self.caller.clone());
+        Ok(Arc::new(Self { control, caller, is_exempt: true }))
+    }
+
+    pub(super) fn acls_allow(
+        &self,
+        operation: Operation,
+        on: Resource<'_>,
+    ) -> Result<bool, Failure> {
+        self.control.read(|state| acls_allow(state, &self.caller.login.principal, operation, on))
+    }
+
+    /// Turns what the ACLs say into the outcome of a check.
+    pub(super) fn conclude(
+        &self,
+        allowed: Result<bool, Failure>,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> Result<(), Failure> {
+        let outcome = allowed.and_then(|allowed| {
+            if allowed {
+                return Ok(());
+            }
+            let denial = self.denial(operation, resource);
+            self.control.audit.denied(&self.caller, &denial.message, self.is_enforced());
+            Err(denial)
+        });
+        if self.is_enforced() { outcome } else { Ok(()) }
+    }
+
+    /// Checks a right to a topic that the caller names by its id. Only a caller that may describe
+    /// the topic learns its name from the denial.
+    pub(super) fn check_hiding(&self, operation: Operation, name: &str) -> Result<(), Failure> {
+        self.check(operation, Resource::topic(name)).map_err(|denial| {
+            let is_hidden = self.may(Operation::Describe, Resource::topic(name)) == Ok(false);
+            if is_hidden { self.denial(operation, Resource::topic("NAME")) } else { denial }
+        })
+    }
+
+    /// Like [`Self::check_hiding`], and waits for the newest catalog if the id is unknown here.
+    pub(super) async fn check_id(&self, operation: Operation, id: TopicId) -> Result<(), Failure> {
+        if self.is_exempt {
+            return Ok(());
+        }
+        let admin = &self.parts().admin;
+        let name = match admin.topic_name(id) {
+            Some(name) => name,
+            None => admin.topic(&NamedTopic { name: None, id: Some(id) }).await?.name,
+        };
+        self.check_hiding(operation, &name)
+    }
+
+    /// Checks a topic before its lookup, so that a denial does not tell whether a name exists.
+    pub(super) async fn check_named(
+        &self,
+        operation: Operation,
+        named: &NamedTopic,
+    ) -> Result<(), Failure> {
+        match (&named.name, named.id) {
+            // The lookup fails unless an id agrees with the name.
+            (Some(name), _) => self.check(operation, Resource::topic(name)),
+            (None, Some(id)) => self.check_id(operation, id).await,
+            (None, None) => Ok(()),
+        }
+    }
+
+    /// Returns whether a list may show the topic of this id.
+    pub(super) fn may_describe(&self, topic: TopicId) -> Result<bool, Failure> {
+        if !self.is_enforced() {
+            return Ok(true);
+        }
+        let name = self.parts().admin.topic_name(topic);
+        name.map_or(Ok(false), |name| self.may(Operation::Describe, Resource::topic(&name)))
+    }
+
+    /// Keeps the items whose topics the caller may describe. A topic that this node has yet to hear
+    /// of must not count as hidden: a consumer would take its offset for missing.
+    pub(super) async fn describable<T>(
+        &self,
+        items: Vec<T>,
+        topic: impl Fn(&T) -> TopicId,
+    ) -> Result<Vec<T>, Failure> {
+        if !self.is_enforced() {
+            return Ok(items);
+        }
+        if items.iter().any(|item| self.parts().admin.topic_name(topic(item)).is_none()) {
+            self.control.read_newest(|_| ()).await?;
+        }
+        let shown = |item| Ok(self.may_describe(topic(&item))?.then_some(item));
+        items.into_iter().map(shown).filter_map(Result::transpose).collect()
+    }
+
+    fn denial(&self, operation: Operation, resource: Resource<'_>) -> Failure {
+        let name: String = resource.name.chars().take(LONGEST_NAME).collect();
+        let (login, kind) = (&self.caller.login, resource.kind);
+        let target = match kind {
+            ResourceType::Cluster => String::new(),
+            _ => format!(" {}", shell_word(&name)),
+        };
+        let others = match (operation, kind) {
+            (Operation::Describe, ResourceType::Topic) => " (read and write include describe)",
+            (Operation::Describe, ResourceType::Group) => " (read includes describe)",
+            _ => "",
+        };
+        let message = format!(
+            "{} may not {operation} {}: an administrator allows it with `waymark acl allow {} \
+             {operation} --{kind}{target}`{others}",
+            login.principal,
+            Resource { kind, name: &name },
+            shell_word(login.user()),
+        );
+        let mut failure = Failure::new(FailureCode::PermissionDenied, message);
+        failure.subject = format!("{kind}{target}");
+        failure
+    }
+
+    /// Returns the record of a change that the caller asks for.
+    pub(super) fn record(&self, change: &str) -> AuditRecord {
+        AuditRecord {
+            time_ms: self.parts().clock.now_ms(),
+            principal: self.caller.login.principal.to_string(),
+            client_id: self.caller.client_id.chars().take(LONGEST_NAME).collect(),
+            address: self.caller.address_text(),
+            change: change.chars().take(LONGEST_TEXT).collect(),
+        }
+    }
+
+    /// Logs a change if it has succeeded.
+    pub(super) fn logged<T>(&self, change: &str, done: Result<T, Failure>) -> Result<T, Failure> {
+        done.inspect(|_| AuditLog::changed(&self.caller, change))
+    }
+}
+
+/// Quotes a name for a command that somebody will paste into a shell.
+fn shell_word(text: &str) -> Cow<'_, str> {
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || "._-@:/".contains(it);
+    if !text.is_empty() && text.chars().all(is_plain) {
+        return text.into();
+    }
+    let visible = text.replace(char::is_control, "\u{fffd}");
+    format!("'{}'", visible.replace('\'', r"'\''")).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_in_a_suggested_command_stays_one_word() {
+        assert_eq!(shell_word("orders.eu-1"), "orders.eu-1");
+        assert_eq!(shell_word("$(rm x); it's"), r"'$(rm x); it'\''s'");
+    }
+}

@@ -1,0 +1,369 @@
+//! The rights that topics, offsets and the cluster need. A call that takes the id of a topic from a
+//! lookup, or tells no more than every client's metadata, is passed on as it is.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use waymark_node_state::Features;
+use waymark_node_state::access::Operation::{
+    Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read,
+};
+use waymark_node_state::access::Resource;
+use waymark_node_state::command::CommitOffsets;
+use waymark_node_state::groups::Actor;
+use waymark_node_storage::disk::Space;
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::{NodeId, TopicId, TopicPartition};
+
+use super::guard::Guard;
+use crate::admin::{
+    ClusterAdmin, Commits, ConfigOperation, EpochEnd, ErasureAdmin, ErasureProgress, FoundOffset,
+    GroupCommit, KeyErasure, NamedTopic, NewConfigs, NewTopic, NodeState, NodeView, OffsetAdmin,
+    OffsetSpec, PartitionLocation, PartitionStatus, Problem, Programs, ReplicaComparison,
+    StateComparison, Topic, TopicAdmin, WantedOffsets,
+};
+
+impl Guard {
+    /// Returns a handle whose change of a topic enters the history as `what`.
+    fn recording(&self, what: &str) -> Arc<dyn TopicAdmin> {
+        Arc::clone(&self.parts().store).recording(self.record(what))
+    }
+
+    fn logged_unless_dry(
+        &self,
+        what: &str,
+        change: ConfigOperation,
+        done: Result<Topic, Failure>,
+    ) -> Result<Topic, Failure> {
+        if change.validate_only { done } else { self.logged(what, done) }
+    }
+
+    fn name_of(&self, topic: TopicId) -> String {
+        self.topic_name(topic).unwrap_or_else(|| topic.to_string())
+    }
+
+    fn shown(&self, named: &NamedTopic) -> String {
+        named.name.clone().or_else(|| Some(self.name_of(named.id?))).unwrap_or_default()
+    }
+}
+
+#[async_trait]
+impl TopicAdmin for Guard {
+    async fn topic(&self, named: &NamedTopic) -> Result<Topic, Failure> {
+        self.check_named(Describe, named).await?;
+        self.parts().admin.topic(named).await
+    }
+
+    async fn topic_to_show_configs(&self, named: &NamedTopic) -> Result<Topic, Failure> {
+        self.check_named(DescribeConfigs, named).await?;
+        self.parts().admin.topic(named).await
+    }
+
+    async fn topic_to_alter_configs(&self, named: &NamedTopic) -> Result<Topic, Failure> {
+        self.check_named(AlterConfigs, named).await?;
+        self.parts().admin.newest_topic(named).await
+    }
+
+    async fn newest_catalog(&self, deadline: Instant) -> Result<(), Failure> {
+        self.parts().admin.newest_catalog(deadline).await
+    }
+
+    fn topic_name(&self, topic: TopicId) -> Option<String> {
+        self.parts().admin.topic_name(topic)
+    }
+
+    async fn topics(&self, after: &str, limit: usize) -> Result<Vec<Topic>, Failure> {
+        let (mut shown, mut after) = (Vec::new(), after.to_owned());
+        loop {
+            let page = self.parts().admin.topics(&after, limit).await?;
+            let last = page.last().filter(|_| page.len() == limit).map(|it| it.name.clone());
+            for topic in page {
+                if shown.len() < limit && self.may(Describe, Resource::topic(&topic.name))? {
+                    shown.push(topic);
+                }
+            }
+            let Some(last) = last.filter(|_| shown.len() < limit) else { return Ok(shown) };
+            after = last;
+        }
+    }
+
+    async fn create_topic(
+        &self,
+        topic: NewTopic,
+        change: ConfigOperation,
+    ) -> Result<Topic, Failure> {
+        if !self.is_exempt && self.acls_allow(Create, Resource::CLUSTER) != Ok(true) {
+            self.check(Create, Resource::topic(&topic.name))?;
+        }
+        let what = format!("create topic {}", topic.name);
+        self.logged_unless_dry(
+            &what,
+            change,
+            self.recording(&what).create_topic(topic, change).await,
+        )
+    }
+
+    async fn delete_topic(
+        &self,
+        topic: &NamedTopic,
+        change: ConfigOperation,
+    ) -> Result<Topic, Failure> {
+        self.check_named(Delete, topic).await?;
+        let what = format!("delete topic {}", self.shown(topic));
+        self.logged_unless_dry(
+            &what,
+            change,
+            self.recording(&what).delete_topic(topic, change).await,
+        )
+    }
+
+    async fn add_partitions(
+        &self,
+        topic: &NamedTopic,
+        total: i32,
+        change: ConfigOperation,
+    ) -> Result<Topic, Failure> {
+        self.check_named(Alter, topic).await?;
+        let what = format!("raise topic {} to {total} partitions", self.shown(topic));
+        let grown = self.recording(&what).add_partitions(topic, total, change).await;
+        self.logged_unless_dry(&what, change, grown)
+    }
+
+    async fn alter_configs(
+        &self,
+        configs: NewConfigs,
+        change: ConfigOperation,
+    ) -> Result<Topic, Failure> {
+        self.check_id(AlterConfigs, configs.topic).await?;
+        let edits = configs.ops.iter().map(|(key, value)| match value {
+            Some(value) => format!("{key}={value}"),
+            None => format!("{key} to its default"),
+        });
+        let edits = edits.collect::<Vec<_>>().join(", ");
+        let what = format!("alter topic {}: {edits}", self.name_of(configs.topic));
+        self.logged_unless_dry(
+            &what,
+            change,
+            self.recording(&what).alter_configs(configs, change).await,
+        )
+    }
+}
+
+#[async_trait]
+impl OffsetAdmin for Guard {
+    async fn delete_records(
+        &self,
+        at: TopicPartition,
+        before: Option<i64>,
+        deadline: Instant,
+    ) -> Result<i64, Failure> {
+        self.check_id(Delete, at.topic).await?;
+        let start = self.parts().admin.delete_records(at, before, deadline).await?;
+        let (topic, partition) = (self.name_of(at.topic), at.partition.0);
+        self.logged(&format!("delete the records of {topic}/{partition} below {start}"), Ok(start))
+    }
+
+    async fn find_offset(
+        &self,
+        at: TopicPartition,
+        offset_spec: OffsetSpec,
+        leader_epoch: Option<i32>,
+    ) -> Result<FoundOffset, Failure> {
+        self.check_id(Describe, at.topic).await?;
+        self.parts().admin.find_offset(at, offset_spec, leader_epoch).await
+    }
+
+    async fn append_time(&self, at: TopicPartition, offset: i64) -> Result<Option<i64>, Failure> {
+        self.check_id(Describe, at.topic).await?;
+        self.parts().admin.append_time(at, offset).await
+    }
+
+    async fn epoch_end(
+        &self,
+        at: TopicPartition,
+        epoch: i32,
+        leader_epoch: Option<i32>,
+    ) -> Result<Option<EpochEnd>, Failure> {
+        self.check_id(Describe, at.topic).await?;
+        self.parts().admin.epoch_end(at, epoch, leader_epoch).await
+    }
+
+    async fn commit_offsets(
+        &self,
+        mut commit: CommitOffsets,
+        deadline: Instant,
+    ) -> Result<Commits, Failure> {
+        self.check(Read, Resource::group(&commit.group))?;
+        let denials = self.remove_unreadable(&mut commit.items).await?;
+        let is_refused = !denials.is_empty() && (commit.all_or_nothing || commit.items.is_empty());
+        let mut commits = if is_refused {
+            let skipped = Failure::new(FailureCode::NotAttempted, "another item was denied");
+            Commits { verdicts: vec![Err(skipped); commit.items.len()], read_token: Bytes::new() }
+        } else {
+            self.parts().admin.commit_offsets(commit, deadline).await?
+        };
+        denials.restore(&mut commits.verdicts);
+        Ok(commits)
+    }
+
+    async fn fetch_offsets(
+        &self,
+        group: &str,
+        wanted: WantedOffsets<'_>,
+        deadline: Instant,
+    ) -> Result<Vec<GroupCommit>, Failure> {
+        self.check(Describe, Resource::group(group))?;
+        let stored = self.parts().admin.fetch_offsets(group, wanted, deadline).await?;
+        self.describable(stored, |commit| commit.at.topic).await
+    }
+
+    async fn delete_offsets(
+        &self,
+        group: &str,
+        at: Option<Vec<TopicPartition>>,
+        actor: Actor,
+        deadline: Instant,
+    ) -> Result<(), Failure> {
+        self.check(Delete, Resource::group(group))?;
+        for at in at.as_deref().unwrap_or_default() {
+            self.check_id(Read, at.topic).await?;
+        }
+        self.parts().admin.delete_offsets(group, at, actor, deadline).await
+    }
+}
+
+#[async_trait]
+impl ErasureAdmin for Guard {
+    async fn erase_key(
+        &self,
+        erasure: KeyErasure,
+        deadline: Instant,
+    ) -> Result<ErasureProgress, Failure> {
+        let at = erasure.at;
+        self.check_id(Delete, at.topic).await?;
+        let progress = self.parts().admin.erase_key(erasure, deadline).await?;
+        if progress.pending.is_some() {
+            return Ok(progress);
+        }
+        let what = format!("erase a key in {}/{}", self.name_of(at.topic), at.partition.0);
+        self.logged(&what, Ok(progress))
+    }
+
+    async fn erase_files(
+        &self,
+        id: u64,
+        topic: TopicId,
+        node: NodeId,
+        deadline: Instant,
+    ) -> Result<Option<String>, Failure> {
+        self.check_id(Delete, topic).await?;
+        self.parts().admin.erase_files(id, topic, node, deadline).await
+    }
+}
+
+#[async_trait]
+impl ClusterAdmin for Guard {
+    fn locations(&self, topic: TopicId) -> Vec<PartitionLocation> {
+        self.parts().admin.locations(topic)
+    }
+
+    fn locator(&self) -> Box<dyn Fn(TopicId) -> Vec<PartitionLocation> + '_> {
+        self.parts().admin.locator()
+    }
+
+    async fn statuses(
+        &self,
+        topics: &[TopicId],
+        deadline: Instant,
+    ) -> BTreeMap<TopicPartition, PartitionStatus> {
+        self.parts().admin.statuses(topics, deadline).await
+    }
+
+    async fn until_led(&self, topics: &[TopicId], deadline: Instant) {
+        self.parts().admin.until_led(topics, deadline).await;
+    }
+
+    fn metadata_version(&self) -> watch::Receiver<i64> {
+        self.parts().admin.metadata_version()
+    }
+
+    async fn until_followed(&self, deadline: Instant) -> bool {
+        self.parts().admin.until_followed(deadline).await
+    }
+
+    fn hears_majority(&self) -> bool {
+        self.parts().admin.hears_majority()
+    }
+
+    fn may_be_alive_at(&self, address: &str) -> bool {
+        self.parts().admin.may_be_alive_at(address)
+    }
+
+    fn nodes(&self) -> Vec<NodeView> {
+        self.parts().admin.nodes()
+    }
+
+    async fn node_states(&self) -> Result<Vec<NodeState>, Failure> {
+        self.parts().admin.node_states().await
+    }
+
+    async fn disk_space(&self) -> Option<Space> {
+        self.check(Describe, Resource::CLUSTER).ok()?;
+        self.parts().admin.disk_space().await
+    }
+
+    async fn coordinator(&self, group: &str) -> Result<NodeView, Failure> {
+        self.check(Describe, Resource::group(group))?;
+        self.parts().admin.coordinator(group).await
+    }
+
+    async fn problems(&self) -> Result<Vec<Problem>, Failure> {
+        self.check(Describe, Resource::CLUSTER)?;
+        self.parts().admin.problems().await
+    }
+
+    async fn notes(&self) -> Vec<Problem> {
+        match self.check(Describe, Resource::CLUSTER) {
+            Ok(()) => self.parts().admin.notes().await,
+            Err(_) => Vec::new(),
+        }
+    }
+
+    async fn programs(&self, deadline: Instant) -> (Programs, Features) {
+        self.parts().admin.programs(deadline).await
+    }
+
+    async fn finish_upgrade(&self, deadline: Instant) -> Result<Features, Failure> {
+        self.check(Alter, Resource::CLUSTER)?;
+        self.logged("finish the upgrade", self.parts().admin.finish_upgrade(deadline).await)
+    }
+
+    async fn verify(
+        &self,
+        topic: &Topic,
+        deadline: Instant,
+    ) -> Result<Vec<ReplicaComparison>, Failure> {
+        self.check(Alter, Resource::CLUSTER)?;
+        self.parts().admin.verify(topic, deadline).await
+    }
+
+    async fn verify_state(&self, deadline: Instant) -> Result<Vec<StateComparison>, Failure> {
+        self.check(Alter, Resource::CLUSTER)?;
+        self.parts().admin.verify_state(deadline).await
+    }
+
+    async fn transfer_leader(
+        &self,
+        at: TopicPartition,
+        to: Option<NodeId>,
+        deadline: Instant,
+    ) -> Result<(), Failure> {
+        self.check(Alter, Resource::CLUSTER)?;
+        let what = format!("move the leader of {}/{}", self.name_of(at.topic), at.partition.0);
+        self.logged(&what, self.parts().admin.transfer_leader(at, to, deadline).await)
+    }
+}

@@ -1,0 +1,87 @@
+//! The rights that appending and reading need.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use tokio::time::Instant;
+use waymark_node_base::mutants;
+use waymark_node_state::access::Operation::{IdempotentWrite, Read, Write};
+use waymark_node_state::access::{Resource, ResourceType};
+use waymark_proto::failure::Failure;
+use waymark_proto::ids::TopicPartition;
+
+use super::guard::Guard;
+use crate::admin::NamedTopic;
+use crate::logs::{
+    Append, Appending, Batches, Freshness, ProducerInfo, ReadAt, RecordLogs, Watermarks,
+};
+use crate::refusal::no_leader;
+
+#[async_trait]
+impl RecordLogs for Guard {
+    fn append(&self, batch: Append) -> Result<Appending, Failure> {
+        if !self.is_exempt {
+            let Some(name) = self.parts().admin.topic_name(batch.at.topic) else {
+                let admin = Arc::clone(&self.parts().admin);
+                let refused = async move {
+                    admin.topic(&NamedTopic { name: None, id: Some(batch.at.topic) }).await?;
+                    Err(no_leader("this node has only just heard of the topic"))
+                };
+                return Ok(refused.boxed());
+            };
+            self.check_hiding(Write, &name)?;
+        }
+        let Some(share) = self.take_share(batch.batch.len())? else {
+            return self.parts().logs.append(batch);
+        };
+        Ok(self.parts().logs.append(batch)?.inspect(move |_| drop(share)).boxed())
+    }
+
+    async fn until_room(&self, bytes: usize) {
+        self.parts().logs.until_room(bytes).await;
+    }
+
+    async fn freshen(&self, at: TopicPartition, asked: &Freshness) -> Result<(), Failure> {
+        if !mutants::planted!("read-unchecked") {
+            self.check_id(Read, at.topic).await?;
+        }
+        self.parts().logs.freshen(at, asked).await
+    }
+
+    async fn read(&self, at: ReadAt) -> Result<Batches, Failure> {
+        if !mutants::planted!("read-unchecked") {
+            self.check_id(Read, at.at.topic).await?;
+        }
+        self.parts().logs.read(at).await
+    }
+
+    fn changed(&self, at: TopicPartition, seen: Watermarks) -> BoxFuture<'static, ()> {
+        self.parts().logs.changed(at, seen)
+    }
+
+    async fn new_producer_id(&self, deadline: Instant) -> Result<i64, Failure> {
+        if !self.is_exempt {
+            let principal = &self.caller.login.principal;
+            let writes =
+                self.control.read(|it| it.acls.allow_any(principal, Write, ResourceType::Topic));
+            if writes != Ok(true) {
+                self.check(IdempotentWrite, Resource::CLUSTER).map_err(|mut denial| {
+                    denial.message.push_str("; the right to write any topic includes it");
+                    denial
+                })?;
+            }
+        }
+        self.parts().logs.new_producer_id(deadline).await
+    }
+
+    async fn producers(&self, at: TopicPartition) -> Result<Vec<ProducerInfo>, Failure> {
+        self.check_id(Read, at.topic).await?;
+        self.parts().logs.producers(at).await
+    }
+
+    fn marks(&self, at: TopicPartition) -> Option<Watermarks> {
+        self.parts().logs.marks(at).filter(|_| self.may_describe(at.topic) == Ok(true))
+    }
+}

@@ -1,0 +1,185 @@
+//! Access control: who calls, and what the caller may do. A listener reaches the broker only
+//! through the [`Guard`] of a caller, which checks each call before it passes it on. Every decision
+//! reads the local catalog, so a change applies as soon as the node has applied its entry.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `caller` | principals, and how a caller has proved to be one |
+//! | `passwords`, `scram`, `tokens` | authentication |
+//! | `guard` | decisions and denials |
+//! | `guarded_logs`, `guarded_admin`, `guarded_groups` | the right that each call needs |
+//! | `management` | listing and changing users, ACLs and quotas |
+//! | `quotas` | rates, and each principal's share of memory |
+//! | `audit` | the log target `audit`, and its counters |
+//! | `store` | the catalog, as all of these see it |
+
+mod audit;
+mod caller;
+mod guard;
+mod guarded_admin;
+mod guarded_groups;
+mod guarded_logs;
+mod management;
+mod passwords;
+mod quotas;
+mod scram;
+mod store;
+mod tokens;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use waymark_node_base::compute::Compute;
+use waymark_node_base::mutants;
+use waymark_node_config::{AuthMode, AuthSection};
+pub use waymark_node_state::access::{
+    ANONYMOUS, AccessChange, AccessState, Acl, AuditRecord, CLUSTER_NAME, Credentials, Mechanism,
+    Operation, QuotaEntity, Rate, Rates, Resource, ResourceType,
+};
+use waymark_proto::environment::Clock;
+use waymark_proto::failure::Failure;
+
+pub use self::audit::AccessStats;
+use self::audit::AuditLog;
+pub use self::caller::{Caller, Login};
+pub use self::guard::{Guard, denied_type};
+pub use self::management::{AclVerdict, check_acl, check_quota};
+use self::passwords::Passwords;
+use self::quotas::QuotaUsage;
+pub use self::scram::{ITERATIONS, ScramExchange, credential_from_salted};
+pub use self::store::AccessStore;
+pub use self::tokens::KeySource;
+use self::tokens::Tokens;
+use crate::admin::{LOOKUP_TIME, SharedAdmin};
+use crate::groups::coordinator::SharedGroups;
+use crate::logs::SharedLogs;
+use crate::refusal::no_leader;
+
+/// The pause before a starting node asks for the newest catalog again.
+const BARRIER_PAUSE: Duration = Duration::from_millis(20);
+
+/// What access control protects, and what it depends on.
+#[derive(Debug, Clone)]
+pub struct AccessParts {
+    /// The partitions.
+    pub logs: SharedLogs,
+    /// Topics, offsets, the cluster.
+    pub admin: SharedAdmin,
+    /// Consumer groups.
+    pub groups: SharedGroups,
+    /// The catalog.
+    pub store: Arc<dyn AccessStore>,
+    /// The section `[auth]`.
+    pub settings: AuthSection,
+    /// Fetches the keys of the OIDC issuer, if there is one.
+    pub token_keys: Option<Arc<dyn KeySource>>,
+    /// The wall clock.
+    pub clock: Arc<dyn Clock>,
+    /// Where passwords are hashed.
+    pub compute: Compute,
+}
+
+/// Authenticates the callers of one node, and gives each its guard.
+#[derive(Debug)]
+pub struct AccessControl {
+    parts: AccessParts,
+    /// The lowest version of the state that decisions may use. A replica starts from its
+    /// checkpoint, in which a revoked right may still exist.
+    lowest_version: AtomicU64,
+    passwords: Passwords,
+    tokens: Tokens,
+    usage: QuotaUsage,
+    audit: AuditLog,
+}
+
+impl AccessControl {
+    /// Creates access control, which refuses passwords and ordinary users until [`Self::run`] has
+    /// seen the newest catalog.
+    #[must_use]
+    pub fn new(parts: AccessParts) -> Arc<Self> {
+        let (passwords, tokens, usage, audit) = Default::default();
+        let lowest = if mutants::planted!("restart-revives-acl") { 0 } else { u64::MAX };
+        Arc::new(Self { parts, lowest_version: lowest.into(), passwords, tokens, usage, audit })
+    }
+
+    /// Returns the handle through which a caller reaches the broker.
+    #[must_use]
+    pub fn guard(self: &Arc<Self>, caller: Caller) -> Arc<Guard> {
+        Arc::new(Guard::new(Arc::clone(self), caller))
+    }
+
+    /// Returns the section `[auth]`.
+    #[must_use]
+    pub fn settings(&self) -> &AuthSection {
+        &self.parts.settings
+    }
+
+    /// Returns the counters.
+    #[must_use]
+    pub fn stats(&self) -> &AccessStats {
+        &self.audit.stats
+    }
+
+    /// Catches up with the catalog, and keeps the keys of tokens fresh. An open node needs neither.
+    pub async fn run(&self) {
+        let catch_up = async {
+            loop {
+                if let Ok(version) = self.read_newest(AccessState::version).await {
+                    return self.lowest_version.store(version, Ordering::Relaxed);
+                }
+                sleep(BARRIER_PAUSE).await;
+            }
+        };
+        futures::join!(catch_up, self.refresh_token_keys());
+    }
+
+    /// Reads the local state, unless it may be older than one that has been read.
+    fn read<T>(&self, look: impl FnOnce(&AccessState) -> T) -> Result<T, Failure> {
+        let seen = self.read_local(|state| {
+            let lowest = self.lowest_version.fetch_max(state.version(), Ordering::Relaxed);
+            (state.version() >= lowest).then(|| look(state))
+        });
+        seen?.ok_or_else(|| no_leader("this node has yet to read the newest users and ACLs"))
+    }
+
+    /// Reads a state that has every change which was committed before the call.
+    async fn read_newest<T>(&self, look: impl FnOnce(&AccessState) -> T) -> Result<T, Failure> {
+        self.parts.admin.newest_catalog(Instant::now() + LOOKUP_TIME).await?;
+        self.read_local(look)
+    }
+
+    fn read_local<T>(&self, look: impl FnOnce(&AccessState) -> T) -> Result<T, Failure> {
+        let (mut look, mut seen) = (Some(look), None);
+        self.parts.store.read(&mut |state| seen = look.take().map(|look| look(state)))?;
+        seen.ok_or_else(crate::refusal::unexpected)
+    }
+}
+
+/// Returns whether no ACL applies to a principal: it is listed, or it is a node.
+fn is_super_user(settings: &AuthSection, principal: &str) -> bool {
+    principal.starts_with(caller::NODE) || settings.super_users.iter().any(|it| it == principal)
+}
+
+fn acls_allow(
+    state: &AccessState,
+    principal: &str,
+    operation: Operation,
+    on: Resource<'_>,
+) -> bool {
+    state.acls.deciding(principal, operation, on).is_some_and(|acl| !acl.denies)
+}
+
+/// Returns whether a group may give a topic's partitions to a member of this principal.
+pub(crate) fn may_be_assigned(
+    settings: &AuthSection,
+    state: &AccessState,
+    principal: &str,
+    topic: &str,
+) -> bool {
+    settings.mode != AuthMode::Enforce
+        || is_super_user(settings, principal)
+        || acls_allow(state, principal, Operation::Read, Resource::topic(topic))
+        || mutants::planted!("assigned-but-unreadable")
+}

@@ -1,0 +1,72 @@
+//! The catalog as access control reads and changes it, and the broker's implementation of that.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use waymark_node_state::CatalogCommand;
+use waymark_node_state::access::{AccessChange, AccessState, AuditRecord};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::NodeId;
+
+use crate::Broker;
+use crate::admin::TopicAdmin;
+
+/// What access control needs of a broker besides the calls that it guards.
+#[async_trait]
+pub trait AccessStore: Debug + Send + Sync + 'static {
+    /// Shows `look` the local state once.
+    ///
+    /// # Errors
+    /// If this node has no catalog now.
+    fn read(&self, look: &mut dyn FnMut(&AccessState)) -> Result<(), Failure>;
+
+    /// Watches a counter that rises whenever the local state may have changed.
+    fn changes(&self) -> watch::Receiver<u64>;
+
+    /// Commits a change, and returns the nodes that have not confirmed it.
+    async fn change(
+        &self,
+        change: AccessChange,
+        record: AuditRecord,
+        deadline: Instant,
+    ) -> Result<Vec<NodeId>, Failure>;
+
+    /// Returns a handle whose change of a topic leaves this record in the history.
+    fn recording(self: Arc<Self>, record: AuditRecord) -> Arc<dyn TopicAdmin>;
+
+    /// Returns how many more bytes of batches may wait for the disks.
+    fn free_bytes(&self) -> usize;
+}
+
+#[async_trait]
+impl AccessStore for Broker {
+    fn read(&self, look: &mut dyn FnMut(&AccessState)) -> Result<(), Failure> {
+        self.core.catalog(|catalog| look(catalog.access()))
+    }
+
+    fn changes(&self) -> watch::Receiver<u64> {
+        self.core.notifier.catalog()
+    }
+
+    async fn change(
+        &self,
+        change: AccessChange,
+        record: AuditRecord,
+        deadline: Instant,
+    ) -> Result<Vec<NodeId>, Failure> {
+        let command = CatalogCommand::Audited(record, Box::new(CatalogCommand::Access(change)));
+        self.core.change_catalog(command, FailureCode::InvalidArgument, deadline).await?;
+        Ok(self.core.announce_catalog(deadline).await)
+    }
+
+    fn recording(self: Arc<Self>, record: AuditRecord) -> Arc<dyn TopicAdmin> {
+        Arc::new(Self { core: Arc::clone(&self.core), audit: Some(Arc::new(record)) })
+    }
+
+    fn free_bytes(&self) -> usize {
+        self.core.free_bytes()
+    }
+}

@@ -1,0 +1,185 @@
+//! Declares the settings of TLS and of access control, and checks them against each other.
+
+use std::time::Duration;
+
+use super::Config;
+use super::advertised::is_loopback;
+use super::section::{
+    Legal, any_text, any_word, between, derived_or_between, either, not_empty, section,
+};
+use super::value::words;
+
+words! {
+    /// Whether a listener speaks TLS.
+    TlsUse = "required, optional or off" {
+        /// Plaintext gets only health checks.
+        Required = "required",
+        /// The first byte of a connection selects TLS or plaintext.
+        Optional = "optional",
+        /// Plaintext only.
+        Off = "off",
+    }
+}
+
+words! {
+    /// What a node does with ACLs.
+    AuthMode = "open, report or enforce" {
+        /// Everybody may do everything.
+        Open = "open",
+        /// Logs what the ACLs would deny.
+        Report = "report",
+        /// Denies what no ACL allows.
+        Enforce = "enforce",
+    }
+}
+
+words! {
+    /// The part of a certificate that names its user.
+    CertificateName = "cn, dns, uri or subject" {
+        /// The subject's common name.
+        CommonName = "cn",
+        /// The first DNS name.
+        Dns = "dns",
+        /// The first URI.
+        Uri = "uri",
+        /// The whole subject, as Kafka writes it.
+        Subject = "subject",
+    }
+}
+
+section! {
+    /// TLS. `waymark cert init` makes the files, and docs/security.md is the guide.
+    TlsSection = "tls" {
+        /// Directory with this node's tls.crt and tls.key, and with ca.crt. Empty: no TLS.
+        dir: String = String::new(), any_text();
+        /// TLS at `listen.client`, once `dir` is set. Use optional while clients move to TLS.
+        client: TlsUse = TlsUse::Required, any_word();
+        /// Mutual TLS between nodes, once `dir` is set. Use optional while nodes move to TLS.
+        peer: TlsUse = TlsUse::Required, any_word();
+        /// TLS at `metrics.address`. /health always answers plaintext too.
+        metrics: TlsUse = TlsUse::Off, any_word();
+        /// Directory with another tls.crt and tls.key to show to clients, such as a public CA's.
+        public_dir: String = String::new(), any_text();
+        /// File of the cluster's CAs, in place of ca.crt.
+        ca_file: String = String::new(), any_text();
+        /// File of further CAs, which may issue the certificates of users but not of nodes.
+        client_ca_file: String = String::new(), any_text();
+        /// Serve a TLS client without certificate, password or token, as User:ANONYMOUS.
+        allow_anonymous: bool = false, either();
+        /// Interval at which the files are read again.
+        reload_interval: Duration = Duration::from_secs(10),
+            between(Duration::from_millis(100), Duration::from_secs(3600));
+    }
+}
+
+fn principals() -> Legal<Vec<String>> {
+    let is_legal =
+        |name: &String| name.strip_prefix("User:").is_some_and(|it| !["", "*"].contains(&it));
+    Legal {
+        words: "a list of principals, such as [\"User:admin\"]".to_owned(),
+        holds: Box::new(move |all| all.iter().all(is_legal)),
+    }
+}
+
+fn url_of_keys() -> Legal<String> {
+    let is_local = |url: &str| {
+        let rest = ["http://127.0.0.1", "http://localhost"].map(|host| url.strip_prefix(host));
+        let rest = rest.into_iter().flatten().next();
+        rest.is_some_and(|rest| rest.starts_with([':', '/']) && !rest.contains('@'))
+    };
+    Legal {
+        words: "an https URL, an http URL of this machine, or empty".to_owned(),
+        holds: Box::new(move |url| url.is_empty() || url.starts_with("https://") || is_local(url)),
+    }
+}
+
+section! {
+    /// Who may do what. Give all nodes the same values.
+    AuthSection = "auth" {
+        /// With open, everybody may do everything. With report too, but the log says what the ACLs
+        /// would deny. With enforce, a call needs an ACL that allows it.
+        mode: AuthMode = AuthMode::Open, any_word();
+        /// Principals to which no ACL applies. The first administrator is one of them.
+        super_users: Vec<String> = Vec::new(), principals();
+        /// Part of a client's certificate that names its user.
+        certificate_name: CertificateName = CertificateName::CommonName, any_word();
+        /// Maximum connections of one authenticated principal to this node. 0 means half of
+        /// `listen.connections`. Super users have no such limit.
+        connections_per_principal: u32 = 0, derived_or_between(1, 1_000_000);
+        /// Issuer of OIDC tokens, as their claim iss has it. Empty: no tokens are accepted.
+        oidc_issuer: String = String::new(), any_text();
+        /// Audience that the claim aud of a token must contain.
+        oidc_audience: String = String::new(), any_text();
+        /// URL of the issuer's public keys (JWKS).
+        oidc_jwks_url: String = String::new(), url_of_keys();
+        /// File of the CAs that the server of that URL must have. Empty: those of the system.
+        oidc_ca_file: String = String::new(), any_text();
+        /// Claim of a token that names its user.
+        oidc_principal_claim: String = "sub".to_owned(), not_empty();
+    }
+}
+
+impl TlsSection {
+    /// Returns what a listener with this setting does: without certificates, nothing.
+    #[must_use]
+    pub fn in_effect(&self, setting: TlsUse) -> TlsUse {
+        if self.dir.is_empty() { TlsUse::Off } else { setting }
+    }
+}
+
+impl Config {
+    /// Returns whether a caller can be anybody else than `User:ANONYMOUS`, or ACLs are read.
+    #[must_use]
+    pub fn is_secured(&self) -> bool {
+        let has_login = self.all_kafka_listeners().iter().any(|it| it.protocol.has_sasl());
+        !self.tls.dir.is_empty() || self.auth.mode != AuthMode::Open || has_login
+    }
+
+    /// Describes what others can reach without TLS or without ACLs. Empty if there is nothing.
+    #[must_use]
+    pub fn unprotected(&self) -> Vec<String> {
+        let (tls, mode) = (&self.tls, self.auth.mode);
+        let mut listeners = vec![(
+            "listen.client".to_owned(),
+            self.listen.client.clone(),
+            tls.in_effect(tls.client),
+        )];
+        listeners.extend(self.all_kafka_listeners().into_iter().map(|it| {
+            let tls = if it.protocol.has_tls() { TlsUse::Required } else { TlsUse::Off };
+            (format!("the Kafka listener {:?}", it.name), it.address, tls)
+        }));
+        let has_clients = listeners.iter().any(|(_, address, _)| !is_loopback(address));
+        listeners.push((
+            "listen.peer".to_owned(),
+            self.listen.peer.clone(),
+            tls.in_effect(tls.peer),
+        ));
+        let metrics = self.metrics.listens_at().map(str::to_owned);
+        listeners.extend(metrics.map(|at| ("metrics.address".to_owned(), at, tls.metrics)));
+        let is_exposed =
+            |(_, at, tls): &(_, String, _)| *tls != TlsUse::Required && !is_loopback(at);
+        let plaintext = listeners.into_iter().filter(is_exposed);
+        let plaintext = plaintext.map(|(name, at, _)| format!("{name} at {at} takes plaintext"));
+        let unchecked = format!("auth.mode is {mode}, so every client may do everything");
+        plaintext.chain((has_clients && mode != AuthMode::Enforce).then_some(unchecked)).collect()
+    }
+
+    /// Returns the first contradiction among the settings of security.
+    pub(super) fn security_contradiction(&self) -> Option<String> {
+        let (tls, auth) = (&self.tls, &self.auth);
+        let needs_files = [&tls.public_dir, &tls.ca_file, &tls.client_ca_file]
+            .iter()
+            .any(|path| !path.is_empty())
+            || tls.metrics != TlsUse::Off
+            || self.all_kafka_listeners().iter().any(|listener| listener.protocol.has_tls());
+        let oidc = [&auth.oidc_issuer, &auth.oidc_audience, &auth.oidc_jwks_url];
+        let why = if needs_files && tls.dir.is_empty() {
+            "a setting asks for TLS, but tls.dir is empty: make the files with `waymark cert init`"
+        } else if oidc.iter().any(|it| it.is_empty() != auth.oidc_issuer.is_empty()) {
+            "OIDC needs all of auth.oidc_issuer, auth.oidc_audience and auth.oidc_jwks_url"
+        } else {
+            return None;
+        };
+        Some(why.to_owned())
+    }
+}

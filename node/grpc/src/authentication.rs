@@ -1,0 +1,238 @@
+//! Finds out who calls: from the connection's certificate, from the header `authorization`, or from
+//! the node that has forwarded the call. Also ends a stream whose credential is no longer valid.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::task::Poll;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use futures::future::FusedFuture as _;
+use futures::{FutureExt as _, StreamExt as _};
+use http::header::AUTHORIZATION;
+use http::{HeaderMap, HeaderValue, Response};
+use http_body_util::{BodyStream, StreamBody};
+use tokio::time::sleep;
+use tonic::Status;
+use tonic::body::Body;
+use waymark_node_base::mutants;
+use waymark_node_broker::access::{AccessControl, Caller, Login};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::secret::Secret;
+use waymark_proto::transport::TlsPeer;
+
+use super::ApiParts;
+use super::budget::last_frame;
+use super::call::{CLIENT_ID, HOP};
+use super::refusal::refuse;
+
+/// The address of the original client, sent together with [`HOP`].
+const CLIENT_ADDRESS: &str = "waymark-client-address";
+/// The principal of the original client, in Base64, sent together with [`HOP`].
+const PRINCIPAL: &str = "waymark-principal";
+/// Maximum length of a client id, in characters.
+const MAX_CLIENT_ID: usize = 1024;
+
+const NEEDS_TLS: &str = "this port requires TLS: set security.protocol=SSL or SASL_SSL, and \
+    ssl.ca.location; a command reads them from --profile FILE";
+const NEEDS_CREDENTIAL: &str = "this call needs a credential: set ssl.certificate.location and \
+    ssl.key.location, or security.protocol=SASL_SSL with sasl.username and sasl.password";
+const MALFORMED: &str = "the header authorization must be Basic with USER:PASSWORD in Base64, or \
+    Bearer with a token";
+
+/// What the client listener demands of a connection.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct ClientPolicy {
+    /// Plaintext gets only health checks.
+    pub requires_tls: bool,
+    /// A TLS client needs no credential.
+    pub allows_anonymous: bool,
+}
+
+impl ClientPolicy {
+    /// Returns whether a connection is served without a password or a token.
+    #[must_use]
+    pub fn admits(self, tls: Option<&TlsPeer>) -> bool {
+        match tls {
+            Some(peer) => self.allows_anonymous || Login::of_certificate(peer).is_some(),
+            None => !self.requires_tls,
+        }
+    }
+}
+
+/// A credential in a call's metadata.
+enum Presented {
+    Password(String, Secret),
+    Token(Secret),
+}
+
+fn presented(value: &HeaderValue) -> Option<Presented> {
+    let (scheme, rest) = value.to_str().ok()?.split_once(' ')?;
+    if scheme.eq_ignore_ascii_case("bearer") {
+        return Some(Presented::Token(rest.trim().into()));
+    }
+    let pair =
+        STANDARD.decode(rest.trim()).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+    let (user, password) = std::str::from_utf8(&pair).ok()?.split_once(':')?;
+    Some(Presented::Password(user.to_owned(), password.into()))
+}
+
+/// Returns the login of a request over TLS. A password or a token overrides a certificate.
+///
+/// # Errors
+/// If the credential is wrong; retriably, while this node cannot check it.
+pub async fn login_over_tls(
+    access: &AccessControl,
+    headers: &HeaderMap,
+    peer: &TlsPeer,
+    from: Option<SocketAddr>,
+) -> Result<Login, Failure> {
+    let Some(value) = headers.get(AUTHORIZATION) else {
+        return Ok(Login::of_certificate(peer).unwrap_or_default());
+    };
+    match presented(value).ok_or_else(|| refuse(FailureCode::Unauthenticated, MALFORMED))? {
+        Presented::Password(user, password) => access.check_password(&user, password, from).await,
+        Presented::Token(token) => access.check_token(&token, from).await,
+    }
+}
+
+fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    headers.get(name)?.to_str().ok()
+}
+
+fn client_id(headers: &HeaderMap) -> String {
+    text(headers, CLIENT_ID).unwrap_or_default().chars().take(MAX_CLIENT_ID).collect()
+}
+
+/// Authenticates the caller of a request at the client listener.
+pub(super) async fn of_client(
+    parts: &ApiParts,
+    headers: &HeaderMap,
+    tls: Option<&TlsPeer>,
+    remote: Option<SocketAddr>,
+) -> Result<Caller, Failure> {
+    let login = match tls {
+        Some(peer) => login_over_tls(&parts.access, headers, peer, remote).await?,
+        None if parts.policy.requires_tls => {
+            return Err(refuse(FailureCode::Unauthenticated, NEEDS_TLS));
+        }
+        None => Login::default(),
+    };
+    // Open nodes forward to this listener, as released ones do.
+    let trusts_hop =
+        !parts.channels.uses_peer_listener() || mutants::planted!("hop-header-trusted");
+    let forwarded = headers.contains_key(HOP).then(|| forwarded(headers)).filter(|_| trusts_hop);
+    let address = forwarded.and_then(|caller| caller.address).or(remote);
+    Ok(Caller { login, client_id: client_id(headers), address })
+}
+
+/// Returns the refusal of a caller that has no credential, and needs one.
+pub(super) fn needs_credential() -> Failure {
+    refuse(FailureCode::Unauthenticated, NEEDS_CREDENTIAL)
+}
+
+/// Returns the caller as the node that has forwarded the call describes it.
+pub(super) fn forwarded(headers: &HeaderMap) -> Caller {
+    let principal = text(headers, PRINCIPAL).and_then(|text| STANDARD.decode(text).ok());
+    let principal = principal.and_then(|bytes| String::from_utf8(bytes).ok());
+    let login = match principal {
+        _ if mutants::planted!("forwarding-skips-acls") => Login::vouched_for("Node:0"),
+        Some(principal) => Login::vouched_for(&principal),
+        None => Login::default(),
+    };
+    let address = text(headers, CLIENT_ADDRESS).and_then(|address| address.parse().ok());
+    Caller { login, client_id: client_id(headers), address }
+}
+
+/// Marks a request as forwarded, and describes its caller in it. No credential travels on.
+pub(super) fn vouch(caller: &Caller, headers: &mut HeaderMap) {
+    let principal = Some(caller.login.principal()).filter(|_| !caller.login.is_anonymous());
+    headers.remove(AUTHORIZATION);
+    for (name, value) in [
+        (HOP, Some("1".to_owned())),
+        (PRINCIPAL, principal.map(|principal| STANDARD.encode(principal.as_bytes()))),
+        (CLIENT_ADDRESS, Some(caller.address_text())),
+        (CLIENT_ID, Some(caller.client_id.clone())),
+    ] {
+        match value.and_then(|value| HeaderValue::try_from(value).ok()) {
+            Some(value) => headers.insert(name, value),
+            None => headers.remove(name),
+        };
+    }
+}
+
+/// Resolves once a login's password is revoked, or its token has expired.
+pub(super) async fn until_invalid(access: &AccessControl, login: &Login) {
+    match access.remaining_life(login) {
+        Some(life) => sleep(life).await,
+        None => access.until_revoked(login).await,
+    }
+}
+
+/// Returns the status for a call whose login has ended. It has no failure code: batches in flight
+/// may have been appended, and the client's next call learns the rest.
+pub(super) fn login_ended() -> Status {
+    Status::unavailable("the password has been changed, or the token has expired")
+}
+
+/// Fails a request whose login ends before it has arrived. A caller could otherwise open a call,
+/// and send its message after a revocation.
+pub(super) fn request_while_valid(body: Body, access: &Arc<AccessControl>, login: &Login) -> Body {
+    if !login.can_end() {
+        return body;
+    }
+    let (access, login, mut frames) = (Arc::clone(access), login.clone(), BodyStream::new(body));
+    let mut invalid = async move { until_invalid(&access, &login).await }.boxed().fuse();
+    Body::new(StreamBody::new(futures::stream::poll_fn(move |cx| {
+        if invalid.is_terminated() || invalid.poll_unpin(cx).is_ready() {
+            return Poll::Ready(Some(Err(login_ended())));
+        }
+        frames.poll_next_unpin(cx)
+    })))
+}
+
+/// Ends a response stream with its login.
+pub(super) fn while_valid(
+    response: Response<Body>,
+    access: Arc<AccessControl>,
+    login: Login,
+) -> Response<Body> {
+    if !login.can_end() || http_body::Body::is_end_stream(response.body()) {
+        return response;
+    }
+    response.map(|body| {
+        let invalid = async move { until_invalid(&access, &login).await };
+        // The transport stops at the first trailers, so these follow only a stream that was cut.
+        let end = futures::stream::iter([last_frame(&login_ended())]);
+        Body::new(StreamBody::new(BodyStream::new(body).take_until(invalid).chain(end)))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_forwarded_call_has_its_caller_and_no_credential() {
+        let login = Login::of_certificate(&TlsPeer::user("jörg")).unwrap();
+        let caller =
+            Caller { login, client_id: "app".into(), address: "10.0.0.7:5000".parse().ok() };
+        let mut headers =
+            HeaderMap::from_iter([(AUTHORIZATION, HeaderValue::from_static("Basic x"))]);
+        vouch(&caller, &mut headers);
+        assert_eq!((forwarded(&headers), headers.get(AUTHORIZATION)), (caller, None));
+        vouch(&Caller::default(), &mut headers);
+        assert_eq!(forwarded(&headers), Caller::default(), "a client's own header is dropped");
+    }
+
+    #[test]
+    fn a_password_may_have_a_colon_and_no_header_causes_a_panic() {
+        let read = presented(&HeaderValue::from_static("basic YTpiOmM="));
+        assert!(
+            matches!(read, Some(Presented::Password(user, it)) if user == "a" && it.expose() == "b:c")
+        );
+        bolero::check!().for_each(|bytes: &[u8]| {
+            drop(HeaderValue::from_bytes(&[b"Basic ", bytes].concat()).map(|it| presented(&it)));
+        });
+    }
+}

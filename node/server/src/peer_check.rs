@@ -1,0 +1,69 @@
+//! Lets a call at the peer listener pass only as a node that its connection's certificate names.
+
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use futures::future::{Either, Ready, ready};
+use http::{HeaderMap, Request, Response};
+use tonic::Status;
+use tonic::body::Body;
+use tower::Service;
+use waymark_node_base::mutants;
+use waymark_node_consensus::FROM_HEADER;
+use waymark_proto::ids::NodeId;
+use waymark_proto::transport::TlsPeer;
+
+/// Returns why a connection is none of a node of this cluster.
+pub(super) fn refusal(tls: Option<&TlsPeer>, requires_tls: bool) -> Option<&'static str> {
+    match tls {
+        None if requires_tls => Some(
+            "listen.peer requires TLS: give the calling node tls.dir, or set tls.peer = \
+             \"optional\" while nodes move to TLS",
+        ),
+        Some(peer) if peer.nodes.is_empty() => Some(
+            "the certificate is a user's or another cluster's, and listen.peer is only for this \
+             cluster's nodes: clients belong at listen.client",
+        ),
+        _ => None,
+    }
+}
+
+fn check(tls: Option<&TlsPeer>, headers: &HeaderMap, requires_tls: bool) -> Result<(), Status> {
+    if let Some(why) = refusal(tls, requires_tls) {
+        return Err(Status::unauthenticated(why));
+    }
+    // A forwarded call names no sender, and the peer service refuses a call without one.
+    let (Some(peer), Some(claimed)) = (tls, headers.get(FROM_HEADER)) else { return Ok(()) };
+    let claimed = claimed.to_str().ok().and_then(|text| text.parse().ok()).map(NodeId);
+    if claimed.is_some_and(|node| peer.nodes.contains(&node))
+        || mutants::planted!("from-header-trusted")
+    {
+        return Ok(());
+    }
+    Err(Status::unauthenticated("the certificate is another node's: give each node its own"))
+}
+
+/// Wraps the services of the peer listener.
+#[derive(Debug, Clone)]
+pub(super) struct PeerCheck<S> {
+    pub(super) service: S,
+    pub(super) requires_tls: bool,
+}
+
+impl<S: Service<Request<Body>, Response = Response<Body>>> Service<Request<Body>> for PeerCheck<S> {
+    type Response = Response<Body>;
+    type Error = S::Error;
+    type Future = Either<S::Future, Ready<Result<Response<Body>, S::Error>>>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.service.poll_ready(cx)
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        let tls = request.extensions().get::<Option<Arc<TlsPeer>>>().and_then(Option::as_deref);
+        match check(tls, request.headers(), self.requires_tls) {
+            Ok(()) => Either::Left(self.service.call(request)),
+            Err(status) => Either::Right(ready(Ok(status.into_http()))),
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! Opens the listeners of a node on top of its broker, with access control between them.
+
+use std::sync::Arc;
+
+use tokio_util::sync::CancellationToken;
+use waymark_node_broker::Broker;
+use waymark_node_broker::access::{AccessControl, AccessParts, KeySource};
+use waymark_node_budget::Budget;
+use waymark_node_config::{AuthMode, Config, TlsUse};
+use waymark_node_consensus::Consensus;
+use waymark_node_consensus::env::Env;
+use waymark_node_grpc::{ApiParts, NodeChannels, routes};
+use waymark_node_kafka::{KafkaListener, KafkaParts, ListenerSettings};
+use waymark_proto::ids::NodeId;
+use waymark_proto::transport::Accept;
+
+use super::listener::{Arrivals, Listener};
+use super::tls::{Port, Tls};
+use super::{Incoming, health, options};
+
+/// What the listeners share.
+pub(super) struct Serving<'a> {
+    config: &'a Config,
+    env: &'a Env,
+    consensus: &'a Consensus,
+    tls: Option<Arc<Tls>>,
+    budget: Budget,
+    channels: Arc<NodeChannels>,
+    pub(super) access: Arc<AccessControl>,
+    /// Signals to client streams that shutdown has begun.
+    pub(super) draining: CancellationToken,
+}
+
+impl<'a> Serving<'a> {
+    pub(super) fn new(
+        config: &'a Config,
+        env: &'a Env,
+        consensus: &'a Consensus,
+        broker: &Broker,
+        tls: Option<Arc<Tls>>,
+        token_keys: Option<Arc<dyn KeySource>>,
+    ) -> Self {
+        let broker = Arc::new(broker.clone());
+        let access = AccessControl::new(AccessParts {
+            logs: Arc::clone(&broker) as _,
+            admin: Arc::clone(&broker) as _,
+            groups: Arc::clone(&broker) as _,
+            store: Arc::clone(&broker) as _,
+            settings: config.auth.clone(),
+            token_keys,
+            clock: Arc::clone(&env.clock),
+            compute: env.compute,
+        });
+        let peers = config.listed_nodes().into_iter().map(|node| (NodeId(node.id), node.peer));
+        let peers = config.is_secured().then(|| peers.collect());
+        let channels = Arc::new(NodeChannels::new(Arc::clone(&env.dial), broker, peers));
+        let (budget, draining) = (options::clients(config), CancellationToken::new());
+        log_openness(config);
+        Self { config, env, consensus, tls, budget, channels, access, draining }
+    }
+
+    fn acceptor(&self, port: Port) -> Option<Arc<dyn Accept>> {
+        self.tls.as_ref()?.acceptor(port)
+    }
+
+    fn budget_by_address(&self) -> Budget {
+        self.budget.limiting_addresses(self.config.listen.connections_per_address as usize)
+    }
+
+    /// Opens the client listener and the peer listener.
+    pub(super) async fn grpc(&self, clients: Incoming, peers: Incoming) -> (Listener, Listener) {
+        let Self { config, env, consensus, .. } = *self;
+        let policy = options::policy(config, config.tls.client);
+        let parts = ApiParts {
+            node: NodeId(config.node.id),
+            cluster: consensus.cluster_id(),
+            access: Arc::clone(&self.access),
+            policy,
+            budget: self.budget.clone(),
+            channels: Arc::clone(&self.channels),
+            random: Arc::clone(&env.random),
+            clock: Arc::clone(&env.clock),
+            draining: self.draining.clone(),
+        };
+        let (for_clients, for_peers) = routes(parts, consensus.peer_routes());
+        let arrivals = Arrivals {
+            incoming: peers,
+            budget: options::peers(config),
+            tls: self.acceptor(Port::Peer),
+        };
+        let peers = Listener::for_peers(
+            for_peers,
+            arrivals,
+            config.tls.in_effect(config.tls.peer) == TlsUse::Required,
+        );
+        let (reporter, health_service) = tonic_health::server::health_reporter();
+        health::begin(&reporter).await;
+        // An open node keeps the limits that released ones had.
+        let is_limited = config.auth.mode == AuthMode::Enforce;
+        let budget = if is_limited { self.budget_by_address() } else { self.budget.clone() };
+        let arrivals = Arrivals { incoming: clients, budget, tls: self.acceptor(Port::Client) };
+        let streams = is_limited.then_some(config.listen.streams_per_connection);
+        let clients = Listener::for_clients(
+            for_clients.add_service(health_service),
+            arrivals,
+            policy,
+            streams,
+        );
+        tokio::spawn(health::report(reporter, consensus.clone(), self.draining.clone()));
+        (clients, peers)
+    }
+
+    /// Opens the Kafka listeners, if there are any.
+    pub(super) fn kafka(&self, incoming: Vec<Incoming>) -> Option<KafkaListener> {
+        let allows_anonymous = self.config.tls.allow_anonymous;
+        let settings = self.config.all_kafka_listeners().into_iter().map(|listener| {
+            let needs_certificate = !listener.protocol.has_sasl() && !allows_anonymous;
+            ListenerSettings {
+                addresses: options::kafka_addresses(&listener),
+                tls: self
+                    .acceptor(Port::Kafka { needs_certificate })
+                    .filter(|_| listener.protocol.has_tls()),
+                mechanisms: listener.mechanisms,
+                allows_anonymous,
+            }
+        });
+        let listeners: Vec<_> = settings.zip(incoming).collect();
+        let parts = KafkaParts {
+            node: NodeId(self.config.node.id),
+            cluster: self.consensus.cluster_id(),
+            access: Arc::clone(&self.access),
+            broker: options::broker(self.config),
+            budget: self.budget_by_address(),
+            other_nodes: Arc::clone(&self.channels) as _,
+        };
+        (!listeners.is_empty()).then(|| KafkaListener::open(parts, listeners))
+    }
+}
+
+fn log_openness(config: &Config) {
+    if let Some(note) = options::openness(config) {
+        tracing::warn!(why = note.message, "this node is open");
+    } else if !config.is_secured() {
+        tracing::info!("this node is open, but only to its own machine: see docs/security.md");
+    }
+}

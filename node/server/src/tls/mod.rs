@@ -1,0 +1,200 @@
+//! A node's TLS: keeps its certificates current, secures its listeners and its connections to
+//! peers, and tells operators what is wrong or due.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `certificate` | the names and dates in a certificate |
+//! | `key_set` | reading and checking the files |
+//! | `accept`, `dial` | the two sides of a handshake |
+//! | `trusted` | the end of a connection whose certificate is no longer trusted |
+
+mod accept;
+mod certificate;
+mod dial;
+mod key_set;
+mod trusted;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::time::sleep;
+use waymark_node_config::{CertificateName, Config, TlsSection, TlsUse};
+use waymark_node_consensus::env::Env;
+use waymark_node_consensus::{Consensus, Note};
+use waymark_proto::ids::NodeId;
+use waymark_proto::tls::TlsError;
+use waymark_proto::transport::Accept;
+
+use self::accept::Acceptor;
+pub(crate) use self::accept::Port;
+pub use self::certificate::{Certificate, node_name};
+use self::dial::PeerDial;
+use self::key_set::KeySet;
+
+/// Steps of clients' handshakes that run before other tasks have their turn, about 1 ms each.
+const HANDSHAKE_TURNS: usize = 4;
+
+/// The certificates of one node.
+#[derive(Debug)]
+pub(crate) struct Tls {
+    node: NodeId,
+    settings: TlsSection,
+    user_name: CertificateName,
+    sets: watch::Sender<Arc<KeySet>>,
+    /// The set with which the node started. No later one may be of another cluster.
+    first: Arc<KeySet>,
+    /// Why the files are not in use, if they are not.
+    reload_failure: Mutex<Option<TlsError>>,
+    /// Why the last handshake with a peer has failed.
+    dial_failures: Mutex<BTreeMap<NodeId, TlsError>>,
+    /// Has a permit for each of [`HANDSHAKE_TURNS`].
+    turns: tokio::sync::Semaphore,
+}
+
+/// Checks the files in a directory as the node would at its start.
+///
+/// # Errors
+/// The error says why the node would refuse them.
+pub fn check_node_files(directory: String, node: NodeId) -> Result<(), TlsError> {
+    KeySet::read(&TlsSection { dir: directory, ..TlsSection::default() }, node).map(drop)
+}
+
+impl Tls {
+    /// Reads the node's files if it has any, and makes `env` dial peers over TLS.
+    pub(crate) async fn open(
+        config: &Config,
+        env: &mut Env,
+    ) -> Result<Option<Arc<Self>>, TlsError> {
+        let (node, settings) = (NodeId(config.node.id), config.tls.clone());
+        if settings.dir.is_empty() {
+            return Ok(None);
+        }
+        let first = Arc::new(read(&settings, node, env).await?);
+        let tls = Arc::new(Self {
+            node,
+            settings,
+            user_name: config.auth.certificate_name,
+            sets: watch::Sender::new(Arc::clone(&first)),
+            first,
+            reload_failure: Mutex::default(),
+            dial_failures: Mutex::default(),
+            turns: tokio::sync::Semaphore::new(HANDSHAKE_TURNS),
+        });
+        if config.tls.peer != TlsUse::Off {
+            let nodes = config.listed_nodes().into_iter().map(|node| (node.peer, NodeId(node.id)));
+            let (plain, nodes) = (Arc::clone(&env.dial), Arc::new(nodes.collect()));
+            env.dial = Arc::new(PeerDial { tls: Arc::clone(&tls), plain, nodes });
+        }
+        Ok(Some(tls))
+    }
+
+    /// Returns the handshake of a listener, unless its setting turns TLS off.
+    pub(crate) fn acceptor(self: &Arc<Self>, port: Port) -> Option<Arc<dyn Accept>> {
+        let setting = match port {
+            Port::Client => self.settings.client,
+            Port::Peer => self.settings.peer,
+            Port::Metrics => self.settings.metrics,
+            Port::Kafka { .. } => TlsUse::Required,
+        };
+        (setting != TlsUse::Off).then(|| Arc::new(Acceptor { tls: Arc::clone(self), port }) as _)
+    }
+
+    /// Takes new files and renews the node's notes, for as long as the future is polled.
+    pub(crate) async fn run(&self, env: &Env, consensus: &Consensus) {
+        loop {
+            consensus.set_notes("tls", self.notes(env.clock.now_ms()));
+            sleep(self.settings.reload_interval).await;
+            let failure =
+                read(&self.settings, self.node, env).await.and_then(|set| self.take(set)).err();
+            let before = std::mem::replace(&mut *self.reload_failure.lock(), failure.clone());
+            if let Some(why) = failure.filter(|failure| before.as_ref() != Some(failure)) {
+                tracing::warn!(why = why.message(), "the node keeps its old certificates");
+            }
+        }
+    }
+
+    fn take(&self, set: KeySet) -> Result<(), TlsError> {
+        if set.cluster != self.first.cluster {
+            let (new, own) = (&set.cluster, &self.first.cluster);
+            return Err(TlsError::new(format!(
+                "the new certificate is for cluster {new}, not {own}"
+            )));
+        }
+        if !set.is_same(&self.sets.borrow()) {
+            let (own, cas) = (&set.own.certificate, set.cas.len());
+            let (issuer, until) = (&own.issuer, own.end());
+            tracing::info!(target: "audit", issuer, until, cas, "the node uses new certificates");
+            self.sets.send_replace(Arc::new(set));
+        }
+        Ok(())
+    }
+
+    fn note_dial(&self, node: NodeId, failure: Option<&TlsError>) {
+        let mut failures = self.dial_failures.lock();
+        let Some(failure) = failure else { return drop(failures.remove(&node)) };
+        // The text of an expiry has the present time, so only the first failure is logged.
+        if failures.insert(node, failure.clone()).is_none() {
+            tracing::warn!(%node, why = failure.message(), "the handshake with a peer fails");
+        }
+    }
+
+    /// Returns whether the files on the disk are refused.
+    pub(crate) fn refuses_files(&self) -> bool {
+        self.reload_failure.lock().is_some()
+    }
+
+    /// Returns the certificates in use by their role. Of the CAs, it is the issuer of the node's.
+    pub(crate) fn certificates(&self) -> Vec<(&'static str, Certificate)> {
+        let set = Arc::clone(&self.sets.borrow());
+        let own = &set.own.certificate;
+        let issuer = set.cas.iter().find(|ca| ca.subject == own.issuer);
+        let ca = issuer.or_else(|| set.cas.iter().max_by_key(|ca| ca.not_after));
+        let all = [
+            ("node", Some(own)),
+            ("public", set.public.as_ref().map(|it| &it.certificate)),
+            ("ca", ca),
+        ];
+        all.into_iter()
+            .filter_map(|(role, certificate)| Some((role, certificate?.clone())))
+            .collect()
+    }
+
+    fn notes(&self, now_ms: i64) -> Vec<Note> {
+        let note = |what: &str, message| Note {
+            subject: format!("{what} of node {}", self.node),
+            message,
+        };
+        let due = self.certificates().into_iter().filter(|(_, it)| it.is_due(now_ms));
+        let due = due.map(|(role, it)| {
+            let command = if it.is_ca { "rotate" } else { "renew" };
+            note(
+                &format!("{role} certificate"),
+                format!("it expires at {}. Run `waymark cert {command}`", it.end()),
+            )
+        });
+        let mut notes: Vec<Note> = due.collect();
+        let kept =
+            |why: &TlsError| format!("the node keeps its old ones, because {}", why.message());
+        notes.extend(self.reload_failure.lock().as_ref().map(|why| note("TLS files", kept(why))));
+        for (peer, why) in &*self.dial_failures.lock() {
+            notes.push(note(&format!("connection to node {peer}"), why.message().to_owned()));
+        }
+        let set = Arc::clone(&self.sets.borrow());
+        if set.cas.len() > 1 {
+            let trusted: Vec<&str> = set.cas.iter().map(|ca| ca.subject.as_str()).collect();
+            let (trusted, issuer) = (trusted.join(" and "), &set.own.certificate.issuer);
+            notes.push(note(
+                "CAs",
+                format!("it trusts {trusted}; its certificate is from {issuer}"),
+            ));
+        }
+        notes
+    }
+}
+
+async fn read(settings: &TlsSection, node: NodeId, env: &Env) -> Result<KeySet, TlsError> {
+    let settings = settings.clone();
+    env.compute.run(move || KeySet::read(&settings, node)).await
+}

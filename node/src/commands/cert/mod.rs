@@ -1,0 +1,236 @@
+//! `waymark cert`: keeps a cluster's CA and certificates in one folder. Never calls a node:
+//! operators hand the files out, and nodes and clients read them again by themselves.
+
+mod authority;
+mod files;
+mod settings;
+mod show;
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+use waymark_client::cli::{OutputFormat, read_text_file};
+use waymark_node::config::Config;
+
+pub(super) use self::authority::Authority;
+use self::authority::Issued;
+use self::files::{CERTIFICATE, Readers};
+pub(super) use self::settings::{ADMIN, JAVA, LIBRDKAFKA, PROFILE, secured};
+use self::show::Described;
+use super::{CommandFailure, node};
+
+#[derive(Debug, Args)]
+pub(crate) struct CaFolder {
+    /// Folder of the CA and of all certificates.
+    #[arg(value_name = "FOLDER")]
+    folder: PathBuf,
+    /// Output format.
+    #[arg(long, value_enum, value_name = "FORMAT", default_value = "text")]
+    output: OutputFormat,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum CertCommand {
+    /// Make a CA, and certificates for all nodes and for the user admin.
+    ///
+    /// The CA lasts ten years, and a certificate one. A second run makes what is missing, and
+    /// renews what expires within 30 days.
+    Init {
+        #[command(flatten)]
+        ca: CaFolder,
+        /// A node's configuration, which lists all nodes. Each given file gets a secured copy in
+        /// its node's folder.
+        #[arg(long, value_name = "FILE")]
+        config: Vec<PathBuf>,
+        /// A further name or IP address of all nodes, such as a load balancer's.
+        #[arg(long, value_name = "NAME", value_parser = host)]
+        host: Vec<String>,
+    },
+    /// Make the certificate of a node, or add host names to it.
+    Node {
+        #[command(flatten)]
+        ca: CaFolder,
+        /// The node's id. Several nodes share one certificate.
+        #[arg(required = true, value_name = "ID", value_parser = clap::value_parser!(u32).range(1..))]
+        nodes: Vec<u32>,
+        /// A name or IP address by which clients reach the node.
+        #[arg(long, value_name = "NAME", value_parser = host)]
+        host: Vec<String>,
+    },
+    /// Make the certificate of a user, with settings for commands, librdkafka and Java.
+    User {
+        #[command(flatten)]
+        ca: CaFolder,
+        /// The user's name.
+        #[arg(value_name = "NAME", value_parser = user)]
+        name: String,
+    },
+    /// Replace the certificates that expire within 30 days, or that an older CA has issued.
+    Renew {
+        #[command(flatten)]
+        ca: CaFolder,
+        /// Replace all certificates.
+        #[arg(long)]
+        all: bool,
+    },
+    /// Add a new CA beside the old one.
+    Rotate {
+        #[command(flatten)]
+        ca: CaFolder,
+        /// Remove the old CA instead, once no certificate is from it.
+        #[arg(long)]
+        retire: bool,
+    },
+    /// Describe certificates; exit code 1 if one cannot be used.
+    Show {
+        /// A PEM file, or the folder of a node, a user or the CA.
+        #[arg(value_name = "PATH")]
+        path: PathBuf,
+        /// Output format.
+        #[arg(long, value_enum, value_name = "FORMAT", default_value = "text")]
+        output: OutputFormat,
+    },
+}
+
+fn host(text: &str) -> Result<String, String> {
+    let text = text.trim_matches(['[', ']']);
+    let is_name = !text.is_empty()
+        && text.chars().all(|it| it.is_ascii_alphanumeric() || "-._*".contains(it));
+    let is_host = is_name || text.parse::<std::net::IpAddr>().is_ok();
+    is_host
+        .then(|| text.to_owned())
+        .ok_or_else(|| "write one name or IP address, without a port".to_owned())
+}
+
+fn user(text: &str) -> Result<String, String> {
+    let name = text.strip_prefix("User:").unwrap_or(text);
+    let is_plain = name.chars().all(|it| it.is_alphanumeric() || "-._@".contains(it));
+    let is_legal = is_plain && (1..=64).contains(&name.len()) && name != "ANONYMOUS";
+    is_legal
+        .then(|| name.to_owned())
+        .ok_or_else(|| "write up to 64 letters, digits and - . _ @".to_owned())
+}
+
+const HAND_OUT: &str =
+    "Copy each folder to its holder. Nodes and Rust clients take it within 10 s.";
+
+pub(super) fn run(command: CertCommand) -> Result<(), CommandFailure> {
+    let (ca, issued, next) = match command {
+        CertCommand::Show { path, output } => return show(&path, output),
+        CertCommand::Init { ca, config, host } => {
+            let (issued, next) = init(&ca.folder, &config, &host)?;
+            (ca, issued, next)
+        }
+        CertCommand::Node { ca, nodes, host } => {
+            let issued = Authority::open(&ca.folder)?.issue_to_nodes(&nodes, &host)?;
+            (ca, vec![issued], HAND_OUT.to_owned())
+        }
+        CertCommand::User { ca, name } => {
+            let authority = Authority::open(&ca.folder)?;
+            let issued = authority.issue_to_user(&name)?;
+            let of_admin =
+                read_text_file(&authority.folder_of_user(ADMIN).join(PROFILE)).unwrap_or_default();
+            let bootstrap =
+                of_admin.split_inclusive('\n').find(|line| line.starts_with("bootstrap."));
+            settings::write_for_user(&issued.folder, bootstrap.unwrap_or_default())?;
+            (ca, vec![issued], format!("Give the user its rights with `waymark acl allow {name}`."))
+        }
+        CertCommand::Renew { ca, all } => {
+            let authority = Authority::open(&ca.folder)?;
+            let issued = authority.renew(|holder| all || authority.is_of_older_ca(holder))?;
+            let next = if issued.is_empty() { "No certificate is due." } else { HAND_OUT };
+            (ca, issued, next.to_owned())
+        }
+        CertCommand::Rotate { ca, retire: false } => {
+            Authority::open(&ca.folder)?.rotate()?;
+            let next = "ca.crt now has a new CA too. Copy it to every node and client, then run `waymark cert renew`.";
+            (ca, Vec::new(), next.to_owned())
+        }
+        CertCommand::Rotate { ca, retire: true } => {
+            Authority::open(&ca.folder)?.retire()?;
+            (
+                ca,
+                Vec::new(),
+                "ca.crt now has only the newest CA. Copy it to every node and client.".to_owned(),
+            )
+        }
+    };
+    let written = issued.into_iter().map(|Issued { folder, certificate }| Described {
+        file: folder.join(CERTIFICATE).display().to_string(),
+        certificate,
+        problem: None,
+    });
+    print(&written.collect::<Vec<_>>(), &next, ca.output);
+    Ok(())
+}
+
+fn print(all: &[Described], next: &str, output: OutputFormat) {
+    if output == OutputFormat::Json {
+        let all: Value = all.iter().map(Described::json).collect();
+        return print_line!("{}", json!({ "certificates": all }));
+    }
+    let parts = all.iter().map(Described::text).chain((!next.is_empty()).then(|| next.to_owned()));
+    print_line!("{}", parts.collect::<Vec<_>>().join("\n\n"));
+}
+
+fn show(path: &Path, output: OutputFormat) -> Result<(), CommandFailure> {
+    let all = show::describe(path)?;
+    print(&all, "", output);
+    let first = all.into_iter().find_map(|it| Some(CommandFailure::because(it.file, it.problem?)));
+    first.map_or(Ok(()), Err)
+}
+
+/// Returns the new certificates, and what to do next.
+fn init(
+    folder: &Path,
+    files: &[PathBuf],
+    hosts: &[String],
+) -> Result<(Vec<Issued>, String), CommandFailure> {
+    let mut config = node::read(files.first().map(PathBuf::as_path))?;
+    config.derive_addresses(&node::machine_name());
+    let authority = Authority::open_or_create(folder)?;
+    let issued = authority.complete(&config, hosts)?;
+    let mut next = format!(
+        "Keep {} off the nodes. Copy each node's folder to it, and give it these settings:\n\n  \
+         tls.dir = its folder, auth.mode = \"enforce\", auth.super_users = [\"User:{ADMIN}\"]\n",
+        authority.folder().join("ca.key").display()
+    );
+    for file in files {
+        let (own, text) = (node::read(Some(file))?, read_text_file(file).unwrap_or_default());
+        let tls_dir = authority.folder_of_nodes(&[own.node.id]);
+        let copy = tls_dir.join("node.toml");
+        files::write(&copy, &secured(&text, &own, &tls_dir)?, Readers::Everybody)?;
+        next += &format!("  {} has them for node {}\n", copy.display(), own.node.id);
+    }
+    let profile = authority.folder_of_user(ADMIN).join(PROFILE);
+    Ok((issued, format!("{next}\nCommands act as {ADMIN} with --profile {}", profile.display())))
+}
+
+impl Authority {
+    /// Issues what the nodes and the first administrator lack, and renews what is due.
+    pub(super) fn complete(
+        &self,
+        config: &Config,
+        hosts: &[String],
+    ) -> Result<Vec<Issued>, CommandFailure> {
+        let mut issued = self.renew(|_| false)?;
+        let (present, nodes) = (self.issued()?, config.listed_nodes());
+        let held =
+            |folder: &Path| present.iter().find(|it| it.folder == folder).map(|it| &it.certificate);
+        for node in &nodes {
+            let hosts = [settings::hosts_of(config, node.id), hosts.to_vec()].concat();
+            let own = held(&self.folder_of_nodes(&[node.id]));
+            if own.is_none_or(|own| hosts.iter().any(|host| !own.hosts.contains(host))) {
+                issued.push(self.issue_to_nodes(&[node.id], &hosts)?);
+            }
+        }
+        let admin = self.folder_of_user(ADMIN);
+        if held(&admin).is_none() {
+            issued.push(self.issue_to_user(ADMIN)?);
+        }
+        let bootstrap: Vec<String> = nodes.into_iter().map(|node| node.client).collect();
+        settings::write_for_user(&admin, &format!("bootstrap.servers={}\n", bootstrap.join(",")))?;
+        Ok(issued)
+    }
+}

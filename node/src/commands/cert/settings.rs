@@ -1,0 +1,89 @@
+//! Writes the settings that go with certificates: a node's configuration, and a user's files for
+//! our commands, for librdkafka and for Java.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use toml::{Table, Value};
+use waymark_node::config::Config;
+
+use super::authority::KEYSTORE;
+use super::files::{self, CA, CERTIFICATE, KEY, Readers};
+use crate::commands::CommandFailure;
+
+/// The first administrator.
+pub(in crate::commands) const ADMIN: &str = "admin";
+/// The files of a user's settings.
+pub(in crate::commands) const PROFILE: &str = "profile.properties";
+pub(in crate::commands) const LIBRDKAFKA: &str = "librdkafka.properties";
+pub(in crate::commands) const JAVA: &str = "java.properties";
+
+/// Returns every host name by which clients or peers reach a node.
+pub(super) fn hosts_of(config: &Config, node: u32) -> Vec<String> {
+    let own = config
+        .listed_nodes()
+        .into_iter()
+        .filter(|it| it.id == node)
+        .flat_map(|it| [it.client, it.peer, it.kafka]);
+    let of_kafka =
+        config.all_kafka_listeners().into_iter().filter_map(|mut it| it.advertise.remove(&node));
+    let host =
+        |address: String| Some(address.rsplit_once(':')?.0.trim_matches(['[', ']']).to_owned());
+    own.chain(of_kafka).filter_map(host).collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+/// Returns a node's configuration with required TLS, enforced ACLs, and passwords for Kafka.
+pub(in crate::commands) fn secured(
+    text: &str,
+    config: &Config,
+    tls_dir: &Path,
+) -> Result<String, CommandFailure> {
+    let mut file: Table =
+        text.parse().map_err(|it| CommandFailure::because("the configuration", it))?;
+    let mut super_users: BTreeSet<String> = config.auth.super_users.iter().cloned().collect();
+    super_users.insert(format!("User:{ADMIN}"));
+    let mut settings = vec![
+        ("tls", "dir", Value::from(tls_dir.display().to_string())),
+        ("auth", "mode", "enforce".into()),
+        ("auth", "super_users", Vec::from_iter(super_users).into()),
+    ];
+    if config.listen.kafka_at().is_some() && !config.listen.kafka_protocol.has_tls() {
+        settings.push(("listen", "kafka_protocol", "SASL_SSL".into()));
+    }
+    for (section, key, value) in settings {
+        if let Value::Table(section) = file.entry(section).or_insert_with(|| Table::new().into()) {
+            section.insert(key.to_owned(), value);
+        }
+    }
+    Ok(format!("# The given configuration, secured by `waymark cert init`.\n{file}"))
+}
+
+/// Escapes a value for a Java properties file, which is read as ISO 8859-1.
+fn for_java(path: &Path) -> String {
+    let text = path.display().to_string();
+    let unit = |unit: u16| match u8::try_from(unit) {
+        Ok(byte) if byte.is_ascii_graphic() && byte != b'\\' => char::from(byte).to_string(),
+        _ => format!("\\u{unit:04x}"),
+    };
+    text.encode_utf16().map(unit).collect()
+}
+
+/// Writes the settings of a user into its folder. `bootstrap` is a line for the profile, or empty.
+pub(super) fn write_for_user(folder: &Path, bootstrap: &str) -> Result<(), CommandFailure> {
+    let of_files = |within: &Path| {
+        let [ca, certificate, key] =
+            [CA, CERTIFICATE, KEY].map(|name| within.join(name).display().to_string());
+        format!(
+            "security.protocol=SSL\nssl.ca.location={ca}\nssl.certificate.location={certificate}\nssl.key.location={key}\n"
+        )
+    };
+    let [ca, keystore] = [CA, KEYSTORE].map(|name| for_java(&folder.join(name)));
+    let java = format!(
+        "security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location={ca}\n\
+         ssl.keystore.type=PEM\nssl.keystore.location={keystore}\n"
+    );
+    let profile = format!("{bootstrap}{}", of_files(Path::new("")));
+    let all = [(PROFILE, profile), (LIBRDKAFKA, of_files(folder)), (JAVA, java)];
+    all.iter()
+        .try_for_each(|(name, text)| files::write(&folder.join(name), text, Readers::Everybody))
+}

@@ -1,0 +1,8 @@
+//! Real clients and tools against a cluster that requires TLS and enforces ACLs.
+
+pub(crate) mod cluster;
+mod passwords;
+mod prometheus;
+mod quotas;
+mod scripts;
+mod tokens;

@@ -1,0 +1,189 @@
+//! T2 for gRPC: every call, with exactly its rights and without each, at every node. So a call that
+//! a node forwards is made both ways.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use prost::Message as _;
+use waymark_client::{Clock as _, NewTopic, SystemClock};
+use waymark_node::mutants;
+use waymark_proto::batch::{Compression, PlainRecord, encode};
+use waymark_proto::v1::{ConfigOp, OffsetSpec, ResetTo};
+
+use super::calls::{GrpcCall, wire};
+use super::nodes::{ALL, Nodes};
+use super::rights::{GROUP, RECORD, Row, Users, commit, named};
+use crate::cluster::TOPIC;
+
+/// Writes a row: the rights, the method, and its request.
+macro_rules! row {
+    ($needs:literal, $method:literal, $($request:tt)+) => {
+        Row::new($needs, GrpcCall::new($method, &wire!($($request)+)))
+    };
+}
+
+type GrpcRows = Vec<Row<GrpcCall>>;
+
+/// Returns the path of every call of the contract, without the package.
+pub(super) fn methods() -> BTreeSet<String> {
+    let all = prost_types::FileDescriptorSet::decode(waymark_proto::DESCRIPTORS).unwrap();
+    let services =
+        all.file.iter().filter(|it| it.package() == "waymark.v1").flat_map(|it| &it.service);
+    services
+        .flat_map(|of| of.method.iter().map(|it| format!("{}/{}", of.name(), it.name())))
+        .collect()
+}
+
+pub(super) fn batch() -> Bytes {
+    encode(&[PlainRecord::default()], Compression::None, None).unwrap()
+}
+
+#[rustfmt::skip]
+fn of_cluster() -> GrpcRows {
+    let topics = || Vec::from_iter(named(TOPIC));
+    let acl = wire!(Acl, principal: "User:a".into(), operation: 3, resource_type: 2, name: "a".into());
+    let quota = wire!(Quota, user: Some("nobody".into()), request_rate: Some(1));
+    vec![
+        row!("", "ClusterService/GetServerInfo", GetServerInfoRequest),
+        row!("describe topic", "ClusterService/GetMetadata", GetMetadataRequest, topics: topics()),
+        row!("describe topic", "ClusterService/GetMetadata", GetMetadataRequest, all_topics: true).showing(TOPIC),
+        row!("describe topic", "ClusterService/WatchMetadata", WatchMetadataRequest, topics: topics()),
+        row!("describe topic", "ClusterService/WatchMetadata", WatchMetadataRequest, all_topics: true).showing(TOPIC),
+        row!("describe group", "ClusterService/FindCoordinators", FindCoordinatorsRequest, kind: 1, keys: vec![GROUP.into()]),
+        row!("describe cluster", "ClusterService/DescribeCluster", DescribeClusterRequest),
+        row!("describe cluster", "ClusterService/GetHealth", GetHealthRequest),
+        row!("describe cluster", "ClusterService/DescribeUpgrade", DescribeUpgradeRequest),
+        row!("alter cluster", "ClusterService/VerifyReplicas", VerifyReplicasRequest, topics: topics()),
+        row!("alter cluster", "ClusterService/VerifyState", VerifyStateRequest),
+        row!("alter cluster", "ClusterService/TransferLeaders", TransferLeadersRequest),
+        row!("alter cluster", "ClusterService/FinalizeFeatures", FinalizeFeaturesRequest),
+        row!("describe cluster", "AccessService/ListUsers", ListUsersRequest),
+        row!("describe cluster", "AccessService/ListAcls", ListAclsRequest),
+        row!("describe cluster", "AccessService/ListHistory", ListHistoryRequest),
+        row!("describe cluster", "AccessService/TestAcls", TestAclsRequest, principal: "User:a".into(), operation: 3, resource_type: 2, name: "a".into()),
+        row!("alter cluster", "AccessService/SetPassword", SetPasswordRequest, name: "a".into(), password: "a".repeat(12)),
+        row!("alter cluster", "AccessService/DeleteUser", DeleteUserRequest, name: "a".into()),
+        row!("alter cluster", "AccessService/AlterAcls", AlterAclsRequest, remove: vec![acl]),
+        row!("describe-configs cluster", "AccessService/ListQuotas", ListQuotasRequest),
+        row!("alter-configs cluster", "AccessService/SetQuota", SetQuotaRequest, quota: Some(quota)),
+    ]
+}
+
+#[rustfmt::skip]
+fn of_records(id: &Bytes) -> GrpcRows {
+    let batches = || vec![wire!(ProduceBatch, topic_id: id.clone(), partition: Some(0), batch: batch())];
+    let position = || wire!(FetchPosition, topic_id: id.clone(), partition: Some(0), offset: Some(0));
+    let cursor = wire!(CursorAdd, cursor: 1, position: Some(position()));
+    let end = wire!(OffsetQuery, topic: named(TOPIC), partition: Some(0), spec: OffsetSpec::Latest.into());
+    let epoch = wire!(EpochQuery, topic: named(TOPIC), partition: Some(0), epoch: Some(0));
+    vec![
+        row!("write topic", "ProduceService/Produce", ProduceRequest, batches: batches()),
+        row!("write topic", "ProduceService/ProduceStream", ProduceRequest, batches: batches()),
+        row!("write topic|idempotent-write cluster", "ProduceService/InitProducer", InitProducerRequest),
+        row!("write topic", "RecordService/Append", AppendRequest, topic: named(TOPIC), partition: Some(0), records: vec![wire!(LogRecord)]),
+        row!("read topic", "FetchService/Fetch", FetchRequest, positions: vec![position()]).showing(RECORD),
+        row!("read topic", "FetchService/FetchStream", FetchControl, add: vec![cursor], credit_bytes: 1 << 20, control_seq: 1).showing(RECORD),
+        row!("read topic", "RecordService/Read", ReadRequest, topic: named(TOPIC), partition: Some(0), offset: Some(0)).showing(RECORD),
+        row!("read topic", "RecordService/Tail", TailRequest, topic: named(TOPIC), partition: Some(0), offset: Some(0)).showing(RECORD),
+        row!("describe topic", "OffsetService/ListOffsets", ListOffsetsRequest, queries: vec![end]),
+        row!("describe topic", "OffsetService/EpochEndOffsets", EpochEndOffsetsRequest, queries: vec![epoch]),
+    ]
+}
+
+#[rustfmt::skip]
+fn of_topics() -> GrpcRows {
+    let topics = || Vec::from_iter(named(TOPIC));
+    let change = wire!(ConfigChange, key: "retention.ms".into(), op: ConfigOp::Delete.into());
+    let changes = wire!(AlterTopicConfigs, topic: named(TOPIC), changes: vec![change]);
+    let (new, larger) = (wire!(NewTopic, name: TOPIC.into()), wire!(NewPartitions, topic: named(TOPIC), total: Some(2)));
+    let cut = wire!(DeleteRecordsTo, topic: named(TOPIC), partition: Some(0), before_offset: Some(0));
+    vec![
+        row!("create topic|create cluster", "TopicService/CreateTopics", CreateTopicsRequest, topics: vec![new]),
+        row!("describe topic", "TopicService/ListTopics", ListTopicsRequest).showing(TOPIC),
+        row!("describe topic", "TopicService/DescribeTopics", DescribeTopicsRequest, topics: topics()),
+        row!("describe topic", "TopicService/ListPartitions", ListPartitionsRequest, topic: named(TOPIC)),
+        row!("alter topic", "TopicService/AddPartitions", AddPartitionsRequest, topics: vec![larger], validate_only: true),
+        row!("describe-configs topic", "TopicService/DescribeConfigs", DescribeConfigsRequest, topics: topics()),
+        row!("alter-configs topic", "TopicService/AlterConfigs", AlterConfigsRequest, topics: vec![changes]),
+        row!("delete topic", "TopicService/DeleteRecords", DeleteRecordsRequest, partitions: vec![cut]),
+        row!("delete topic", "TopicService/DeleteTopics", DeleteTopicsRequest, topics: topics(), validate_only: true),
+        row!("describe topic", "CompactionService/DescribeCompaction", DescribeCompactionRequest, topic: named(TOPIC)),
+        row!("delete topic", "CompactionService/EraseKey", EraseKeyRequest, topic: named(TOPIC), partition: Some(0), key: "k".into(), erasure_id: 1),
+        row!("delete topic", "CompactionService/EraseFiles", EraseFilesRequest, topic: named(TOPIC), node: 1, erasure_id: 1, timeout_ms: 100),
+    ]
+}
+
+#[rustfmt::skip]
+fn of_groups() -> GrpcRows {
+    let (group, groups) = (|| GROUP.to_owned(), || vec![GROUP.to_owned()]);
+    let partitions = || vec![wire!(PartitionRef, topic: named(TOPIC), partition: Some(0))];
+    let target = wire!(ResetTarget, topic: named(TOPIC), to: ResetTo::Earliest.into());
+    let subscription = || Some(wire!(Subscription, topics: vec![TOPIC.into()]));
+    vec![
+        Row::new("read group, read topic", commit(&[TOPIC])),
+        row!("describe group, describe topic", "OffsetService/FetchOffsets", FetchOffsetsRequest, group_id: group(), partitions: partitions()),
+        row!("describe group, describe topic", "OffsetService/FetchOffsets", FetchOffsetsRequest, group_id: group()).showing(TOPIC),
+        row!("describe group, describe topic", "GroupService/GetLag", GetLagRequest, group_ids: groups()).showing(TOPIC),
+        row!("read group, read topic", "GroupService/ResetOffsets", ResetOffsetsRequest, group_id: group(), targets: vec![target]),
+        row!("describe group, describe topic", "GroupService/ListOffsetHistory", ListOffsetHistoryRequest, group_id: group()).showing(TOPIC),
+        row!("read group, read topic", "GroupService/UndoOffsets", UndoOffsetsRequest, group_id: group(), partitions: partitions(), to_time_ms: Some(SystemClock.now_ms())),
+        row!("describe group|describe cluster", "GroupService/ListGroups", ListGroupsRequest).showing(GROUP),
+        row!("describe group", "GroupService/DescribeGroups", DescribeGroupsRequest, group_ids: groups()),
+        row!("describe group", "GroupService/ListGroupEvents", ListGroupEventsRequest, group_id: group()),
+        row!("read group, read topic", "GroupService/Heartbeat", MemberUpdate, group_id: group(), member_id: "a".into(), subscription: subscription()),
+        row!("read group, read topic", "GroupService/Session", MemberUpdate, group_id: group(), member_id: "b".into(), subscription: subscription()),
+        row!("read group", "GroupService/RemoveMembers", RemoveMembersRequest, group_id: group(), all: true),
+        row!("delete group, read topic", "OffsetService/DeleteOffsets", DeleteOffsetsRequest, group_id: group(), partitions: partitions()),
+        row!("delete group", "GroupService/DeleteGroups", DeleteGroupsRequest, group_ids: groups()),
+    ]
+}
+
+async fn check(row: &Row<GrpcCall>, nodes: &Nodes, users: &mut Users<'_>) -> Result<(), String> {
+    let ask = async |call: &GrpcCall, user: PathBuf| {
+        join_all(ALL.map(|node| call.answer(nodes.channel_of(node, &user))))
+            .await
+            .try_into()
+            .unwrap()
+    };
+    let checked = row.check(users, ask, |answer, _| answer.contains(" may not ")).await;
+    checked.map_err(|why| format!("{}: {why}", row.call.path))
+}
+
+#[tokio::test]
+async fn every_grpc_call_needs_exactly_its_rights_at_every_node() {
+    let (nodes, admin) = Nodes::start().await;
+    let mut users = Users::new(&nodes, &admin).await;
+    let id = Bytes::from(admin.describe_topic(TOPIC).await.unwrap().id.0.to_vec());
+    let rows: GrpcRows =
+        [of_cluster(), of_records(&id), of_topics(), of_groups()].into_iter().flatten().collect();
+    let listed = rows.iter().map(|row| row.call.path.replace("/waymark.v1.", ""));
+    assert_eq!(listed.collect::<BTreeSet<_>>(), methods(), "every call needs a row");
+    let mut wrong = Vec::new();
+    for row in &rows {
+        wrong.extend(check(row, &nodes, &mut users).await.err());
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
+
+    let _bug = mutants::plant("read-unchecked");
+    let fetch = rows.iter().find(|row| row.call.path.ends_with("/Fetch")).unwrap();
+    check(fetch, &nodes, &mut users).await.unwrap_err();
+}
+
+#[tokio::test]
+async fn the_node_that_receives_a_forwarded_call_checks_it_again() {
+    let (nodes, admin) = Nodes::start().await;
+    admin.create_topic(NewTopic::new("salaries")).await.unwrap();
+    let user =
+        Users::new(&nodes, &admin).await.with_only("read group, read topic, describe topic").await;
+    admin.add_acls([super::rights::acl("*", "describe topic", true)]).await.unwrap();
+    let is_denied_everywhere = async || {
+        let call = commit(&[TOPIC, "salaries"]);
+        let answers = join_all(ALL.map(|node| call.answer(nodes.channel_of(node, &user)))).await;
+        answers.iter().all(|answer| answer.contains("may not read topic"))
+    };
+    assert!(is_denied_everywhere().await);
+    let _bug = mutants::plant("forwarding-skips-acls");
+    assert!(!is_denied_everywhere().await);
+}

@@ -1,0 +1,18 @@
+//! The promises of `docs/security.md`, over real TLS. Most nodes here run in the test's process, so
+//! that a test can plant a bug in them.
+
+mod audit;
+mod authentication;
+mod calls;
+mod certificates;
+mod grpc_permissions;
+mod guide;
+mod kafka_permissions;
+mod limits;
+mod mistakes;
+mod nodes;
+mod peers;
+mod revocation;
+mod rights;
+mod rolling;
+mod rotation;

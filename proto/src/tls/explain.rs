@@ -1,0 +1,154 @@
+//! Turns the errors of a handshake into sentences with the cause and the cure.
+
+use std::io;
+use std::time::{Duration, UNIX_EPOCH};
+
+use rustls::pki_types::UnixTime;
+use rustls::{AlertDescription, CertificateError, Error};
+
+/// The end of a connection that reports an error.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Side {
+    /// The end that has dialled.
+    Client,
+    /// The end that has accepted.
+    Server,
+}
+
+/// A failure of TLS that a retry does not mend.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{}{message}", Self::PREFIX)]
+pub struct TlsError {
+    message: String,
+}
+
+const NO_TLS: &str = "the other end does not speak TLS on this port: set \
+    security.protocol=PLAINTEXT, or give the node tls.dir";
+
+impl TlsError {
+    /// The words with which every such error begins.
+    pub const PREFIX: &str = "TLS failed: ";
+
+    /// Creates an error from a sentence.
+    pub fn new(message: impl Into<String>) -> Self {
+        Self { message: message.into() }
+    }
+
+    /// Returns the sentence alone.
+    #[must_use]
+    pub fn message(&self) -> &str {
+        &self.message
+    }
+
+    /// Returns the failure of TLS in an error, if it has one.
+    #[must_use]
+    pub fn within(error: &io::Error) -> Option<&Self> {
+        error.get_ref()?.downcast_ref()
+    }
+
+    /// Returns whether the other end has answered in plaintext.
+    #[must_use]
+    pub fn is_plaintext_answer(&self) -> bool {
+        self.message == NO_TLS
+    }
+
+    /// Explains the error of a handshake. An error of the network stays as it is.
+    #[must_use]
+    pub fn explain(error: io::Error, side: Side) -> io::Error {
+        match error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) {
+            Some(Error::InvalidMessage(_)) if side == Side::Client => Self::new(NO_TLS).into(),
+            Some(Error::AlertReceived(alert)) => Self::new(of_alert(*alert, side)).into(),
+            Some(other) if side == Side::Client => Self::of("the node's certificate", other).into(),
+            Some(other) => Self::of("the client's certificate", other).into(),
+            None => error,
+        }
+    }
+
+    /// Explains why `certificate`, the subject of the sentence, is not accepted here.
+    #[must_use]
+    pub fn of(certificate: &str, error: &Error) -> Self {
+        Self::new(match error {
+            Error::InvalidCertificate(fault) => format!("{certificate} {}", of_fault(fault)),
+            Error::NoCertificatesPresented => {
+                "the client has presented no certificate: give it one from `waymark cert user`"
+                    .to_owned()
+            }
+            other => format!("{other}: both ends must speak TLS 1.2 or later, and nodes TLS 1.3"),
+        })
+    }
+}
+
+impl From<TlsError> for io::Error {
+    fn from(error: TlsError) -> Self {
+        Self::new(io::ErrorKind::InvalidData, error)
+    }
+}
+
+fn shown(time: UnixTime) -> impl std::fmt::Display {
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(time.as_secs()))
+}
+
+fn of_fault(fault: &CertificateError) -> String {
+    use CertificateError as Is;
+    match fault {
+        Is::UnknownIssuer | Is::BadSignature => {
+            "was not issued by a CA that is trusted here: give \
+            both ends the cluster's ca.crt (ssl.ca.location of a client, tls.dir of a node)"
+                .to_owned()
+        }
+        Is::ExpiredContext { time, not_after } => format!(
+            "expired at {}, and the clock here says {}: renew it with `waymark cert renew`",
+            shown(*not_after),
+            shown(*time)
+        ),
+        Is::NotValidYetContext { time, not_before } => format!(
+            "is valid only from {}, and the clock here says {}: set the clocks",
+            shown(*not_before),
+            shown(*time)
+        ),
+        Is::NotValidForNameContext { expected, presented } => {
+            let names = presented.iter().map(|name| name.split_once('(').unwrap_or_default().1);
+            let names: Vec<&str> = names.map(|name| name.trim_matches(['"', ')'])).collect();
+            format!(
+                "is not for the host name {}, but for {}: connect by one of those, or add the name \
+                 with `waymark cert node --host`",
+                expected.to_str(),
+                names.join(", ")
+            )
+        }
+        Is::InvalidPurpose | Is::InvalidPurposeContext { .. } => "lacks a usage: a user's needs \
+            client auth, and a node's both client auth and server auth"
+            .to_owned(),
+        other => format!("is not valid ({other}): inspect it with `waymark cert show`"),
+    }
+}
+
+/// Explains why the other end has refused this one.
+fn of_alert(alert: AlertDescription, side: Side) -> String {
+    let (other, own) = match side {
+        Side::Client => ("the node", "this client's certificate"),
+        Side::Server => ("the client", "this node's certificate"),
+    };
+    match alert {
+        AlertDescription::UnknownCA | AlertDescription::DecryptError => format!(
+            "{other} does not trust the CA of {own}: give it that CA, or issue the certificate \
+             from the cluster's"
+        ),
+        AlertDescription::CertificateExpired => format!(
+            "{other} finds {own} expired or not valid yet: renew it with `waymark cert renew`, or \
+             set the clocks"
+        ),
+        AlertDescription::CertificateRequired => format!(
+            "{other} requires a certificate: set ssl.certificate.location and ssl.key.location"
+        ),
+        AlertDescription::UnsupportedCertificate => {
+            format!("{other} finds that {own} lacks the usage client auth or server auth")
+        }
+        AlertDescription::BadCertificate | AlertDescription::CertificateUnknown => format!(
+            "{other} has rejected {own}: check that it trusts the cluster's ca.crt, and that the \
+             certificate has the host name that was dialled"
+        ),
+        alert => format!("{other} has ended the handshake with the alert {alert:?}: see its log"),
+    }
+}
