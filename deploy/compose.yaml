@@ -2,8 +2,10 @@
 #   docker compose --file deploy/compose.yaml up --detach
 # Commands run in a node's container, where every address is known:
 #   docker compose --file deploy/compose.yaml exec waymark-1 waymark cluster health
-# Programs on this machine reach the cluster at localhost:7001, and Kafka's clients at localhost:9092, once /etc/hosts says
-# "127.0.0.1 waymark-1 waymark-2 waymark-3": clients go to the address that the cluster gives for each node.
+# Kafka's clients connect to localhost:9092 on this machine, and to waymark-1:9092 in a container.
+# Waymark's own clients on this machine connect to localhost:7001 once /etc/hosts says "127.0.0.1 waymark-1 waymark-2 waymark-3":
+# clients go to the address that the cluster gives for each node.
+# Every client may do everything. compose.secure.yaml adds TLS and ACLs.
 name: waymark
 
 x-node: &node
@@ -27,6 +29,10 @@ x-cluster: &cluster
     [{ id = 1, client = "waymark-1:7001", peer = "waymark-1:7101", kafka = "waymark-1:9092" },
     { id = 2, client = "waymark-2:7002", peer = "waymark-2:7101", kafka = "waymark-2:9093" },
     { id = 3, client = "waymark-3:7003", peer = "waymark-3:7101", kafka = "waymark-3:9094" }]
+  # The published ports lead to this listener, because this machine does not know the containers' names.
+  WAYMARK_LISTEN_KAFKA_LISTENERS: >-
+    [{ name = "localhost", address = "0.0.0.0:19092", protocol = "PLAINTEXT",
+    advertise = { 1 = "localhost:9092", 2 = "localhost:9093", 3 = "localhost:9094" } }]
 
 services:
   waymark-1:
@@ -41,7 +47,7 @@ services:
       WAYMARK_NODE_ID: "1"
       WAYMARK_LISTEN_CLIENT: 0.0.0.0:7001
       WAYMARK_LISTEN_KAFKA: 0.0.0.0:9092
-    ports: ["127.0.0.1:7001:7001", "127.0.0.1:9092:9092"]
+    ports: ["127.0.0.1:7001:7001", "127.0.0.1:9092:19092"]
     volumes: ["waymark-1:/data"]
 
   waymark-2:
@@ -52,7 +58,7 @@ services:
       WAYMARK_NODE_ID: "2"
       WAYMARK_LISTEN_CLIENT: 0.0.0.0:7002
       WAYMARK_LISTEN_KAFKA: 0.0.0.0:9093
-    ports: ["127.0.0.1:7002:7002", "127.0.0.1:9093:9093"]
+    ports: ["127.0.0.1:7002:7002", "127.0.0.1:9093:19092"]
     volumes: ["waymark-2:/data"]
 
   waymark-3:
@@ -63,7 +69,7 @@ services:
       WAYMARK_NODE_ID: "3"
       WAYMARK_LISTEN_CLIENT: 0.0.0.0:7003
       WAYMARK_LISTEN_KAFKA: 0.0.0.0:9094
-    ports: ["127.0.0.1:7003:7003", "127.0.0.1:9094:9094"]
+    ports: ["127.0.0.1:7003:7003", "127.0.0.1:9094:19092"]
     volumes: ["waymark-3:/data"]
 
   prometheus:

@@ -43,10 +43,13 @@ if grep --quiet --text ack-before-fsync "$program"; then
 fi
 
 install --mode 644 deploy/waymark.service "$out/tree/usr/lib/systemd/system/"
+install --mode 644 -D deploy/debian/tls.conf "$out/tree/usr/lib/systemd/system/waymark.service.d/tls.conf"
+install --mode 644 -D deploy/debian/sysusers.conf "$out/tree/usr/lib/sysusers.d/waymark.conf"
+install --mode 644 -D deploy/debian/tmpfiles.conf "$out/tree/usr/lib/tmpfiles.d/waymark.conf"
 install --mode 644 deploy/debian/node.toml "$out/tree/etc/waymark/"
 install --mode 644 deploy/debian/needrestart.conf "$out/tree/etc/needrestart/conf.d/waymark.conf"
 install --mode 644 LICENSE "$out/tree/usr/share/doc/waymark/copyright"
-install --mode 644 docs/operating.md docs/upgrades.md "$out/tree/usr/share/doc/waymark/"
+install --mode 644 docs/operating.md docs/security.md docs/upgrades.md "$out/tree/usr/share/doc/waymark/"
 install --mode 755 deploy/debian/postinst deploy/debian/prerm "$out/tree/DEBIAN/"
 printf '%s\n' /etc/waymark/node.toml /etc/needrestart/conf.d/waymark.conf >"$out/tree/DEBIAN/conffiles"
 architecture=$(dpkg --print-architecture)

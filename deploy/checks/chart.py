@@ -11,6 +11,7 @@ KUBERNETES is the folder with etcd and the programs of Kubernetes. RUNNING is th
 import json
 import os
 import pathlib
+import shlex
 import signal
 import ssl
 import subprocess
@@ -18,11 +19,13 @@ import sys
 import tempfile
 import time
 import urllib.request
+from collections.abc import Callable
 
 import yaml
 
 import isolation
 import processes
+import secured
 
 CHART = processes.DEPLOY / "helm/waymark"
 PATIENCE = 180
@@ -107,6 +110,11 @@ class Kubernetes:
     def get(self, path):
         return json.loads(self.call("GET", path))
 
+    def files(self) -> processes.Objects:
+        """Returns the Secrets and ConfigMaps."""
+        listed = lambda kind: self.get(f"/api/v1/namespaces/default/{kind.lower()}s")["items"]
+        return {(kind, it["metadata"]["name"]): it for kind in ["Secret", "ConfigMap"] for it in listed(kind)}
+
     def add_machine(self, name):
         room = {"cpu": "64", "memory": "256Gi", "pods": "100"}
         metadata = {"name": name, "labels": {"kubernetes.io/hostname": name}}
@@ -164,6 +172,7 @@ class Kubelet:
         for pod in self.kubernetes.get(f"{PODS}?labelSelector=job-name&fieldSelector=status.phase=Pending")["items"]:
             [container] = pod["spec"]["containers"]
             assert pod["spec"]["securityContext"]["runAsUser"] == self.host.user and container["image"].startswith("waymark:")
+            processes.configure(self.host, pod["spec"], self.kubernetes.files())
             command = processes.image()["command"][:1] + container["args"]
             if self.wait:
                 command[command.index("--wait") + 1] = self.wait
@@ -189,11 +198,30 @@ def check_values(helm):
     assert container["image"] == "waymark:20261226", container["image"]
     assert list(pod["affinity"]["podAntiAffinity"]) == ["preferredDuringSchedulingIgnoredDuringExecution"], pod["affinity"]
     # As `--reuse-values` gives them for a release of the first chart.
-    assert rendered({"antiAffinity": None, "upgradeCheck": None}, "--is-upgrade") == rendered({}, "--is-upgrade")
+    first = dict.fromkeys(["antiAffinity", "upgradeCheck", "tls", "auth", "kafka"])
+    assert rendered(first, "--is-upgrade") == rendered({}, "--is-upgrade")
     assert "Job" not in rendered({}) and "Job" not in rendered({"upgradeCheck": False}, "--is-upgrade")
     assert len(rendered({}, "--is-upgrade", release="w" * 52)["Job"]["metadata"]["name"]) <= 63
     assert "preferred or required" in helm.refuses("template", CHART, "--kube-version", "1.37", "--set", "antiAffinity=hard")
     print("Helm chart: values arrive as they were written")
+
+    tls = {"tls": {"secretName": "123"}}
+    assert rendered({**first, "tls": {**tls["tls"], "client": None, "peer": None, "metrics": None}}) == rendered(tls)
+    users = ['User:CN=a\\, "b" <ü>,O=$(POD_NAMESPACE)']
+    values = {**tls, "auth": {"superUsers": users}, "settings": {"WAYMARK_TLS_METRICS": "off"}}
+    [container] = rendered(values)["StatefulSet"]["spec"]["template"]["spec"]["containers"]
+    given = lambda name: [it["value"] for it in container["env"] if it["name"] == name]
+    assert json.loads(*given("WAYMARK_AUTH_SUPER_USERS")) == [users[0].replace("$", "$$")] and given("WAYMARK_TLS_METRICS") == ["off"]
+    for value, cause in [
+        ("tls.secretname=a", "secretname"),
+        ("tls.peer=required", "needs a certificate"),
+        ("auth.mode=enforce", "needs a certificate"),
+        ("kafka.external.addresses={a:1,b:1,c:1}", "needs a certificate"),
+        ("tls.secretName=a,kafka.external.addresses={a:1}", "each of the 3 nodes"),
+        ("tls.secretName=a,kafka.external.addresses={a,b,c}", "pattern"),
+    ]:
+        assert cause in helm.refuses("template", CHART, "--kube-version", "1.37", "--set", value), value
+    print("Helm chart: values that would not secure the cluster are refused")
 
 
 def check_placement(kubernetes, helm):
@@ -231,7 +259,9 @@ def check_upgrades(kubernetes, helm, hosts, start):
         host.process.send_signal(which)
         assert "--no-hooks" in helm.refuses(*upgrade("refused")) and generation() == 2
         log = kubelet.logs.pop()
-        assert f"node {node}" in log and len(kubernetes.get(JOBS)["items"]) == 1, log
+        # An open cluster has notes that name every node.
+        problems = "".join(line for line in log.splitlines() if not line.startswith("note:"))
+        assert f"node {node}" in problems and len(kubernetes.get(JOBS)["items"]) == 1, log
         if node == 1:
             host.process.kill()
             host.process.wait()
@@ -250,6 +280,39 @@ def check_upgrades(kubernetes, helm, hosts, start):
     print("Helm chart: an upgrade keeps the number of nodes")
 
 
+def check_securing(
+    kubernetes: Kubernetes, helm: Helm, hosts: list[processes.Host], start: Callable[[processes.Host], None], program: pathlib.Path
+) -> None:
+    """Secures the running cluster in two upgrades, with the commands of the manual."""
+    *certificates, kubectl, install = secured.block_of_manual("Secure Kubernetes", "sh").splitlines()
+    *_, name, _option, folder = kubectl.split()
+    folder = secured.run_as_operator("\n".join(certificates), program) / folder
+    secret = {"metadata": {"name": name}, **secured.secret_of(folder, os.listdir(folder))}
+    kubernetes.call("POST", "/api/v1/namespaces/default/secrets", secret)
+    secure = ["upgrade", *(processes.DEPLOY.parent / it if "/" in it else it for it in shlex.split(install)[2:])]
+
+    def roll_out() -> None:
+        for index, host in reversed(list(enumerate(hosts, 1))):
+            host.stop(signal.SIGTERM)
+            processes.configure(host, kubernetes.get(STATEFUL_SET)["spec"]["template"]["spec"], kubernetes.files(), index)
+            start(host)
+
+    assert "tls.peer=optional first" in helm.refuses(*secure)
+    external = "kafka.external.type=NodePort,kafka.external.addresses={a:30001,a:30002,a:30003}"
+    helm.does("upgrade", "waymark", CHART, "--set", f"tls.secretName={name},auth.mode=report,{external}")
+    roll_out()
+    assert kubernetes.get("/api/v1/namespaces/default/services/waymark-2-kafka")["spec"]["ports"][0]["nodePort"] == 30002
+    hosts[0].said("waymark", "produce", "t", "--profile", "/dev/null", text="in plaintext\n")
+    assert processes.kafka_brokers(hosts[0], 9092)
+    helm.does(*secure)
+    roll_out()
+    helm.does("upgrade", "waymark", CHART, "--reuse-values", "--set", "image.tag=secured")
+    assert "tls.peer=optional first" in helm.refuses("upgrade", "waymark", CHART, "--reset-values")
+    assert hosts[0].said("waymark", "consume", "t", "-e") == "in plaintext\n"
+    print("Helm chart: two upgrades secure a running cluster, and the hooks keep reaching it")
+    secured.check_access("Helm chart", hosts[0], "localhost:7001")
+
+
 def install_and_upgrade(helm, programs, program, running):
     network = processes.Network()
     kubernetes = Kubernetes(programs)
@@ -263,7 +326,18 @@ def install_and_upgrade(helm, programs, program, running):
     for host in hosts:
         processes.until_ready("Helm chart", host, is_ready)
     hosts[0].said("waymark", "topic", "create", "t", "--partitions", "3")
-    check_upgrades(kubernetes, helm, hosts, lambda host: host.start(command))
+
+    def start(host: processes.Host) -> None:
+        host.start(command)
+        processes.until_ready("Helm chart", host, is_ready)
+
+    check_upgrades(kubernetes, helm, hosts, start)
+    # An earlier release has no TLS.
+    if running == program:
+        start(hosts[1])
+        helm.kubelet.wait = None
+        helm.does("upgrade", "waymark", CHART, "--set", "upgradeCheck=false")
+        check_securing(kubernetes, helm, hosts, start, program)
 
 
 def main():

@@ -7,6 +7,7 @@ namespaces, and says so where they cannot be had.
     processes.py PROGRAM
 """
 
+import base64
 import concurrent.futures
 import ctypes
 import io
@@ -22,6 +23,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Iterable
 
 import yaml
 
@@ -32,6 +34,8 @@ PATIENCE = 60
 # Where the C library and its loader are.
 LIBRARIES = ["lib", "lib64", "usr/lib", "usr/lib64"]
 LOOPBACK = "127.0.0.1"
+# Objects of Kubernetes by kind and name.
+Objects = dict[tuple[str, str], dict]
 
 
 def run(*words, **options):
@@ -82,6 +86,10 @@ class Host:
         self.kafka_port = None
         # Whether only clients on the same host reach that port.
         self.is_local = False
+        # A further Kafka port, and the name and port at which clients outside reach it.
+        self.published = None
+        # The groups that its user has joined.
+        self.groups = []
         network.hosts.append(self)
         self.furnish(program, data)
         self.connect()
@@ -96,7 +104,7 @@ class Host:
             elif source.is_dir():
                 target.mkdir(parents=True, exist_ok=True)
                 run("mount", "--bind", source, target)
-        for folder in ["usr/bin", "etc", "dev", "proc", data.lstrip("/")]:
+        for folder in ["usr/bin", "etc", "dev", "proc"]:
             (self.root / folder).mkdir(parents=True, exist_ok=True)
         (self.root / "usr/bin/waymark").write_bytes(program.read_bytes())
         (self.root / "usr/bin/waymark").chmod(0o755)
@@ -106,9 +114,14 @@ class Host:
             run("mount", "--bind", f"/dev/{device}", self.root / "dev" / device)
         run("mount", "-t", "proc", "proc", self.root / "proc")
         # The one folder that it may write to.
-        volume = tempfile.mkdtemp(prefix="volume-")
-        os.chown(volume, self.user, self.user)
-        run("mount", "--bind", volume, self.root / data.lstrip("/"))
+        self.volume = pathlib.Path(tempfile.mkdtemp(prefix="volume-"))
+        os.chown(self.volume, self.user, self.user)
+        self.mount(self.volume, data, "rw")
+
+    def mount(self, folder: pathlib.Path, target: str, mode: str = "ro") -> None:
+        inside = self.root / target.lstrip("/")
+        inside.mkdir(parents=True, exist_ok=True)
+        run("mount", "--bind", "-o", mode, folder, inside)
 
     def connect(self):
         space = f"host{self.number}"
@@ -124,14 +137,14 @@ class Host:
         for verb, address in [("del", old), ("add", self.address)]:
             run("ip", "-n", f"host{self.number}", "addr", verb, f"{address}/24", "dev", "eth0")
 
-    def connect_to_kafka(self):
+    def connect_to_kafka(self, port):
         if not self.is_local:
-            return socket.create_connection((self.address, self.kafka_port), PATIENCE)
+            return socket.create_connection((self.address, port), PATIENCE)
 
         def from_inside():
             with open(f"/run/netns/host{self.number}") as space:
                 assert ctypes.CDLL(None).setns(space.fileno(), 0) == 0, "the host's network cannot be entered"
-            return socket.create_connection((LOOPBACK, self.kafka_port), PATIENCE)
+            return socket.create_connection((LOOPBACK, port), PATIENCE)
 
         # Only this thread enters the host's network, and its socket stays there.
         with concurrent.futures.ThreadPoolExecutor() as threads:
@@ -139,10 +152,11 @@ class Host:
 
     def words(self, command):
         """A command as the host's user runs it, which cannot change the root."""
+        groups = ",".join(map(str, [self.user, *self.groups]))
         inside = (
             f"hostname {self.names[0]} && mount --rbind {self.root} {self.root} && cd {self.root}"
             f" && mount -o remount,bind,ro {self.root}"
-            f" && exec chroot --userspec={self.user}:{self.user} {self.root} {shlex.join(command)}"
+            f" && exec chroot --userspec={self.user}:{self.user} --groups={groups} {self.root} {shlex.join(command)}"
         )
         return ["ip", "netns", "exec", f"host{self.number}", "unshare", "--uts", "--mount", "sh", "-c", inside]
 
@@ -164,7 +178,7 @@ class Host:
     def stop(self, which):
         """Sends the signal, and wants an orderly end."""
         if self.before_stop:
-            self.call(self.before_stop)
+            self.said(*self.before_stop)
         self.process.send_signal(which)
         code = self.process.wait(PATIENCE)
         if code != 0:
@@ -179,11 +193,11 @@ def with_tools(environment):
     return {**environment, "PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
 
 
-def kafka_brokers(host):
+def kafka_brokers(host, port):
     """Calls Metadata v1 for no topics, and returns the name and port of each broker."""
     # API key, version, correlation id, no client id, no topics.
     request = struct.pack(">hhihi", 3, 1, 1, -1, 0)
-    with host.connect_to_kafka() as connection:
+    with host.connect_to_kafka(port) as connection:
         connection.sendall(struct.pack(">i", len(request)) + request)
         with connection.makefile("rb") as stream:
             answer = io.BytesIO(stream.read(struct.unpack(">i", stream.read(4))[0]))
@@ -198,10 +212,13 @@ def check_kafka_addresses(title, hosts):
     """Each node answers at its Kafka port, and advertises each node by a name that resolves to it and by that port."""
     for asked in hosts:
         # Metadata leaves a node out until the others have noticed that it is back.
-        brokers = until_ready(title, asked, lambda host: len(listed := kafka_brokers(host)) == len(hosts) and listed)
+        brokers = until_ready(title, asked, lambda host: len(listed := kafka_brokers(host, host.kafka_port)) == len(hosts) and listed)
         for host, (name, port) in zip(hosts, brokers, strict=True):
             names = [LOOPBACK] if host.is_local else host.names
             assert name in names and port == host.kafka_port, f"{title}: {asked.names[0]} advertises {brokers}"
+        if asked.published:
+            brokers = kafka_brokers(asked, asked.published[0])
+            assert brokers == [host.published[1] for host in hosts], f"{title}: {asked.names[0]} advertises {brokers} outside"
     print(f"{title}: Kafka's clients reach every node at its advertised address")
 
 
@@ -264,36 +281,67 @@ def compose(program):
         host = Host(network, [service["hostname"]], program, of_image["user"], of_image["data"], environment)
         hosts.append(host)
         host.kafka_port = int(environment["WAYMARK_LISTEN_KAFKA"].rsplit(":", 1)[1])
-        assert any(it.endswith(f"{host.kafka_port}:{host.kafka_port}") for it in service["ports"]), name
+        _address, outer, inner = service["ports"][-1].split(":")
+        host.published = int(inner), ("localhost", int(outer))
         probes[host] = service["healthcheck"]["test"][1:]
     is_ready = lambda host: host.call(probes[host]).returncode == 0
     serve_and_restart("compose.yaml", network, hosts, of_image["command"], is_ready, of_image["signal"])
 
 
-def pods(network, program):
-    """The pods of the manifests' StatefulSet: their hosts, their command, and whether one of them is ready."""
-    of_image = image()
-    documents = yaml.safe_load_all((DEPLOY / "kubernetes/waymark.yaml").read_text())
-    objects = {(it["kind"], it["metadata"]["name"]): it for it in documents}
+def configure(host: Host, pod: dict, objects: Objects, index: int = 0) -> None:
+    """As the kubelet: gives a host the environment of a pod, and the files of its Secrets and ConfigMaps."""
+    [container] = pod["containers"]
+    known = {"metadata.namespace": "default", "metadata.labels['apps.kubernetes.io/pod-index']": str(index)}
+    # What Kubernetes tells of a service that somebody has called waymark-node.
+    environment = {**image()["environment"], "WAYMARK_NODE_SERVICE_HOST": "10.0.0.1", "WAYMARK_NODE_PORT": "tcp://10.0.0.1:7001"}
+    for variable in container.get("env", []):
+        value = variable.get("value") or known[variable["valueFrom"]["fieldRef"]["fieldPath"]]
+        environment[variable["name"]] = re.sub(r"\$\$|\$\((\w+)\)", lambda it: environment[it[1]] if it[1] else "$", value)
+    host.environment = environment
+    for volume in pod.get("volumes", []):
+        [mount] = [it for it in container["volumeMounts"] if it["name"] == volume["name"]]
+        assert "subPath" not in mount, "the kubelet would never update these files"
+        folder = pathlib.Path(tempfile.mkdtemp(prefix="projected-"))
+        folder.chmod(0o755)
+        for name, content in projected_files(volume["projected"], objects).items():
+            (folder / name).write_bytes(content)
+            (folder / name).chmod(volume["projected"]["defaultMode"])
+            os.chown(folder / name, 0, pod["securityContext"].get("fsGroup", 0))
+        host.mount(folder, mount["mountPath"])
+
+
+def projected_files(volume: dict, objects: Objects) -> dict[str, bytes]:
+    files = {}
+    for source in volume["sources"]:
+        kind, decode = ("Secret", base64.b64decode) if "secret" in source else ("ConfigMap", str.encode)
+        [reference] = source.values()
+        data = objects[kind, reference["name"]]["data"]
+        paths = {it["key"]: it["path"] for it in reference.get("items", [])} or {key: key for key in data}
+        files.update({path: decode(data[key]) for key, path in paths.items()})
+    return files
+
+
+def by_kind_and_name(documents: Iterable[dict]) -> Objects:
+    return {(it["kind"], it["metadata"]["name"]): it for it in documents}
+
+
+def pods(network, program, objects=None):
+    """The pods of a StatefulSet, by default the manifests': their hosts, their command, and whether one of them is ready."""
+    objects = objects or by_kind_and_name(yaml.safe_load_all((DEPLOY / "kubernetes/waymark.yaml").read_text()))
     spec = objects["StatefulSet", "waymark"]["spec"]
     pod = spec["template"]["spec"]
     container = pod["containers"][0]
     assert ("Service", spec["serviceName"]) in objects and container["securityContext"]["readOnlyRootFilesystem"]
+    [data] = [it["mountPath"] for it in container["volumeMounts"] if it["name"] == "data"]
     hosts = []
     for index in range(spec["ordinals"]["start"], spec["ordinals"]["start"] + spec["replicas"]):
-        known = {"metadata.namespace": "default", "metadata.labels['apps.kubernetes.io/pod-index']": str(index)}
-        # What Kubernetes tells of a service that somebody has called waymark-node.
-        environment = {**of_image["environment"], "WAYMARK_NODE_SERVICE_HOST": "10.0.0.1", "WAYMARK_NODE_PORT": "tcp://10.0.0.1:7001"}
-        for variable in container["env"]:
-            value = variable.get("value") or known[variable["valueFrom"]["fieldRef"]["fieldPath"]]
-            environment[variable["name"]] = re.sub(r"\$\((\w+)\)", lambda it, earlier=environment: earlier[it.group(1)], value)
         name = f"waymark-{index}"
         names = [name, f"{name}.{spec['serviceName']}.default.svc"]
-        [mount] = container["volumeMounts"]
-        hosts.append(Host(network, names, program, pod["securityContext"]["runAsUser"], mount["mountPath"], environment))
-    for host in hosts:
-        [host.kafka_port] = [it["containerPort"] for it in container["ports"] if it["name"] == "kafka"]
+        host = Host(network, names, program, pod["securityContext"]["runAsUser"], data, {})
+        configure(host, pod, objects, index)
+        host.kafka_port = {it["name"]: it["containerPort"] for it in container["ports"]}.get("kafka")
         host.before_stop = container["lifecycle"]["preStop"]["exec"]["command"]
+        hosts.append(host)
     probes = [container[name]["grpc"] for name in ["startupProbe", "livenessProbe", "readinessProbe"]]
 
     def is_ready(host):
@@ -304,7 +352,7 @@ def pods(network, program):
 
         return all(map(answers, probes))
 
-    return hosts, of_image["command"][:1] + container["args"], is_ready
+    return hosts, image()["command"][:1] + container["args"], is_ready
 
 
 def kubernetes(program):

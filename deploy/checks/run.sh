@@ -33,6 +33,7 @@ if has systemd-analyze systemd; then
     trap 'rm -r "$units"' EXIT
     unit=$units/waymark.service
     sed 's#^ExecStart=/usr/bin/waymark#ExecStart=/bin/true#' deploy/waymark.service >"$unit"
+    install --mode 644 -D deploy/debian/tls.conf "$unit.d/tls.conf"
     # It succeeds with a warning about a key that it does not know.
     if ! said=$(systemd-analyze verify "$unit" 2>&1) || [ -n "$said" ]; then fail "deploy/waymark.service: $said"; fi
     systemd-analyze security --offline=true --threshold=20 "$unit" >/dev/null
@@ -58,11 +59,12 @@ fi
 "$tools/bin/ruff" check --quiet --no-cache deploy/checks
 "$tools/bin/shellcheck" deploy/*.sh deploy/*/*.sh deploy/debian/postinst deploy/debian/prerm
 "$tools/bin/hadolint" deploy/Containerfile
-"$tools/bin/check-jsonschema" --builtin-schema vendor.compose-spec deploy/compose.yaml
+"$tools/bin/check-jsonschema" --builtin-schema vendor.compose-spec deploy/compose.yaml deploy/compose.secure.yaml
 "$tools/bin/kubernetes-validate" -k 1.37 --strict --quiet deploy/kubernetes/waymark.yaml
 
+compose=$tools/docker-compose/bin/docker-compose
 if from_conda docker-compose docker-compose=5.5.1; then
-    "$tools/docker-compose/bin/docker-compose" --file deploy/compose.yaml config --quiet
+    "$compose" --file deploy/compose.yaml config --quiet
 else
     echo "Skipped: Compose's own check needs docker-compose from conda-forge."
 fi
@@ -92,4 +94,9 @@ if has buildah buildah && has strip binutils; then
     "$tools/bin/python" deploy/checks/image.py "$program"
 fi
 "$tools/bin/python" deploy/checks/processes.py "$program"
+if [ ! -x "$compose" ] || [ ! -x "$helm" ]; then
+    echo "Skipped: the secured deployments need Compose and Helm."
+elif has kcat kcat && has openssl openssl && has systemd-sysusers systemd; then
+    "$tools/bin/python" deploy/checks/secured.py "$program" "$compose" "$helm"
+fi
 ! command -v promtool >/dev/null || "$tools/bin/python" deploy/checks/alerts.py "$program"

@@ -146,7 +146,43 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} closes connections of Kafka's clients"
-          description: Its log says whose and why, mostly because they speak TLS or ask for transactions.
+          description: Its log says whose and why, mostly because their security.protocol is not the listener's, or they ask for transactions.
+
+      - alert: WaymarkCertificateExpiresSoon
+        expr: waymark_tls_certificate_expiry_seconds{certificate!="ca"} - time() < 30 * 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: "the {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: Renew it, for example with `waymark cert renew`. The node takes the new files without a restart.
+
+      # A new CA must reach every client before the old one ends, and that takes months.
+      - alert: WaymarkCaExpiresSoon
+        expr: waymark_tls_certificate_expiry_seconds{certificate="ca"} - time() < 180 * 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: "the CA of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: Add a new CA, for example with `waymark cert rotate`. Give it to all nodes and clients, then renew the certificates.
+
+      # For a moment, a new certificate may lie beside the old key.
+      - alert: WaymarkTlsFilesRefused
+        expr: waymark_tls_files_refused > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} refuses its TLS files"
+          description: It keeps its old certificates, and may not start again with these files. `waymark cluster health` says what is wrong.
+
+      - alert: WaymarkManyFailedLogins
+        expr: increase(waymark_failed_logins_total[5m]) > 50
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} refuses more than ten logins a minute"
+          description: A client has an old password or token, or somebody guesses. The node's log has the names and addresses.
 
       # A group counts as in use while it had a member within the last week: one that was left for good keeps its offsets, and
       # nobody waits for it.

@@ -262,3 +262,57 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="WaymarkRefusesBatches"}', value: 1 }]
+
+  # The clock of a test begins at 0. These certificates expire after 30, 180 or 365 days and ten minutes.
+  - name: a node's certificate has less than 30 days left
+    interval: 1m
+    input_series:
+      - { series: 'waymark_tls_certificate_expiry_seconds{instance="a", certificate="node"}', values: '2592600x20' }
+      - { series: 'waymark_tls_certificate_expiry_seconds{instance="a", certificate="ca"}', values: '31536600x20' }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkCertificateExpiresSoon"}', value: 1 }]
+
+  - name: the certificate for clients has less than 30 days left
+    interval: 1m
+    input_series:
+      - { series: 'waymark_tls_certificate_expiry_seconds{instance="a", certificate="public"}', values: '2592600x20' }
+      - { series: 'waymark_tls_certificate_expiry_seconds{instance="a", certificate="node"}', values: '15552600x20' }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkCertificateExpiresSoon"}', value: 1 }]
+
+  - name: the CA has less than 180 days left
+    interval: 1m
+    input_series:
+      - { series: 'waymark_tls_certificate_expiry_seconds{instance="a", certificate="ca"}', values: '15552600x20' }
+      - { series: 'waymark_tls_certificate_expiry_seconds{instance="a", certificate="node"}', values: '15552600x20' }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkCaExpiresSoon"}', value: 1 }]
+
+  - name: a node refuses its files while they are copied, and later for good
+    interval: 1m
+    input_series:
+      - { series: 'waymark_tls_files_refused{instance="a"}', values: '0x7 1x1 0x2 1x10' }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkTlsFilesRefused"}', value: 1 }]
+
+  - name: users mistype their passwords, and later somebody guesses
+    interval: 1m
+    input_series:
+      - { series: 'waymark_failed_logins_total{instance="a"}', values: '0+2x15 90+60x15' }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"})', eval_time: 15m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{ labels: '{alertname="WaymarkManyFailedLogins"}', value: 1 }]

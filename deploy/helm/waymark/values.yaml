@@ -31,3 +31,35 @@ sharedMachine: DoNotSchedule
 
 # `helm upgrade` refuses a cluster that is not healthy, and a change of `nodes`. `--no-hooks` skips the health check once.
 upgradeCheck: true
+
+# A certificate turns TLS on: give secretName or issuerRef. values-secure.yaml then refuses plaintext and enforces ACLs.
+tls:
+  # A Secret with tls.crt, tls.key and ca.crt. All pods share it, so its certificate names every node.
+  secretName: ""
+  # An issuer of cert-manager, such as {name: waymark-ca, kind: Issuer}. It fills the Secret, by default RELEASE-tls.
+  issuerRef: {}
+  # With issuerRef: the label that tells this cluster's nodes from others of the same CA. Empty: a hash of namespace and release.
+  clusterLabel: ""
+  # A ConfigMap whose ca.crt replaces that of the Secret. It holds two CAs during a rotation.
+  caConfigMap: ""
+  # optional: the port takes TLS and plaintext. required: it takes TLS only.
+  client: optional  # required also closes Kafka's plaintext port, 9092
+  peer: optional
+  metrics: optional
+
+auth:
+  # open: everybody may do everything. report: the log also says what the ACLs would deny. enforce: a call needs an ACL.
+  mode: open
+  # Principals to which no ACL applies, such as User:admin.
+  superUsers: []
+
+kafka:
+  # With a certificate, Kafka's clients get port 9093. SASL_SSL takes passwords and tokens there, and SSL takes certificates.
+  tlsProtocol: SASL_SSL
+  # A listener for Kafka's clients outside of Kubernetes, with a Service RELEASE-ID-kafka for each pod.
+  external:
+    # The host:port at which these clients reach node 1, node 2 and so on. Each Service gets that port. Empty: no such listener.
+    addresses: []
+    protocol: SASL_SSL  # or SSL, SASL_PLAINTEXT, PLAINTEXT
+    type: LoadBalancer  # or NodePort, ClusterIP
+    annotations: {}

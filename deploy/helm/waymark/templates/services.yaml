@@ -12,9 +12,11 @@ spec:
     - name: client
       port: 7001
       targetPort: client
-    - name: kafka
-      port: 9092
-      targetPort: kafka
+    {{- range $name, $port := include "waymark.kafkaPorts" . | fromYaml }}
+    - name: {{ $name }}
+      port: {{ $port }}
+      targetPort: {{ $name }}
+    {{- end }}
 ---
 # Gives each node a name. Nodes must find each other before they are ready.
 apiVersion: v1
@@ -35,9 +37,43 @@ spec:
     - name: peer
       port: 7101
       targetPort: peer
-    - name: kafka
-      port: 9092
-      targetPort: kafka
+    {{- range $name, $port := include "waymark.kafkaPorts" . | fromYaml }}
+    - name: {{ $name }}
+      port: {{ $port }}
+      targetPort: {{ $name }}
+    {{- end }}
     - name: metrics
       port: 7201
       targetPort: metrics
+{{- $external := (.Values.kafka).external | default dict }}
+{{- range $index, $address := $external.addresses }}
+{{- $pod := printf "%s-%d" $.Release.Name (add1 $index) }}
+{{- $port := splitList ":" $address | last }}
+---
+# Kafka's clients must reach the very node that leads a partition, so each pod has a Service of its own.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $pod }}-kafka
+  labels:
+    {{- include "waymark.labels" $ | nindent 4 }}
+  {{- with $external.annotations }}
+  annotations:
+    {{- range $name, $value := . }}
+    {{ quote $name }}: {{ include "waymark.text" $value | quote }}
+    {{- end }}
+  {{- end }}
+spec:
+  type: {{ $external.type | default "LoadBalancer" }}
+  # A node that is not ready may still lead partitions.
+  publishNotReadyAddresses: true
+  selector:
+    statefulset.kubernetes.io/pod-name: {{ $pod }}
+  ports:
+    - name: kafka-external
+      port: {{ $port }}
+      targetPort: kafka-external
+      {{- if eq (toString $external.type) "NodePort" }}
+      nodePort: {{ $port }}
+      {{- end }}
+{{- end }}

@@ -1,3 +1,4 @@
+{{- include "waymark.checkSecurity" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -77,6 +78,13 @@ spec:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
             - name: WAYMARK_CLUSTER_NODES
               value: {{ include "waymark.nodes" . | squote }}
+            {{- range $name, $value := include "waymark.securitySettings" . | fromYaml }}
+            {{- if not (hasKey ($.Values.settings | default dict) $name) }}
+            - name: {{ $name }}
+              {{- /* Kubernetes would expand $(NAME) and $$. */}}
+              value: {{ include "waymark.text" $value | replace "$" "$$" | quote }}
+            {{- end }}
+            {{- end }}
             {{- range $name, $value := .Values.settings }}
             - name: {{ $name }}
               value: {{ include "waymark.text" $value | quote }}
@@ -86,8 +94,14 @@ spec:
               containerPort: 7001
             - name: peer
               containerPort: 7101
-            - name: kafka
-              containerPort: 9092
+            {{- range $name, $port := include "waymark.kafkaPorts" . | fromYaml }}
+            - name: {{ $name }}
+              containerPort: {{ $port }}
+            {{- end }}
+            {{- if ((.Values.kafka).external).addresses }}
+            - name: kafka-external
+              containerPort: 9094
+            {{- end }}
             - name: metrics
               containerPort: 7201
           lifecycle:
@@ -123,6 +137,30 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /data
+      {{- with include "waymark.secretName" . }}
+            # Without subPath, so that the node sees renewed files.
+            - name: tls
+              mountPath: /etc/waymark/tls
+              readOnly: true
+      volumes:
+        - name: tls
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret:
+                  name: {{ quote . }}
+                  items:
+                    - {key: tls.crt, path: tls.crt}
+                    - {key: tls.key, path: tls.key}
+              {{- with $.Values.tls.caConfigMap }}
+              - configMap:
+                  name: {{ quote . }}
+                  items:
+              {{- end }}
+                    - {key: ca.crt, path: ca.crt}
+              - configMap:
+                  name: {{ $.Release.Name }}-profile
+      {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -7,6 +7,15 @@ missing after `--reuse-values` with an older chart, so only false turns the chec
 */}}
 {{- if and .Release.IsUpgrade (ne (toString .Values.upgradeCheck) "false") }}
 {{- include "waymark.keepNodes" . }}
+{{- /* The job calls the nodes as they run now, so it takes their certificate and not that of the new values. */}}
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name | dig "spec" "template" "spec" dict }}
+{{- include "waymark.keepPeers" (list . $installed) }}
+{{- $tls := dict }}
+{{- range $installed.volumes }}
+{{- if and (eq .name "tls") (contains (printf "%s-profile" $.Release.Name) (toJson .)) }}
+{{- $tls = . }}
+{{- end }}
+{{- end }}
 {{- $name := .Release.Name }}
 {{- $addresses := list }}
 {{- range $id := untilStep 1 (add1 .Values.nodes | int) 1 }}
@@ -46,6 +55,9 @@ spec:
         runAsNonRoot: true
         runAsUser: 10001
         runAsGroup: 10001
+        {{- if $tls }}
+        fsGroup: 10001
+        {{- end }}
         seccompProfile:
           type: RuntimeDefault
       containers:
@@ -66,4 +78,15 @@ spec:
             allowPrivilegeEscalation: false
             capabilities:
               drop: [ALL]
+      {{- with $tls }}
+          env:
+            - name: WAYMARK_PROFILE
+              value: /etc/waymark/tls/profile.properties
+          volumeMounts:
+            - name: tls
+              mountPath: /etc/waymark/tls
+              readOnly: true
+      volumes:
+        - {{ toJson . }}
+      {{- end }}
 {{- end }}

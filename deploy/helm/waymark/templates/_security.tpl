@@ -1,0 +1,97 @@
+{{- /*
+`helm upgrade --reuse-values` leaves out the values that the installed chart does not have, so tls, auth, kafka or any of their keys
+may be missing. That is why these templates write (.Values.tls).key and repeat the defaults.
+*/}}
+
+{{- /* The Secret of the nodes' certificate. Empty if they have none. */}}
+{{- define "waymark.secretName" -}}
+{{- if (.Values.tls).secretName -}}
+{{ .Values.tls.secretName }}
+{{- else if (.Values.tls).issuerRef -}}
+{{ .Release.Name }}-tls
+{{- end -}}
+{{- end }}
+
+{{- /* The ports for Kafka's clients inside of Kubernetes, by name. Two at once let clients move to TLS one by one. */}}
+{{- define "waymark.kafkaPorts" -}}
+{{- if ne (toString (.Values.tls).client) "required" }}
+kafka: 9092
+{{- end }}
+{{- if include "waymark.secretName" . }}
+kafka-tls: 9093
+{{- end }}
+{{- end }}
+
+{{- /* The variables that follow from tls, auth and kafka. The defaults give none, so that they restart no pod. */}}
+{{- define "waymark.securitySettings" -}}
+{{- $listeners := list }}
+{{- if include "waymark.secretName" . }}
+WAYMARK_TLS_DIR: /etc/waymark/tls
+WAYMARK_TLS_CLIENT: {{ .Values.tls.client | default "optional" }}
+WAYMARK_TLS_PEER: {{ .Values.tls.peer | default "optional" }}
+WAYMARK_TLS_METRICS: {{ .Values.tls.metrics | default "optional" }}
+WAYMARK_PROFILE: /etc/waymark/tls/profile.properties
+{{- $protocol := (.Values.kafka).tlsProtocol | default "SASL_SSL" }}
+{{- $listeners = append $listeners (printf `{ name = "tls", address = "0.0.0.0:9093", protocol = %q }` $protocol) }}
+{{- end }}
+{{- if not (include "waymark.kafkaPorts" . | fromYaml).kafka }}
+WAYMARK_LISTEN_KAFKA: "off"
+{{- end }}
+{{- with ((.Values.kafka).external).addresses }}
+{{- $advertise := list }}
+{{- range $index, $address := . }}
+{{- $advertise = append $advertise (printf "%d = %q" (add1 $index) $address) }}
+{{- end }}
+{{- $form := `{ name = "external", address = "0.0.0.0:9094", protocol = %q, advertise = { %s } }` }}
+{{- $listeners = append $listeners (printf $form ($.Values.kafka.external.protocol | default "SASL_SSL") (join ", " $advertise)) }}
+{{- end }}
+{{- with $listeners }}
+WAYMARK_LISTEN_KAFKA_LISTENERS: {{ printf "[%s]" (join ", " .) | quote }}
+{{- end }}
+{{- if ne ((.Values.auth).mode | default "open") "open" }}
+WAYMARK_AUTH_MODE: {{ .Values.auth.mode }}
+{{- end }}
+{{- with (.Values.auth).superUsers }}
+WAYMARK_AUTH_SUPER_USERS: {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{- /* Fails for values with which the nodes would not start, or would be less secure than the values say. */}}
+{{- define "waymark.checkSecurity" -}}
+{{- $tls := .Values.tls | default dict }}
+{{- $external := (.Values.kafka).external | default dict }}
+{{- if not (include "waymark.secretName" .) }}
+{{- $cure := "needs a certificate: set tls.secretName or tls.issuerRef" }}
+{{- if or $tls.caConfigMap (has "required" (list $tls.client $tls.peer $tls.metrics)) }}
+{{- fail (printf "TLS %s" $cure) }}
+{{- else if eq (toString (.Values.auth).mode) "enforce" }}
+{{- fail (printf "auth.mode enforce %s" $cure) }}
+{{- else if and $external.addresses (hasSuffix "SSL" ($external.protocol | default "SASL_SSL")) }}
+{{- fail (printf "kafka.external %s, or set kafka.external.protocol to one without SSL" $cure) }}
+{{- end }}
+{{- end }}
+{{- if and $external.addresses (ne (len ($external.addresses | default list)) (int .Values.nodes)) }}
+{{- fail (printf "kafka.external.addresses needs one address for each of the %d nodes" (int .Values.nodes)) }}
+{{- end }}
+{{- end }}
+
+{{- /* Takes the chart and the installed pods' spec. Fails if a restarted node and the others would refuse each other. */}}
+{{- define "waymark.keepPeers" -}}
+{{- $chart := first . }}
+{{- $settings := include "waymark.securitySettings" $chart | fromYaml }}
+{{- $new := coalesce ($chart.Values.settings).WAYMARK_TLS_PEER $settings.WAYMARK_TLS_PEER "off" | toString }}
+{{- range (last .).containers }}
+{{- if eq .name "waymark" }}
+{{- $old := "off" }}
+{{- range .env }}
+{{- if eq .name "WAYMARK_TLS_PEER" }}
+{{- $old = .value }}
+{{- end }}
+{{- end }}
+{{- if and (has "off" (list $old $new)) (has "required" (list $old $new)) }}
+{{- $cause := printf "TLS between nodes would go from %s to %s, and a restarted node could not join the others" $old $new }}
+{{- fail (printf "%s: upgrade with a certificate and tls.peer=optional first, or pass --set upgradeCheck=false" $cause) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
