@@ -152,6 +152,11 @@ impl Client {
         }
     }
 
+    /// Returns a link for a bulk stream to an address.
+    pub(crate) fn bulk_link_to(&self, address: &Arc<str>) -> Result<NodeLink> {
+        self.shared.connections.link(address, Carries::Bulk)
+    }
+
     /// Returns a link for a group session.
     pub(crate) fn session_link(&self, address: &Arc<str>) -> Result<NodeLink> {
         self.shared.connections.link(address, Carries::Session)

@@ -54,6 +54,8 @@ mod rpc;
 mod server_error;
 mod unreachable;
 
+#[doc(hidden)]
+pub use admin::ShardReader;
 pub use admin::{
     AccessChanged, Acl, AclList, AclOperation, AclResource, AclTest, HistoryEntry, Quota, User,
 };

@@ -6,6 +6,7 @@
 //!
 //! - `topics`, `deletion`, `configs`, `offsets`, `groups`, `cluster`: the calls; `model`: types.
 //! - `access`, `acl`: users, quotas, the history of changes, and ACLs.
+//! - `backup` reads the files of a shard.
 //! - `compaction` describes compacted topics, and erases a key.
 //! - `leader_transfer` moves all leaderships off a node.
 //! - `explain` explains a group's behaviour from the results of the group calls.
@@ -13,6 +14,7 @@
 
 mod access;
 mod acl;
+mod backup;
 mod cluster;
 mod compaction;
 mod configs;
@@ -30,6 +32,7 @@ use parking_lot::Mutex;
 
 pub use access::{AccessChanged, HistoryEntry, Quota, User};
 pub use acl::{Acl, AclList, AclOperation, AclResource, AclTest};
+pub use backup::ShardReader;
 pub use compaction::{Erasure, PartitionCompaction};
 #[cfg(feature = "cli")]
 pub(crate) use explain::words;

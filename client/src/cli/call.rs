@@ -35,7 +35,7 @@ fn with_options(order: usize, command: &Grammar) -> Grammar {
     command.clone().args(options).display_order(order)
 }
 
-fn global_options(matches: &ArgMatches) -> Result<GlobalOptions, Error> {
+pub(super) fn global_options(matches: &ArgMatches) -> Result<GlobalOptions, Error> {
     // A subcommand exists, because it was just parsed.
     let options = matches.subcommand().map_or(matches, |(_, options)| options);
     let mut global = GlobalOptions::from_arg_matches(options)?;

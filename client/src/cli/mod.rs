@@ -28,6 +28,7 @@ mod format;
 mod global;
 mod group;
 mod history;
+mod host;
 mod input;
 mod measure;
 mod moment;
@@ -54,6 +55,8 @@ use tokio_util::sync::CancellationToken;
 pub use call::{AccessCall, Call};
 pub use exit::{EXIT_CODES, Exit, Failure};
 pub use global::{DEFAULT_BOOTSTRAP, GlobalOptions, OutputFormat};
+#[doc(hidden)]
+pub use host::HostCommand;
 pub use input::{line_end, read_text_file};
 pub use output::Output;
 pub use signals::Signals;

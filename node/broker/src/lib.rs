@@ -20,6 +20,7 @@
 //! | `cluster` | node liveness, leaders, health and replica comparison |
 //! | `retention`, `old_timestamps` | removal by age and size, and warnings about early removal |
 //! | `compaction` | removal of records whose keys have newer ones, and erasure |
+//! | `backup` | serving checkpoints to a backup |
 //! | `producer_ids`, `idle_producers` | new producers, and the expiry of idle ones |
 //! | `retention_holds` | the retention floors of groups |
 //! | `read_barrier`, `read_token` | shared read barriers and read freshness |
@@ -30,6 +31,7 @@
 pub mod access;
 pub mod admin;
 mod admission;
+mod backup;
 mod batch_rules;
 mod batch_validation;
 mod batcher;

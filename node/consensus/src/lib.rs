@@ -56,6 +56,8 @@ pub use node::write_admission::{DiskFull, WriteAdmission};
 pub use raft::feature_gate::FeatureGate;
 pub use raft::observer::{ApplyObserver, Leadership};
 pub use raft::proposal::{Committed, OutcomeLost, ProposeError};
+pub use repair::recovery::held_checkpoint::HeldCheckpoint;
+pub use repair::recovery::restore::{RestoreError, RestoreOptions, RestorePlan};
 pub use repair::recovery::{
     Kept, OfflineNode, Recovery, RecoveryError, ReplicaDefect, VoterState, list_forgotten,
     topic_names,

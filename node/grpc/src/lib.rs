@@ -7,6 +7,7 @@
 //! | `middleware`, `call`, `methods`, `features`, `status`, `refusal` | metadata of calls, deadlines, refusals |
 //! | `authentication`, `throttling` | who calls; applying quotas |
 //! | `access` | users, ACLs and quotas |
+//! | `backup` | reading shards for a backup |
 //! | `budget` | counting requests and responses against the memory that all clients share |
 //! | `topic_refs` | resolving topic references |
 //! | `forwarding`, `fan_out`, `node_channels`, `node_clients` | forwarding a call, or its items, to the leader |
@@ -20,6 +21,7 @@
 
 mod access;
 mod authentication;
+mod backup;
 mod budget;
 mod call;
 mod cluster;
@@ -71,6 +73,7 @@ use waymark_proto::ids::{ClusterId, NodeId};
 use waymark_proto::transport::MAX_MESSAGE;
 use waymark_proto::v1;
 use waymark_proto::v1::access_service_server::AccessServiceServer;
+use waymark_proto::v1::backup_service_server::BackupServiceServer;
 use waymark_proto::v1::cluster_service_server::ClusterServiceServer;
 use waymark_proto::v1::compaction_service_server::CompactionServiceServer;
 use waymark_proto::v1::fetch_service_server::FetchServiceServer;
@@ -141,8 +144,9 @@ struct Api {
 }
 
 /// The public services, for health and reflection.
-pub const SERVICES: [&str; 9] = [
+pub const SERVICES: [&str; 10] = [
     "waymark.v1.AccessService",
+    "waymark.v1.BackupService",
     "waymark.v1.ClusterService",
     "waymark.v1.CompactionService",
     "waymark.v1.FetchService",
@@ -178,6 +182,7 @@ fn with_services(routes: Routes, shared: &Arc<ApiShared>, entrance: Entrance) ->
     }
     routes
         .add_service(served!(AccessServiceServer))
+        .add_service(served!(BackupServiceServer))
         .add_service(served!(ClusterServiceServer))
         .add_service(served!(CompactionServiceServer))
         .add_service(served!(FetchServiceServer))

@@ -73,7 +73,7 @@ const HEALTH: Method = Method { unformed: true, ..read("get_health").on_cluster(
 const REFLECTION: Method = Method { unformed: true, ..here("reflection", false).stream() };
 
 /// Sorted by path.
-const METHODS: [(&str, Method); 58] = [
+const METHODS: [(&str, Method); 59] = [
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
     ("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", REFLECTION),
     ("/waymark.v1.AccessService/AlterAcls", here("alter_acls", true)),
@@ -85,6 +85,7 @@ const METHODS: [(&str, Method); 58] = [
     ("/waymark.v1.AccessService/SetPassword", here("set_password", true)),
     ("/waymark.v1.AccessService/SetQuota", here("set_quota", true)),
     ("/waymark.v1.AccessService/TestAcls", here("test_acls", false)),
+    ("/waymark.v1.BackupService/ReadShard", here("read_shard", false).stream()),
     ("/waymark.v1.ClusterService/DescribeCluster", read("describe_cluster").on_cluster(Describe)),
     ("/waymark.v1.ClusterService/DescribeUpgrade", read("describe_upgrade").on_cluster(Describe)),
     ("/waymark.v1.ClusterService/FinalizeFeatures", change("finalize_features").on_cluster(Alter)),

@@ -19,6 +19,7 @@ macro_rules! print_note {
 }
 
 mod address;
+mod backup;
 mod cert;
 mod defaults;
 mod demo;
@@ -36,7 +37,7 @@ mod usage;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use waymark_client::cli;
 
 /// Grace period for blocking calls that are still running when a command ends.
@@ -79,7 +80,14 @@ impl CommandFailure {
 
 /// Runs the command that the process was started with.
 pub(crate) fn run() -> ExitCode {
-    let outcome: Result<ExitCode, CommandFailure> = match Arguments::parse().command {
+    let mut grammar = backup::added_to(Arguments::command());
+    let matches = grammar.get_matches_mut();
+    if let Some(exit) = backup::run(&matches) {
+        return exit;
+    }
+    let arguments = Arguments::from_arg_matches(&matches);
+    let arguments = arguments.unwrap_or_else(|error| error.format(&mut grammar).exit());
+    let outcome: Result<ExitCode, CommandFailure> = match arguments.command {
         NodeCommand::Node(arguments) => {
             return node::run(&arguments)
                 .map_or_else(|failure| failure.report(), |()| ExitCode::SUCCESS);

@@ -66,7 +66,7 @@ pub(super) fn run(arguments: &RecoverArguments) -> Result<(), CommandFailure> {
 
 /// When run as root, transfers all files in the data directory to the directory's owner. The node
 /// runs as that user and must be able to open them.
-fn give_back(data: &Path) -> io::Result<()> {
+pub(super) fn give_back(data: &Path) -> io::Result<()> {
     let owner = match fs::metadata(data) {
         Ok(owner) if rustix::process::geteuid().is_root() => owner,
         _ => return Ok(()),

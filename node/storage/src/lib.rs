@@ -16,3 +16,5 @@ pub mod shard_store;
 pub mod sort;
 mod store_error;
 pub mod tables;
+
+pub use segment::backup;

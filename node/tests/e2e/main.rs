@@ -15,6 +15,7 @@ macro_rules! skipped {
 mod admin;
 mod backup;
 mod cluster;
+mod cluster_backup;
 mod commands;
 mod compacted_topic;
 mod configuration;

@@ -2,6 +2,7 @@
 //! outcome of appends.
 
 mod admin;
+mod backup;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

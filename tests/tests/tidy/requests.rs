@@ -18,6 +18,8 @@ const HEEDED: &[(&str, &str, &str)] = &[
     ("TestAclsRequest", "access.rs", "principal operation resource_type name"),
     ("SetQuotaRequest", "access.rs", "quota"),
     ("Quota", "access.rs", "user client_id producer_byte_rate consumer_byte_rate request_rate"),
+    ("ReadShardRequest", "backup.rs", "shard segment from_byte max_bytes"),
+    ("SegmentRef", "backup.rs", "topic_id partition base_offset generation"),
     ("GetMetadataRequest", "cluster.rs", "topics all_topics consistency"),
     ("TopicRef", "convert/fields.rs", "name topic_id"),
     ("Consistency", "convert/fetch.rs", "level tokens max_age_ms"),

@@ -10,7 +10,7 @@ use crate::admin::{Acl, AclList, AclOperation, AclResource, Admin};
 use crate::cli::exit::{EXIT_CODES, Exit, Failure};
 use crate::cli::output::{Output, printable, rendered, table};
 
-const OPERATIONS: [&str; 10] = [
+const OPERATIONS: [&str; 11] = [
     "read",
     "write",
     "create",
@@ -20,6 +20,7 @@ const OPERATIONS: [&str; 10] = [
     "describe-configs",
     "alter-configs",
     "idempotent-write",
+    "cluster-action",
     "all",
 ];
 /// The most ACLs of one call.

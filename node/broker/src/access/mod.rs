@@ -7,7 +7,7 @@
 //! | `caller` | principals, and how a caller has proved to be one |
 //! | `passwords`, `scram`, `tokens` | authentication |
 //! | `guard` | decisions and denials |
-//! | `guarded_logs`, `guarded_admin`, `guarded_groups` | the right that each call needs |
+//! | `guarded_logs`, `guarded_admin`, `guarded_groups`, `guarded_backup` | the right that each call needs |
 //! | `management` | listing and changing users, ACLs and quotas |
 //! | `quotas` | rates, and each principal's share of memory |
 //! | `audit` | the log target `audit`, and its counters |
@@ -17,6 +17,7 @@ mod audit;
 mod caller;
 mod guard;
 mod guarded_admin;
+mod guarded_backup;
 mod guarded_groups;
 mod guarded_logs;
 mod management;

@@ -1,6 +1,7 @@
 //! Interface of the broker for the services of topics, offsets and the cluster, in domain types.
 //! Every call works on any node unless it says otherwise. Never names a generated type.
 
+mod backup;
 mod config_changes;
 mod erasure;
 mod offsets;
@@ -21,6 +22,7 @@ use waymark_node_storage::disk::Space;
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::{NodeId, PartitionId, TopicId, TopicPartition};
 
+pub use self::backup::{BackupAdmin, CheckpointRange, HeldCheckpoint, SegmentKey};
 pub use self::config_changes::stage_config;
 pub use self::offsets::{
     Commits, EpochEnd, FoundOffset, GroupCommit, OffsetAdmin, OffsetSpec, WantedOffsets,
@@ -339,9 +341,9 @@ pub trait ClusterAdmin: Send + Sync + Debug + 'static {
 }
 
 /// All operations needed by the topic, offset, cluster and compaction services.
-pub trait Admin: TopicAdmin + OffsetAdmin + ClusterAdmin + ErasureAdmin {}
+pub trait Admin: TopicAdmin + OffsetAdmin + ClusterAdmin + ErasureAdmin + BackupAdmin {}
 
-impl<T: TopicAdmin + OffsetAdmin + ClusterAdmin + ErasureAdmin> Admin for T {}
+impl<T: TopicAdmin + OffsetAdmin + ClusterAdmin + ErasureAdmin + BackupAdmin> Admin for T {}
 
 /// A shared handle to [`Admin`].
 pub type SharedAdmin = Arc<dyn Admin>;

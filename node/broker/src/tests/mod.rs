@@ -2,6 +2,7 @@
 //! made to hang, on a paused clock.
 
 mod appending;
+mod backing_up;
 pub(super) mod catalog;
 mod compacting;
 mod counting;

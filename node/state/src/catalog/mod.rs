@@ -7,6 +7,7 @@
 
 mod incarnations;
 pub mod pools;
+mod restore;
 pub mod steps;
 mod successors;
 pub mod topic;
@@ -16,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub use incarnations::{Incarnations, Swap};
 pub use pools::Pool;
+pub use restore::{LoweredOffset, RestoreChanges, RestoreTarget};
 pub use steps::PendingStep;
 pub(crate) use successors::Successor;
 pub use topic::{TopicEntry, TopicPhase};

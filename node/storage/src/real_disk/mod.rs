@@ -56,6 +56,25 @@ impl RealDisk {
         Self::open_on(root.into(), &Portable)
     }
 
+    /// Opens an existing directory to read it, beside other readers. Creates nothing, so the
+    /// directory may be read-only.
+    ///
+    /// # Errors
+    /// If the directory is missing, or a writer has locked it.
+    pub fn open_shared(root: &Path) -> io::Result<Self> {
+        let lock = match File::open(root.join(LOCK_FILE)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => File::open(root)?,
+            lock => lock?,
+        };
+        // A file system without locks can still be read.
+        if matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)) {
+            return Err(io::ErrorKind::ResourceBusy.into());
+        }
+        let (file_system, flushes) = (NATIVE.file_system(&lock), FlushThread::start()?);
+        let volume = Volume { system: NATIVE, file_system, flushes };
+        Ok(Self { root: Arc::new(root.to_owned()), lock: Arc::new(lock), volume })
+    }
+
     fn open_on(root: PathBuf, system: &'static dyn System) -> io::Result<Self> {
         std::fs::create_dir_all(root.parent().unwrap_or(&root))?;
         // Records and the keys of passwords are for the node's own user.

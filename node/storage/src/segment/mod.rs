@@ -32,8 +32,10 @@
 //! | `pull` | a follower's missing ranges, and installing a manifest |
 //! | `staged` | resuming an interrupted pull |
 //! | `pull_source` | serving a follower's pull |
+//! | `backup` | a directory with a copy of each shard's checkpoint and segments |
 
 mod append_time;
+pub mod backup;
 mod body_ref;
 mod check;
 mod checkpoint;

@@ -347,6 +347,19 @@ impl ReplicaStore {
 #[derive(Debug)]
 pub struct PullHold(Arc<ReplicaStore>);
 
+impl PullHold {
+    /// Ends the hold, and removes the files that only it has kept. After a mere drop they stay
+    /// until the next checkpoint, which an idle shard never writes.
+    pub async fn release(self) {
+        let store = Arc::clone(&self.0);
+        drop(self);
+        let _turn = store.io.lock().await;
+        if !*store.ended.lock().await {
+            store.remove_obsolete().await;
+        }
+    }
+}
+
 impl Drop for PullHold {
     fn drop(&mut self) {
         self.0.holds.fetch_sub(1, Ordering::SeqCst);

@@ -9,6 +9,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test that cannot go on must fail")]
 
 mod backlog;
+mod backup;
 mod brittle_tables;
 mod crash;
 mod damage;

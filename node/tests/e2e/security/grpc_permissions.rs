@@ -59,6 +59,7 @@ fn of_cluster() -> GrpcRows {
         row!("alter cluster", "ClusterService/VerifyState", VerifyStateRequest),
         row!("alter cluster", "ClusterService/TransferLeaders", TransferLeadersRequest),
         row!("alter cluster", "ClusterService/FinalizeFeatures", FinalizeFeaturesRequest),
+        row!("cluster-action cluster", "BackupService/ReadShard", ReadShardRequest).showing(TOPIC),
         row!("describe cluster", "AccessService/ListUsers", ListUsersRequest),
         row!("describe cluster", "AccessService/ListAcls", ListAclsRequest),
         row!("describe cluster", "AccessService/ListHistory", ListHistoryRequest),

@@ -318,11 +318,12 @@ mod tests {
     }
 
     /// Calls that must not be repeated on a client's behalf, and why.
-    const NEVER: [(&str, &str); 20] = [
+    const NEVER: [(&str, &str); 21] = [
         ("AccessService/AlterAcls", "the second may undo a later change"),
         ("AccessService/DeleteUser", "the second finds no user, or another one"),
         ("AccessService/SetPassword", "the second may undo a later change"),
         ("AccessService/SetQuota", "the second may undo a later change"),
+        ("BackupService/ReadShard", "it is a stream, and its client begins another"),
         ("ClusterService/WatchMetadata", "it is a stream that says everything anew"),
         ("FetchService/FetchStream", "it is a stream, and its client begins another"),
         ("GroupService/DeleteGroups", "the second finds no group, or another one"),

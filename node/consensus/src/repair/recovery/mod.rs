@@ -8,7 +8,9 @@
 //! log, so the survivors elect a leader, which then replaces every lost replica
 //! (`replica_replacement`).
 
+pub(crate) mod held_checkpoint;
 mod replay;
+pub(crate) mod restore;
 mod voter_state;
 
 use std::collections::{BTreeMap, BTreeSet};

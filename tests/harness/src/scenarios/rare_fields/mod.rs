@@ -27,6 +27,7 @@ macro_rules! pages_add_up {
 }
 
 mod access;
+mod backup;
 pub(super) mod caller;
 mod groups;
 mod records;
@@ -87,6 +88,7 @@ async fn round(caller: &mut FieldCaller, name: &str) -> Checked {
     groups::list_and_delete(caller, &topic).await?;
     topics::inspect(caller, &topic).await?;
     topics::compact(caller, &topic).await?;
+    backup::read_shard(caller).await?;
     access::grant_and_revoke(caller, name).await?;
     access::limit(caller, name).await?;
     topics::delete(caller, &topic).await

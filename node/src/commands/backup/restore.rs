@@ -1,0 +1,137 @@
+//! `waymark cluster restore`: its arguments, the order of its checks, and its output. `consensus`
+//! decides what the data directory gets.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use indicatif::HumanBytes;
+use serde_json::{Value, json};
+use waymark_client::cli::{EXIT_CODES, Failure, HostCommand};
+use waymark_client::{Clock as _, SystemClock};
+use waymark_node::consensus::{RestoreOptions, RestorePlan};
+use waymark_node::env::Env;
+use waymark_node::node::{plan_restore, restore};
+use waymark_node::state::catalog::LoweredOffset;
+use waymark_node::storage::backup::{Backup, BackupError, ShardManifest};
+use waymark_node::storage::tables::MemoryTables;
+
+use super::{open_to_read, progress_bar, time_text, unusable};
+use crate::commands::recover::give_back;
+use crate::commands::{CommandFailure, node};
+
+/// Write the data directory of one node of a new cluster from a backup
+///
+/// Run it for every node in cluster.nodes, with the same backup and the same options, and then
+/// start the nodes. They may be more or fewer than the old cluster had. The command checks every
+/// file of the backup before it writes anything.
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXIT_CODES)]
+pub(super) struct RestoreArguments {
+    /// The directory of the backup
+    directory: PathBuf,
+    /// Configuration file (TOML) of the node; its data directory must be empty
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Any text that is new for each restore and the same on all nodes; the new cluster's id
+    /// follows from it
+    #[arg(long, required_unless_present = "dry_run")]
+    name: Option<String>,
+    /// Set retention.ms=-1 on every topic, so that records which have expired since the backup stay
+    #[arg(long)]
+    keep_expired: bool,
+    /// Only check the backup and show what a restore would change; ignores the data directory
+    #[arg(long)]
+    dry_run: bool,
+}
+
+pub(super) async fn run(arguments: &RestoreArguments) -> Result<(Value, String), Failure> {
+    let directory = &arguments.directory;
+    let of_node = |failure: CommandFailure| HostCommand::unusable(failure.0);
+    let config = node::read(arguments.config.as_deref()).map_err(of_node)?;
+    let data = Path::new(&config.node.data);
+    let missing = || unusable(directory, "the directory does not exist: name that of a backup");
+    let disk = open_to_read(directory)?.ok_or_else(missing)?;
+    let backup = Backup::load(&disk).await.map_err(|error| unusable(directory, error))?;
+    let backup = backup.filter(|backup| backup.manifests().next().is_some());
+    let backup = backup.ok_or_else(|| unusable(directory, BackupError::Unfinished))?;
+    let name = arguments.name.clone().unwrap_or_default();
+    let options = RestoreOptions { name, keeps_expired: arguments.keep_expired };
+    let plan = plan_restore(&config, &backup, &options).map_err(|it| unusable(directory, it))?;
+    // The check of a large backup takes hours, so this mistake is reported before it.
+    if !arguments.dry_run
+        && let Some(target) = open_to_read(data)?
+    {
+        let reserve = config.store.min_free_bytes.0;
+        plan.check_disk(&target, reserve).await.map_err(|error| unusable(data, error))?;
+    }
+    let bar = progress_bar("checking", backup.bytes());
+    backup.check(&disk, &|bytes| bar.inc(bytes)).await.map_err(|it| unusable(directory, it))?;
+    drop(bar);
+    let report = report(&backup, &plan, config.node.id, arguments.dry_run);
+    if !arguments.dry_run {
+        let env = node::environment(&config).map_err(|failure| of_node(failure.into()))?;
+        // Every start rebuilds the tables.
+        let env = Env { tables: Arc::new(MemoryTables::default()), ..env };
+        let bar = progress_bar("writing", plan.bytes());
+        let written = Box::pin(restore(&config, env, plan, &disk, &|bytes| bar.inc(bytes))).await;
+        let given_back = give_back(data).map_err(Into::into);
+        written.and(given_back).map_err(|error| unusable(data, error))?;
+    }
+    Ok(report)
+}
+
+/// Returns the topics from which retention will remove records as soon as the cluster runs.
+fn expired_topics<'a>(backup: &Backup, plan: &'a RestorePlan) -> BTreeSet<&'a str> {
+    let now = SystemClock.now_ms();
+    let expired = |(topic, newest): (_, i64)| {
+        let topic = plan.catalog.topic(topic)?;
+        let kept_for = topic.config.settings(topic.version).retention_ms?;
+        (newest >= 0 && newest.saturating_add(kept_for) < now).then_some(topic.name.as_str())
+    };
+    backup.manifests().flat_map(ShardManifest::oldest_segments).filter_map(expired).collect()
+}
+
+fn report(backup: &Backup, plan: &RestorePlan, node: u32, dry_run: bool) -> (Value, String) {
+    let (time, bytes) = (time_text(backup.time_ms), HumanBytes(plan.bytes()));
+    let mut lines =
+        vec![format!("The backup of cluster {} as of {time} is whole.", backup.cluster)];
+    lines.extend(plan.changes.topics.iter().map(|change| format!("  {change}")));
+    let mut lowered = Vec::new();
+    for LoweredOffset { group, topic, partition, from, to } in &plan.changes.offsets {
+        lines.push(format!(
+            "  group {group:?}: the offset of {topic}/{partition} drops from {from} to the end, {to}"
+        ));
+        lowered.push(json!({
+            "group": group, "topic": topic, "partition": partition, "from": from, "to": to,
+        }));
+    }
+    let expired = expired_topics(backup, plan);
+    lines.extend(expired.iter().map(|topic| {
+        format!("  topic {topic}: retention will remove expired records; --keep-expired keeps them")
+    }));
+    let nodes: Vec<u32> = plan.catalog.nodes().map(|entry| entry.node.0).collect();
+    let (cluster, count) = (plan.cluster, nodes.len());
+    if dry_run {
+        lines.push(format!("A restore would write {bytes} for node {node}."));
+    } else {
+        lines.push(format!("Wrote {bytes} for node {node} of the new cluster {cluster}."));
+        lines.push(match count {
+            1 => "It is the cluster's only node: start it.".to_owned(),
+            _ => format!("Start the nodes once all {count} have printed this cluster id."),
+        });
+    }
+    let json = json!({
+        "backup_cluster_id": backup.cluster.to_string(),
+        "backup_time_ms": backup.time_ms,
+        "cluster_id": (!dry_run).then(|| cluster.to_string()),
+        "node_id": node,
+        "nodes": nodes,
+        "bytes": plan.bytes(),
+        "topic_changes": plan.changes.topics,
+        "lowered_offsets": lowered,
+        "expired_topics": expired,
+        "dry_run": dry_run,
+    });
+    (json, lines.join("\n"))
+}

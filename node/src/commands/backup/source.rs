@@ -1,0 +1,115 @@
+//! The shards of a live cluster as the sources of a backup: their order, their rate, and when to
+//! give one up.
+
+use std::io;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep, sleep_until};
+use waymark_client::{Admin, ShardReader, async_trait};
+use waymark_node::storage::backup::{BackupError, ShardManifest, ShardSource};
+use waymark_node::storage::shard_store::SegmentKey;
+use waymark_proto::ids::{ClusterId, ShardId};
+use waymark_proto::v1::SegmentRef;
+
+/// Checkpoints that are asked for at a time. The closer they are, the better the shards agree.
+const OPENED_AT_ONCE: usize = 32;
+/// A shard is given up after so many failures at one position. The pauses between them grow by
+/// `PAUSE`, which gives a node about half a minute to repair a damaged segment.
+const MOST_FAILURES: u32 = 16;
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// The cluster that is backed up.
+pub(super) struct LiveCluster {
+    admin: Admin,
+    bytes_per_second: Option<u64>,
+    /// The time until which the bytes read so far use up the rate.
+    busy_until: Mutex<Instant>,
+}
+
+pub(super) struct LiveShard<'a> {
+    cluster: &'a LiveCluster,
+    reader: ShardReader,
+    manifest: ShardManifest,
+    /// The position of the last failed read, and how many have failed there.
+    failed_at: Option<(SegmentKey, u64)>,
+    failures: u32,
+}
+
+impl LiveCluster {
+    pub(super) fn new(admin: Admin, bytes_per_second: Option<u64>) -> Self {
+        Self { admin, bytes_per_second, busy_until: Mutex::new(Instant::now()) }
+    }
+
+    /// Opens the catalog, and after it all shards that it lists. A restore relies on this order.
+    pub(super) async fn open_all(&self) -> Result<(ClusterId, Vec<LiveShard<'_>>), BackupError> {
+        let first = self.open(ShardId::CATALOG, None).await?;
+        let (cluster, state) = (first.reader.cluster, first.manifest.state()?);
+        let listed = state.catalog().into_iter().flat_map(|catalog| catalog.shards());
+        let opening = stream::iter(listed).map(|entry| self.open(entry.shard, Some(cluster)));
+        let mut all: Vec<_> = opening.buffered(OPENED_AT_ONCE).try_collect().await?;
+        all.insert(0, first);
+        Ok((cluster, all))
+    }
+
+    async fn open(&self, id: ShardId, of: Option<ClusterId>) -> Result<LiveShard<'_>, BackupError> {
+        let reader = self.admin.read_shard(id.0).await;
+        let reader = reader.map_err(|error| BackupError::Source(io::Error::other(error)))?;
+        if let Some(saved) = of.filter(|expected| *expected != reader.cluster) {
+            return Err(BackupError::OtherCluster { saved, live: reader.cluster });
+        }
+        let manifest = ShardManifest::decode(reader.manifest.clone(), reader.recoveries)?;
+        Ok(LiveShard { cluster: self, reader, manifest, failed_at: None, failures: 0 })
+    }
+
+    /// Waits until the rate allows the bytes of a read that began at `began`.
+    async fn pace(&self, began: Instant, bytes: usize) {
+        let micros =
+            self.bytes_per_second.and_then(|it| (bytes as u64 * 1_000_000).checked_div(it));
+        let Some(micros) = micros else { return };
+        let until = {
+            let mut busy_until = self.busy_until.lock();
+            *busy_until = began.max(*busy_until) + Duration::from_micros(micros);
+            *busy_until
+        };
+        sleep_until(until).await;
+    }
+}
+
+#[async_trait]
+impl ShardSource for LiveShard<'_> {
+    fn manifest(&self) -> &ShardManifest {
+        &self.manifest
+    }
+
+    async fn read(&mut self, key: SegmentKey, from: u64, most: usize) -> io::Result<Bytes> {
+        let segment = SegmentRef {
+            topic_id: Bytes::copy_from_slice(&key.at.topic.0),
+            partition: key.at.partition.0,
+            base_offset: key.base,
+            generation: key.generation.cast_signed(),
+        };
+        let began = Instant::now();
+        let data = self.reader.read(segment, from, most).await.map_err(|error| {
+            let is_repeated = self.failed_at.replace((key, from)) == Some((key, from));
+            self.failures = if is_repeated { self.failures + 1 } else { 1 };
+            io::Error::other(error)
+        })?;
+        self.cluster.pace(began, data.len()).await;
+        Ok(data)
+    }
+
+    async fn renew(&mut self, cause: io::Error) -> Result<(), BackupError> {
+        if self.failures >= MOST_FAILURES {
+            return Err(BackupError::Source(cause));
+        }
+        let shard = self.manifest.shard();
+        print_note!("note: shard {shard} continues from a newer checkpoint: {cause}");
+        sleep(PAUSE * self.failures).await;
+        let new = self.cluster.open(shard, Some(self.reader.cluster)).await?;
+        (self.reader, self.manifest) = (new.reader, new.manifest);
+        Ok(())
+    }
+}

@@ -1,0 +1,152 @@
+//! Restores of shards that are ahead of their catalog and of each other.
+
+use proptest::prelude::*;
+use waymark_proto::ids::{NodeId, PartitionId};
+
+use super::*;
+use crate::batch::tests::batch;
+use crate::command::{CatalogCommand, Command, Produce, ProduceItem};
+use crate::tests::arbitrary::{bootstrap, command, create, log, pool, topic};
+use crate::topic_config::KeySet;
+use crate::{EntryAt, Reply, SequenceRule};
+
+type States = BTreeMap<ShardId, ShardState>;
+
+fn apply(states: &mut States, shard: ShardId, command: Command) {
+    let at = EntryAt { index: 1, term: 1, leader: ReplicaId::default() };
+    let reply = states.get_mut(&shard).unwrap().apply(at, command).reply;
+    assert!(!matches!(reply, Reply::Refused(_)), "{reply:?}");
+}
+
+/// Changes the catalog, and lets the shards follow.
+fn change(states: &mut States, command: CatalogCommand) {
+    apply(states, ShardId::CATALOG, Command::Catalog(command));
+    let steps: Vec<_> = states[&ShardId::CATALOG].catalog().unwrap().unfinished_steps().collect();
+    for step in steps {
+        apply(states, ShardId::CATALOG, step.done());
+        step.commands.into_iter().for_each(|(shard, command)| apply(states, shard, command));
+    }
+}
+
+fn set(key: &str, value: &str) -> CatalogCommand {
+    let ops = vec![(key.to_owned(), Some(value.to_owned()))];
+    CatalogCommand::AlterTopic { topic: topic(1), ops, keys: KeySet::Kafka, expected_version: None }
+}
+
+fn at(number: u8, partition: i32) -> TopicPartition {
+    TopicPartition { topic: topic(number), partition: PartitionId(partition) }
+}
+
+/// Commits offsets of the group `g`, which lives in shard 2.
+fn commit(states: &mut States, offsets: &[(TopicPartition, i64)]) {
+    let items = offsets.iter().map(|(at, offset)| (*at, Some(*offset))).collect();
+    let reset = GroupReset { items, kind: ChangeKind::Reset, note: String::new(), seen: None };
+    let (group, change) = ("g".to_owned(), GroupChange::Reset(reset));
+    let entry = GroupEntry { group, time_ms: 1, actor: Actor::default(), change };
+    apply(states, ShardId(2), Command::Group(entry));
+}
+
+/// Three nodes and two shards. The topic `a` has five records in shard 1.
+fn cluster() -> States {
+    let mut states = (0..3).map(ShardId).map(|id| (id, ShardState::new(id))).collect();
+    for command in [bootstrap(3), pool(3, 2), create(topic(1), "a", 1)] {
+        change(&mut states, command);
+    }
+    let (batch, sequence_rule) = (batch(None, 5, 0), SequenceRule::Strict);
+    let item = ProduceItem { at: at(1, 0), expected_base_offset: None, batch, sequence_rule };
+    let produce = Produce { append_time_ms: 1, items: vec![item] };
+    apply(&mut states, ShardId(1), Command::Produce(produce));
+    states
+}
+
+fn restore(states: &mut States, nodes: u32) -> (Catalog, RestoreChanges) {
+    let CatalogCommand::BootstrapCluster { nodes, .. } = bootstrap(nodes) else { panic!("nodes") };
+    let cluster = ClusterId([0; 16]);
+    RestoreTarget { cluster, nodes, time_ms: 2, keeps_expired: false }.rewrite(states).unwrap()
+}
+
+#[test]
+fn only_an_offset_beyond_the_end_is_lowered_and_reported() {
+    let restored = |offset| {
+        let mut states = cluster();
+        commit(&mut states, &[(at(1, 0), offset)]);
+        let reported = restore(&mut states, 3).1.offsets.pop().map(|it| (it.from, it.to));
+        (states[&ShardId(2)].committed("g", at(1, 0)).unwrap().offset, reported)
+    };
+    assert_eq!([3, 5, 6].map(restored), [(3, None), (5, None), (5, Some((6, 5)))]);
+    let _bug = mutants::plant("restore-keeps-high-offset");
+    assert_eq!(restored(6), (6, None));
+}
+
+#[test]
+fn new_producer_ids_are_above_those_that_the_old_cluster_handed_out_after_the_backup() {
+    let is_above = |producer_salt| {
+        let mut states = cluster();
+        let catalog = states.get_mut(&ShardId::CATALOG).unwrap().catalog.as_mut().unwrap();
+        catalog.bootstrap.as_mut().unwrap().producer_salt = producer_salt;
+        let mut old = catalog.clone();
+        old.allocate_producer_ids(i32::MAX).unwrap();
+        restore(&mut states, 3).0.next_producer_id() >= old.next_producer_id()
+    };
+    assert!(is_above(5) && is_above((1 << PRODUCER_SALT_BITS) - 1));
+    let _bug = mutants::plant("restore-reuses-producer-ids");
+    assert!(!is_above(5));
+}
+
+#[test]
+fn shards_forget_what_their_catalog_does_not_know_except_a_deletion() {
+    let mut states = cluster();
+    change(&mut states, create(topic(2), "deleted", 2));
+    let earlier = states[&ShardId::CATALOG].clone();
+    change(&mut states, set("retention.ms", "1000"));
+    change(&mut states, CatalogCommand::AddPartitions { topic: topic(1), total: 2 });
+    change(&mut states, create(topic(3), "later", 2));
+    apply(&mut states, ShardId(1), Command::ClosePartitions { topic: topic(2) });
+    commit(&mut states, &[(at(1, 0), 1), (at(1, 1), 1), (at(2, 0), 1), (at(3, 0), 1)]);
+    states.insert(ShardId::CATALOG, earlier);
+
+    let (catalog, changes) = restore(&mut states, 3);
+    assert_eq!(changes.topics, ["topic deleted was deleted while the backup ran"]);
+    assert_eq!(catalog.topics().count(), 1);
+    let left = states.values().flat_map(ShardState::partitions);
+    let left: Vec<_> = left.map(|(at, view)| (at, view.settings.clone())).collect();
+    assert_eq!(left, [(at(1, 0), TopicConfig::default().settings(1))]);
+    assert!(states[&ShardId(2)].group_offsets("g").map(|(at, _)| at).eq([at(1, 0)]));
+}
+
+#[test]
+fn fewer_nodes_lower_the_factor_and_more_nodes_share_the_replicas() {
+    let mut states = cluster();
+    change(&mut states, set("min.insync.replicas", "2"));
+    let (one, changes) = restore(&mut states.clone(), 1);
+    let topic = one.topic_named("a").unwrap();
+    assert_eq!((topic.replication, topic.config.min_insync_replicas), (1, 1));
+    assert_eq!(
+        (one.pool(1).unwrap().shards.len(), one.pool(3), changes.topics.len()),
+        (2, None, 2)
+    );
+
+    let (four, changes) = restore(&mut states, 4);
+    let nodes = four.shards().flat_map(|entry| &entry.replicas).map(|id| id.node);
+    assert!(nodes.eq([1, 2, 3, 2, 3, 4].map(NodeId)));
+    assert_eq!(changes, RestoreChanges::default());
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
+    #[test]
+    fn any_shard_is_restored_without_members_and_loads_from_its_rows(entries in log(command())) {
+        let (mut states, id) = (cluster(), ShardId(1));
+        let mut shard = ShardState::new(id);
+        entries.into_iter().for_each(|(at, command)| drop(shard.apply(at, command)));
+        states.insert(id, shard);
+        restore(&mut states, 2);
+        for (id, mut state) in states {
+            prop_assert!(state.groups().all(|(_, group)| group.members.is_empty()));
+            state.drain_rows();
+            let rows = state.clone().into_rows().flatten().map(|it| (it.key, it.value.unwrap()));
+            prop_assert_eq!(ShardState::from_rows(id, &rows.collect::<Vec<_>>()).unwrap(), state);
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Reads a backup for a restore: checks all of its files, and installs a shard as if a follower had
+//! pulled it (S9). Never changes the backup.
+
+use std::io::{self, ErrorKind};
+
+use bytes::Bytes;
+use waymark_node_base::mutants;
+use waymark_node_state::ShardState;
+
+use super::verified::{CHUNK, VerifiedPrefix, next_chunk};
+use super::{Backup, BackupError, OnProgress, ShardManifest};
+use crate::disk::{Disk, OpenMode};
+use crate::segment::key::SegmentKey;
+use crate::segment::manifest::{self, ManifestRows};
+use crate::segment::replica::{ReplicaStore, io_error};
+use crate::shard_store::{Cut, MissingRange};
+
+impl Backup {
+    /// Reads every byte that the index lists.
+    ///
+    /// # Errors
+    /// If the backup is unfinished, or with all files that are damaged or missing.
+    pub async fn check(
+        &self,
+        disk: &dyn Disk,
+        progress: OnProgress<'_>,
+    ) -> Result<(), BackupError> {
+        if self.shards.is_empty() {
+            return Err(BackupError::Unfinished);
+        }
+        let mut damaged = Vec::new();
+        for saved in self.shards.values() {
+            for (key, whole) in &saved.segments {
+                let path = saved.manifest.path(*key);
+                let defect = match defect(disk, &path, *key, *whole, progress).await {
+                    Ok(None) => continue,
+                    Ok(Some(defect)) => defect,
+                    Err(error) if error.kind() == ErrorKind::NotFound => "is missing".to_owned(),
+                    Err(error) => format!("cannot be read: {error}"),
+                };
+                damaged.push(format!("{path} {defect}"));
+            }
+        }
+        if damaged.is_empty() { Ok(()) } else { Err(BackupError::DamagedFiles(damaged)) }
+    }
+}
+
+async fn defect(
+    disk: &dyn Disk,
+    path: &str,
+    key: SegmentKey,
+    whole: VerifiedPrefix,
+    progress: OnProgress<'_>,
+) -> io::Result<Option<String>> {
+    let (file, mut found) = (disk.open(path, OpenMode::Read).await?, VerifiedPrefix::empty(key));
+    if let Some(flaw) = found.extend(&file, key, whole.bytes, progress).await? {
+        return Ok(Some(format!("is damaged at byte {}: {}", flaw.position, flaw.what)));
+    }
+    let differs = found != whole && !mutants::planted!("backup-trusts-frames");
+    Ok(differs.then(|| "holds other records than the index says".to_owned()))
+}
+
+impl ShardManifest {
+    /// Copies the segments of the partitions of `state` from a backup into an empty replica, and
+    /// makes that state and membership its durable checkpoint.
+    ///
+    /// # Errors
+    /// If a disk fails, or a file has changed since its check.
+    pub async fn install(
+        &self,
+        backup: &dyn Disk,
+        replica: &ReplicaStore,
+        state: ShardState,
+        membership: Bytes,
+        progress: OnProgress<'_>,
+    ) -> Result<(), BackupError> {
+        let mut files = self.files.clone();
+        files.retain(|at, _| state.partition(*at).is_some());
+        let rows = state.into_rows().flatten().filter_map(|row| Some((row.key, row.value?)));
+        let mut rows: ManifestRows = rows.collect();
+        rows.sort_unstable();
+        let cut = Cut { applied: self.applied(), membership, rows: Vec::new() };
+        let encoded = manifest::encode(replica.key, &cut, &rows, &files);
+        for range in replica.missing(&encoded).await? {
+            let path = self.path(range.segment());
+            let file = backup.open(&path, OpenMode::Read).await.map_err(io_error(&path))?;
+            for from_byte in (range.from_byte..range.to_byte).step_by(CHUNK) {
+                let data = file.read_at(from_byte, next_chunk(from_byte, range.to_byte)).await;
+                let data = data.map_err(io_error(&path))?;
+                progress(data.len() as u64);
+                replica.write_pulled(&MissingRange { from_byte, ..range.clone() }, data).await?;
+            }
+        }
+        replica.install(encoded).await?;
+        Ok(())
+    }
+}
