@@ -28,7 +28,7 @@ pub struct ClientConfig {
     pub bootstrap: Vec<String>,
     /// `client.id`: a name for logs and audit, sent with every request.
     pub client_id: String,
-    /// `client.rack`: the rack that this client runs in; sent with fetches.
+    /// `client.rack`: the rack that this client runs in; a consumer reads from a replica there.
     pub rack: Option<String>,
     /// `request.timeout.ms`: the timeout of a single attempt.
     pub request_timeout: Duration,
@@ -186,7 +186,7 @@ pub const CLIENT_KEYS: &[Key<ClientConfig>] = &[
         name: "client.rack",
         value_type: ValueType::Text,
         default: "",
-        doc: "the rack that this client runs in; sent with fetches",
+        doc: "the rack that this client runs in; a consumer reads from a replica there",
         set: |config, value| config.rack = Some(value.text()),
     },
     Key {

@@ -1,9 +1,10 @@
-//! The consumer's fetching task: it keeps one cursor per wanted partition on the leader's stream,
+//! The consumer's fetching task: it keeps one cursor per wanted partition on a replica's stream,
 //! grants credit as the application consumes, and moves cursors when leaders move. It compares what
 //! the application wants with what the streams have, so that assign, seek, pause and leader change
 //! are all the same step. Never hands out a record.
 
 mod failed;
+mod followers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use tokio::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 use waymark_proto::v1 as wire;
 
+use self::followers::FollowerRoute;
 use super::membership_status::MembershipStatus;
 use super::state::{Chunk, FetchTarget, ReadingRun, SharedState};
 use super::stream::{DriverEvent, FetchStream, first_control};
@@ -53,6 +55,7 @@ pub(super) struct Driver {
     pub(super) stop: CancellationToken,
     pub(super) events: mpsc::Sender<DriverEvent>,
     cursors: BTreeMap<ReadingRun, Cursor>,
+    followers: BTreeMap<ReadingRun, FollowerRoute>,
     nodes: BTreeMap<i32, NodeStream>,
     backoff: Backoff,
     /// The end of the back-off after a failure. No cursor is added before it.
@@ -89,6 +92,7 @@ impl Driver {
             stop,
             events,
             cursors: BTreeMap::new(),
+            followers: BTreeMap::new(),
             nodes: BTreeMap::new(),
             backoff,
             not_before: Instant::now(),
@@ -149,6 +153,7 @@ impl Driver {
         let notice = frame.notice.as_ref().map(wire::Notice::kind);
         if notice == Some(wire::NoticeKind::Draining) {
             node.draining = true;
+            self.leave_follower(stream.node);
             self.refresh_wanted = true;
         }
         let (mut any, mut left_alone) = (false, false);
@@ -166,7 +171,13 @@ impl Driver {
                         failure.retry() == wire::RetryClass::Reroute && failure.leader.is_none();
                     self.cursor_failed(run, server_error::refusal(failure));
                 }
-                None => self.data(run, stream, data),
+                None => {
+                    let follower = data.preferred_replica.as_ref().map(|hint| hint.node_id);
+                    self.data(run, stream, data);
+                    if let Some(follower) = follower {
+                        self.move_to_follower(run, follower);
+                    }
+                }
             }
         }
         if left_alone {
@@ -242,6 +253,7 @@ impl Driver {
         let wanted = self.shared.lock().wanted();
         let mut controls: BTreeMap<i32, wire::FetchControl> = BTreeMap::new();
         let runs: BTreeSet<ReadingRun> = wanted.iter().map(|want| want.run).collect();
+        self.followers.retain(|run, _| runs.contains(run));
         let unwanted: Vec<ReadingRun> =
             self.cursors.keys().filter(|run| !runs.contains(run)).copied().collect();
         for run in unwanted {
@@ -282,7 +294,8 @@ impl Driver {
             return;
         }
         let leader = self.client.metadata().leader(&want.at.topic, want.at.partition);
-        let node = leader.and_then(|leader| leader.node).filter(|node| self.opened(*node));
+        let follower = self.take_follower(want.run, now);
+        let node = follower.or_else(|| leader?.node.filter(|node| self.opened(*node)));
         let (Some(node), Some(leader)) = (node, leader) else {
             // A lagging node may have reported the topic as missing, so look it up again.
             self.client.metadata().add_topic(&want.at.topic);

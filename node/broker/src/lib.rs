@@ -12,6 +12,7 @@
 //! | `startup` | why a starting node cannot serve yet |
 //! | `batcher`, `window` | coalescing a shard's batches into entries; how many are in flight |
 //! | `records` | appending and reading |
+//! | `follower_reads`, `follower_leases` | reads in the reader's rack, and how stale they may be |
 //! | `admission` | the limit on bytes that wait for the disks |
 //! | `disk_full` | rejecting or delaying records while disks are full |
 //! | `topics` | topic lookup and changes, and their propagation to the shards |
@@ -39,6 +40,8 @@ mod change_notifier;
 mod cluster;
 mod compaction;
 mod disk_full;
+mod follower_leases;
+mod follower_reads;
 pub mod groups;
 mod idle_producers;
 pub mod limits;
@@ -144,6 +147,7 @@ struct BrokerCore {
     barrier: Barrier,
     coordination: groups::Coordination,
     producer_ids: tokio::sync::Mutex<Option<ProducerIds>>,
+    follower_leases: follower_leases::FollowerLeases,
     holds: RetentionHolds,
     erasures: compaction::Erasures,
     stats: BrokerStats,
@@ -184,6 +188,7 @@ impl Broker {
             barrier: Barrier::default(),
             coordination: groups::Coordination::default(),
             producer_ids: tokio::sync::Mutex::default(),
+            follower_leases: Mutex::default(),
             holds: RetentionHolds::default(),
             erasures: compaction::Erasures::default(),
             stats: BrokerStats::default(),

@@ -1,11 +1,19 @@
 //! The limits on ids and metadata, which hold in every protocol.
 
+use std::sync::Arc;
+
 use waymark_proto::failure::{Failure, FailureCode};
 
 /// Maximum length of a group, member, instance or client id, in bytes.
 pub const MAX_ID: usize = 1_024;
 /// Maximum length of a committed offset's metadata, in UTF-16 units, as Kafka counts.
 pub const MAX_METADATA: usize = 4_096;
+
+/// Returns a reader's rack. An empty or overlong name means none.
+#[must_use]
+pub fn reader_rack(name: &str) -> Option<Arc<str>> {
+    (1..=MAX_ID).contains(&name.len()).then(|| name.into())
+}
 
 /// Returns the id if a group can have it.
 ///

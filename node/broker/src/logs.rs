@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use waymark_node_state::{PartitionView, Receipt, SequenceRule};
 use waymark_node_storage::pieces::Pieces;
 use waymark_proto::failure::Failure;
-use waymark_proto::ids::TopicPartition;
+use waymark_proto::ids::{NodeId, TopicPartition};
 
 /// One batch to append.
 #[derive(Debug, Clone)]
@@ -58,6 +58,8 @@ pub struct ReadAt {
     pub last_fetched_epoch: Option<i32>,
     /// The size limit of the read. The first batch is returned whole even if it is larger.
     pub max_bytes: usize,
+    /// The reader's rack. A follower serves only the readers of its own rack.
+    pub rack: Option<Arc<str>>,
 }
 
 /// The freshness that a read requires. Every level returns only committed records.
@@ -114,12 +116,14 @@ pub struct Batches {
     pub next_offset: i64,
     /// The partition's watermarks at the time of the read.
     pub marks: Watermarks,
+    /// A follower in the reader's rack, if the leader served the read from another rack.
+    pub preferred_replica: Option<NodeId>,
 }
 
 /// The pending outcome of an accepted batch.
 pub type Appending = BoxFuture<'static, Result<AppendReceipt, Failure>>;
 
-/// The partitions that this node leads.
+/// The partitions that this node leads, or serves to the readers of its rack.
 #[async_trait]
 pub trait RecordLogs: Send + Sync + Debug + 'static {
     /// Appends a batch. A partition's batches are ordered by these calls, not by the first poll of
@@ -144,8 +148,8 @@ pub trait RecordLogs: Send + Sync + Debug + 'static {
     /// no quorum follows this leader.
     async fn read(&self, at: ReadAt) -> Result<Batches, Failure>;
 
-    /// Resolves once the high watermark is above `seen`, or this node's leadership of the partition
-    /// changed.
+    /// Resolves once the high watermark is above `seen`, the partition's leader has changed, or
+    /// this node may no longer serve it.
     fn changed(&self, at: TopicPartition, seen: Watermarks) -> BoxFuture<'static, ()>;
 
     /// Allocates a producer id that was never issued before.
@@ -157,7 +161,7 @@ pub trait RecordLogs: Send + Sync + Debug + 'static {
     /// When this node does not lead the partition.
     async fn producers(&self, at: TopicPartition) -> Result<Vec<ProducerInfo>, Failure>;
 
-    /// Returns a partition's watermarks, if this node leads it.
+    /// Returns a partition's watermarks, if this node serves it.
     fn marks(&self, at: TopicPartition) -> Option<Watermarks>;
 }
 

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 use waymark_node_base::mutants;
 use waymark_node_consensus::{OutcomeLost, ProposeError, Shard};
 use waymark_node_state::batch::{BatchHeader, stamp};
@@ -53,7 +53,7 @@ struct AcceptedBatch {
 
 impl BrokerCore {
     /// Returns the partition's watermarks, after checking the caller's epochs against this log.
-    fn check_read(&self, shard: &Shard, at: &ReadAt) -> Result<Watermarks, Failure> {
+    pub(super) fn check_read(&self, shard: &Shard, at: &ReadAt) -> Result<Watermarks, Failure> {
         let (seen, ended) = shard.read(|state| {
             let seen = state.partition(at.at).map(Watermarks::from);
             let last = at.last_fetched_epoch;
@@ -153,8 +153,10 @@ impl Broker {
         if !shard.leadership().followed && (is_at_end || may_have_deleted_keys(&shard, at.at)) {
             return Err(unfollowed());
         }
+        let preferred_replica = core.preferred_replica(&shard, at);
         if is_at_end {
-            let nothing = Batches { next_offset: at.offset, marks, ..Batches::default() };
+            let nothing =
+                Batches { next_offset: at.offset, marks, preferred_replica, ..Batches::default() };
             return Ok(self.with_uncommitted(shard.id(), at.at, nothing));
         }
         let turn = core.reads.acquire().await;
@@ -170,7 +172,7 @@ impl Broker {
                 if mutants::planted!("read-skips-records") && next_offset < marks.high_watermark {
                     next_offset += 1;
                 }
-                let read = Batches { bytes: read.bytes, next_offset, marks };
+                let read = Batches { bytes: read.bytes, next_offset, marks, preferred_replica };
                 Ok(self.with_uncommitted(shard.id(), at.at, read))
             }
             Err(error @ (StoreError::OutOfRange { .. } | StoreError::NoPartition(_))) => {
@@ -301,7 +303,10 @@ impl RecordLogs for Broker {
 
     async fn read(&self, at: ReadAt) -> Result<Batches, Failure> {
         let began = Instant::now();
-        let read = self.read_here(&at).await;
+        let read = match self.read_as_follower(&at).await {
+            Some(read) => read,
+            None => self.read_here(&at).await,
+        };
         self.core.count_read(&at, &read, began.elapsed());
         read
     }
@@ -315,17 +320,22 @@ impl RecordLogs for Broker {
             loop {
                 // Register before checking, so that no later change is missed.
                 let change = waiter.next();
-                let same =
-                    broker.core.serving(shard).is_ok_and(|replica| replica.leadership().followed)
-                        && broker.marks(at).is_some_and(|now| {
-                            now.high_watermark <= seen.high_watermark
-                                && now.leader_epoch == seen.leader_epoch
-                        });
+                let led = broker.core.serving(shard).ok().map(|replica| replica.leadership());
+                let same = led.is_none_or(|led| led.followed)
+                    && broker.marks(at).is_some_and(|now| {
+                        now.high_watermark <= seen.high_watermark
+                            && now.leader_epoch == seen.leader_epoch
+                    });
                 if !same {
                     return;
                 }
                 waiting.get_or_insert_with(|| FetchWait::begin(&broker.core));
-                change.await;
+                if led.is_some() {
+                    change.await;
+                } else {
+                    // Each check renews a follower's lease, or notices its end.
+                    let _ = timeout(broker.core.consensus.election_timeout() / 3, change).await;
+                }
             }
         }
         .boxed()
@@ -352,7 +362,9 @@ impl RecordLogs for Broker {
     }
 
     fn marks(&self, at: TopicPartition) -> Option<Watermarks> {
-        let shard = self.core.serving_partition(at).ok()?;
+        let shard = self.core.shard_of(at).ok()?;
+        let shard =
+            self.core.serving(shard).ok().or_else(|| self.core.serving_as_follower(shard))?;
         shard.read(|state| state.partition(at).map(Watermarks::from))
     }
 }

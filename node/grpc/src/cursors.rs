@@ -6,6 +6,7 @@
 //! read), parked (at the high watermark, until it is woken) or paused.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use waymark_node_base::mutants;
 use waymark_node_broker::logs::ReadAt;
@@ -31,13 +32,14 @@ pub(super) struct Position {
 
 impl Position {
     /// Returns a request to read at most `max_bytes` at this position.
-    pub(super) fn read(&self, max_bytes: usize) -> ReadAt {
+    pub(super) fn read(&self, max_bytes: usize, rack: Option<&Arc<str>>) -> ReadAt {
         ReadAt {
             at: self.at,
             offset: self.offset,
             leader_epoch: self.leader_epoch,
             last_fetched_epoch: self.last_fetched_epoch,
             max_bytes,
+            rack: rack.cloned(),
         }
     }
 }

@@ -21,7 +21,7 @@ use super::convert::fetch::{
 };
 use super::fetch_stream;
 use super::frame::{FetchFrameBuilder, Fit};
-use super::read_consistency::{RequestedPosition, new_enough};
+use super::read_consistency::{RequestedPosition, follower_rack, new_enough};
 use super::status::whole_call;
 use super::throttling::charge_consume;
 use super::{Api, draining_notice};
@@ -38,9 +38,11 @@ impl FetchService for Api {
         let asked = freshness(request.consistency.as_ref()).map_err(whole_call)?;
         let positions = request.positions.iter().map(position);
         let positions = new_enough(self.logs(), positions, &asked).await;
+        let rack = follower_rack(&request.rack, &asked);
         let until = call.deadline_within(Some(limits.max_wait));
         // The lease ends here, and the encoded response gets one of its own right away.
-        let frame = poll(self.logs(), &call.account, &positions, limits, until).await;
+        let frame =
+            poll(self.logs(), &call.account, &positions, rack.as_ref(), limits, until).await;
         let notice = self.draining().is_cancelled().then(draining_notice);
         let mut answer = v1::FetchResponse { data: frame.data, notice, ..Default::default() };
         answer.throttle_ms = charge_consume(&self.guard, &answer);
@@ -66,13 +68,14 @@ async fn poll(
     logs: &SharedLogs,
     account: &Arc<Account>,
     positions: &[RequestedPosition],
+    rack: Option<&Arc<str>>,
     limits: FetchLimits,
     until: Instant,
 ) -> FetchFrameBuilder {
     let mut check_at = Instant::now() + POLL_CHECK;
     loop {
         let mut lease = account.lease(Pool::Responses);
-        let pass = pass(logs, &mut lease, positions, limits).await;
+        let pass = pass(logs, &mut lease, positions, rack, limits).await;
         let enough = pass.frame.bytes >= limits.min_bytes
             || pass.failed
             || pass.lacks_memory
@@ -103,6 +106,7 @@ async fn pass(
     logs: &SharedLogs,
     lease: &mut Lease,
     positions: &[RequestedPosition],
+    rack: Option<&Arc<str>>,
     limits: FetchLimits,
 ) -> Pass {
     let frame = FetchFrameBuilder::new(limits.max_bytes, limits.max_message_bytes);
@@ -115,7 +119,7 @@ async fn pass(
             (Err(failure), _) => Err(failure.clone()),
             (Ok(position), Some(room)) => {
                 let room = position.max_bytes.map_or(room, |own| own.min(room));
-                let read = lease.read(logs, pass.frame.bytes, position.read(room)).await;
+                let read = lease.read(logs, pass.frame.bytes, position.read(room, rack)).await;
                 pass.lacks_memory = matches!(read, Ok(None));
                 read
             }

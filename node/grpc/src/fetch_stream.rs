@@ -26,7 +26,7 @@ use super::convert::fetch::{
 };
 use super::cursors::{Cursors, DueCursor};
 use super::frame::{FetchFrameBuilder, Fit};
-use super::read_consistency::new_enough;
+use super::read_consistency::{follower_rack, new_enough};
 use super::status::{translated, whole_call};
 use super::throttling::charge_consume;
 use super::{Api, draining_notice};
@@ -65,7 +65,7 @@ async fn serve(
         Ok(given) => given,
         Err(failure) => return refuse(&out, failure).await,
     };
-    let mut session = FetchSession::new(guard, limits, asked, out);
+    let mut session = FetchSession::new(guard, limits, asked, &first.rack, out);
     session.control(first).await?;
     let (mut open, mut reported) = (true, false);
     loop {
@@ -130,6 +130,7 @@ struct FetchSession {
     limits: FetchLimits,
     /// The freshness required of a cursor's first read.
     asked: Freshness,
+    rack: Option<Arc<str>>,
     cursors: Cursors,
     /// One future per parked cursor, aborted when the cursor is removed.
     waiting: CursorWait,
@@ -145,11 +146,18 @@ struct FetchSession {
 }
 
 impl FetchSession {
-    fn new(guard: Arc<Guard>, limits: FetchLimits, asked: Freshness, out: MessageSender) -> Self {
+    fn new(
+        guard: Arc<Guard>,
+        limits: FetchLimits,
+        asked: Freshness,
+        rack: &str,
+        out: MessageSender,
+    ) -> Self {
         Self {
             logs: Arc::clone(&guard) as _,
             guard,
             limits,
+            rack: follower_rack(rack, &asked),
             asked,
             cursors: Cursors::new(MAX_CURSORS),
             waiting: FuturesUnordered::new(),
@@ -206,10 +214,10 @@ impl FetchSession {
         for _ in 0..TURNS {
             let Some(room) = frame.room() else { break };
             let Some(turn) = self.cursors.take() else { break };
-            let budget = turn.budget.min(room);
+            let wanted = turn.position.read(turn.budget.min(room), self.rack.as_ref());
             let read = tokio::select! {
                 biased;
-                read = lease.read(&self.logs, frame.bytes, turn.position.read(budget)) => read,
+                read = lease.read(&self.logs, frame.bytes, wanted) => read,
                 () = self.out.closed() => return Err(StreamEnded),
             };
             match read.map(|read| read.map(|read| (frame.fits(read.bytes.len()), read))) {

@@ -5,7 +5,7 @@ use waymark_proto::v1::CursorData;
 
 /// Overhead per message: the notice, numeric fields, and the length of the response envelope.
 const FRAME_COST: usize = 256;
-/// Overhead per entry: seven numbers of up to ten bytes with their tags, and two lengths.
+/// Overhead per entry: seven numbers with their tags, a preferred replica, and two lengths.
 const ENTRY_COST: usize = 96;
 
 /// A message under construction.

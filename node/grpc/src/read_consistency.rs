@@ -1,6 +1,9 @@
 //! Enforces the requested consistency of unary and streaming fetches. Never reads a record.
 
+use std::sync::Arc;
+
 use futures::future::join_all;
+use waymark_node_broker::limits::reader_rack;
 use waymark_node_broker::logs::{Freshness, SharedLogs};
 use waymark_proto::failure::Failure;
 
@@ -8,6 +11,11 @@ use super::cursors::Position;
 
 /// A requested position, or the reason it was refused.
 pub(super) type RequestedPosition = Result<Position, Failure>;
+
+/// Returns the rack whose followers may serve a fetch. Only a leader can promise freshness.
+pub(super) fn follower_rack(rack: &str, asked: &Freshness) -> Option<Arc<str>> {
+    reader_rack(rack).filter(|_| *asked == Freshness::Committed)
+}
 
 /// Waits until each position's partition is as fresh as requested. A position for which this fails
 /// is replaced by the failure.

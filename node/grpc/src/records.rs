@@ -230,13 +230,14 @@ impl Api {
                 leader_epoch: None,
                 last_fetched_epoch: None,
                 max_bytes: self.guard.fetch_limit(limits.bytes),
+                rack: None,
             };
             let mut lease = account.lease(Pool::Responses);
             let read = lease.read(self.logs(), 0, read).await?.unwrap_or_else(|| {
                 let marks = self.logs().marks(at).unwrap_or_default();
                 Batches { next_offset: offset, marks, ..Batches::default() }
             });
-            let Batches { bytes, next_offset: next, marks: seen } = read;
+            let Batches { bytes, next_offset: next, marks: seen, .. } = read;
             let records = {
                 let _turn = self.codec.acquire().await;
                 batch::decode(bytes.join()).map_err(|error| unreadable(&error))?

@@ -6,6 +6,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use waymark_node_broker::access::Login;
 
+use super::follower_redirects::FollowerRedirects;
 use super::group_order::GroupOrder;
 use super::pipelined_batches::PipelinedBatches;
 
@@ -14,6 +15,7 @@ use super::pipelined_batches::PipelinedBatches;
 pub(super) struct ConnectionState {
     pub(super) batches: PipelinedBatches,
     pub(super) group_order: GroupOrder,
+    pub(super) redirects: FollowerRedirects,
     /// Fires once no more requests are read: the client has closed the connection, the node stops,
     /// or a handler sends the client away.
     pub(super) closing: CancellationToken,

@@ -10,6 +10,7 @@ use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use tokio::time::{Duration, Instant, sleep, timeout, timeout_at};
 use waymark_node_broker::access::Rate;
+use waymark_node_broker::limits::reader_rack;
 use waymark_node_broker::logs::{Batches, ReadAt};
 use waymark_node_budget::{Account, Lease, POLL_CHECK, Pool, RECORDS_WAIT};
 use waymark_node_storage::pieces::Pieces;
@@ -50,7 +51,7 @@ struct Round {
     /// Results, keyed by the partition's number in the session.
     read: BTreeMap<usize, FetchedPartition>,
     bytes: usize,
-    /// An error or a log divergence must be reported at once.
+    /// An error, a redirect or a log divergence must be reported at once.
     is_urgent: bool,
     /// The memory of `bytes`, and of the reads in flight.
     lease: Lease,
@@ -101,6 +102,7 @@ impl KafkaService {
             until: after(asked.max_wait_ms),
             version,
         };
+        session.rack = reader_rack(&asked.rack_id);
         session.begin(asked.topics, &asked.forgotten_topics_data);
         let Round { read, lease, bytes, .. } = self.gather(&mut session, account, limits).await;
         let throttle_ms = self.charge_bytes(Rate::Consume, bytes);
@@ -111,6 +113,7 @@ impl KafkaService {
                 answer.add(&session.partition(number).name, read);
             }
         }
+        answer.endpoints = self.endpoints(answer.leaders());
         connection.keep(session);
         answer.encode(version).held_by(lease)
     }
@@ -154,7 +157,8 @@ impl KafkaService {
             let mut reads = Vec::with_capacity(planned.len());
             for PlannedRead { number, room } in &planned {
                 let max_bytes = round.admits(*room, limits.most).then_some(*room);
-                reads.push(self.read_partition(session.partition(*number), max_bytes));
+                let rack = session.rack.clone();
+                reads.push(self.read_partition(session.partition(*number), rack, max_bytes));
             }
             let reads = join_all(reads).await;
             for (plan, read) in planned.into_iter().zip(reads) {
@@ -204,6 +208,7 @@ impl KafkaService {
     async fn read_partition(
         &self,
         partition: &ReadPartition,
+        rack: Option<Arc<str>>,
         max_bytes: Option<usize>,
     ) -> PartitionRead {
         let at = match self.located(&partition.name).await {
@@ -211,8 +216,14 @@ impl KafkaService {
             Err(failure) => return PartitionRead::UnknownTopic(failure),
         };
         let Some(max_bytes) = max_bytes else { return PartitionRead::NoRoom(at) };
-        let read = self.logs().read(read_at(at, &partition.asked, max_bytes)).await;
-        PartitionRead::Done(at, read)
+        let wanted = read_at(at, &partition.asked, max_bytes, rack);
+        PartitionRead::Done(at, self.logs().read(wanted).await)
+    }
+
+    /// Returns whether to send the reader to the follower that the broker prefers.
+    fn redirects(&self, at: TopicPartition, offset: i64, read: &Batches) -> bool {
+        read.preferred_replica.is_some_and(|node| !self.endpoints(vec![node]).is_empty())
+            && self.connection.redirects.admit(at, offset, Instant::now())
     }
 
     /// Builds a partition's entry in the response and schedules its next read.
@@ -237,6 +248,12 @@ impl KafkaService {
                     || FetchedPartition::refused(index, NONE),
                     |marks| FetchedPartition::at(index, marks, Pieces::default()),
                 )
+            }
+            PartitionRead::Done(at, Ok(read)) if self.redirects(at, asked.fetch_offset, &read) => {
+                // librdkafka would discard records that come with a preferred replica.
+                session.read_next_time(number);
+                let empty = FetchedPartition::at(index, read.marks, Pieces::default());
+                FetchedPartition { preferred_replica: read.preferred_replica, ..empty }
             }
             PartitionRead::Done(at, Ok(read)) => {
                 // Like Kafka, serve every codec: some clients read zstd in version 4.
@@ -330,7 +347,12 @@ impl Round {
     }
 }
 
-fn read_at(at: TopicPartition, asked: &FetchPartition, max_bytes: usize) -> ReadAt {
+fn read_at(
+    at: TopicPartition,
+    asked: &FetchPartition,
+    max_bytes: usize,
+    rack: Option<Arc<str>>,
+) -> ReadAt {
     let known = |epoch: i32| (epoch >= 0).then_some(epoch);
     ReadAt {
         at,
@@ -338,6 +360,7 @@ fn read_at(at: TopicPartition, asked: &FetchPartition, max_bytes: usize) -> Read
         leader_epoch: known(asked.current_leader_epoch),
         last_fetched_epoch: known(asked.last_fetched_epoch),
         max_bytes,
+        rack,
     }
 }
 

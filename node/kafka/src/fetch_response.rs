@@ -4,6 +4,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages;
 use kafka_protocol::messages::TopicName;
+use kafka_protocol::messages::produce_response::NodeEndpoint;
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 use waymark_node_broker::logs::Watermarks;
@@ -24,7 +25,10 @@ const PREFERRED_REPLICA: i16 = 11;
 const FLEXIBLE: i16 = 12;
 /// First version with topic ids.
 const BY_ID: i16 = 13;
+/// First version with the addresses of the leaders that it names.
+const WITH_ENDPOINTS: i16 = 16;
 /// Numbers of tagged fields.
+const NODE_ENDPOINTS: u32 = 0;
 const DIVERGING_EPOCH: u32 = 0;
 const CURRENT_LEADER: u32 = 1;
 
@@ -36,6 +40,8 @@ pub(super) struct FetchResponse {
     pub(super) session_id: i32,
     pub(super) throttle_ms: i32,
     pub(super) topics: Vec<FetchedTopic>,
+    /// The addresses of the named leaders, which may be new to the client.
+    pub(super) endpoints: Vec<NodeEndpoint>,
 }
 
 /// A partition as requests name it.
@@ -65,6 +71,8 @@ pub(super) struct FetchedPartition {
     pub(super) diverging: Option<(i32, i64)>,
     /// The current leader and its epoch, if this node is not the leader.
     pub(super) leader: Option<(NodeId, i32)>,
+    /// The follower from which the client should read instead.
+    pub(super) preferred_replica: Option<NodeId>,
     /// Whole batches, as stored.
     pub(super) records: Pieces,
 }
@@ -72,8 +80,16 @@ pub(super) struct FetchedPartition {
 impl FetchedPartition {
     pub(super) fn at(index: i32, marks: Watermarks, records: Pieces) -> Self {
         let Watermarks { log_start, high_watermark, .. } = marks;
-        let (diverging, leader) = (None, None);
-        Self { index, error_code: 0, high_watermark, log_start, diverging, leader, records }
+        Self {
+            index,
+            error_code: 0,
+            high_watermark,
+            log_start,
+            diverging: None,
+            leader: None,
+            preferred_replica: None,
+            records,
+        }
     }
 
     pub(super) fn refused(index: i32, error_code: i16) -> Self {
@@ -83,7 +99,10 @@ impl FetchedPartition {
 
     /// Whether the entry carries more than watermarks.
     pub(super) fn must_be_sent(&self) -> bool {
-        self.error_code != 0 || self.diverging.is_some() || !self.records.is_empty()
+        self.error_code != 0
+            || self.diverging.is_some()
+            || self.preferred_replica.is_some()
+            || !self.records.is_empty()
     }
 }
 
@@ -100,6 +119,12 @@ impl FetchResponse {
                 partitions: vec![read],
             }),
         }
+    }
+
+    /// Returns the leaders that the refused partitions name.
+    pub(super) fn leaders(&self) -> Vec<NodeId> {
+        let partitions = self.topics.iter().flat_map(|topic| &topic.partitions);
+        partitions.filter_map(|partition| Some(partition.leader?.0)).collect()
     }
 
     pub(super) fn encode(self, version: i16) -> Response {
@@ -120,7 +145,11 @@ impl FetchResponse {
             topic.partitions.into_iter().for_each(|partition| out.partition(partition, version));
             out.no_tags();
         }
-        out.no_tags();
+        if version >= WITH_ENDPOINTS && !self.endpoints.is_empty() {
+            out.endpoints(&self.endpoints);
+        } else {
+            out.no_tags();
+        }
         let header = response_header::<messages::FetchResponse>(version);
         Response { header, pieces: out.end() }
     }
@@ -146,7 +175,7 @@ impl PieceWriter {
         }
         self.no_array();
         if version >= PREFERRED_REPLICA {
-            self.open.put_i32(-1);
+            self.open.put_i32(partition.preferred_replica.map_or(-1, |node| broker(node).0));
         }
         // librdkafka treats a length of -1 as an error, so empty records have length 0.
         self.length(partition.records.len());
@@ -172,6 +201,26 @@ impl PieceWriter {
             self.open.put_i32(epoch);
             self.no_tags();
         }
+    }
+
+    /// Writes the response's only tagged field.
+    fn endpoints(&mut self, endpoints: &[NodeEndpoint]) {
+        let mut field = Self { flexible: true, ..Self::default() };
+        field.count(endpoints.len());
+        for endpoint in endpoints {
+            field.open.put_i32(endpoint.node_id.0);
+            field.string(&endpoint.host);
+            field.open.put_i32(endpoint.port);
+            match &endpoint.rack {
+                Some(rack) => field.string(rack),
+                None => field.varint(0),
+            }
+            field.no_tags();
+        }
+        self.varint(1);
+        self.varint(NODE_ENDPOINTS);
+        self.varint(in_field(field.open.len()));
+        self.open.put(field.open);
     }
 
     /// Writes the header of a tagged field of `bytes` bytes, plus one for its own empty tag list.
@@ -261,6 +310,7 @@ mod tests {
                 log_start,
                 diverging,
                 leader,
+                preferred_replica: (index % 2 == 0).then_some(NodeId(3)),
                 records,
             }
         })
@@ -278,6 +328,7 @@ mod tests {
             leader: u32::try_from(data.current_leader.leader_id.0)
                 .ok()
                 .map(|node| (NodeId(node), data.current_leader.leader_epoch)),
+            preferred_replica: u32::try_from(data.preferred_read_replica.0).ok().map(NodeId),
             records: data.records.expect("never missing").into(),
         };
         let topics = read.responses.into_iter();
@@ -294,6 +345,7 @@ mod tests {
                 throttle_ms: 0,
                 error_code: 0,
                 session_id: 9,
+                endpoints: vec![NodeEndpoint::default().with_host("n".into()).with_port(7); topics.len()],
                 topics: topics.iter().map(|partitions| FetchedTopic {
                     name: StrBytes::from_static_str("orders"),
                     id: Uuid::from_u128(7),
@@ -310,11 +362,14 @@ mod tests {
             let read = messages::FetchResponse::decode(&mut bytes, version).unwrap();
             prop_assert!(bytes.is_empty());
             prop_assert_eq!(read.session_id, if version >= WHOLE_ERROR { 9 } else { 0 });
+            let endpoints = read.node_endpoints.iter().filter(|it| (&*it.host, it.port) == ("n", 7));
+            prop_assert_eq!(endpoints.count(), if version >= WITH_ENDPOINTS { topics.len() } else { 0 });
             let expected: Vec<Vec<_>> = topics.into_iter().map(|partitions| {
                 partitions.into_iter().map(|sent| FetchedPartition {
                     log_start: if version >= LOG_START { sent.log_start } else { -1 },
                     diverging: sent.diverging.filter(|end| version >= FLEXIBLE && *end != (-1, -1)),
                     leader: sent.leader.filter(|_| version >= FLEXIBLE),
+                    preferred_replica: sent.preferred_replica.filter(|_| version >= PREFERRED_REPLICA),
                     ..sent
                 }).collect()
             }).collect();

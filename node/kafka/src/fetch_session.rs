@@ -116,6 +116,8 @@ pub(super) struct ReadPartition {
 #[derive(Debug, Default)]
 pub(super) struct FetchSession {
     pub(super) number: i32,
+    /// The reader's rack, as the latest request names it.
+    pub(super) rack: Option<Arc<str>>,
     epoch: i32,
     partitions: Vec<ReadPartition>,
     numbers: HashMap<PartitionName, usize>,

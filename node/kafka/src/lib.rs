@@ -32,6 +32,7 @@
 //! | `produce`, `producers` | appending records; producer ids |
 //! | `pipelined_batches` | a batch that follows a pending or failed one |
 //! | `fetch`, `fetch_session`, `fetch_response` | reading records; fetch sessions |
+//! | `follower_redirects` | when a reader is sent to a follower in its rack |
 //! | `offsets` | offset lookups |
 //!
 //! Only elections and reads of committed offsets are forwarded. Any other request to the wrong node
@@ -59,6 +60,7 @@ mod error_codes;
 mod fetch;
 mod fetch_response;
 mod fetch_session;
+mod follower_redirects;
 mod frames;
 mod group_admin;
 mod group_order;

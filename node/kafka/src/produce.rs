@@ -199,7 +199,7 @@ impl KafkaService {
     }
 
     /// Returns the addresses of the leaders named in a response.
-    fn endpoints(&self, mut leaders: Vec<NodeId>) -> Vec<NodeEndpoint> {
+    pub(super) fn endpoints(&self, mut leaders: Vec<NodeId>) -> Vec<NodeEndpoint> {
         leaders.sort_unstable();
         leaders.dedup();
         let known =

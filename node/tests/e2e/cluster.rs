@@ -70,6 +70,8 @@ pub(crate) struct Cluster {
     wires: Option<Wires>,
     /// The limit of open files of each node; `None` for that of the test.
     open_files: Option<u32>,
+    /// Whether node N is in the rack `rack-N`.
+    has_racks: bool,
     _turn: Turn,
 }
 
@@ -106,6 +108,13 @@ impl Cluster {
         cluster.begin().await
     }
 
+    /// As [`Self::start_wired_for_kafka`], with a rack for each node.
+    pub(crate) async fn start_in_racks() -> Self {
+        let mut cluster = Self::prepare(Program::Current, "").for_kafka().wired().await;
+        cluster.has_racks = true;
+        cluster.begin().await
+    }
+
     async fn wired(mut self) -> Self {
         let ports: Vec<u16> = self.ports.iter().map(|(_, peer)| *peer).collect();
         self.wires = Some(Wires::lay(&ports).await);
@@ -136,6 +145,7 @@ impl Cluster {
             programs: vec![program; NODES as usize],
             wires: None,
             open_files: None,
+            has_racks: false,
             _turn: turn,
         }
     }
@@ -193,6 +203,9 @@ impl Cluster {
                 "[[cluster.nodes]]\nid = {id}\nclient = \"127.0.0.1:{client}\"\npeer = \"127.0.0.1:{peer}\"\n{kafka}"
             )
             .unwrap();
+            if self.has_racks {
+                writeln!(text, "rack = \"rack-{id}\"").unwrap();
+            }
         }
         text + &self.settings
     }

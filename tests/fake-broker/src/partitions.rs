@@ -238,7 +238,12 @@ impl RecordLogs for Fake {
             bytes.extend_from_slice(batch);
             next_offset = next_of(index);
         }
-        Ok(Batches { bytes: bytes.freeze().into(), next_offset, marks: log.marks })
+        Ok(Batches {
+            bytes: bytes.freeze().into(),
+            next_offset,
+            marks: log.marks,
+            preferred_replica: None,
+        })
     }
 
     fn changed(&self, at: TopicPartition, seen: Watermarks) -> BoxFuture<'static, ()> {

@@ -19,7 +19,11 @@ pub(crate) struct OwnCluster {
 
 impl OwnCluster {
     pub(crate) fn start(seed: u64) -> Self {
-        let cluster = Arc::new(SimCluster::new(3, seed));
+        Self::of(SimCluster::new(3, seed), seed)
+    }
+
+    pub(crate) fn of(cluster: SimCluster, seed: u64) -> Self {
+        let cluster = Arc::new(cluster);
         let hosts = SimHosts::start(Arc::clone(&cluster), 3, seed);
         Self { cluster, hosts }
     }

@@ -32,7 +32,7 @@ const HEEDED: &[(&str, &str, &str)] = &[
     ("DescribeCompactionRequest", "compaction.rs", "topic"),
     ("EraseKeyRequest", "compaction.rs", "topic partition key erasure_id timeout_ms"),
     ("EraseFilesRequest", "compaction.rs", "topic node erasure_id timeout_ms"),
-    ("FetchRequest", "fetch.rs", "positions consistency"),
+    ("FetchRequest", "fetch.rs", "positions consistency rack"),
     (
         "FetchRequest",
         "convert/fetch.rs",
@@ -48,7 +48,7 @@ const HEEDED: &[(&str, &str, &str)] = &[
         "convert/fetch.rs",
         "remove add pause resume credit_bytes control_seq max_wait_ms min_bytes max_bytes max_message_bytes isolation",
     ),
-    ("FetchControl", "fetch_stream.rs", "consistency"),
+    ("FetchControl", "fetch_stream.rs", "consistency rack"),
     // A cursor of a group's owner is rejected: if it were served unchecked, a fenced owner could
     // keep reading.
     ("CursorAdd", "convert/fetch.rs", "cursor position fencing_epoch group_id"),
@@ -136,9 +136,7 @@ const HEEDED: &[(&str, &str, &str)] = &[
 
 /// Fields that are accepted but ignored, with the reason why that weakens no guarantee.
 const HINTS: &[(&str, &str, &str)] = &[
-    ("FetchRequest", "rack", "leaders alone serve fetches: there is no nearer replica to choose"),
     ("FetchRequest", "raw", "there are no control batches and no aborted ones to leave out"),
-    ("FetchControl", "rack", "as in FetchRequest"),
     ("FetchControl", "raw", "as in FetchRequest"),
     ("FetchOffsetsRequest", "require_stable", "no commit is ever pending: every offset is stable"),
     ("LogRecord", "offset", "of records that were read; the log gives it"),

@@ -138,6 +138,7 @@ pub(crate) fn to(partition: i32, batch: Bytes) -> Append {
 
 pub(crate) fn from(partition: i32, offset: i64) -> ReadAt {
     ReadAt {
+        rack: None,
         at: at(partition),
         offset,
         leader_epoch: None,

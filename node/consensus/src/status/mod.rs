@@ -1,5 +1,6 @@
 //! Status of a node, for peers, operators and metrics.
 
+mod follower_lag;
 pub(crate) mod health_issues;
 pub(crate) mod offset_positions;
 pub(crate) mod raft_status;

@@ -21,7 +21,7 @@ use crate::repair::replica_replacement;
 use crate::replica::shard::Shard;
 
 /// Maximum lag of an in-sync replica, in entries. Allows for the entries in flight under load.
-const IN_SYNC: u64 = 256;
+pub(super) const IN_SYNC: u64 = 256;
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Builds the status report for a peer or for this node.

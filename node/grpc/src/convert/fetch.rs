@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use waymark_node_broker::logs::{Batches, Freshness, Watermarks};
-use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::failure::{Failure, FailureCode, LeaderHint};
 use waymark_proto::v1;
 
 use super::fields::{by_id, count, known, optional, or_default};
@@ -149,7 +149,11 @@ fn added(add: &v1::CursorAdd) -> Result<Position, Failure> {
 /// Builds a cursor's entry from the batches read.
 pub(crate) fn data(cursor: i32, read: Batches) -> v1::CursorData {
     let caught_up = read.next_offset >= read.marks.high_watermark;
+    // The hint has no address, so that an entry keeps its bounded size.
+    let leader_epoch = read.marks.leader_epoch;
+    let hint = |node| LeaderHint { node, leader_epoch, address: String::new() }.into();
     v1::CursorData {
+        preferred_replica: read.preferred_replica.map(hint),
         next_offset: Some(read.next_offset),
         caught_up,
         batches: read.bytes.join(),

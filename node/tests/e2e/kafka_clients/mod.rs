@@ -19,6 +19,7 @@ pub(crate) mod libraries;
 pub(crate) mod member;
 mod offsets;
 mod producers;
+mod racks;
 mod rebalances;
 pub(crate) mod requests;
 mod scenarios;

@@ -121,6 +121,12 @@ impl SimCluster {
         Self { needs: Needs { acls: true, ..self.needs }, ..self }
     }
 
+    /// Puts node N into the rack `rack-N`.
+    #[must_use]
+    pub fn with_racks(self) -> Self {
+        Self { needs: Needs { racks: true, ..self.needs }, ..self }
+    }
+
     /// Sets all clocks to the true time.
     #[must_use]
     pub fn with_true_clocks(self) -> Self {

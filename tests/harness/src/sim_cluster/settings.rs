@@ -34,6 +34,8 @@ pub(super) struct Needs {
     pub(super) references: bool,
     /// ACLs are enforced for all but anonymous callers, and users log in at a second listener.
     pub(super) acls: bool,
+    /// Each node has a rack of its own.
+    pub(super) racks: bool,
 }
 
 /// Returns the replication factor. It is odd, since an even one tolerates no more failures.
@@ -51,7 +53,7 @@ pub(super) fn of(start: &NodeStart, seed: u64, needs: Needs) -> Config {
         NODE.iter().map(|setting| (setting.key, setting.by(seed_of(setting.key)).to_owned()));
     let mut values: BTreeMap<&str, String> = drawn.collect();
     values.extend(within_ranges(start, seed, needs));
-    let mut text = text(&values) + &addresses(start);
+    let mut text = text(&values) + &addresses(start, needs);
     if needs.acls {
         let _ = writeln!(
             text,
@@ -118,7 +120,7 @@ fn text(values: &BTreeMap<&str, String>) -> String {
 }
 
 /// Formats the node's listen addresses and the addresses of all nodes.
-fn addresses(start: &NodeStart) -> String {
+fn addresses(start: &NodeStart, needs: Needs) -> String {
     let id = start.node;
     let mut text = format!(
         "[node]\nid = {id}\n[listen]\nclient = \"0.0.0.0:{CLIENT_PORT}\"\npeer = \"0.0.0.0:{PEER_PORT}\"\nkafka = \"0.0.0.0:{KAFKA_PORT}\"\n"
@@ -129,6 +131,9 @@ fn addresses(start: &NodeStart) -> String {
             text,
             "[[cluster.nodes]]\nid = {id}\nclient = \"{name}:{CLIENT_PORT}\"\npeer = \"{name}:{PEER_PORT}\"\nkafka = \"{name}:{KAFKA_PORT}\""
         );
+        if needs.racks {
+            let _ = writeln!(text, "rack = 'rack-{id}'");
+        }
     }
     text
 }

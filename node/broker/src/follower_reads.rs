@@ -1,0 +1,85 @@
+//! Reads from a follower in the reader's rack: which follower a leader names, and what that
+//! follower serves. Only a leader judges a reader's position (E20).
+
+use tokio::time::Instant;
+use waymark_node_base::mutants;
+use waymark_node_consensus::Shard;
+use waymark_node_state::Catalog;
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::{NodeId, ReplicaId, ShardId};
+
+use super::logs::{Batches, ReadAt};
+use super::refusal::out_of_range;
+use super::{Broker, BrokerCore};
+
+fn is_in_rack(catalog: &Catalog, node: NodeId, rack: &str) -> bool {
+    catalog.nodes().any(|entry| entry.node == node && entry.rack == rack)
+}
+
+/// Returns whether a replica is there to stay. Clients keep to a follower for minutes.
+fn stays(catalog: &Catalog, shard: ShardId, replica: ReplicaId) -> bool {
+    catalog.shard(shard).is_some_and(|entry| entry.replicas.contains(&replica))
+}
+
+impl BrokerCore {
+    /// Returns a follower in the reader's rack, if this leader is in another one.
+    pub(super) fn preferred_replica(&self, shard: &Shard, read: &ReadAt) -> Option<NodeId> {
+        let rack = read.rack.as_deref()?;
+        let mut near = self.consensus.live_followers(shard);
+        let leader_is_near = self.catalog(|catalog| {
+            near.retain(|it| is_in_rack(catalog, it.node, rack) && stays(catalog, shard.id(), *it));
+            is_in_rack(catalog, self.node, rack)
+        });
+        // Several followers in one rack share the partitions.
+        let turn = usize::try_from(read.at.partition.0).ok()?.checked_rem(near.len())?;
+        (leader_is_near == Ok(false)).then(|| near[turn].node)
+    }
+
+    /// Returns the local replica, if it follows a known leader and stays.
+    fn following(&self, shard: ShardId) -> Option<Shard> {
+        let replica = self.consensus.shard(shard)?;
+        replica.leadership().leader.filter(|leader| *leader != self.node)?;
+        self.catalog(|catalog| stays(catalog, shard, replica.replica())).ok()?.then_some(replica)
+    }
+
+    /// Returns the local replica, if it serves readers as a follower now.
+    pub(super) fn serving_as_follower(&self, shard: ShardId) -> Option<Shard> {
+        self.following(shard).filter(|replica| self.has_lease(replica))
+    }
+}
+
+impl Broker {
+    /// Reads from the local replica, if it is a follower in the reader's rack. Returns `None` for
+    /// every read that it cannot serve, whatever the cause, so that the reader asks the leader.
+    pub(super) async fn read_as_follower(&self, at: &ReadAt) -> Option<Result<Batches, Failure>> {
+        let (core, rack) = (&self.core, at.rack.as_deref()?);
+        let shard = core.following(core.shard_of(at.at).ok()?)?;
+        let is_near = core.catalog(|catalog| is_in_rack(catalog, core.node, rack)).ok()?;
+        if !is_near || !core.acquire_lease(&shard).await {
+            return None;
+        }
+        let judges = mutants::planted!("follower-out-of-range");
+        let reader_is_ahead = match core.check_read(&shard, at) {
+            Ok(marks) => at.offset > marks.high_watermark,
+            Err(failure) => failure.code != FailureCode::LeaderEpochOld,
+        };
+        // A reader that comes from the leader may know of a commit before this replica does.
+        if reader_is_ahead && !judges {
+            let deadline = Instant::now() + core.consensus.election_timeout();
+            core.consensus.catch_up(&shard, deadline).await;
+        }
+        let marks = core.check_read(&shard, at).ok()?;
+        if !(marks.log_start..=marks.high_watermark).contains(&at.offset) {
+            return judges.then(|| Err(out_of_range(marks.log_start, marks.high_watermark)));
+        }
+        let nothing = Batches { next_offset: at.offset, marks, ..Batches::default() };
+        if at.offset == marks.high_watermark {
+            return Some(Ok(nothing));
+        }
+        let _turn = core.reads.acquire().await;
+        let read = shard.store().read_pieces(at.at, at.offset, marks.high_watermark, at.max_bytes);
+        // The read is empty if compaction has just removed what was the last record.
+        let read = read.await.ok().filter(|read| !read.bytes.is_empty())?;
+        Some(Ok(Batches { bytes: read.bytes, next_offset: read.next_offset, ..nothing }))
+    }
+}

@@ -1,0 +1,85 @@
+//! Tests consumers with `client.rack` against a follower in their rack that fails.
+
+use std::process::Command;
+
+use tempfile::NamedTempFile;
+
+use super::installed;
+use super::libraries::{JAVA, LIBRDKAFKA};
+use super::member::{ConsumerProcess, Read};
+use super::requests::leader;
+use crate::cluster::{Cluster, Program, TOPIC, described, eventually};
+use crate::delivery_log::Ledger;
+use crate::metrics::scrape;
+
+const PER_ROUND: u32 = 5;
+
+/// Starts our consumer, Java's and librdkafka's with this setting, each in a group of its own.
+fn consumers(
+    cluster: &Cluster,
+    setting: &str,
+    file: &NamedTempFile,
+) -> Vec<(ConsumerProcess, Read)> {
+    std::fs::write(file, setting).unwrap();
+    let mut own = Command::new(Program::Current.path());
+    own.args(["consume", TOPIC, "--group", "own", "--output", "json", "-X", setting]);
+    own.env("WAYMARK_BOOTSTRAP", cluster.addresses().join(","));
+    let others = installed(&[JAVA, LIBRDKAFKA]).into_iter().map(|program| {
+        let (name, program) = (program.package, program.with("CLIENT_SETTINGS", file.path()));
+        (name, program.command(["consume", &cluster.kafka_addresses(), TOPIC, name]))
+    });
+    let start = |(name, command)| {
+        let read = Read::default();
+        (ConsumerProcess::start(name, command, &read), read)
+    };
+    others.chain([("waymark", own)]).map(start).collect()
+}
+
+/// Returns the number of records that a node has given to readers.
+async fn served_by(cluster: &Cluster, node: u32) -> f64 {
+    let series = format!("waymark_fetch_records_total{{topic=\"{TOPIC}\"}}");
+    scrape(&cluster.metrics_address(node)).await.get(&series).copied().unwrap_or(0.0)
+}
+
+async fn consumers_go_on_after(fault: impl FnOnce(&mut Cluster, u32)) {
+    let (mut cluster, client) = Cluster::start_in_racks().await.with_topic(1).await;
+    described(&client, |partition| partition.in_sync.len() == 3).await;
+    let leader = leader(&client, TOPIC).await;
+    let (follower, file) = (leader % 3 + 1, NamedTempFile::new().unwrap());
+    let consumers = consumers(&cluster, &format!("client.rack=rack-{follower}"), &file);
+    let (producer, ledger, mut sent) = (Ledger::producer(&client).await, Ledger::default(), 0);
+    let mut all_read_more = async || {
+        ledger.send(&producer, sent..sent + PER_ROUND).await;
+        sent += PER_ROUND;
+        for (_, read) in &consumers {
+            read.reaches(usize::try_from(sent).unwrap()).await;
+        }
+    };
+    let all = f64::from(PER_ROUND * u32::try_from(consumers.len()).unwrap());
+    eventually("the follower serves every consumer, and the leader none", async || {
+        let before = (served_by(&cluster, leader).await, served_by(&cluster, follower).await);
+        all_read_more().await;
+        let far = served_by(&cluster, leader).await - before.0;
+        let near = served_by(&cluster, follower).await - before.1;
+        if far < 1.0 && near >= all { Ok(()) } else { Err((far, near)) }
+    })
+    .await;
+    fault(&mut cluster, follower);
+    all_read_more().await;
+    for (_, read) in &consumers {
+        // A member whose coordinator has failed may return to its last commit, but no further.
+        assert!(!read.repeated().contains(&(0, 0)), "a consumer began anew");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "installs Kafka's clients; runs in .ci/run"]
+async fn consumers_read_from_the_follower_in_their_rack_until_it_dies() {
+    consumers_go_on_after(Cluster::kill).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "installs Kafka's clients; runs in .ci/run"]
+async fn consumers_read_from_the_follower_in_their_rack_until_it_is_cut_off() {
+    consumers_go_on_after(|cluster, node| cluster.wires().cut_off(node)).await;
+}
