@@ -162,6 +162,11 @@ pub trait Dial: Send + Sync + Debug + 'static {
     /// Connects to `host:port`.
     fn connect(&self, address: &str) -> Connecting;
 
+    /// Returns a dialler that accepts only this node at the other end, if this one can tell.
+    fn only_to(&self, _node: NodeId) -> Option<Arc<dyn Dial>> {
+        None
+    }
+
     /// Loads the credentials. A client awaits this before its first call.
     fn prepare(&self) -> Pin<Box<dyn Future<Output = io::Result<()>> + Send + '_>> {
         Box::pin(std::future::ready(Ok(())))

@@ -13,7 +13,7 @@ use super::topics::millis;
 use super::{Admin, TopicConfig, may_repeat, only};
 use crate::connections::NodeLink;
 use crate::error::{Error, Result};
-use crate::rpc::topic_ref;
+use crate::rpc::{cluster_service, topic_ref};
 
 /// The pause between two rounds of an erasure doubles, because a round may read whole partitions.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
@@ -69,9 +69,8 @@ struct Eraser<'a> {
     topic: wire::TopicRef,
     key: Bytes,
     id: i64,
-    /// The partitions and the nodes that are not done.
+    /// The partitions that are not done.
     partitions: BTreeSet<i32>,
-    nodes: BTreeSet<i32>,
     erasure: Erasure,
 }
 
@@ -122,8 +121,8 @@ impl Admin {
             topic: wire::TopicRef { topic_id, ..topic_ref(topic) },
             key: key.into(),
             id: self.client.config().random.next_u64().max(1).cast_signed(),
-            partitions: partitions.clone().map(|it| it.partition).collect(),
-            nodes: partitions.flat_map(|it| it.voters.iter().copied()).collect(),
+            partitions: partitions.map(|it| it.partition).collect(),
+
             erasure: Erasure::default(),
         };
         let mut pause = FIRST_PAUSE;
@@ -167,15 +166,35 @@ impl Eraser<'_> {
         if !self.partitions.is_empty() {
             return Ok(());
         }
+        let nodes = match answer_or_pending(self.unconfirmed_nodes().await)? {
+            Ok(nodes) => nodes,
+            Err(why) => {
+                self.erasure.pending.push(format!("the list of nodes: {why}"));
+                return Ok(());
+            }
+        };
         // One at a time: a power cut may damage the file that a node is clearing.
-        for node in self.nodes.clone() {
+        for node in nodes {
             let answer = answer_or_pending(self.erase_files(node).await)?;
             match answer.and_then(|it| if it.done { Ok(()) } else { Err(it.pending) }) {
-                Ok(()) => self.erasure.confirmed_nodes.extend(self.nodes.take(&node)),
+                Ok(()) => self.erasure.confirmed_nodes.extend([node]),
                 Err(why) => self.erasure.pending.push(format!("node {node}: {why}")),
             }
         }
         Ok(())
+    }
+
+    /// Replicas move, so any node may have files with the key.
+    async fn unconfirmed_nodes(&self) -> Result<Vec<i32>> {
+        let answer = self.admin.call("listing the nodes", |link, timeout| async move {
+            let level = wire::ConsistencyLevel::Linearizable.into();
+            let consistency = Some(wire::Consistency { level, ..Default::default() });
+            let topics = vec![self.topic.clone()];
+            let request = wire::GetMetadataRequest { topics, consistency, ..Default::default() };
+            link.answer(cluster_service(&link).get_metadata(link.call(request, timeout)).await)
+        });
+        let nodes = answer.await?.nodes.into_iter().map(|node| node.node_id);
+        Ok(nodes.filter(|node| !self.erasure.confirmed_nodes.contains(node)).collect())
     }
 
     async fn erase_key(&self, partition: i32) -> Result<wire::EraseKeyResponse> {

@@ -42,6 +42,16 @@ pub const STATES_OF_REFERENCES: &[&str] =
 pub const STATES_OF_COMPACTION: &[&str] =
     &["sort-spilled", "segments-swapped", "tombstone-expired", "pass-finished"];
 
+/// States that only a cluster whose nodes change reaches.
+pub const STATES_OF_ELASTICITY: &[&str] = &[
+    "node-joined",
+    "node-returned",
+    "move-finished",
+    "move-abandoned",
+    "joint-finished",
+    "replica-deleted",
+];
+
 /// Records that a state was reached.
 #[macro_export]
 macro_rules! mark {

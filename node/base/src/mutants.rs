@@ -55,6 +55,16 @@ pub fn plant(name: &'static str) -> Planted {
     planted
 }
 
+/// Asserts that a rule holds, and that it no longer does with the bug.
+///
+/// # Panics
+/// If either is not so.
+pub fn holds_unless(bug: &'static str, rule: impl Fn() -> bool) {
+    assert!(rule(), "the rule is broken without {bug}");
+    let _planted = plant(bug);
+    assert!(!rule(), "{bug} goes unnoticed");
+}
+
 /// Returns a function that makes the thread which calls it see the bugs of this thread, now and
 /// later.
 pub fn inherit() -> impl Fn() + Send + Sync + 'static {

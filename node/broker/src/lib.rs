@@ -19,6 +19,7 @@
 //! | `offsets` | offset lookups and committed offsets |
 //! | `groups` | consumer groups: members, hand-off, history |
 //! | `cluster` | node liveness, leaders, health and replica comparison |
+//! | `balance` | where replicas and leaders belong as nodes join and leave |
 //! | `retention`, `old_timestamps` | removal by age and size, and warnings about early removal |
 //! | `compaction` | removal of records whose keys have newer ones, and erasure |
 //! | `backup` | serving checkpoints to a backup |
@@ -33,6 +34,7 @@ pub mod access;
 pub mod admin;
 mod admission;
 mod backup;
+mod balance;
 mod batch_rules;
 mod batch_validation;
 mod batcher;
@@ -71,9 +73,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
+pub use balance::MoveStats;
 use batcher::ShardBatcher;
 pub use change_notifier::ChangeNotifier;
-use cluster::{ClockLog, LastReport};
+use cluster::{ClockLog, LastReport, RemoteEpoch};
 pub use cluster::{HostedPartition, LedPartition, PartitionStats};
 use parking_lot::Mutex;
 use producer_ids::ProducerIds;
@@ -82,8 +85,8 @@ use retention_holds::RetentionHolds;
 pub use stats::{BrokerStats, Failures, QueueUsage, TopicStats};
 use topics::Barrier;
 use waymark_node_config::{AuthSection, BrokerSection, ClusterSection, CompactionSection};
+use waymark_node_consensus::Consensus;
 use waymark_node_consensus::env::Env;
-use waymark_node_consensus::{ConfiguredNode, Consensus};
 use waymark_node_state::Feature;
 use waymark_node_state::access::AuditRecord;
 use waymark_proto::ids::{NodeId, ShardId, TopicPartition};
@@ -101,6 +104,8 @@ pub struct BrokerOptions {
     pub compaction: CompactionSection,
     /// A shard whose entries take longer than this to commit sends fewer of them at a time.
     pub commit_target: Duration,
+    /// `network.pull_rate`, from which the duration of a repair is estimated.
+    pub repair_rate: u64,
 }
 
 impl BrokerOptions {
@@ -128,7 +133,7 @@ pub struct Broker {
 #[derive(Debug)]
 struct BrokerCore {
     node: NodeId,
-    nodes: Vec<ConfiguredNode>,
+
     consensus: Consensus,
     env: Env,
     options: BrokerOptions,
@@ -142,7 +147,9 @@ struct BrokerCore {
     /// The latest report of each peer.
     reported: Mutex<BTreeMap<NodeId, LastReport>>,
     /// Leader epochs of partitions without a replica here.
-    epochs: Mutex<BTreeMap<TopicPartition, i32>>,
+    epochs: Mutex<BTreeMap<TopicPartition, RemoteEpoch>>,
+    /// The moves that have begun, by id.
+    moves: Mutex<BTreeMap<u64, balance::MoveProgress>>,
     clock_log: Mutex<ClockLog>,
     barrier: Barrier,
     coordination: groups::Coordination,
@@ -165,7 +172,7 @@ impl Broker {
     #[must_use]
     pub fn new(
         node: NodeId,
-        nodes: Vec<ConfiguredNode>,
+
         consensus: Consensus,
         env: Env,
         notifier: Arc<ChangeNotifier>,
@@ -173,7 +180,6 @@ impl Broker {
     ) -> Self {
         let core = BrokerCore {
             node,
-            nodes,
             consensus,
             env,
             options,
@@ -184,6 +190,7 @@ impl Broker {
             barriers: Arc::default(),
             reported: Mutex::default(),
             epochs: Mutex::default(),
+            moves: Mutex::default(),
             clock_log: Mutex::default(),
             barrier: Barrier::default(),
             coordination: groups::Coordination::default(),
@@ -211,6 +218,7 @@ impl Broker {
             cluster::peer_reports::publish_metadata_version(&self.core),
             retention::run(&self.core),
             compaction::run(self),
+            Box::pin(balance::controller::run(self)),
             groups::run(&self.core),
             groups::measure(&self.core),
             retention_holds::run(&self.core),

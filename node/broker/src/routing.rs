@@ -87,6 +87,18 @@ impl BrokerCore {
         }
     }
 
+    /// Returns the local replica, unless it is a learner, whose state may be far behind (S30).
+    pub(super) fn voting_replica(&self, shard: ShardId) -> Option<Shard> {
+        let replica = self.consensus.shard(shard)?;
+        let votes = self.catalog(|it| {
+            it.shard(shard).is_some_and(|it| it.replicas.contains(&replica.replica()))
+        });
+        (votes.unwrap_or(true)
+            || replica.leadership().ready
+            || mutants::planted!("learner-reports-epoch"))
+        .then_some(replica)
+    }
+
     /// Returns the local replicas that lead their shards.
     pub(super) fn led_shards(&self) -> impl Iterator<Item = Shard> {
         self.consensus.shards().into_iter().filter(|shard| shard.leadership().ready)
@@ -176,10 +188,11 @@ impl BrokerCore {
         mut failure: Failure,
     ) -> Failure {
         if let Some(hint) = &mut failure.leader {
-            let replica = self.consensus.shard(shard);
-            let now =
-                replica.and_then(|replica| partition_leader(&replica, replica.leadership(), at));
-            hint.leader_epoch = now.map_or_else(|| self.epoch_elsewhere(at), |led| led.epoch);
+            let now = match self.voting_replica(shard) {
+                Some(replica) => partition_leader(&replica, replica.leadership(), at),
+                None => self.remote_epoch(at).filter(|it| it.node == hint.node).map(Into::into),
+            };
+            hint.leader_epoch = now.map_or(0, |led| led.epoch);
             // If a third node took over since the hint was made, the epoch belongs to that node.
             if let Some(node) = now.and_then(|led| led.node)
                 && node != hint.node
@@ -216,7 +229,7 @@ impl BrokerCore {
     /// voter, which knows more than this node.
     fn elsewhere(&self, shard: ShardId, code: FailureCode) -> Failure {
         let location = self.shard_locations().remove(&shard).unwrap_or_default();
-        match location.leader.or_else(|| location.voters.first().copied()) {
+        match location.leader.or_else(|| location.available().find(|node| *node != self.node)) {
             Some(node) => self.led_by(node, code),
             None => no_leader("no leader is known"),
         }
@@ -229,8 +242,7 @@ impl BrokerCore {
     }
 
     pub(super) fn address(&self, node: NodeId) -> String {
-        let found = self.nodes.iter().find(|peer| peer.node == node);
-        found.map(|peer| peer.client_address.clone()).unwrap_or_default()
+        self.consensus.directory().info(node, |it| it.client_address.clone()).unwrap_or_default()
     }
 
     /// Checks the caller's leader epoch against this leader's epoch.

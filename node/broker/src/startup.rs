@@ -9,8 +9,11 @@ use super::refusal::no_leader;
 impl BrokerCore {
     /// Returns a failure that explains why the local catalog is not readable yet.
     pub(super) fn no_catalog(&self) -> Failure {
-        let others = self.nodes.iter().filter(|peer| peer.node != self.node);
-        let alive = others.clone().filter(|peer| self.is_alive(peer.node)).count();
+        if let Some(removal) = self.consensus.removal() {
+            return no_leader(removal);
+        }
+        let others = self.peer_ids();
+        let alive = self.peer_ids().filter(|node| self.is_alive(*node)).count();
         let company = match others.count() {
             0 => String::new(),
             others => format!("; {alive} of the {others} other nodes answer it"),
@@ -23,7 +26,8 @@ impl BrokerCore {
             return "its disk is empty, and a majority of the nodes has yet to admit it".to_owned();
         }
         if self.consensus.cluster_id().borrow().is_none() {
-            return "a new cluster is formed once all of its nodes run".to_owned();
+            return "it waits for its seeds, and a new cluster is formed once all of its nodes run"
+                .to_owned();
         }
         let Some(replica) = self.consensus.shard(ShardId::CATALOG) else {
             let mut issues = self.consensus.health_issues().into_iter();

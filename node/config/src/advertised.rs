@@ -29,7 +29,7 @@ impl Config {
         };
         vec![ListedNode {
             id: self.node.id,
-            rack: String::new(),
+            rack: self.node.rack.clone(),
             client: reached(&self.advertise.client, &self.listen.client),
             peer: reached(&self.advertise.peer, &self.listen.peer),
             kafka: self
@@ -76,6 +76,27 @@ impl Config {
         }
         self.nodes = nodes;
         derived
+    }
+
+    /// Checks that a node with seeds has an id of its own, and that they can reach it.
+    pub(super) fn check_seeds(&self, has_id: bool) -> Result<(), ConfigError> {
+        let seeds = &self.cluster.seeds;
+        let why = if !self.nodes.is_empty() && !self.node.rack.is_empty() {
+            "node.rack has no effect beside cluster.nodes: give the rack in that list"
+        } else if seeds.is_empty() {
+            return Ok(());
+        } else if !self.nodes.is_empty() {
+            "cluster.seeds takes the place of cluster.nodes: give one of them"
+        } else if !has_id {
+            "cluster.seeds requires node.id: give this node an id that no other node has"
+        } else if self.listed_nodes().iter().all(|own| is_loopback(&own.peer))
+            && !seeds.iter().any(|seed| is_loopback(seed))
+        {
+            "the seeds are on other machines, and cannot reach this node's local peer address: set listen.peer or advertise.peer"
+        } else {
+            return Ok(());
+        };
+        Err(ConfigError::Contradiction(why.to_owned()))
     }
 
     /// Checks `[advertise]` against the node list, so that all nodes advertise the same addresses.

@@ -96,7 +96,9 @@ impl Config {
     pub(super) fn listener_contradiction(&self) -> Option<String> {
         let (nodes, mut names) = (self.listed_nodes(), BTreeSet::from([DEFAULT_NAME]));
         self.kafka_listeners.iter().find_map(|listener| {
-            let is_listed = |id: &&u32| nodes.iter().any(|node| node.id == **id);
+            let is_listed = |id: &&u32| {
+                !self.cluster.seeds.is_empty() || nodes.iter().any(|node| node.id == **id)
+            };
             let has_tokens = listener.mechanisms.iter().any(|it| it == MECHANISMS[3]);
             let why = if !names.insert(&listener.name) {
                 "needs another name: this one is taken".to_owned()

@@ -124,8 +124,8 @@ pub struct Config {
     pub advertise: AdvertiseSection,
     /// `[cluster]`, without its list.
     pub cluster: ClusterSection,
-    /// `cluster.nodes`: all nodes, the bootstrap node first. If empty, this node forms a cluster of
-    /// its own, by default at its listen addresses.
+    /// `cluster.nodes`: all nodes, the bootstrap node first. Without a list and without seeds,
+    /// this node forms a cluster of its own, by default at its listen addresses.
     pub nodes: Vec<ListedNode>,
     /// `[journal]`.
     pub journal: JournalSection,
@@ -207,6 +207,7 @@ impl Config {
             }
         }
         config.check()?;
+        config.check_seeds(file.get(NodeSection::NAME).is_some_and(|it| it.get("id").is_some()))?;
         let slips = [slips::of_environment(&environment), slips::of_values(&config, &file)];
         Ok((config, slips.concat()))
     }

@@ -12,6 +12,9 @@ const RESERVED_PART: u32 = 32;
 /// Connections that the peer listener takes from each node. A node needs three, and more while
 /// broken ones have not timed out. Half as many are reserved for connections to each node.
 const PER_PEER: u32 = 8;
+/// Nodes join without a restart of this one, so peers get a share of the limit too.
+const PEERS_PART: u32 = 32;
+const MOST_PEERS: u32 = 2_048;
 /// The least and the most of each derived number. The most bounds memory.
 const LEAST: u32 = 16;
 const MOST_SEGMENTS: u32 = 200_000;
@@ -35,11 +38,10 @@ impl Config {
     #[must_use]
     pub fn open_files(&self) -> OpenFiles {
         let or = |given, usual| if given == 0 { usual } else { given };
-        let nodes = u32::try_from(self.listed_nodes().len()).unwrap_or(u32::MAX);
         OpenFiles {
             segments: or(self.store.open_files, USUAL_SEGMENTS),
             clients: or(self.listen.connections, MOST_CLIENTS),
-            peers: PER_PEER.saturating_mul(nodes.saturating_add(1)),
+            peers: or(self.listen.peer_connections, MOST_PEERS),
         }
     }
 
@@ -50,6 +52,11 @@ impl Config {
             return;
         }
         let limit = u32::try_from(limit).unwrap_or(u32::MAX);
+        if self.listen.peer_connections == 0 {
+            let nodes = u32::try_from(self.listed_nodes().len()).unwrap_or(u32::MAX);
+            let of_listed = PER_PEER.saturating_mul(nodes.saturating_add(1));
+            self.listen.peer_connections = (limit / PEERS_PART).min(MOST_PEERS).max(of_listed);
+        }
         let reserved = RESERVED + limit / RESERVED_PART + self.open_files().peers / 2 * 3;
         let asked = (self.store.open_files, self.listen.connections);
         let (segments, clients) = shares(limit.saturating_sub(reserved), asked);
@@ -100,18 +107,18 @@ mod tests {
     #[test]
     fn both_budgets_follow_the_limit_down_and_up() {
         assert_eq!(fitted("", 100), (16, 16));
-        assert_eq!(fitted("", 1_024), (475, 237));
-        assert_eq!(fitted("", 20_000), (12_730, 6_365));
+        assert_eq!(fitted("", 1_024), (459, 229));
+        assert_eq!(fitted("", 20_000), (12_122, 6_061));
         assert_eq!(fitted("", 1 << 20), (200_000, 20_000));
         assert_eq!(fitted("", u64::MAX), (200_000, 20_000));
     }
 
     #[test]
     fn a_given_number_holds_if_the_limit_allows_it_and_the_other_gets_the_rest() {
-        assert_eq!(fitted("store.open_files = 15000", 20_000), (15_000, 4_095));
-        assert_eq!(fitted("store.open_files = 1024", 20_000), (1_024, 18_071));
-        assert_eq!(fitted("store.open_files = 1024", 1_024), (623, 89));
-        assert_eq!(fitted("listen.connections = 15000", 20_000), (4_095, 15_000));
+        assert_eq!(fitted("store.open_files = 15000", 20_000), (15_000, 3_183));
+        assert_eq!(fitted("store.open_files = 1024", 20_000), (1_024, 17_159));
+        assert_eq!(fitted("store.open_files = 1024", 1_024), (602, 86));
+        assert_eq!(fitted("listen.connections = 15000", 20_000), (3_183, 15_000));
         assert_eq!(fitted("listen.connections = 50000", 1 << 20), (200_000, 50_000));
     }
 

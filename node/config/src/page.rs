@@ -13,9 +13,10 @@ const OPENING: &str = "\
 ";
 
 const NODES: &str = "\
-# All nodes, in the same order everywhere. `client` and `peer` are how clients and the other nodes reach a node; `kafka` is
-# the address for Kafka clients, by default with this node's Kafka port. Replicas of a shard prefer different racks.
-# Without a list the node is a cluster of its own. For three nodes:
+# In place of seeds: the nodes that form the cluster, in the same order everywhere. Further nodes join without a change here.
+# `client` and `peer` are how clients and the other nodes reach a node; `kafka` is the address for Kafka clients, by default
+# with this node's Kafka port. The replicas of a shard go to different racks where they can.
+# Without a list and without seeds the node is a cluster of its own. For three nodes:
 #
 # [[cluster.nodes]]
 # id = 1

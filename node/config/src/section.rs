@@ -68,6 +68,19 @@ pub(super) fn address_of_a_host() -> Legal<String> {
     }
 }
 
+/// Accepts a list of `host:port`, each once and without a wildcard.
+pub(super) fn addresses() -> Legal<Vec<String>> {
+    let is_legal = |text: &String| {
+        is_address(text) && !is_every_address(text) && !text.contains([',', '/', ' '])
+    };
+    Legal {
+        words: "a list of host:port, each once; one text separates them by semicolons".to_owned(),
+        holds: Box::new(move |all| {
+            all.iter().enumerate().all(|(at, text)| is_legal(text) && !all[..at].contains(text))
+        }),
+    }
+}
+
 /// Accepts `host:port` or `off`.
 pub(super) fn address_or_off() -> Legal<String> {
     Legal {

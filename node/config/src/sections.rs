@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::kafka_listeners::KafkaProtocol;
 use super::section::{
-    OFF, address, address_of_a_host, address_or_off, any_text, any_word, between,
+    OFF, address, address_of_a_host, address_or_off, addresses, any_text, any_word, between,
     derived_or_between, either, not_empty, one_of, section,
 };
 use super::value::Size;
@@ -21,9 +21,12 @@ const fn secs(count: u64) -> Duration {
 section! {
     /// Identity and resources of this node.
     NodeSection = "node" {
-        /// Id of this node. The id must be in the list of nodes. The data directory stores it, so
-        /// no other node can use that directory.
+        /// Id of this node, which no other node of the cluster may have. The data directory stores
+        /// it, so no other node can use that directory.
         id: u32 = 1, between(1, 1_000_000);
+        /// Rack or zone of this node, if it has no list of nodes. The replicas of a shard go to
+        /// different racks where they can.
+        rack: String = String::new(), any_text();
         /// Data directory, relative to the working directory, and created if missing. Only one
         /// process at a time may use it.
         data: String = "waymark-data".to_owned(), not_empty();
@@ -52,6 +55,9 @@ section! {
         /// process's limit of open files: about a third of it, at most 20000. A number that the
         /// limit cannot hold is lowered, with a warning.
         connections: u32 = 0, derived_or_between(16, 1_000_000);
+        /// Maximum number of connections of other nodes, of which each needs three or four. 0
+        /// derives it from the process's limit of open files: about 3 % of it, at most 2048.
+        peer_connections: u32 = 0, derived_or_between(16, 1_000_000);
         /// Maximum connections from one address to the Kafka listeners. With `auth.mode` enforce,
         /// the limit also holds for `client`.
         connections_per_address: u32 = 5_000, between(1, 1_000_000);
@@ -74,9 +80,15 @@ section! {
 }
 
 section! {
-    /// Cluster settings. All nodes need the same values and the same list of nodes in the same
-    /// order. The first listed node bootstraps the cluster once all nodes report empty disks.
+    /// Cluster settings, which all nodes should share. A node finds its cluster by `seeds` or by
+    /// the list `nodes`. The first of those nodes forms a new cluster once all report empty disks.
     ClusterSection = "cluster" {
+        /// Peer addresses of some nodes of the cluster; one is enough to join. The nodes that form
+        /// a cluster need the same list in the same order. Requires `node.id`.
+        seeds: Vec<String> = Vec::new(), addresses();
+        /// Id of the cluster, as `waymark cluster describe` shows it. With it, a node whose disk is
+        /// empty never forms a new cluster, and joins no other.
+        id: String = String::new(), any_text();
         /// Number of shards per node in a new pool. A shard is a Raft group that hosts many
         /// partitions. With three, the leaderships of a lost node spread over the other nodes. More
         /// shards cost timers and memory.
@@ -86,6 +98,15 @@ section! {
         replication: u32 = 3, between(1, 7);
         /// Default number of partitions of a topic. Partitions can be added but never removed.
         partitions: u32 = 1, between(1, 100_000);
+        /// Bytes per second that a move of a replica copies, on top of what its shard is written.
+        /// `waymark cluster balance --rate` overrides it. Repairs use `network.pull_rate`.
+        balance_rate: Size = Size::mib(32), between(Size::kib(64), Size::gib(64));
+        /// How long a new node must keep up with the catalog before it gets replicas, and how long
+        /// all replicas must be in sync before the automatic balance begins a move.
+        settle_time: Duration = secs(10), between(ms(100), secs(86_400));
+        /// The cluster removes a node that has been silent for so long, if the others can hold its
+        /// replicas. 0 never does.
+        replace_after: Duration = secs(0), between(secs(0), secs(365 * 86_400));
     }
 }
 

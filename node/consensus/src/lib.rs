@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `supervisor` | which replicas run here, heartbeats, leader balance, handlers of peer RPCs |
 //! | `status` | this node's status reports |
+//! | `membership` | the members of shards: replacing lost replicas, and moving sound ones |
 //! | `bootstrap` | bootstrapping and joining a cluster, new shards, upgrades (S12) |
 //! | `repair` | entries, segments, checkpoints and replicas that a disk has lost (S10, S11) |
 //! | `node` | shared state, and proposals to a local or remote leader |
@@ -27,6 +28,7 @@ use waymark_proto::ids::{ClusterId, NodeId, ShardId};
 
 mod bootstrap;
 pub mod env;
+mod membership;
 pub mod network;
 mod node;
 pub mod raft;
@@ -35,15 +37,15 @@ pub mod replica;
 mod status;
 mod supervisor;
 
-pub use bootstrap::catalog_bootstrap::spread_pool;
-pub use bootstrap::formation::recognise;
+pub use bootstrap::disk_check::recognise;
+pub use bootstrap::placement::{is_same_rack, spread_pool};
 pub use bootstrap::upgrade::{Program, Programs, UpgradeError};
-use bootstrap::{catalog_bootstrap, formation};
+use bootstrap::{catalog_bootstrap, discovery, disk_check, formation, join};
 pub use network::{
-    CatchUpProgress, CompactionStatus, ConfiguredNode, DiskSpace, DiskSpaceOptions, EraseRequest,
-    ErasedShard, FROM_HEADER, HealthIssue, HeartbeatInfo, LedShard, MOST_POSITIONS, NetworkOptions,
+    CatchUpProgress, CompactionStatus, DiskSpace, DiskSpaceOptions, EraseRequest, ErasedShard,
+    FROM_HEADER, HealthIssue, HeartbeatInfo, LedShard, MOST_POSITIONS, NetworkOptions, NodeInfo,
     NodeReport, Note, OffsetStatus, PartitionStatus, PeerError, RemovalForecast, ReplicaStatus,
-    ReplicaStatusRequest, SpaceLevel, StatusRequest,
+    ReplicaStatusRequest, ReplicaUsage, SpaceLevel, StatusRequest,
 };
 use node::context::NodeContext;
 pub use node::context::{Consensus, ConsensusParts};
@@ -53,6 +55,7 @@ pub use node::options::ConsensusOptions;
 pub use node::peers::PeerInfo;
 pub use node::start_error::{StartError, StartRefusal};
 pub use node::write_admission::{DiskFull, WriteAdmission};
+pub use raft::directory::Directory;
 pub use raft::feature_gate::FeatureGate;
 pub use raft::observer::{ApplyObserver, Leadership};
 pub use raft::proposal::{Committed, OutcomeLost, ProposeError};
@@ -62,15 +65,15 @@ pub use repair::recovery::{
     Kept, OfflineNode, Recovery, RecoveryError, ReplicaDefect, VoterState, list_forgotten,
     topic_names,
 };
-use repair::replica_replacement::ReplicaReplacer;
-use repair::{log_repair, lost_disk, segment_repair};
+
+use repair::{log_repair, segment_repair};
 pub use replica::shard::{ProposalCallback, Shard};
 pub use status::raft_status::RaftStatus;
 use status::report_builder;
 pub use status::stats::{ReplicaStats, WaitingBytes};
 use supervisor::{
     disk_monitor, heartbeat_timer, journal_reclaimer, leader_balancer, peer_handler, raft_config,
-    replica_supervisor, stall_detector,
+    replica_supervisor, stall_detector, usage_meter,
 };
 
 impl Consensus {
@@ -82,7 +85,7 @@ impl Consensus {
     /// When the disk belongs to another cluster or node.
     pub fn start(
         node: NodeId,
-        nodes: Vec<ConfiguredNode>,
+        nodes: Vec<NodeInfo>,
         options: ConsensusOptions,
         parts: ConsensusParts,
     ) -> BoxFuture<'static, Result<Self, StartError>> {
@@ -92,14 +95,14 @@ impl Consensus {
 
     async fn open(
         node: NodeId,
-        nodes: Vec<ConfiguredNode>,
+        nodes: Vec<NodeInfo>,
         options: ConsensusOptions,
         parts: ConsensusParts,
     ) -> Result<Self, StartError> {
         let config = raft_config::raft_config(&options)?;
         let context = Arc::new(NodeContext::new(node, nodes, options, parts, config));
         let (disk, known) = (context.parts.env.disk.as_ref(), context.features.known());
-        formation::recognise_disk(disk, &context.nodes, known, &context.identity).await?;
+        disk_check::recognise_disk(disk, &context.nodes, known, &context.identity).await?;
         let running = Arc::clone(&context);
         tokio::spawn(async move {
             let stopping = running.shutdown.stopping.clone();
@@ -122,10 +125,15 @@ impl Consensus {
         self.context.identity.watch_cluster()
     }
 
-    /// Returns the configured nodes in their order, without those that are known not to belong to
-    /// the cluster.
+    /// Returns the nodes of the cluster, with their phases and addresses.
+    #[must_use]
+    pub fn directory(&self) -> &Directory {
+        self.context.directory()
+    }
+
+    /// Returns the nodes that serve clients and count in majorities.
     pub fn members(&self) -> impl Iterator<Item = NodeId> {
-        self.context.member_ids()
+        self.directory().members().into_iter()
     }
 
     /// Returns this node's replica of a shard.
@@ -233,11 +241,19 @@ impl Consensus {
         self.context.network.routes(Arc::new(handler))
     }
 
-    /// Returns each peer's last reported clock and disk space (S18, S19) with the time of the
+    /// Returns each member's last reported clock and disk space (S18, S19) with the time of the
     /// report, sorted by node.
     #[must_use]
     pub fn peers(&self) -> Vec<(NodeId, PeerInfo)> {
-        self.context.peers.infos()
+        let (mut peers, members) = (self.context.peers.infos(), self.directory().members());
+        peers.retain(|(node, _)| members.contains(node));
+        peers
+    }
+
+    /// Returns when a peer last reported its clock and disk space.
+    #[must_use]
+    pub fn heard_at(&self, node: NodeId) -> Option<Instant> {
+        self.context.peers.info(node).map(|info| info.at)
     }
 
     /// Resolves when the node must stop: a failed journal (S4) or a replica that cannot go on.
@@ -270,42 +286,32 @@ impl Consensus {
 
 /// Runs all background tasks until the node stops.
 async fn run(context: &Arc<NodeContext>) {
-    let NodeContext { options, parts, network, identity, replicas, leaders, shutdown, .. } =
-        &**context;
+    let NodeContext { options, parts, network, replicas, shutdown, .. } = &**context;
     let formed = async {
         match formation::form(context).await {
             Ok(()) => {
                 futures::join!(
                     replica_supervisor::supervise(context).boxed(),
-                    catalog_bootstrap::complete_catalog(context)
+                    catalog_bootstrap::complete_catalog(context),
+                    join::keep_registered(context)
                 );
             }
             Err(error) => shutdown.fail_to_start(&error),
         }
     };
     let journal = async { shutdown.fail(&parts.journal.failed().await) };
-    let disk_replaced = async {
-        let patience = options.settings.election_min;
-        let error = lost_disk::until_replaced(replicas, identity, network, patience).await;
-        shutdown.fail_to_start(&error);
-    };
-    let replaced = &context.diagnostics.replaced;
-    let replacer = ReplicaReplacer {
-        replicas,
-        leaders,
-        replaced,
-        election_max: options.settings.election_max,
-    };
+    let disk_replaced = async { shutdown.fail_to_start(&discovery::follow_peers(context).await) };
     let disk = parts.env.disk.as_ref();
     let disk_space = disk_monitor::watch_disk_space(disk, &options.room, &context.free_space);
     // Boxed: a single combined future would exceed the compiler's recursion limit.
-    let all: [BoxFuture<'_, ()>; 11] = [
+    let all: [BoxFuture<'_, ()>; 12] = [
         formed.boxed(),
         journal.boxed(),
-        formation::leave_foreign_cluster(identity, &context.peers, network, shutdown).boxed(),
+        discovery::leave_foreign_cluster(context).boxed(),
         segment_repair::repair_damage(replicas, &parts.store, network).boxed(),
         disk_replaced.boxed(),
-        replacer.run().boxed(),
+        membership::reconciler::reconcile(context).boxed(),
+        usage_meter::measure(context).boxed(),
         leader_balancer::balance(context).boxed(),
         stall_detector::leave_stalled_disk(context).boxed(),
         journal_reclaimer::reclaim(&parts.journal, replicas, options).boxed(),

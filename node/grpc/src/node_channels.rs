@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tonic::transport::Channel;
-use waymark_node_broker::admin::SharedAdmin;
+use waymark_node_broker::admin::{Directory, SharedAdmin};
 use waymark_proto::ids::NodeId;
 use waymark_proto::transport::{Dial, Purpose, channel};
 
@@ -14,41 +14,50 @@ use waymark_proto::transport::{Dial, Purpose, channel};
 pub struct NodeChannels {
     dial: Arc<dyn Dial>,
     admin: SharedAdmin,
-    peer_addresses: Option<BTreeMap<NodeId, String>>,
-    /// By client address. Addresses come from the catalog, so there are as many as nodes; a node
-    /// that changed its address leaves one idle channel behind.
-    channels: Mutex<BTreeMap<String, Channel>>,
+    peers: Option<Directory>,
+    /// By the dialled address, and the node that must answer there. A node that has left or changed
+    /// its address leaves one idle channel behind.
+    channels: Mutex<BTreeMap<(String, Option<NodeId>), Channel>>,
 }
 
 impl NodeChannels {
-    /// A secured node calls the peer listeners at `peer_addresses`, because only those believe what
+    /// A secured node calls the peer listeners that `peers` gives, because only those believe what
     /// it says about a caller. An open node calls the client listeners, which released nodes have.
     #[must_use]
-    pub fn new(
-        dial: Arc<dyn Dial>,
-        admin: SharedAdmin,
-        peer_addresses: Option<BTreeMap<NodeId, String>>,
-    ) -> Self {
-        Self { dial, admin, peer_addresses, channels: Mutex::default() }
+    pub fn new(dial: Arc<dyn Dial>, admin: SharedAdmin, peers: Option<Directory>) -> Self {
+        Self { dial, admin, peers, channels: Mutex::default() }
     }
 
     pub(super) fn uses_peer_listener(&self) -> bool {
-        self.peer_addresses.is_some()
+        self.peers.is_some()
     }
 
     /// Returns the channel to the node with this client address, if that is valid and known.
     pub(super) fn to(&self, address: &str) -> Option<Channel> {
-        if let Some(open) = self.channels.lock().get(address) {
+        let key = match &self.peers {
+            Some(peers) => {
+                // A node that replaces a dead one may have its address.
+                let there = self
+                    .admin
+                    .nodes()
+                    .into_iter()
+                    .filter(|it| it.address == address)
+                    .map(|it| it.node);
+                let node =
+                    there.max_by_key(|node| peers.phase(*node).is_some_and(|it| it.stays()))?;
+                (peers.info(node, |it| it.peer_address.clone())?, Some(node))
+            }
+            None => (address.to_owned(), None),
+        };
+        if let Some(open) = self.channels.lock().get(&key) {
             return Some(open.clone());
         }
-        let dialled = match &self.peer_addresses {
-            Some(peers) => {
-                peers.get(&self.admin.nodes().iter().find(|it| it.address == address)?.node)?
-            }
-            None => address,
-        };
-        let opened = channel(Arc::clone(&self.dial), dialled, Purpose::Peer).ok()?;
-        Some(self.channels.lock().entry(address.to_owned()).or_insert(opened).clone())
+        let dial = key
+            .1
+            .and_then(|node| self.dial.only_to(node))
+            .unwrap_or_else(|| Arc::clone(&self.dial));
+        let opened = channel(dial, &key.0, Purpose::Peer).ok()?;
+        Some(self.channels.lock().entry(key).or_insert(opened).clone())
     }
 
     /// Returns the channel to a node, if it is known.

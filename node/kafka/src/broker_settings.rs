@@ -86,7 +86,7 @@ impl KafkaService {
             ("offsets.topic.replication.factor", Int, factor.to_string()),
             ("producer.id.expiration.ms", Int, idle_ms.to_string()),
         ];
-        if let Some(at) = self.listener.addresses.get(&node) {
+        if let Some(at) = self.listener.address(node) {
             let host = if at.host.contains(':') { &format!("[{}]", at.host) } else { &at.host };
             let listener = format!("{}://{host}:{}", self.listener.protocol(), at.port);
             all.extend(

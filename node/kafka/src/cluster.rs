@@ -10,7 +10,6 @@ use waymark_node_broker::access::{Operation, Resource};
 
 use super::KafkaService;
 use super::error_codes::{MISMATCHED_ENDPOINT_TYPE, outcome_of};
-use super::metadata::broker;
 
 /// The endpoint type of brokers. All nodes are brokers; there are no separate controllers.
 const BROKERS: i8 = 1;
@@ -27,7 +26,9 @@ impl KafkaService {
                 StrBytes::from_static_str("this is not a controller: clients connect to brokers");
             return answer.with_error_code(MISMATCHED_ENDPOINT_TYPE).with_error_message(Some(why));
         }
-        let nodes = self.brokers().await.into_iter().map(|node| {
+        let brokers = self.brokers().await;
+        let controller = self.controller(&brokers);
+        let nodes = brokers.into_iter().map(|node| {
             DescribeClusterBroker::default()
                 .with_broker_id(node.node_id)
                 .with_host(node.host)
@@ -37,7 +38,7 @@ impl KafkaService {
         let cluster = self.parts.cluster.borrow().map(|id| id.to_string()).unwrap_or_default();
         answer
             .with_cluster_id(StrBytes::from_string(cluster))
-            .with_controller_id(broker(self.parts.node))
+            .with_controller_id(controller)
             .with_cluster_authorized_operations(
                 self.operations(asked.include_cluster_authorized_operations, Resource::CLUSTER),
             )

@@ -53,6 +53,7 @@ impl KafkaService {
                 break;
             }
         }
+        self.admin().learn_epochs().await;
         let locate = self.admin().locator();
         for (name, found, numbers) in page {
             let operations = self.operations(true, Resource::topic(&name));

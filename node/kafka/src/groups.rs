@@ -85,8 +85,8 @@ impl KafkaService {
             }
             found => found.ok(),
         };
-        let at = found.and_then(|view| Some((view.node, self.listener.addresses.get(&view.node)?)));
-        if at.is_none_or(|(node, _)| node != self.parts.node) {
+        let at = found.and_then(|view| Some((view.node, self.listener.address(view.node)?)));
+        if at.as_ref().is_none_or(|(node, _)| *node != self.parts.node) {
             self.send_away_if_cut_off();
         }
         let answer = answer.with_key(key);
@@ -94,7 +94,7 @@ impl KafkaService {
             Some((node, at)) => answer
                 .with_error_message(None)
                 .with_node_id(broker(node))
-                .with_host(StrBytes::from_string(at.host.clone()))
+                .with_host(StrBytes::from_string(at.host))
                 .with_port(at.port),
             None => answer.with_error_code(COORDINATOR_NOT_AVAILABLE),
         }

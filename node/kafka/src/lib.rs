@@ -90,7 +90,6 @@ mod topics;
 mod turns;
 mod versions;
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -103,6 +102,7 @@ use waymark_node_base::refusal_log::RefusalLog;
 use waymark_node_broker::BrokerOptions;
 use waymark_node_broker::access::{AccessControl, Caller, Guard, Operation};
 use waymark_node_broker::admin::Admin;
+use waymark_node_broker::admin::Directory;
 use waymark_node_broker::groups::coordinator::GroupCoordinator;
 use waymark_node_broker::logs::RecordLogs;
 use waymark_node_broker::other_nodes::{NodeCall, SharedOtherNodes};
@@ -143,8 +143,10 @@ pub struct KafkaParts {
 /// What differs between the Kafka listeners of a node.
 #[derive(Debug, Clone, Default)]
 pub struct ListenerSettings {
-    /// The address of each node that this listener's clients are given.
-    pub addresses: BTreeMap<NodeId, HostPort>,
+    /// The name that this listener has on every node.
+    pub name: String,
+    /// The nodes, with their addresses for each listener.
+    pub directory: Directory,
     /// Performs the TLS handshake, if the protocol has one.
     pub tls: Option<Arc<dyn Accept>>,
     /// The SASL mechanisms, of which a client must use one. Empty if the protocol has no SASL.
@@ -154,6 +156,15 @@ pub struct ListenerSettings {
 }
 
 impl ListenerSettings {
+    /// Returns the address of a node that this listener's clients are given.
+    fn address(&self, node: NodeId) -> Option<HostPort> {
+        self.directory.info(node, |info| {
+            let (host, port) = info.kafka_addresses.get(&self.name)?.rsplit_once(':')?;
+            let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
+            Some(HostPort { host, port: port.parse().ok()? })
+        })?
+    }
+
     /// Returns Kafka's `security.protocol` for this listener.
     fn protocol(&self) -> &'static str {
         match (self.tls.is_some(), self.mechanisms.is_empty()) {
@@ -167,11 +178,11 @@ impl ListenerSettings {
 
 /// An address in Kafka's form.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HostPort {
+struct HostPort {
     /// A name or an IP address, without brackets.
-    pub host: String,
+    host: String,
     /// The TCP port.
-    pub port: i32,
+    port: i32,
 }
 
 /// Serves the requests of all connections. Clones share their state.

@@ -103,6 +103,7 @@ impl KafkaService {
         if let Some(response) = self.metadata_cache.get(version, &key) {
             return Ok(response);
         }
+        self.admin().learn_epochs().await;
         let topics = topics.iter().map(without_partitions).collect();
         let response =
             encoded(&self.metadata_response(key.brokers.clone(), topics, operations), version)?;
@@ -122,12 +123,19 @@ impl KafkaService {
                 self.operations(operations.of_topics, Resource::topic(name));
         }
         let cluster = *self.parts.cluster.borrow();
+        let controller = self.controller(&brokers);
         MetadataResponse::default()
             .with_brokers(brokers)
             .with_cluster_id(cluster.map(|id| StrBytes::from_string(id.to_string())))
             .with_cluster_authorized_operations(operations.of_the_cluster)
-            .with_controller_id(broker(self.parts.node))
+            .with_controller_id(controller)
             .with_topics(self.with_partitions(topics))
+    }
+
+    /// Any node serves as the controller, but clients know only the listed ones.
+    pub(super) fn controller(&self, brokers: &[MetadataResponseBroker]) -> BrokerId {
+        let own = broker(self.parts.node);
+        brokers.iter().map(|it| it.node_id).min_by_key(|id| *id != own).unwrap_or(own)
     }
 
     /// Waits until the leaders respond, or until the connection's next request arrives. A client
@@ -136,7 +144,10 @@ impl KafkaService {
     async fn until_led(&self, topics: &[MetadataResponseTopic], mut next: watch::Receiver<()>) {
         let ids: Vec<TopicId> =
             topics.iter().filter_map(|topic| from_uuid(topic.topic_id)).collect();
-        if ids.is_empty() || ids.len() > MOST_WAITED_FOR {
+        if ids.len() > MOST_WAITED_FOR {
+            return self.admin().learn_epochs().await;
+        }
+        if ids.is_empty() {
             return;
         }
         tokio::select! {
@@ -181,13 +192,14 @@ impl KafkaService {
         let rack = |node: &NodeId| {
             state_of(node).map(|state| state.view.rack.clone()).filter(|rack| !rack.is_empty())
         };
-        let reachable = self.listener.addresses.iter().filter(|(node, _)| !is_down(node));
+        let live = self.listener.directory.members().into_iter().filter(|node| !is_down(node));
+        let reachable = live.filter_map(|node| Some((node, self.listener.address(node)?)));
         let brokers = reachable.map(|(node, at)| {
             MetadataResponseBroker::default()
-                .with_node_id(broker(*node))
-                .with_host(StrBytes::from_string(at.host.clone()))
+                .with_node_id(broker(node))
+                .with_host(StrBytes::from_string(at.host))
                 .with_port(at.port)
-                .with_rack(rack(node).map(StrBytes::from_string))
+                .with_rack(rack(&node).map(StrBytes::from_string))
         });
         brokers.collect()
     }
@@ -278,12 +290,13 @@ impl KafkaService {
     pub(super) fn partition(&self, location: PartitionLocation) -> MetadataResponsePartition {
         // A leader that may be stale, or that Kafka's clients cannot reach, is none for them.
         let leader = location.leader.filter(|node| {
-            let is_stale = location.lacks_quorum || location.offline.contains(node);
-            !is_stale && self.listener.addresses.contains_key(node)
+            let is_stale = location.is_in_doubt || location.offline.contains(node);
+            !is_stale && self.listener.address(*node).is_some()
         });
         let brokers = |nodes: Vec<NodeId>| nodes.into_iter().map(broker).collect();
         // Kafka's tools take the first replica for the preferred leader.
         let mut replicas = location.voters;
+        replicas.extend(location.adding);
         replicas.sort_by_key(|node| Some(*node) != location.preferred);
         MetadataResponsePartition::default()
             .with_error_code(if leader.is_some() { NONE } else { LEADER_NOT_AVAILABLE })

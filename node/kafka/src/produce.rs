@@ -202,12 +202,11 @@ impl KafkaService {
     pub(super) fn endpoints(&self, mut leaders: Vec<NodeId>) -> Vec<NodeEndpoint> {
         leaders.sort_unstable();
         leaders.dedup();
-        let known =
-            leaders.iter().filter_map(|node| Some((node, self.listener.addresses.get(node)?)));
+        let known = leaders.iter().filter_map(|node| Some((node, self.listener.address(*node)?)));
         let endpoint = known.map(|(node, at)| {
             NodeEndpoint::default()
                 .with_node_id(broker(*node))
-                .with_host(StrBytes::from_string(at.host.clone()))
+                .with_host(StrBytes::from_string(at.host))
                 .with_port(at.port)
         });
         endpoint.collect()

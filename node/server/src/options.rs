@@ -1,43 +1,40 @@
 //! Gives each layer its sections of the configuration, and derives what follows from several.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use waymark_node_base::mutants;
 use waymark_node_broker::BrokerOptions;
 use waymark_node_broker::access::KeySource;
 use waymark_node_budget::{Budget, Connections};
-use waymark_node_config::{
-    AuthSection, Config, KafkaListenerSettings, MalformedAddress, StoreSection, TlsUse,
-};
+use waymark_node_config::{AuthSection, Config, MalformedAddress, StoreSection, TlsUse};
 use waymark_node_consensus::env::{Env, Random};
-use waymark_node_consensus::{ConfiguredNode, ConsensusOptions, Identity, Note};
+use waymark_node_consensus::{ConsensusOptions, Identity, NodeInfo, Note};
 use waymark_node_grpc::ClientPolicy;
-use waymark_node_kafka::HostPort;
+use waymark_node_state::catalog::NodePhase;
 use waymark_node_storage::journal::JournalOptions;
 use waymark_proto::ids::NodeId;
 
 use super::issuer_keys::IssuerKeys;
 
-pub(super) fn nodes(config: &Config) -> Vec<ConfiguredNode> {
+pub(super) fn nodes(config: &Config) -> Vec<NodeInfo> {
     let listed = config.listed_nodes().into_iter();
-    let configured = listed.map(|node| ConfiguredNode {
+    let listeners = config.all_kafka_listeners();
+    let kafka_addresses = |node: u32| {
+        listeners
+            .iter()
+            .filter_map(|it| Some((it.name.clone(), it.advertise.get(&node)?.clone())))
+            .collect()
+    };
+    let configured = listed.map(|node| NodeInfo {
         node: NodeId(node.id),
         rack: node.rack,
         client_address: node.client,
         peer_address: node.peer,
+        kafka_addresses: kafka_addresses(node.id),
+        uses_seeds: !config.cluster.seeds.is_empty(),
     });
     configured.collect()
-}
-
-/// Returns the address of each node that the clients of a Kafka listener are given.
-pub(super) fn kafka_addresses(listener: &KafkaListenerSettings) -> BTreeMap<NodeId, HostPort> {
-    let advertised = listener.advertise.iter().filter_map(|(node, address)| {
-        let (host, port) = address.rsplit_once(':')?;
-        let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
-        Some((NodeId(*node), HostPort { host, port: port.parse().ok()? }))
-    });
-    advertised.collect()
 }
 
 /// Returns what a listener with this setting of `[tls]` demands of its clients.
@@ -102,12 +99,19 @@ pub(super) fn journal(
     random: &Random,
     identity: Option<&Identity>,
 ) -> JournalOptions {
+    let is_only_copy = match identity.and_then(|it| it.nodes.as_ref()) {
+        Some(list) => list
+            .nodes
+            .iter()
+            .all(|it| it.info.node.0 == config.node.id || it.phase == NodePhase::Removed),
+        None => config.listed_nodes().len().max(config.cluster.seeds.len()) == 1,
+    };
     JournalOptions {
         settings: config.journal.clone(),
         reserve_bytes: config.store.min_free_bytes.0,
         new_journal_id: random.next_u64(),
         expected: Identity::expected_journal(identity),
-        is_only_copy: config.listed_nodes().len() == 1,
+        is_only_copy,
         highest_incarnation: identity.map_or(0, Identity::highest_incarnation),
     }
 }
@@ -125,6 +129,7 @@ pub(super) fn broker(config: &Config) -> BrokerOptions {
         compaction: config.compaction.clone(),
         // The window overshoots by up to a factor of two, which must not cause an election.
         commit_target: config.consensus.election_min / 2,
+        repair_rate: config.network.pull_rate.0,
     }
 }
 

@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use waymark_node_broker::{Broker, ChangeNotifier};
 use waymark_node_config::Config;
 use waymark_node_consensus::env::Env;
-use waymark_node_consensus::{ConfiguredNode, Consensus, ConsensusParts, recognise};
+use waymark_node_consensus::{Consensus, ConsensusParts, NodeInfo, recognise};
 use waymark_node_kafka::KafkaListener;
 use waymark_node_state::Features;
 use waymark_node_storage::journal::Journal;
@@ -89,9 +89,9 @@ impl RunningNode {
         };
         let mut replication = options::consensus(config);
         replication.network.features = features;
-        let consensus = Consensus::start(node, nodes.clone(), replication, parts).await?;
+        let consensus = Consensus::start(node, nodes, replication, parts).await?;
         let limits = options::broker(config);
-        let broker = Broker::new(node, nodes, consensus.clone(), env.clone(), notifier, limits);
+        let broker = Broker::new(node, consensus.clone(), env.clone(), notifier, limits);
         let serving = Serving::new(config, &env, &consensus, &broker, tls.clone(), token_keys);
         let (clients, peers) = serving.grpc(listeners.client, listeners.peer).await;
         let kafka = serving.kafka(listeners.kafka);
@@ -195,7 +195,7 @@ impl RunningNode {
 async fn open_storage(
     config: &Config,
     env: &Env,
-    nodes: &[ConfiguredNode],
+    nodes: &[NodeInfo],
 ) -> Result<(Journal, Store), NodeError> {
     let identity = recognise(env.disk.as_ref(), NodeId(config.node.id), nodes).await?;
     check_advertised(config, identity.is_some())?;

@@ -51,8 +51,7 @@ impl<'a> Serving<'a> {
             clock: Arc::clone(&env.clock),
             compute: env.compute,
         });
-        let peers = config.listed_nodes().into_iter().map(|node| (NodeId(node.id), node.peer));
-        let peers = config.is_secured().then(|| peers.collect());
+        let peers = config.is_secured().then(|| consensus.directory().clone());
         let channels = Arc::new(NodeChannels::new(Arc::clone(&env.dial), broker, peers));
         let (budget, draining) = (options::clients(config), CancellationToken::new());
         log_openness(config);
@@ -116,7 +115,8 @@ impl<'a> Serving<'a> {
         let settings = self.config.all_kafka_listeners().into_iter().map(|listener| {
             let needs_certificate = !listener.protocol.has_sasl() && !allows_anonymous;
             ListenerSettings {
-                addresses: options::kafka_addresses(&listener),
+                name: listener.name,
+                directory: self.consensus.directory().clone(),
                 tls: self
                     .acceptor(Port::Kafka { needs_certificate })
                     .filter(|_| listener.protocol.has_tls()),

@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use waymark_node_config::Config;
 use waymark_node_consensus::env::Env;
 use waymark_node_consensus::{
-    ConfiguredNode, Identity, NetworkOptions, OfflineNode, Recovery, RecoveryError, StartError,
+    Identity, NetworkOptions, NodeInfo, OfflineNode, Recovery, RecoveryError, StartError,
     list_forgotten, recognise, topic_names,
 };
 use waymark_node_storage::journal::{Journal, JournalOptions};
@@ -24,7 +24,7 @@ use super::{NodeError, options};
 #[derive(Debug)]
 pub struct StoppedNode {
     identity: Identity,
-    nodes: Vec<ConfiguredNode>,
+    nodes: Vec<NodeInfo>,
     network: NetworkOptions,
     dial: Arc<dyn Dial>,
     journal: Journal,

@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use super::command::{CatalogCommand, Command};
+use super::command::{CatalogCommand, Command, TopologyChange};
 use super::groups::GroupChange;
 use super::topic_config::KeySet;
 
@@ -28,11 +28,13 @@ pub enum Feature {
     Compaction,
     /// Users, ACLs, quotas, and the history of changes to the catalog.
     AccessControl,
+    /// Nodes join and leave, and replicas move between them (S25).
+    Elastic,
 }
 
 impl Feature {
     /// Every feature that this program knows, in the order of their bits.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::ResetKeepsHandOff,
         Self::JournalReferences,
         Self::KafkaCompatibility,
@@ -40,6 +42,7 @@ impl Feature {
         Self::ClientAssignedGroups,
         Self::Compaction,
         Self::AccessControl,
+        Self::Elastic,
     ];
 
     /// Returns the name that is stored on disks and in catalogs.
@@ -53,6 +56,7 @@ impl Feature {
             Self::ClientAssignedGroups => "client-assigned-groups",
             Self::Compaction => "compaction",
             Self::AccessControl => "access-control",
+            Self::Elastic => "elastic",
         }
     }
 
@@ -73,6 +77,7 @@ impl Feature {
             }
             Self::Compaction => "a topic may keep only the newest record of each key",
             Self::AccessControl => "the cluster stores users, ACLs, quotas, and who changed what",
+            Self::Elastic => "nodes join and leave, and the cluster balances its replicas",
         }
     }
 
@@ -229,7 +234,11 @@ impl Command {
     /// Returns the features that a program must support to apply this command.
     #[must_use]
     pub fn needs(&self) -> Features {
-        if let Self::Catalog(CatalogCommand::ActivateFeatures { features }) = self {
+        if let Self::Catalog(
+            CatalogCommand::ActivateFeatures { features }
+            | CatalogCommand::Topology(TopologyChange::FinishUpgrade { features, .. }),
+        ) = self
+        {
             return *features;
         }
         self.feature().into_iter().collect()
@@ -263,6 +272,8 @@ impl CatalogCommand {
                 KeySet::Kafka => true,
                 KeySet::Compaction => return Some(Feature::Compaction),
             },
+            Self::Topology(_) => return Some(Feature::Elastic),
+            Self::Audited(_, it) if matches!(**it, Self::Topology(_)) => return it.feature(),
             Self::Access(_) | Self::Audited(..) => return Some(Feature::AccessControl),
             Self::DeleteTopic { successor_epoch, .. } => successor_epoch.is_some(),
             Self::BootstrapCluster { .. }

@@ -16,8 +16,17 @@ const LAYERS: [&[&str]; 8] = [
     &["base"],
 ];
 /// The folders of `consensus`, from replica supervision down to the openraft adapter.
-const CONSENSUS: [&str; 8] =
-    ["supervisor", "status", "bootstrap", "repair", "node", "replica", "network", "raft"];
+const CONSENSUS: [&str; 9] = [
+    "supervisor",
+    "status",
+    "membership",
+    "bootstrap",
+    "repair",
+    "node",
+    "replica",
+    "network",
+    "raft",
+];
 /// Sources of nondeterminism, which could make replicas with the same log diverge.
 const IMPURE: [&str; 9] =
     ["tokio", "async", "await", "HashMap", "HashSet", "Instant", "SystemTime", "rand", "futures"];

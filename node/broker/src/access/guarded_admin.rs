@@ -287,6 +287,10 @@ impl ClusterAdmin for Guard {
         self.parts().admin.until_led(topics, deadline).await;
     }
 
+    async fn learn_epochs(&self) {
+        self.parts().admin.learn_epochs().await;
+    }
+
     fn metadata_version(&self) -> watch::Receiver<i64> {
         self.parts().admin.metadata_version()
     }

@@ -4,6 +4,7 @@
 mod backup;
 mod config_changes;
 mod erasure;
+mod nodes;
 mod offsets;
 
 use std::collections::BTreeMap;
@@ -16,7 +17,9 @@ use async_trait::async_trait;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use waymark_node_base::mutants;
-pub use waymark_node_consensus::{CompactionStatus, PartitionStatus, Program, Programs};
+pub use waymark_node_consensus::{
+    CompactionStatus, Directory, NodeInfo, PartitionStatus, Program, Programs,
+};
 use waymark_node_state::Features;
 use waymark_node_storage::disk::Space;
 use waymark_proto::failure::Failure;
@@ -24,6 +27,10 @@ use waymark_proto::ids::{NodeId, PartitionId, TopicId, TopicPartition};
 
 pub use self::backup::{BackupAdmin, CheckpointRange, HeldCheckpoint, SegmentKey};
 pub use self::config_changes::stage_config;
+pub use self::nodes::{
+    ClusterChange, ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeAdmin, NodeLayout,
+    NodePhase, PoolLayout,
+};
 pub use self::offsets::{
     Commits, EpochEnd, FoundOffset, GroupCommit, OffsetAdmin, OffsetSpec, WantedOffsets,
 };
@@ -99,8 +106,9 @@ pub struct PartitionLocation {
     pub partition: PartitionId,
     /// The leader; `None` if there is none or it is unknown.
     pub leader: Option<NodeId>,
-    /// Whether this node is that leader and no quorum answers it, so that another may lead by now.
-    pub lacks_quorum: bool,
+    /// Whether another node may lead by now, because this one does and no quorum answers it; or
+    /// whether this node does not know that leader's epoch or replica yet (S30).
+    pub is_in_doubt: bool,
     /// The latest leader epoch known to this node.
     pub leader_epoch: i32,
     /// The preferred leader, which leads in a healthy cluster; `None` if unknown.
@@ -111,6 +119,10 @@ pub struct PartitionLocation {
     pub in_sync: Vec<NodeId>,
     /// The voters that are unreachable.
     pub offline: Vec<NodeId>,
+    /// The nodes that a move is about to make voters.
+    pub adding: Vec<NodeId>,
+    /// The voters that it takes away.
+    pub removing: Vec<NodeId>,
 }
 
 /// A node as advertised to clients.
@@ -281,6 +293,9 @@ pub trait ClusterAdmin: Send + Sync + Debug + 'static {
     /// Waits until every partition of these topics has a responsive leader, or until the deadline.
     async fn until_led(&self, topics: &[TopicId], deadline: Instant);
 
+    /// Asks the leaders of partitions without a local replica for the epochs that this node lacks.
+    async fn learn_epochs(&self);
+
     /// Watches a version that increases with each known change of nodes, topics or leaders.
     fn metadata_version(&self) -> watch::Receiver<i64>;
 
@@ -295,8 +310,8 @@ pub trait ClusterAdmin: Send + Sync + Debug + 'static {
     /// address counts as alive.
     fn may_be_alive_at(&self, address: &str) -> bool;
 
-    /// Returns all nodes, including this one. Before the cluster is formed, these are the
-    /// configured nodes.
+    /// Returns the nodes that serve clients. Before the cluster is formed, these are the configured
+    /// nodes.
     fn nodes(&self) -> Vec<NodeView>;
 
     /// Returns the size and free space of this node's disk, or `None` if the query fails.

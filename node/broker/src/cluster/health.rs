@@ -33,7 +33,7 @@ impl BrokerCore {
     pub(crate) async fn problems(&self) -> Result<Vec<Problem>, Failure> {
         let silent = self.unreachable_peers().await;
         let mut locations = self.shard_locations();
-        locations.values_mut().for_each(|location| mark_silent(location, &silent));
+        locations.values_mut().for_each(|location| location.mark_silent(&silent));
         let catalog_shard = locations.get(&ShardId::CATALOG).cloned().unwrap_or_default();
         let of_catalog = self.catalog(|catalog| {
             let swaps: Vec<_> = catalog.swaps().map(|(shard, node, _)| (shard, node)).collect();
@@ -60,6 +60,7 @@ impl BrokerCore {
             problems.push(Problem::with_remedy("catalog".to_owned(), what, AWAIT_ELECTION));
         }
         problems.extend(of_swaps(&swaps, &self.catching(), &locations));
+        problems.extend(self.stalled_moves());
         problems.extend(of_topics);
         Ok(problems)
     }
@@ -68,7 +69,9 @@ impl BrokerCore {
         let reports = self.recent_reports();
         let ready = reports.iter().map(|(node, report)| (*node, report.ready));
         let ready = ready.chain([(self.node, self.consensus.is_ready())]);
-        let starting = ready.filter(|(_, ready)| !ready).map(|(node, _)| (node, Unready::Starting));
+        let starting = ready
+            .filter(|(node, ready)| !ready && self.consensus.members().any(|it| it == *node))
+            .map(|(node, _)| (node, Unready::Starting));
         let empty = self.without_disk(&reports).into_iter().map(|node| (node, Unready::LostDisk));
         // A later entry for a node explains more, and replaces an earlier one.
         starting.chain(empty).chain(silent.iter().map(|node| (*node, Unready::Silent))).collect()
@@ -97,13 +100,6 @@ impl BrokerCore {
         let all = std::iter::once((self.node, self.consensus.disk_room())).chain(others);
         all.filter_map(|(node, disk)| Some((node, disk?))).collect()
     }
-}
-
-/// Counts nodes that have just failed to answer as offline, before they time out.
-fn mark_silent(location: &mut ShardLocation, silent: &[NodeId]) {
-    location.offline = location.voters.iter().copied().filter(|it| silent.contains(it)).collect();
-    location.in_sync.retain(|node| !silent.contains(node));
-    location.followed &= location.leader.is_some_and(|leader| !silent.contains(&leader));
 }
 
 fn of_unready((node, why): (NodeId, Unready)) -> Problem {
@@ -265,7 +261,7 @@ mod tests {
     #[test]
     fn the_last_report_of_a_silent_leader_does_not_vouch_for_a_majority() {
         let mut location = well();
-        mark_silent(&mut location, &[NodeId(1), NodeId(2)]);
+        location.mark_silent(&[NodeId(1), NodeId(2)]);
         assert!(location.lacks_majority());
         assert_eq!(location.in_sync, [NodeId(3)]);
     }

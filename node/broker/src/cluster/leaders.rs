@@ -15,7 +15,7 @@ use crate::admin::PartitionLocation;
 use crate::routing::{LeaderAndEpoch, partition_leader};
 
 /// The time within which a live leader responds.
-const LEADER_ANSWERS: Duration = Duration::from_millis(300);
+pub(super) const LEADER_ANSWERS: Duration = Duration::from_millis(300);
 /// Covers the elections between the reading of a topic's epochs and the end of its deletion.
 const EPOCH_MARGIN: i32 = 16;
 /// The interval between checks for a leader, unless the metadata changes sooner.
@@ -25,6 +25,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ShardLocation {
     pub(crate) leader: Option<NodeId>,
+    /// The highest term in which a node has reported that it leads.
+    pub(crate) term: u64,
     pub(crate) voters: Vec<NodeId>,
     pub(crate) in_sync: Vec<NodeId>,
     /// The voters whose nodes are silent.
@@ -33,19 +35,29 @@ pub(crate) struct ShardLocation {
     pub(crate) lost: Vec<NodeId>,
     /// Whether the leader reports that a quorum answers it.
     pub(crate) followed: bool,
+    /// The nodes that a move is about to make voters, and the voters that it takes away.
+    pub(crate) adding: Vec<NodeId>,
+    pub(crate) removing: Vec<NodeId>,
 }
 
 impl ShardLocation {
     /// Returns the voters that may run and whose nodes answer.
-    pub(super) fn available(&self) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn available(&self) -> impl Iterator<Item = NodeId> {
         let voters = self.voters.iter().copied();
         voters.filter(|node| !self.offline.contains(node) && !self.lost.contains(node))
     }
 
     /// Returns whether too few voters are available to commit an entry. A followed leader knows
     /// better: a forced recovery removes voters, and this node may be the one that is cut off.
-    pub(super) fn lacks_majority(&self) -> bool {
+    pub(crate) fn lacks_majority(&self) -> bool {
         !self.followed && !majority::is_majority(self.available().count(), self.voters.len())
+    }
+
+    /// Counts nodes that have just failed to answer as offline, before they time out.
+    pub(crate) fn mark_silent(&mut self, silent: &[NodeId]) {
+        self.offline = self.voters.iter().copied().filter(|it| silent.contains(it)).collect();
+        self.in_sync.retain(|node| !silent.contains(node));
+        self.followed &= self.leader.is_some_and(|leader| !silent.contains(&leader));
     }
 
     /// Returns whether the shard takes no writes. Replicas keep naming their last leader while no
@@ -75,23 +87,39 @@ impl BrokerCore {
             (shards.map(|shard| (*shard, preferred(*shard))).collect::<Vec<_>>(), first_epoch)
         });
         let (shards, first_epoch) = shards.unwrap_or_default();
+        let mut replicas = BTreeMap::new();
         let partitions = (0..).zip(&shards).map(|(number, (shard, preferred))| {
             let at = TopicPartition { topic, partition: PartitionId(number) };
-            let local = self.consensus.shard(*shard).map(|replica| (replica.leadership(), replica));
-            let led = match &local {
-                Some((seen, replica)) => partition_leader(replica, *seen, at),
-                None => Some(LeaderAndEpoch { node: None, epoch: self.epoch_elsewhere(at) }),
-            };
             let location = locations.get(shard).cloned().unwrap_or_default();
+            let (led, is_in_doubt) = match replicas
+                .entry(*shard)
+                .or_insert_with(|| self.voting_replica(*shard))
+            {
+                Some(replica) => {
+                    let seen = replica.leadership();
+                    (partition_leader(replica, seen, at), seen.ready && !seen.followed)
+                }
+                None => match self.remote_epoch(at) {
+                    Some(it) if it.covers(location.leader, location.term) => {
+                        (Some(it.into()), false)
+                    }
+                    older => (older.map(|it| LeaderAndEpoch { node: None, epoch: it.epoch }), true),
+                },
+            };
+            let leader = led.and_then(|led| led.node).or(location.leader);
+            let is_listed = leader
+                .is_none_or(|it| location.voters.contains(&it) || location.adding.contains(&it));
             PartitionLocation {
                 partition: at.partition,
-                leader: led.and_then(|led| led.node).or(location.leader),
-                lacks_quorum: local.is_some_and(|(seen, _)| seen.ready && !seen.followed),
+                leader,
+                is_in_doubt: is_in_doubt || !is_listed,
                 leader_epoch: led.map_or(0, |led| led.epoch).max(first_epoch),
                 preferred: *preferred,
                 voters: location.voters,
                 in_sync: location.in_sync,
                 offline: location.offline,
+                adding: location.adding,
+                removing: location.removing,
             }
         });
         partitions.collect()
@@ -141,16 +169,19 @@ impl BrokerCore {
 
     /// Returns the location of every shard, including the catalog shard.
     pub(crate) fn shard_locations(&self) -> BTreeMap<ShardId, ShardLocation> {
-        let voters = self.catalog(|catalog| {
-            let entries = catalog.shards();
-            let nodes = |replicas: &[waymark_proto::ids::ReplicaId]| {
-                replicas.iter().map(|replica| replica.node).collect::<Vec<_>>()
-            };
-            entries.map(|entry| (entry.shard, nodes(&entry.replicas))).collect::<BTreeMap<_, _>>()
+        let listed = self.catalog(|catalog| {
+            let shards = catalog
+                .shards()
+                .map(|entry| entry.shard)
+                .chain(catalog.cluster().map(|_| ShardId::CATALOG));
+            let voters: BTreeMap<_, _> =
+                shards.map(|shard| (shard, catalog.voters_of(shard))).collect();
+            let moves =
+                catalog.moves().map(|it| (it.shard, (it.targets().collect(), it.removing.clone())));
+            (voters, moves.collect::<BTreeMap<_, _>>())
         });
-        let mut voters = voters.unwrap_or_default();
-        let everyone = self.consensus.members().collect();
-        voters.insert(ShardId::CATALOG, everyone);
+        let (mut voters, mut moves) = listed.unwrap_or_default();
+        voters.entry(ShardId::CATALOG).or_insert_with(|| self.consensus.members().collect());
         let reported = self.recent_reports();
         let lost = self.lost_replicas(&voters, &reported);
         let mut led: BTreeMap<NodeId, Vec<LedShard>> =
@@ -164,7 +195,15 @@ impl BrokerCore {
                 let offline = voters.iter().copied().filter(|node| !self.is_alive(*node)).collect();
                 let lost = voters.iter().copied().filter(|node| lost.contains(&(shard, *node)));
                 let lost = lost.collect();
-                let unled = ShardLocation { voters, offline, lost, ..ShardLocation::default() };
+                let (adding, removing) = moves.remove(&shard).unwrap_or_default();
+                let unled = ShardLocation {
+                    voters,
+                    offline,
+                    lost,
+                    adding,
+                    removing,
+                    ..ShardLocation::default()
+                };
                 (shard, with_leader(shard, unled, known(shard), &led))
             })
             .collect()
@@ -212,8 +251,17 @@ fn with_leader(
     let leader = known.or_else(|| claim.map(|(node, _)| *node));
     let reported = claim.filter(|(node, _)| Some(**node) == leader).map(|(_, led)| led);
     let keeps_up = |node: &NodeId| reported.is_none_or(|led| led.in_sync.contains(node));
-    let in_sync = unled.available().filter(keeps_up).collect();
-    ShardLocation { leader, in_sync, followed: reported.is_some_and(|led| led.followed), ..unled }
+    // The leader reports only voters, and knows of a new one before the catalog does.
+    let promoted = unled.adding.iter().copied().filter(|_| reported.is_some());
+    let in_sync = unled.available().chain(promoted).filter(keeps_up).collect();
+    let term = claim.map_or(0, |(_, led)| led.term);
+    ShardLocation {
+        leader,
+        term,
+        in_sync,
+        followed: reported.is_some_and(|led| led.followed),
+        ..unled
+    }
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `peer_reports` | peer polling and liveness |
 //! | `leaders` | leaders, voters and in-sync replicas, by partition |
+//! | `remote_epochs` | the leader epochs of partitions without a voter here |
 //! | `nodes` | nodes and their load, coordinators |
 //! | `positions` | the age of unread records and the time until their removal |
 //! | `partition_stats` | partition statistics for metrics |
@@ -26,6 +27,7 @@ mod notes;
 mod partition_stats;
 pub(super) mod peer_reports;
 mod positions;
+mod remote_epochs;
 mod transfer;
 mod upgrade;
 mod verify;
@@ -35,9 +37,12 @@ use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 pub(super) use clocks::ClockLog;
+pub(super) use leaders::ShardLocation;
+pub(super) use nodes::shard_sizes;
 pub use partition_stats::{HostedPartition, LedPartition, PartitionStats};
 pub(super) use peer_reports::LastReport;
 pub(super) use positions::Position;
+pub(super) use remote_epochs::RemoteEpoch;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use waymark_node_state::Features;
@@ -74,6 +79,10 @@ impl ClusterAdmin for Broker {
         self.core.until_led(topics, deadline).await;
     }
 
+    async fn learn_epochs(&self) {
+        self.core.learn_epochs(Instant::now() + leaders::LEADER_ANSWERS).await;
+    }
+
     fn metadata_version(&self) -> watch::Receiver<i64> {
         self.core.notifier.metadata()
     }
@@ -87,8 +96,10 @@ impl ClusterAdmin for Broker {
     }
 
     fn may_be_alive_at(&self, address: &str) -> bool {
-        let node = self.core.nodes.iter().find(|peer| peer.client_address == address);
-        node.is_none_or(|peer| self.core.is_alive(peer.node))
+        // A node that replaces a dead one may have its address.
+        let mut there =
+            self.core.consensus.members().filter(|it| self.core.address(*it) == address).peekable();
+        there.peek().is_none() || there.any(|node| self.core.is_alive(node))
     }
 
     fn nodes(&self) -> Vec<NodeView> {

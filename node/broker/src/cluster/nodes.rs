@@ -14,8 +14,7 @@ use crate::refusal::{ELECTION_PAUSE_MS, failure, unfollowed};
 
 impl BrokerCore {
     pub(crate) fn view(&self, node: NodeId) -> NodeView {
-        let found = self.nodes.iter().find(|peer| peer.node == node);
-        let rack = found.map(|peer| peer.rack.clone()).unwrap_or_default();
+        let rack = self.consensus.directory().info(node, |it| it.rack.clone()).unwrap_or_default();
         NodeView { node, rack, address: self.address(node) }
     }
 
@@ -65,7 +64,7 @@ impl BrokerCore {
 }
 
 /// Counts the partitions of each shard.
-fn shard_sizes(catalog: &Catalog) -> BTreeMap<ShardId, i32> {
+pub(crate) fn shard_sizes(catalog: &Catalog) -> BTreeMap<ShardId, i32> {
     let mut sizes: BTreeMap<ShardId, i32> = BTreeMap::new();
     for shard in catalog.topics().flat_map(|topic| &topic.partition_shards) {
         *sizes.entry(*shard).or_default() += 1;

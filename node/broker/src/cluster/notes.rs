@@ -24,7 +24,7 @@ impl BrokerCore {
             notes.map(|Note { subject, message }| (subject, message)).collect();
         let about = about.into_iter().map(|(subject, message)| Problem { subject, message });
         let of_cluster = [self.unfinished_upgrade(), of_listeners(&listens), of_auth];
-        of_cluster.into_iter().flatten().chain(about).collect()
+        of_cluster.into_iter().flatten().chain(self.balance_notes()).chain(about).collect()
     }
 }
 

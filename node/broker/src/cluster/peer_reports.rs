@@ -1,7 +1,7 @@
 //! Polls peers for their status and leaderships, to detect liveness and metadata changes. A peer is
 //! alive if it was in contact recently by this node's own timer; the peer's clock plays no part.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ const ASK_SOON: Duration = Duration::from_millis(100);
 const ANSWER_TIME: Duration = Duration::from_secs(1);
 /// A node that is silent for longer is considered dead. Both poll responses and heartbeats count as
 /// contact.
-pub(super) const SILENCE: Duration = Duration::from_secs(3);
+pub(crate) const SILENCE: Duration = Duration::from_secs(3);
 
 /// A peer's latest report. Old reports are kept, so a leadership in one may be stale; a higher term
 /// in another report reveals that.
@@ -32,14 +32,6 @@ pub(crate) struct LastReport {
     pub(super) report: NodeReport,
 }
 
-/// The topics and known terms of the shards without a local replica. While these are unchanged, so
-/// are the partitions' leader epochs.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Elsewhere {
-    topics: Vec<TopicId>,
-    terms: BTreeMap<ShardId, u64>,
-}
-
 /// Polls peers for their leaderships, forever.
 pub(crate) async fn ask_peers(core: &Arc<BrokerCore>) {
     let mut cluster = core.consensus.cluster_id();
@@ -47,18 +39,13 @@ pub(crate) async fn ask_peers(core: &Arc<BrokerCore>) {
     if cluster.wait_for(Option::is_some).await.is_err() {
         return;
     }
-    let mut asked = Elsewhere::default();
+
     loop {
         let began = Instant::now();
-        let elsewhere = core.elsewhere_now();
-        let topics = if elsewhere == asked { Vec::new() } else { elsewhere.topics.clone() };
-        let question = StatusRequest { topics, ..StatusRequest::default() };
-        let answers = core.ask_all_peers(&question, began + ANSWER_TIME).await;
-        if elsewhere != asked {
-            let statuses = answers.iter().flat_map(|survey| &survey.statuses);
-            core.note_epochs(&elsewhere.topics, statuses);
-            asked = elsewhere;
-        }
+        core.ask_all_peers(&StatusRequest::default(), began + ANSWER_TIME).await;
+        core.learn_epochs(Instant::now() + ANSWER_TIME).await;
+        let peers: Vec<NodeId> = core.peer_ids().collect();
+        core.reported.lock().retain(|node, _| peers.contains(node));
         core.log_clock_skew();
         let pause = if core.knows_all_leaders() { ASK_AGAIN } else { ASK_SOON };
         sleep_until(began + pause).await;
@@ -76,7 +63,7 @@ pub(crate) async fn publish_metadata_version(core: &Arc<BrokerCore>) {
 
 impl BrokerCore {
     /// Queries every peer and returns the peers that do not respond.
-    pub(super) async fn unreachable_peers(&self) -> Vec<NodeId> {
+    pub(crate) async fn unreachable_peers(&self) -> Vec<NodeId> {
         let question = StatusRequest::default();
         let answers = self.peer_ids().map(|node| {
             let question = &question;
@@ -86,8 +73,14 @@ impl BrokerCore {
         answers.filter(|(_, answer)| answer.is_none()).map(|(node, _)| node).collect()
     }
 
-    fn peer_ids(&self) -> impl Iterator<Item = NodeId> {
-        self.consensus.members().filter(|node| *node != self.node)
+    /// Returns the other nodes, the joining ones too. A removed node has none.
+    pub(crate) fn peer_ids(&self) -> impl Iterator<Item = NodeId> {
+        let is_removed = self.consensus.removal().is_some();
+        self.consensus
+            .directory()
+            .nodes()
+            .into_iter()
+            .filter(move |node| *node != self.node && !is_removed)
     }
 
     async fn ask_all_peers(&self, question: &StatusRequest, deadline: Instant) -> Vec<NodeReport> {
@@ -103,50 +96,12 @@ impl BrokerCore {
         deadline: Instant,
     ) -> Option<NodeReport> {
         let mut report = self.consensus.node_report(node, question, deadline).await.ok()?;
-        self.notifier.note_led(&report.led);
+        self.note_epochs(node, &report);
         let statuses = std::mem::take(&mut report.statuses);
         let last = LastReport { at: Instant::now(), report: report.clone() };
         self.reported.lock().insert(node, last);
+        self.notifier.note_led(&report.led);
         Some(NodeReport { statuses, ..report })
-    }
-
-    fn elsewhere_now(&self) -> Elsewhere {
-        let here: BTreeSet<ShardId> =
-            self.consensus.shards().iter().map(waymark_node_consensus::Shard::id).collect();
-        let topics = self.catalog(|catalog| {
-            let away = catalog
-                .topics()
-                .filter(|topic| topic.partition_shards.iter().any(|shard| !here.contains(shard)));
-            away.map(|topic| topic.id).collect()
-        });
-        let reported = self.reported.lock();
-        let mut terms = BTreeMap::new();
-        let led = reported.values().flat_map(|last| &last.report.led);
-        for led in led.filter(|led| !here.contains(&led.shard)) {
-            let known = terms.entry(led.shard).or_insert(led.term);
-            *known = led.term.max(*known);
-        }
-        Elsewhere { topics: topics.unwrap_or_default(), terms }
-    }
-
-    /// Records the leader epochs of remote partitions. A stale response never lowers an epoch, and
-    /// a missing response never removes one.
-    fn note_epochs<'a>(
-        &self,
-        topics: &[TopicId],
-        statuses: impl Iterator<Item = &'a PartitionStatus>,
-    ) {
-        let mut known = self.epochs.lock();
-        known.retain(|at, _| topics.contains(&at.topic));
-        for status in statuses {
-            let epoch = known.entry(status.at).or_insert(status.leader_epoch);
-            *epoch = status.leader_epoch.max(*epoch);
-        }
-    }
-
-    /// Returns the last reported leader epoch of a partition without a local replica.
-    pub(crate) fn epoch_elsewhere(&self, at: TopicPartition) -> i32 {
-        self.epochs.lock().get(&at).copied().unwrap_or(0)
     }
 
     /// Returns the status of these topics' partitions from all leaders that respond in time.
@@ -172,7 +127,7 @@ impl BrokerCore {
 
     /// Returns the recent reports of the cluster's other nodes. A listed node that does not belong
     /// to it may have been asked before that was known.
-    pub(super) fn recent_reports(&self) -> BTreeMap<NodeId, NodeReport> {
+    pub(crate) fn recent_reports(&self) -> BTreeMap<NodeId, NodeReport> {
         let reported = self.reported.lock();
         let of_peers = self.peer_ids().filter_map(|node| Some((node, reported.get(&node)?)));
         let lately = of_peers.filter(|(_, last)| last.at.elapsed() <= SILENCE);
@@ -183,16 +138,17 @@ impl BrokerCore {
         node == self.node || self.silent_for(node).is_some_and(|silence| silence <= SILENCE)
     }
 
-    pub(super) fn hears_majority(&self) -> bool {
+    pub(crate) fn hears_majority(&self) -> bool {
         let alive = self.consensus.members().filter(|node| self.is_alive(*node)).count();
         alive >= majority::least(self.consensus.members().count())
+            && self.consensus.removal().is_none()
     }
 
     /// Returns the time since the last contact with a peer, or `None` if there was no contact.
-    fn silent_for(&self, node: NodeId) -> Option<Duration> {
-        let beats = self.consensus.peers().into_iter().find(|(peer, _)| *peer == node);
+    pub(crate) fn silent_for(&self, node: NodeId) -> Option<Duration> {
+        let beat = self.consensus.heard_at(node);
         let reported = self.reported.lock();
-        let last = beats.map(|(_, heard)| heard.at).max(reported.get(&node).map(|last| last.at));
+        let last = beat.max(reported.get(&node).map(|last| last.at));
         last.map(|at| at.elapsed())
     }
 

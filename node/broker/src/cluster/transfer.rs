@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 
 use tokio::time::{Instant, timeout_at};
 use waymark_node_consensus::ProposeError;
-use waymark_node_state::CatalogCommand;
+use waymark_node_state::catalog::NodePhase;
+use waymark_node_state::command::TopologyChange;
+use waymark_node_state::{CatalogCommand, Feature};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, ShardId, TopicPartition};
 
@@ -40,6 +42,13 @@ impl BrokerCore {
             let message = format!("node {to} holds no replica of the partition");
             return Err(failure(FailureCode::InvalidArgument, message));
         }
+        if let Some(phase) = self.inactive_phase(to) {
+            let message = format!(
+                "node {to} is {}, so it takes no leadership: name another node",
+                phase.name()
+            );
+            return Err(failure(FailureCode::InvalidArgument, message));
+        }
         let shard = self.serving(hosting)?;
         if to != self.node {
             match timeout_at(deadline, shard.transfer_to(to)).await {
@@ -63,6 +72,10 @@ impl BrokerCore {
         self.prefer(hosting, to, deadline).await
     }
 
+    fn inactive_phase(&self, node: NodeId) -> Option<NodePhase> {
+        self.consensus.directory().phase(node).filter(|phase| *phase != NodePhase::Active)
+    }
+
     /// Picks, among the other in-sync replicas, the node that leads the fewest shards.
     fn least_busy(
         &self,
@@ -71,7 +84,12 @@ impl BrokerCore {
     ) -> Option<NodeId> {
         let leads =
             |node: &NodeId| others.values().filter(|other| other.leader == Some(*node)).count();
-        let fits = |node: &&NodeId| **node != self.node && !location.offline.contains(node);
+        let fits = |node: &&NodeId| {
+            **node != self.node
+                && !location.offline.contains(node)
+                && location.voters.contains(node)
+                && self.inactive_phase(**node).is_none()
+        };
         let fit = location.in_sync.iter().filter(fits);
         fit.min_by_key(|node| (leads(node), **node)).copied()
     }
@@ -82,7 +100,10 @@ impl BrokerCore {
         if preferred == Some(node) {
             return Ok(());
         }
-        let command = CatalogCommand::PreferLeader { shard, node };
+        let command = match self.is_active(Feature::Elastic) {
+            true => CatalogCommand::Topology(TopologyChange::SetLeader { shard, node, pins: true }),
+            false => CatalogCommand::PreferLeader { shard, node },
+        };
         let reported = self.change_catalog(command, FailureCode::InvalidArgument, deadline).await;
         reported.map(drop)
     }

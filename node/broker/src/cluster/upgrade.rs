@@ -23,6 +23,7 @@ impl BrokerCore {
             UpgradeError::Silent { .. }
             | UpgradeError::TooOld { .. }
             | UpgradeError::NotNoted { .. }
+            | UpgradeError::Refused(_)
             | UpgradeError::Unknown(_) => failure(FailureCode::Unsupported, error.to_string()),
         })
     }

@@ -9,7 +9,7 @@ use waymark_proto::ids::{NodeId, PartitionId, TopicId, TopicPartition};
 
 use super::scan::LONGEST_KEY;
 use crate::Broker;
-use crate::admin::{ErasureAdmin, ErasureProgress, KeyErasure};
+use crate::admin::{ErasureAdmin, ErasureProgress, KeyErasure, NodePhase};
 use crate::refusal::{failure, not_open, unproposed};
 
 #[async_trait]
@@ -42,16 +42,19 @@ impl ErasureAdmin for Broker {
     ) -> Result<Option<String>, Failure> {
         let core = &self.core;
         core.catalog_barrier(deadline).await?;
-        let on_the_node = |catalog: &Catalog| {
-            let mut shards = catalog.topic(topic)?.by_shard();
-            shards.retain(|shard, _| {
-                catalog.shard(*shard).is_some_and(|it| it.replicas.iter().any(|it| it.node == node))
-            });
-            Some(shards)
-        };
+        match core.consensus.directory().phase(node) {
+            None => {
+                let why = format!("the cluster has no node {node}");
+                return Err(failure(FailureCode::InvalidArgument, why));
+            }
+            Some(NodePhase::Removed) => return Ok(None),
+            Some(_) => {}
+        }
+        // Any node may have had a replica, whose entries are still in its journal files.
+        let of_topic = |catalog: &Catalog| Some(catalog.topic(topic)?.by_shard());
         let gone = || failure(FailureCode::TopicNotFound, "the topic has been deleted");
         let mut shards = Vec::new();
-        for (shard, numbers) in core.catalog(on_the_node)?.ok_or_else(gone)? {
+        for (shard, numbers) in core.catalog(of_topic)?.ok_or_else(gone)? {
             let index = core.consensus.read_index_anywhere(shard, deadline).await;
             let index = index.map_err(|error| unproposed(&error))?;
             let at = |number| TopicPartition { topic, partition: PartitionId(number) };
@@ -61,10 +64,7 @@ impl ErasureAdmin for Broker {
                 partitions: numbers.into_iter().map(at).collect(),
             });
         }
-        if shards.is_empty() {
-            let why = format!("node {node} has no replica of the topic");
-            return Err(failure(FailureCode::InvalidArgument, why));
-        }
+
         let pending = core.consensus.erase(node, &EraseRequest { id, shards }, deadline).await;
         Ok(pending.unwrap_or_else(|error| Some(format!("it does not answer: {error}"))))
     }

@@ -13,7 +13,7 @@ use waymark_node_config::{
     BrokerSection, ClusterSection, CompactionSection, JournalSection, Size, StoreSection,
 };
 use waymark_node_consensus::env::{Clock, Env, Random};
-use waymark_node_consensus::{ConfiguredNode, Consensus, ConsensusOptions, ConsensusParts, Shard};
+use waymark_node_consensus::{Consensus, ConsensusOptions, ConsensusParts, NodeInfo, Shard};
 use waymark_node_state::command::{CommitOffsets, Committer, OffsetCommit};
 use waymark_node_state::groups::Actor;
 use waymark_node_storage::journal::{Journal, JournalOptions};
@@ -30,10 +30,19 @@ use crate::logs::{Append, AppendReceipt, Batches, ReadAt, RecordLogs};
 use crate::{Broker, BrokerOptions, ChangeNotifier};
 
 pub(crate) const TOPIC: TopicId = TopicId([7; 16]);
-const CLUSTER: ClusterSection =
-    ClusterSection { shards_per_node: 1, replication: 1, partitions: 4 };
+
 /// The clock's initial time.
 pub(crate) const NOON: i64 = 43_200_000;
+
+fn cluster() -> ClusterSection {
+    ClusterSection {
+        shards_per_node: 1,
+        replication: 1,
+        partitions: 4,
+        ..ClusterSection::default()
+    }
+}
+
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 /// Longer than any operation on a healthy disk, but shorter than a leader tolerates a disk stall.
 pub(crate) const MOMENT: Duration = Duration::from_millis(40);
@@ -81,9 +90,10 @@ pub(crate) fn limits_with(settings: BrokerSection) -> BrokerOptions {
     let compaction = CompactionSection::default();
     BrokerOptions {
         settings,
-        cluster: CLUSTER,
+        cluster: cluster(),
         compaction,
         auth: waymark_node_config::AuthSection::default(),
+        repair_rate: 1 << 20,
         commit_target: Duration::from_millis(250),
     }
 }
@@ -242,16 +252,17 @@ impl BrokerFixture {
             observer: Arc::clone(&notifier) as _,
         };
         let node = NodeId(1);
-        let nodes = vec![ConfiguredNode {
+        let nodes = vec![NodeInfo {
             node,
             rack: String::new(),
             client_address: "n1:1".to_owned(),
             peer_address: "n1:2".to_owned(),
+            ..NodeInfo::default()
         }];
-        let options = ConsensusOptions { cluster: CLUSTER, ..ConsensusOptions::default() };
-        let consensus = Consensus::start(node, nodes.clone(), options, parts).await;
+        let options = ConsensusOptions { cluster: cluster(), ..ConsensusOptions::default() };
+        let consensus = Consensus::start(node, nodes, options, parts).await;
         let consensus = consensus.expect("a node");
-        let broker = Broker::new(node, nodes, consensus.clone(), env, notifier, limits);
+        let broker = Broker::new(node, consensus.clone(), env, notifier, limits);
         let running = broker.clone();
         let upkeep = AbortOnDropHandle::new(tokio::spawn(async move { running.run().await }));
         Self { broker, disk, clock, consensus, journal, store, _upkeep: upkeep }

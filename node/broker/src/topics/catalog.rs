@@ -47,6 +47,7 @@ impl BrokerCore {
             CatalogCommand::CreateTopic { .. }
                 | CatalogCommand::CreatePool { .. }
                 | CatalogCommand::AddPartitions { .. }
+                | CatalogCommand::Topology(_)
         );
         let committed = loop {
             let command = Command::Catalog(command.clone());
@@ -162,8 +163,7 @@ impl BrokerCore {
             self.consensus.shard(ShardId::CATALOG).and_then(|shard| shard.applied_index());
         let question = StatusRequest { catalog, ..StatusRequest::default() };
         let question = &question;
-        let others = self.nodes.iter().map(|peer| peer.node).filter(|node| *node != self.node);
-        let asked = others.map(|node| async move {
+        let asked = self.peer_ids().map(|node| async move {
             let report = self.is_alive(node).then(|| self.ask_peer(node, question, deadline));
             let report = OptionFuture::from(report).await.flatten();
             report.is_none_or(|report| report.catalog_applied < catalog).then_some(node)

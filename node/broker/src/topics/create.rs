@@ -9,7 +9,7 @@ use waymark_node_state::catalog::{Catalog, MAX_PARTITIONS, TopicPhase};
 use waymark_node_state::topic_config::{KeySet, TopicConfig, all_keys};
 use waymark_node_state::{CatalogCommand, Feature};
 use waymark_proto::failure::{Failure, FailureCode};
-use waymark_proto::ids::{NodeId, TopicId};
+use waymark_proto::ids::TopicId;
 use waymark_proto::names::check_topic_name;
 
 use super::about;
@@ -113,7 +113,7 @@ impl BrokerCore {
     }
 
     fn defaults(&self, keys: KeySet) -> Defaults {
-        let nodes = u32::try_from(self.consensus.members().count()).unwrap_or(u32::MAX);
+        let nodes = u32::try_from(self.consensus.directory().staying().len()).unwrap_or(u32::MAX);
         let replication = self.options.cluster.replication.min(nodes).max(1);
         Defaults { partitions: self.options.default_partitions(), replication, nodes, keys }
     }
@@ -132,7 +132,7 @@ impl BrokerCore {
         if self.catalog(|catalog| catalog.pool(replication).is_some())? {
             return Ok(());
         }
-        let nodes: Vec<NodeId> = self.consensus.members().collect();
+        let nodes = self.consensus.directory().staying();
         let shards = spread_pool(&nodes, replication, self.options.cluster.shards_per_node);
         let command = CatalogCommand::CreatePool { replication, shards };
         let made = self.change_catalog(command, FailureCode::InvalidReplication, change.deadline);

@@ -86,7 +86,8 @@ async fn carry(core: &BrokerCore, step: PendingStep) -> TopicId {
 /// Retries a command until it is committed. The command is idempotent, so duplicates are harmless.
 async fn propose_until_committed(core: &BrokerCore, shard: ShardId, command: &Command) {
     let mut pause = FIRST_PAUSE;
-    loop {
+    // A shard that has only deleted topics goes with its dead node.
+    while core.catalog(|it| !it.voters_of(shard).is_empty()).unwrap_or(true) {
         let deadline = Instant::now() + PROPOSAL_TIME;
         match core.consensus.propose_anywhere(shard, command.clone(), deadline).await {
             Ok(committed) => {

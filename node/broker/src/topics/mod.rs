@@ -44,7 +44,7 @@ fn about(subject: impl Into<String>, code: FailureCode, message: impl Into<Strin
 
 impl Broker {
     /// Attaches this handle's record to a command, once the catalog keeps a history.
-    fn audited(&self, command: CatalogCommand) -> CatalogCommand {
+    pub(crate) fn audited(&self, command: CatalogCommand) -> CatalogCommand {
         match self.audit.as_deref().filter(|_| self.core.is_active(Feature::AccessControl)) {
             Some(record) => CatalogCommand::Audited(record.clone(), Box::new(command)),
             None => command,

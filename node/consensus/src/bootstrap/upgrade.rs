@@ -9,8 +9,9 @@ use futures::FutureExt;
 use futures::future::join_all;
 use tokio::time::Instant;
 use waymark_node_base::mutants;
+use waymark_node_state::command::TopologyChange;
 use waymark_node_state::feature::UnknownFeature;
-use waymark_node_state::{CatalogCommand, Command, Features};
+use waymark_node_state::{CatalogCommand, Command, Feature, Features, Refusal, Reply};
 use waymark_proto::ids::{NodeId, ShardId};
 
 use crate::network::{PeerError, RequestRefused, StatusRequest};
@@ -68,6 +69,9 @@ pub enum UpgradeError {
     /// The proposal to activate the features failed, or its outcome is unknown.
     #[error("the catalog has not activated the new features: {0}")]
     Proposal(#[from] ProposeError),
+    /// A node has joined since the programs were checked.
+    #[error(transparent)]
+    Refused(Refusal),
 }
 
 /// Each node's program, or the error from querying it.
@@ -91,7 +95,7 @@ impl Consensus {
             });
             (node, program)
         };
-        join_all(self.members().map(|node| ask(node).boxed())).await
+        join_all(self.directory().nodes().into_iter().map(|node| ask(node).boxed())).await
     }
 
     /// Activates the features that all nodes support, after which no node can be downgraded.
@@ -101,17 +105,27 @@ impl Consensus {
     /// When a node is down or too old, or a step fails. The next call resumes from that step.
     pub async fn finish_upgrade(&self, deadline: Instant) -> Result<Features, UpgradeError> {
         let context = &self.context;
-        let features = known_to_all(&self.programs(deadline).await)?;
+        let programs = self.programs(deadline).await;
+        let features = known_to_all(&programs)?;
+        let checked: Vec<NodeId> = programs.iter().map(|(node, _)| *node).collect();
         let active = context.features.active();
         if features.without(active).is_empty() {
             return Ok(active);
         }
         if !mutants::planted!("activates-before-disks-know") {
-            let each = self.members().map(|node| require_features(context, node, features).boxed());
+            let each =
+                checked.iter().map(|node| require_features(context, *node, features).boxed());
             join_all(each).await.into_iter().collect::<Result<(), _>>()?;
         }
-        let command = Command::Catalog(CatalogCommand::ActivateFeatures { features });
-        context.leaders.propose(ShardId::CATALOG, &command, deadline).await?;
+        let command = Command::Catalog(match active.contains(Feature::Elastic) {
+            true => CatalogCommand::Topology(TopologyChange::FinishUpgrade { features, checked }),
+            false => CatalogCommand::ActivateFeatures { features },
+        });
+        if let Reply::Refused(refusal) =
+            context.leaders.propose(ShardId::CATALOG, &command, deadline).await?.reply
+        {
+            return Err(UpgradeError::Refused(refusal));
+        }
         tracing::info!(%features, "the upgrade of the cluster is finished");
         Ok(active.union(features))
     }

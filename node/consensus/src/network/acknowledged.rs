@@ -8,7 +8,7 @@ use openraft::raft::{StreamAppendError, StreamAppendResult};
 use parking_lot::Mutex;
 use waymark_node_base::mutants;
 
-use super::link::Links;
+use super::links::Links;
 use super::wire::Route;
 use crate::raft::types::C;
 

@@ -22,7 +22,8 @@ use waymark_proto::peer;
 use waymark_proto::peer::install_progress::Kind;
 
 use super::acknowledged::Acknowledged;
-use super::link::{Link, Links};
+use super::link::Link;
+use super::links::Links;
 use super::pull_source;
 use super::raft_rpc::PullHeld;
 use super::stream::{self as append_stream, unreachable};

@@ -47,6 +47,14 @@ pub enum PeerError {
 }
 
 impl PeerError {
+    /// Returns the cause without the node, whose id a caller of a seed does not know.
+    pub(crate) fn reason(&self) -> &str {
+        let (Self::Unreachable { reason, .. }
+        | Self::Unanswered { reason, .. }
+        | Self::Refused { reason, .. }) = self;
+        reason
+    }
+
     /// An unreadable response counts as none: the request may have taken effect.
     pub(super) fn malformed(node: NodeId) -> impl FnOnce(Malformed) -> Self {
         move |error| Self::Unanswered { node, reason: error.to_string() }

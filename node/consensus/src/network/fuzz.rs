@@ -44,7 +44,7 @@ fn no_answer_of_a_peer_makes_a_node_panic() {
         read(bytes, wire::answer_from);
         read(bytes, wire::vote_response_from);
         read(bytes, wire::transfer_response_from);
-        read::<peer::HelloResponse, _>(bytes, |answer| wire::hello_from(&answer));
+        read::<peer::HelloResponse, _>(bytes, super::joining::hello_from);
         read(bytes, node_report::response_from);
         read(bytes, replica_status::response_from);
         read(bytes, positions::response_from);

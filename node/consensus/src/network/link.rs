@@ -17,6 +17,7 @@ use waymark_node_base::mutants;
 use waymark_node_base::refusal_log::RefusalLog;
 use waymark_node_config::NetworkSection;
 use waymark_node_state::Features;
+use waymark_node_state::catalog::NodePhase;
 use waymark_proto::ids::{ClusterId, NodeId, ShardId};
 use waymark_proto::peer;
 use waymark_proto::peer::peer_client::PeerClient;
@@ -24,7 +25,8 @@ use waymark_proto::transport::{Dial, MAX_MESSAGE, Purpose, channel};
 
 use super::error::HeartbeatError;
 use super::mux::{self, Mux};
-use super::{ConfiguredNode, HeartbeatInfo, NetworkOptions, PeerError, PeerHandler, PullStats};
+use super::{HeartbeatInfo, NetworkOptions, PeerError, PeerHandler, PullStats};
+use crate::raft::directory::Directory;
 
 /// Calls with more bytes than this go over the bulk connection: heartbeats must not queue behind
 /// them.
@@ -32,6 +34,8 @@ pub(super) const CONTROL_MESSAGE: usize = 64 << 10;
 
 /// The header in which a node names itself to a peer.
 pub const FROM: &str = "waymark-from";
+/// The receiver of a hello whose sender knows only an address. No node has this id.
+pub(super) const ANY_NODE: NodeId = NodeId(0);
 const TO: &str = "waymark-to";
 const CLUSTER: &str = "waymark-cluster";
 const FEATURES: &str = "waymark-features";
@@ -42,6 +46,9 @@ pub(super) type PeerRpcClient = PeerClient<Channel>;
 pub(super) struct Shared {
     pub(super) node: NodeId,
     pub(super) options: NetworkOptions,
+    pub(super) directory: Directory,
+    /// The peer addresses of a cluster that has called this node before it belonged to one.
+    pub(super) contacts: Mutex<Vec<String>>,
     /// Updated by both the pulling and the serving side.
     pub(super) pulls: PullStats,
     /// Bytes that each pulling replica has yet to fetch.
@@ -58,11 +65,23 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    pub(super) fn new(node: NodeId, options: NetworkOptions) -> Self {
-        let (pulls, lacking, cluster, needed, host, refusals) = Default::default();
+    pub(super) fn new(node: NodeId, directory: Directory, options: NetworkOptions) -> Self {
+        let (contacts, pulls, lacking, cluster, needed, host, refusals) = Default::default();
         let known = options.features.names().join(",").parse();
         let known = known.unwrap_or_else(|_| AsciiMetadataValue::from_static(""));
-        Self { node, options, pulls, lacking, cluster, known, needed, host, refusals }
+        Self {
+            node,
+            options,
+            directory,
+            contacts,
+            pulls,
+            lacking,
+            cluster,
+            known,
+            needed,
+            host,
+            refusals,
+        }
     }
 
     pub(super) fn set_needed(&self, features: Features) {
@@ -123,7 +142,7 @@ impl Shared {
     /// another node (S12), or runs too old a program.
     pub(super) fn admit(&self, headers: &MetadataMap) -> Result<NodeId, Status> {
         let (from, to) = (node_header(headers, FROM)?, node_header(headers, TO)?);
-        if to != self.node {
+        if to != self.node && to != ANY_NODE {
             return Err(refusal(format!("this is node {}, not node {to}", self.node)));
         }
         let theirs = headers.get(CLUSTER).map(|value| {
@@ -151,6 +170,13 @@ impl Shared {
         if headers.get(CLUSTER).is_none() {
             return Err(refusal("the caller names no cluster".to_owned()));
         }
+        let is_removed =
+            self.directory.read(from, |it| it.phase == NodePhase::Removed && !it.may_return);
+        if is_removed == Some(true) && !mutants::planted!("removed-still-votes") {
+            return Err(refusal(format!(
+                "node {from} was removed: `waymark cluster add {from}` lets it return"
+            )));
+        }
         Ok(from)
     }
 }
@@ -170,52 +196,14 @@ fn node_header(headers: &MetadataMap, name: &'static str) -> Result<NodeId, Stat
     node.ok_or_else(|| Status::invalid_argument(format!("the header {name} must be a node id")))
 }
 
-/// The links of a node to all configured peers.
-pub(super) struct Links {
-    pub(super) shared: Arc<Shared>,
-    links: BTreeMap<NodeId, Arc<Link>>,
-}
-
-impl Links {
-    pub(super) fn new(shared: Shared, peers: Vec<ConfiguredNode>, dial: Arc<dyn Dial>) -> Self {
-        let shared = Arc::new(shared);
-        let of_all = Arc::clone(&shared);
-        let link = move |peer: ConfiguredNode| {
-            let link = Link {
-                node: peer.node,
-                address: peer.peer_address,
-                dial: Arc::clone(&dial),
-                shared: Arc::clone(&of_all),
-                bulk: OnceLock::new(),
-                control: OnceLock::new(),
-                mux: tokio::sync::Mutex::new(MuxSlot::default()),
-                beats: OnceLock::new(),
-            };
-            (peer.node, Arc::new(link))
-        };
-        let links = peers.into_iter().map(link).collect();
-        Self { shared, links }
-    }
-
-    pub(super) fn get(&self, node: NodeId) -> Result<Arc<Link>, PeerError> {
-        let unknown = || unreachable(node, "not a configured node");
-        self.links.get(&node).cloned().ok_or_else(unknown)
-    }
-
-    /// All configured nodes but this one.
-    pub(super) fn others(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.links.keys().copied().filter(|node| *node != self.shared.node)
-    }
-}
-
-fn unreachable(node: NodeId, reason: impl Display) -> PeerError {
+pub(super) fn unreachable(node: NodeId, reason: impl Display) -> PeerError {
     PeerError::Unreachable { node, reason: reason.to_string() }
 }
 
 /// One peer.
 pub(super) struct Link {
     pub(super) node: NodeId,
-    address: String,
+    pub(super) address: String,
     dial: Arc<dyn Dial>,
     pub(super) shared: Arc<Shared>,
     bulk: OnceLock<Result<Channel, PeerError>>,
@@ -243,6 +231,17 @@ struct MuxSlot {
 }
 
 impl Link {
+    pub(super) fn new(
+        node: NodeId,
+        address: &str,
+        dial: Arc<dyn Dial>,
+        shared: &Arc<Shared>,
+    ) -> Arc<Self> {
+        let (address, shared) = (address.to_owned(), Arc::clone(shared));
+        let (bulk, control, mux, beats) = Default::default();
+        Arc::new(Self { node, address, dial, shared, bulk, control, mux, beats })
+    }
+
     pub(super) fn client(&self, bulk: bool) -> Result<PeerRpcClient, PeerError> {
         let slot = if bulk { &self.bulk } else { &self.control };
         let open = || {

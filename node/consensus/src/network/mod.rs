@@ -28,11 +28,13 @@ use bytes::Bytes;
 use tokio::time::Instant;
 use waymark_node_base::metrics::Counter;
 use waymark_node_state::Features;
+use waymark_node_state::catalog::NodeList;
 use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ShardId, TopicPartition};
 use waymark_proto::peer;
 use waymark_proto::peer::peer_server::PeerServer;
 use waymark_proto::transport::{Dial, MAX_MESSAGE};
 
+use crate::raft::directory::Directory;
 use crate::raft::proposal::{Committed, ProposeError};
 
 mod acknowledged;
@@ -47,6 +49,7 @@ mod fuzz;
 mod heartbeat;
 mod joining;
 mod link;
+mod links;
 mod mux;
 mod node_report;
 mod options;
@@ -57,6 +60,7 @@ mod pull_source;
 mod raft_rpc;
 mod range;
 mod replica_status;
+mod report_types;
 mod service;
 mod stream;
 mod throttle;
@@ -66,15 +70,17 @@ pub use client::{ShardNetwork, ShardNetworkFactory};
 pub use disk_space::{DiskSpace, DiskSpaceOptions, SpaceLevel};
 pub use error::{PeerError, PullError, RequestRefused};
 pub use link::FROM as FROM_HEADER;
-use link::{Links, Shared};
-pub use options::{ConfiguredNode, NetworkOptions};
+use link::Shared;
+use links::Links;
+pub use options::NetworkOptions;
 pub use raft_rpc::{FilesHeld, PullHeld, RaftRpc, ReplicaStopped, SegmentFiles};
+pub use waymark_node_state::command::NodeInfo;
 
 #[cfg(test)]
 mod tests;
 
 /// A node's identity, as returned to a hello request (S12).
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HelloAnswer {
     /// Its id.
     pub node: NodeId,
@@ -91,6 +97,16 @@ pub struct HelloAnswer {
     pub needed: Features,
     /// The nodes of which its cluster was formed. Empty if it does not know them.
     pub members: Vec<NodeId>,
+    /// Its rack and addresses; `None` if its program does not say.
+    pub info: Option<NodeInfo>,
+    /// The nodes of its cluster, if that is elastic and the caller's list is older.
+    pub nodes: Option<NodeList>,
+    /// The incarnation of the caller's replica of the catalog, as far as the responder knows.
+    pub callers_catalog: u32,
+    /// Whether it has `cluster.id`, and so takes no part in a new cluster.
+    pub expects_cluster: bool,
+    /// The peer addresses of a cluster that has called it while its disk was empty.
+    pub contacts: Vec<String>,
 }
 
 /// Node status piggybacked on heartbeats: the clock for retention by age (S18), and disk space for
@@ -113,12 +129,12 @@ impl HeartbeatInfo {
 
 pub use entries::{EntriesRequest, EntriesResponse};
 pub use erase::{EraseRequest, ErasedShard};
-pub use node_report::{
-    CatchUpProgress, CompactionStatus, HealthIssue, LedShard, NodeReport, Note, PartitionStatus,
-    ReplicaCondition, StatusRequest,
-};
 pub use positions::{MOST_POSITIONS, OffsetStatus, RemovalForecast};
 pub use replica_status::{DigestError, ReplicaStatus, ReplicaStatusRequest};
+pub use report_types::{
+    CatchUpProgress, CompactionStatus, HealthIssue, LedShard, NodeReport, Note, PartitionStatus,
+    ReplicaCondition, ReplicaUsage, StatusRequest,
+};
 
 /// Segment bytes transferred for catch-up and repair since this node started.
 #[derive(Debug, Default)]
@@ -141,8 +157,13 @@ pub trait PeerHandler: Send + Sync + 'static {
     fn hold_for_pull(&self, shard: ShardId, _index: u64) -> Option<PullHeld> {
         Some(PullHeld { kept: self.store(shard)?.hold(), grown: Box::new(|| 0) })
     }
-    /// Returns whether a newer replica on the same node has replaced `replica`. If so, it no longer
-    /// takes part, even if it is still running (S10).
+    /// Returns the bytes per second at which a node may pull a shard, if a move adds it there.
+    fn move_rate(&self, _shard: ShardId, _to: NodeId) -> Option<u64> {
+        None
+    }
+
+    /// Returns whether `replica` was replaced on its node or has moved away. If so, it no longer
+    /// takes part, even if it is still running (S10, S27).
     fn is_replaced(&self, _shard: ShardId, _replica: ReplicaId) -> bool {
         false
     }
@@ -222,7 +243,6 @@ pub trait PeerHandler: Send + Sync + 'static {
 #[derive(Clone)]
 pub struct Network {
     links: Arc<Links>,
-    others: Arc<[NodeId]>,
 }
 
 impl Debug for Network {
@@ -236,17 +256,22 @@ impl Network {
     #[must_use]
     pub fn new(
         node: NodeId,
-        peers: Vec<ConfiguredNode>,
+        peers: Vec<NodeInfo>,
         dial: Arc<dyn Dial>,
         options: NetworkOptions,
     ) -> Self {
-        let others = peers.iter().map(|peer| peer.node).filter(|id| *id != node).collect();
-        Self { links: Arc::new(Links::new(Shared::new(node, options), peers, dial)), others }
+        Self {
+            links: Arc::new(Links::new(Shared::new(node, Directory::new(peers), options), dial)),
+        }
     }
 
-    /// The other configured nodes, in the order of the configuration.
-    pub(crate) fn others(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.others.iter().copied()
+    /// The other nodes of the cluster.
+    pub(crate) fn others(&self) -> impl Iterator<Item = NodeId> + use<> {
+        self.links.others()
+    }
+
+    pub(crate) fn directory(&self) -> &Directory {
+        &self.links.shared.directory
     }
 
     /// Returns the network's limits and timeouts.

@@ -1,22 +1,8 @@
-//! Settings of the peer network: nodes, limits and timeouts. They come from the node's
+//! Settings of the peer network: limits and timeouts. They come from the node's
 //! configuration, which documents them for operators.
 
 use waymark_node_config::NetworkSection;
 use waymark_node_state::Features;
-use waymark_proto::ids::NodeId;
-
-/// A node of the configured list.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ConfiguredNode {
-    /// Its id.
-    pub node: NodeId,
-    /// Its rack.
-    pub rack: String,
-    /// Its address for clients.
-    pub client_address: String,
-    /// Its address for peers.
-    pub peer_address: String,
-}
 
 /// Limits and timeouts of the peer network.
 #[derive(Debug, Clone)]

@@ -20,7 +20,7 @@ use waymark_node_storage::shard_store::MissingRange;
 use waymark_proto::ids::{NodeId, ShardId};
 use waymark_proto::peer;
 
-use super::link::Links;
+use super::links::Links;
 use super::pull_source::MOST_RANGES;
 use super::raft_rpc::SegmentFiles;
 use super::range::open_pull;
@@ -177,6 +177,7 @@ impl Pulls {
                 sleep(RETRY_PAUSE).await;
                 return Err(reason.into());
             }
+            self.host.raft(running.route.shard, running.route.to).ok_or(PullError::NotHere)?;
             let mut missing = files.missing(&running.manifest).await?;
             if missing.is_empty() {
                 return Ok(());
@@ -258,6 +259,9 @@ impl Pulls {
             let bytes = chunk.data.len() as u64;
             link.shared.pulls.pulled.add(bytes);
             files.write_pulled(&range, chunk.data).await?;
+            if let Some(left) = link.shared.lacking.lock().get_mut(&running.route.shard) {
+                *left = left.saturating_sub(bytes);
+            }
             unsettled += bytes;
             if unsettled >= SETTLE_EVERY {
                 files.settle().await?;

@@ -11,7 +11,7 @@ use waymark_proto::peer;
 
 use super::link::Shared;
 use super::raft_rpc::SegmentFiles;
-use super::throttle::Throttle;
+use super::throttle::PullPace;
 use super::wire;
 
 /// Bytes in one message: small enough that appends and pulls share a connection fairly.
@@ -50,13 +50,13 @@ pub(super) fn ranges(request: &peer::PullRequest) -> Result<Vec<MissingRange>, S
 pub(super) async fn send(
     files: Arc<dyn SegmentFiles>,
     ranges: Vec<MissingRange>,
-    throttle: Arc<Throttle>,
+    pace: PullPace,
     shared: Arc<Shared>,
     chunks: Chunks,
 ) {
     let _held = files.hold();
     for (number, range) in (0..).zip(ranges) {
-        match send_range(files.as_ref(), number, range, &throttle, &shared, &chunks).await {
+        match send_range(files.as_ref(), number, range, &pace, &shared, &chunks).await {
             Ok(()) => {}
             Err(Some(status)) => {
                 let _gone = chunks.send(Err(status)).await;
@@ -72,14 +72,14 @@ async fn send_range(
     files: &dyn SegmentFiles,
     number: u32,
     mut rest: MissingRange,
-    throttle: &Throttle,
+    pace: &PullPace,
     shared: &Shared,
     chunks: &Chunks,
 ) -> Result<(), Option<Status>> {
     while rest.from_byte < rest.to_byte {
         let left = usize::try_from(rest.to_byte - rest.from_byte).unwrap_or(usize::MAX);
         let most = left.min(PULL_CHUNK);
-        throttle.take(most).await;
+        pace.take(most).await;
         let read = files.read(&rest, most).await;
         let mut data = read.map_err(|error| Some(Status::not_found(error.to_string())))?;
         data.truncate(most);

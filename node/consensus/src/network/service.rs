@@ -20,13 +20,15 @@ use waymark_proto::peer::peer_server::Peer;
 
 use super::append::AppendServer;
 use super::error::AppendError;
-use super::link::{Links, Shared};
+use super::link::Shared;
+use super::links::Links;
 use super::pull::{Job, Progress, Pulls};
 use super::raft_rpc::RaftRpc;
-use super::throttle::Throttle;
+use super::throttle::{PullPace, Throttle};
 use super::wire::{self, Malformed, Route};
 use super::{
-    PeerHandler, entries, heartbeat, node_report, outcome, positions, pull_source, replica_status,
+    PeerHandler, entries, heartbeat, joining, node_report, outcome, positions, pull_source,
+    replica_status,
 };
 use crate::raft::membership::decode_stored_membership;
 use crate::raft::proposal::ProposeError;
@@ -168,7 +170,8 @@ impl Peer for PeerService {
 
     async fn hello(&self, request: Request<peer::HelloRequest>) -> Rpc<peer::HelloResponse> {
         let from = self.shared.admit(request.metadata())?;
-        Ok(Response::new(wire::hello_to(self.host.identity(from))))
+        let identity = self.host.identity(from);
+        Ok(Response::new(joining::answer(&self.shared, identity, request.into_inner())))
     }
 
     async fn accept_cluster(
@@ -267,13 +270,15 @@ impl Peer for PeerService {
     }
 
     async fn pull(&self, request: Request<peer::PullRequest>) -> Rpc<Self::PullStream> {
-        let (_, request) = self.admit_member(request)?;
-        let files = self.host.store(ShardId(request.shard));
+        let (from, request) = self.admit_member(request)?;
+        let shard = ShardId(request.shard);
+        let files = self.host.store(shard);
         let files = files.ok_or_else(|| Status::not_found("the shard is not here"))?;
         let ranges = pull_source::ranges(&request)?;
         let (chunks, queue) = mpsc::channel(pull_source::PULL_AHEAD);
-        let (throttle, shared) = (Arc::clone(&self.throttle), Arc::clone(&self.shared));
-        tokio::spawn(pull_source::send(files, ranges, throttle, shared, chunks));
+        let host = Arc::clone(&self.host);
+        let pace = PullPace::new(Arc::clone(&self.throttle), move || host.move_rate(shard, from));
+        tokio::spawn(pull_source::send(files, ranges, pace, Arc::clone(&self.shared), chunks));
         Ok(Response::new(ReceiverStream::new(queue).boxed()))
     }
 

@@ -1,6 +1,7 @@
 //! Rate limit for pulls: a token bucket stored as a single number, the time at which the bucket is
 //! full again. Never reads a byte itself.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -8,6 +9,8 @@ use tokio::time::{Instant, sleep_until};
 
 /// A second's worth may be taken at once after a pause: a short pull is not slowed at all.
 const BURST: Duration = Duration::from_secs(1);
+/// A move only makes up for late timers: a burst would delay the producers.
+const MOVE_BURST: Duration = Duration::from_millis(50);
 
 /// A token bucket shared by all pulls.
 #[derive(Debug)]
@@ -25,18 +28,45 @@ impl Throttle {
 
     /// Takes `bytes` tokens, and waits until the deficit is within the burst allowance.
     pub(super) async fn take(&self, bytes: usize) {
-        let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
-        let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(self.bytes_per_second);
-        let cost = Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX));
-        let now = Instant::now();
-        let until = {
-            let mut earned_at = self.earned_at.lock();
-            *earned_at = (*earned_at).max(now) + cost;
-            *earned_at
-        };
-        if until > now + BURST {
-            sleep_until(until - BURST).await;
+        take(&self.earned_at, bytes, self.bytes_per_second, BURST).await;
+    }
+}
+
+/// The limit of one pull. A move has a bucket of its own, so it takes nothing from repairs (S29).
+pub(super) struct PullPace {
+    of_repairs: Arc<Throttle>,
+    /// Asked for each chunk, so that a new rate applies at once.
+    move_rate: Box<dyn Fn() -> Option<u64> + Send + Sync>,
+    earned_at: Mutex<Instant>,
+}
+
+impl PullPace {
+    pub(super) fn new(
+        of_repairs: Arc<Throttle>,
+        move_rate: impl Fn() -> Option<u64> + Send + Sync + 'static,
+    ) -> Self {
+        Self { of_repairs, move_rate: Box::new(move_rate), earned_at: Mutex::new(Instant::now()) }
+    }
+
+    pub(super) async fn take(&self, bytes: usize) {
+        match (self.move_rate)() {
+            Some(rate) => take(&self.earned_at, bytes, rate.max(1), MOVE_BURST).await,
+            None => self.of_repairs.take(bytes).await,
         }
+    }
+}
+
+async fn take(earned_at: &Mutex<Instant>, bytes: usize, per_second: u64, burst: Duration) {
+    let nanos = bytes as u128 * 1_000_000_000 / u128::from(per_second);
+    let cost = Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX));
+    let now = Instant::now();
+    let until = {
+        let mut earned_at = earned_at.lock();
+        *earned_at = (*earned_at).max(now) + cost;
+        *earned_at
+    };
+    if until > now + burst {
+        sleep_until(until - burst).await;
     }
 }
 

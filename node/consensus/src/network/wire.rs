@@ -10,16 +10,14 @@ use openraft::raft::{
     AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use waymark_node_state::Features;
+
 use waymark_node_storage::raft_record as record;
 use waymark_node_storage::shard_store::MissingRange;
-use waymark_proto::ids::{
-    ClusterId, NodeId, PartitionId, ReplicaId, ShardId, TopicId, TopicPartition,
-};
+use waymark_proto::ids::{NodeId, PartitionId, ReplicaId, ShardId, TopicId, TopicPartition};
 use waymark_proto::peer;
 
+use super::HeartbeatInfo;
 use super::disk_space::{DiskSpace, SpaceLevel};
-use super::{HeartbeatInfo, HelloAnswer};
 use crate::raft::membership::{decode_membership, encode_membership};
 use crate::raft::types::{
     C, Entry, LogId, Payload, RaftNode, Vote, from_raft_log_id, from_raft_vote, to_raft_log_id,
@@ -45,7 +43,7 @@ pub struct Route {
 impl Route {
     /// Returns the rejection message for a request whose sender has been replaced.
     pub(super) fn replaced(&self) -> String {
-        format!("replica {} of shard {} was replaced", self.from, self.shard)
+        format!("replica {} of shard {} was replaced, or has moved", self.from, self.shard)
     }
 }
 
@@ -314,31 +312,6 @@ pub fn transfer_response_from(
             expected: pair.expected.map(log_id_from).transpose()?,
             actual: pair.actual.map(log_id_from).transpose()?,
         }),
-    })
-}
-
-pub(super) fn hello_to(answer: HelloAnswer) -> peer::HelloResponse {
-    peer::HelloResponse {
-        node: answer.node.0,
-        cluster_id: answer.cluster.map(|cluster| bytes::Bytes::copy_from_slice(&cluster.0)),
-        empty: answer.empty,
-        callers_disk: answer.callers_disk,
-        features: answer.features.names(),
-        needed_features: answer.needed.names(),
-        members: answer.members.into_iter().map(|node| node.0).collect(),
-    }
-}
-
-pub(super) fn hello_from(answer: &peer::HelloResponse) -> Result<HelloAnswer, Malformed> {
-    let cluster = answer.cluster_id.as_ref().map(|id| ClusterId::from_slice(id)).transpose();
-    Ok(HelloAnswer {
-        node: NodeId(answer.node),
-        cluster: cluster.map_err(|_| Malformed("a bad cluster id"))?,
-        empty: answer.empty,
-        callers_disk: answer.callers_disk,
-        features: Features::known_of(&answer.features),
-        needed: Features::known_of(&answer.needed_features),
-        members: answer.members.iter().copied().map(NodeId).collect(),
     })
 }
 

@@ -15,13 +15,14 @@ use super::diagnostics::Diagnostics;
 use super::disk_identity::DiskIdentity;
 use super::free_space::FreeSpace;
 use super::leader_client::LeaderClient;
-use super::members::ClusterMembers;
+use super::members::OtherMembers;
 use super::options::ConsensusOptions;
 use super::peers::Peers;
 use super::replicas::Replicas;
 use super::shutdown::Shutdown;
 use crate::env::Env;
-use crate::network::{ConfiguredNode, EraseRequest, HeartbeatInfo, Network};
+use crate::network::{EraseRequest, HeartbeatInfo, Network, NodeInfo};
+use crate::raft::directory::Directory;
 use crate::raft::feature_gate::FeatureGate;
 use crate::raft::observer::ApplyObserver;
 
@@ -50,9 +51,9 @@ pub struct ConsensusParts {
 
 pub(crate) struct NodeContext {
     pub(crate) node: NodeId,
-    /// In the order of the configuration; the first one bootstraps the cluster.
-    pub(crate) nodes: Vec<ConfiguredNode>,
-    pub(crate) members: ClusterMembers,
+    /// `cluster.nodes` in its order, or this node alone.
+    pub(crate) nodes: Vec<NodeInfo>,
+
     pub(crate) options: ConsensusOptions,
     pub(crate) parts: ConsensusParts,
     pub(crate) raft_config: Arc<Config>,
@@ -78,7 +79,7 @@ impl Debug for NodeContext {
 impl NodeContext {
     pub(crate) fn new(
         node: NodeId,
-        nodes: Vec<ConfiguredNode>,
+        nodes: Vec<NodeInfo>,
         options: ConsensusOptions,
         parts: ConsensusParts,
         raft_config: Arc<Config>,
@@ -91,7 +92,7 @@ impl NodeContext {
         let (replicas, peers): (Arc<Replicas>, Arc<Peers>) = Default::default();
         let leaders = LeaderClient {
             node,
-            nodes: nodes.iter().map(|peer| peer.node).collect(),
+
             replicas: Arc::clone(&replicas),
             network: network.clone(),
             features: features.clone(),
@@ -99,7 +100,7 @@ impl NodeContext {
         Self {
             node,
             nodes,
-            members: ClusterMembers::default(),
+
             options,
             parts,
             raft_config,
@@ -116,14 +117,29 @@ impl NodeContext {
         }
     }
 
-    /// The first node of the list bootstraps the cluster and is the preferred leader of shard 0.
-    pub(crate) fn bootstrap_node(&self) -> NodeId {
-        self.nodes.first().map_or(self.node, |first| first.node)
+    pub(crate) fn directory(&self) -> &Directory {
+        self.network.directory()
     }
 
-    /// Returns the configured nodes, without those that are known not to belong to the cluster.
-    pub(crate) fn member_ids(&self) -> impl Iterator<Item = NodeId> {
-        self.nodes.iter().map(|peer| peer.node).filter(|node| self.members.may_include(*node))
+    /// Returns this node's rack and addresses, as its configuration gives them.
+    pub(crate) fn own_info(&self) -> NodeInfo {
+        self.nodes.iter().find(|info| info.node == self.node).cloned().unwrap_or_default()
+    }
+
+    /// Returns the only node that may form a cluster: the first seed, or the first of the list.
+    pub(crate) fn bootstrap_node(&self) -> Option<NodeId> {
+        let Some(first) = self.options.cluster.seeds.first() else {
+            return self.nodes.first().map(|first| first.node);
+        };
+        let mut all = [self.own_info()].into_iter().chain(self.directory().staying());
+        all.find(|info| info.peer_address == *first).map(|info| info.node)
+    }
+
+    /// Returns how the configured list differs from a cluster whose nodes cannot change yet.
+    pub(crate) fn other_members(&self) -> Option<OtherMembers> {
+        let founders =
+            self.directory().founders().filter(|_| self.options.cluster.seeds.is_empty())?;
+        OtherMembers::between(&self.nodes, &founders)
     }
 
     /// Returns the status that this node sends with each heartbeat.

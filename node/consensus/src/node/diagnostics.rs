@@ -6,8 +6,9 @@ use std::sync::atomic::AtomicBool;
 
 use parking_lot::Mutex;
 use waymark_node_base::metrics::Counter;
+use waymark_proto::ids::ShardId;
 
-use crate::network::Note;
+use crate::network::{Note, ReplicaUsage};
 use crate::replica::write_rate::WriteRates;
 
 /// Counters and notes for operators, since this node started.
@@ -23,4 +24,6 @@ pub(crate) struct Diagnostics {
     pub(crate) notes: Mutex<BTreeMap<&'static str, Vec<Note>>>,
     /// Growth rates of the partitions that were queried.
     pub(crate) write_rates: Mutex<WriteRates>,
+    /// The latest size and growth of each running replica.
+    pub(crate) usage: Mutex<BTreeMap<ShardId, ReplicaUsage>>,
 }

@@ -7,6 +7,8 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 use tokio::sync::{Mutex, watch};
+use waymark_node_base::mutants;
+use waymark_node_state::catalog::{NodePhase, NodeRecord};
 use waymark_node_state::{Feature, Features};
 use waymark_node_storage::disk::Disk;
 use waymark_node_storage::journal::Journal;
@@ -102,17 +104,17 @@ impl DiskIdentity {
 
     /// Returns the features that a program must support to run on this disk.
     pub(crate) fn needed_features(&self) -> Features {
-        self.identity().map_or(Features::NONE, |identity| identity.features)
+        self.identity.read().as_ref().map_or(Features::NONE, |identity| identity.features)
     }
 
     /// Returns this disk's first incarnation, which is 0 for a node's first disk.
     pub(crate) fn incarnation(&self) -> u32 {
-        self.identity().map_or(0, |identity| identity.incarnation)
+        self.identity.read().as_ref().map_or(0, |identity| identity.incarnation)
     }
 
     /// Returns the lowest incarnation of a shard's replica that may run on this disk.
     pub(crate) fn least_incarnation(&self, shard: ShardId) -> u32 {
-        self.identity().map_or(0, |identity| identity.floor(shard))
+        self.identity.read().as_ref().map_or(0, |identity| identity.floor(shard))
     }
 
     /// Persists and publishes the cluster id and its required features. Idempotent.
@@ -125,7 +127,7 @@ impl DiskIdentity {
         self.need(features).await
     }
 
-    /// Like `join`, for a disk that replaces another.
+    /// Like `join`, for a node that the catalog has given an incarnation.
     pub(crate) async fn join_as(
         &self,
         cluster: ClusterId,
@@ -141,7 +143,45 @@ impl DiskIdentity {
         }
         let FirstIdentity { incarnation, features } = first;
         let (journal, floors) = (Some(self.journal.id()), BTreeMap::new());
-        self.save(Identity { node, cluster, journal, incarnation, floors, features }).await
+        let nodes = self.network.directory().list();
+        let identity = Identity { node, cluster, journal, incarnation, floors, features, nodes };
+        if incarnation > 0 && mutants::planted!("joins-before-identity") {
+            self.publish(identity);
+            return Ok(());
+        }
+        self.save(identity).await
+    }
+
+    /// Returns whether this disk's node was removed, and has not finished its return. A node that
+    /// stopped in the middle of that finds its own journal listed under a newer incarnation.
+    pub(crate) fn is_removed(&self) -> bool {
+        let (incarnation, journal) = (self.incarnation(), self.journal());
+        let is_removed = |own: &NodeRecord| match own.phase {
+            NodePhase::Removed => own.disk >= incarnation,
+            NodePhase::Joining => own.disk > incarnation && own.journal == journal,
+            _ => false,
+        };
+        self.network.directory().read(self.node, is_removed).unwrap_or(false)
+    }
+
+    /// Bars all replicas from before a removed node's return. Durable on return.
+    pub(crate) async fn return_as(&self, incarnation: u32) -> Result<(), IdentityError> {
+        let _one = self.change.lock().await;
+        let identity = self.identity().ok_or(IdentityError::Missing(self.node))?;
+        self.save(Identity { incarnation, ..identity }).await
+    }
+
+    /// Stores the directory's list of nodes, if they have changed.
+    pub(crate) async fn store_nodes(&self) -> Result<(), IdentityError> {
+        let _one = self.change.lock().await;
+        let identity = self.identity().ok_or(IdentityError::Missing(self.node))?;
+        let nodes = self.network.directory().list();
+        if nodes.as_ref().map(|it| &it.nodes) == identity.nodes.as_ref().map(|it| &it.nodes)
+            || mutants::planted!("joins-before-identity")
+        {
+            return Ok(());
+        }
+        self.save(Identity { nodes, ..identity }).await
     }
 
     /// Marks features as required: programs that lack them can no longer run on this disk, and are
@@ -195,6 +235,9 @@ impl DiskIdentity {
             self.journal.keep_head();
         }
         self.network.set_needed(identity.features);
+        if let Some(nodes) = &identity.nodes {
+            self.network.directory().adopt(nodes.clone());
+        }
         *self.identity.write() = Some(identity);
         self.network.set_cluster(cluster);
         if self.cluster.send_replace(Some(cluster)).is_none() {

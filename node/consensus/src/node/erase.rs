@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use tokio::time::{Instant, sleep, timeout_at};
-use waymark_proto::ids::{NodeId, TopicPartition};
+use waymark_proto::ids::{NodeId, ReplicaKey, TopicPartition};
 
 use super::context::{Consensus, NodeContext, UnfinishedErasure};
 use crate::network::{EraseRequest, ErasedShard, PeerError, SpaceLevel};
@@ -50,6 +50,8 @@ pub(crate) async fn on_this_node(
     deadline: Instant,
 ) -> Result<(), String> {
     let (first, discarding) = begin_or_resume(context, asked);
+    step("catching up with the catalog", deadline, context.leaders.catalog_barrier(deadline))
+        .await?;
     for erased in &first.shards {
         let doing = format!("catching up with shard {}, or purging its log", erased.shard);
         step(&doing, deadline, purge(context, erased)).await?;
@@ -88,6 +90,17 @@ fn begin_or_resume(context: &NodeContext, asked: &EraseRequest) -> UnfinishedEra
 /// Checkpoints a replica and purges its log past the erasure, and removes its obsolete files.
 async fn purge(context: &NodeContext, erased: &ErasedShard) -> Result<(), String> {
     let ErasedShard { shard: id, index, ref partitions } = *erased;
+    let assigned = context.replicas.read_catalog(|it| Some(it.replica_on(id, context.node)));
+    let assigned = assigned.ok_or("its replica of the catalog does not run")?;
+    let is_former = |key: &ReplicaKey| {
+        key.shard == id && assigned.is_none_or(|it| it.incarnation != key.incarnation)
+    };
+    if context.parts.journal.keys().iter().any(is_former) {
+        return Err(format!("it has yet to delete its former replica of shard {id}"));
+    }
+    if assigned.is_none() {
+        return Ok(());
+    }
     let shard =
         context.replicas.get(id).ok_or(format!("its replica of shard {id} does not run"))?;
     let is_pulling = || context.network.lacking().iter().any(|(pulling, _)| *pulling == id);

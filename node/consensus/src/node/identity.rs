@@ -9,6 +9,7 @@ use std::io;
 use bytes::{BufMut, Bytes, BytesMut};
 use prost::Message;
 use waymark_node_state::Features;
+use waymark_node_state::catalog::NodeList;
 use waymark_node_state::feature::UnknownFeature;
 use waymark_node_storage::disk::{Disk, OpenMode};
 use waymark_node_storage::journal::Expected;
@@ -27,7 +28,7 @@ const WITH_INCARNATIONS: u32 = 3;
 const PLAIN_VERSION: u32 = 2;
 /// This version is still read, and is rewritten at the next start.
 const OLDEST_VERSION: u32 = 1;
-/// Read limit, far above the real size: a few bytes for each of the node's shards.
+/// Read limit, far above the real size: a line for each node and each of this node's shards.
 const MOST_BYTES: usize = 1 << 20;
 
 /// The owner of a disk's data.
@@ -46,6 +47,8 @@ pub struct Identity {
     pub floors: BTreeMap<ShardId, u32>,
     /// Features that a program must support to run on this disk, because its logs may use them.
     pub features: Features,
+    /// The last known nodes of an elastic cluster, for a start without a readable catalog.
+    pub nodes: Option<NodeList>,
 }
 
 impl Identity {
@@ -117,6 +120,7 @@ impl Identity {
             incarnation: self.incarnation,
             floors: self.floors.iter().map(floor).collect(),
             features: self.features.names(),
+            nodes: self.nodes.clone().map(Into::into),
         };
         let body = stored.encode_to_vec();
         let mut bytes = BytesMut::with_capacity(4 + body.len());
@@ -186,6 +190,7 @@ fn decode(bytes: &[u8]) -> io::Result<Identity> {
             .map(|floor| (ShardId(floor.shard), floor.incarnation))
             .collect(),
         features,
+        nodes: stored.nodes.map(NodeList::try_from).transpose().map_err(damaged)?,
     })
 }
 
@@ -222,6 +227,7 @@ mod tests {
             incarnation: 0,
             floors: BTreeMap::new(),
             features: Features::NONE,
+            nodes: None,
         }
     }
 

@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use waymark_node_state::command::ShardEntry;
 use waymark_proto::ids::{NodeId, ShardId};
 
 use super::replicas::Replicas;
@@ -14,8 +13,7 @@ use crate::raft::feature_gate::FeatureGate;
 #[derive(Debug)]
 pub(crate) struct LeaderClient {
     pub(crate) node: NodeId,
-    /// All configured nodes. Each has a replica of the catalog.
-    pub(super) nodes: Vec<NodeId>,
+
     pub(super) replicas: Arc<Replicas>,
     pub(super) network: Network,
     pub(super) features: FeatureGate,
@@ -40,9 +38,9 @@ impl LeaderClient {
 
     fn replica_nodes(&self, shard: ShardId) -> Vec<NodeId> {
         if shard == ShardId::CATALOG {
-            return self.nodes.clone();
+            return self.network.directory().nodes();
         }
-        let nodes = |entry: &ShardEntry| entry.replicas.iter().map(|id| id.node).collect();
-        self.replicas.read_catalog(|catalog| catalog.shard(shard).map(nodes)).unwrap_or_default()
+        let assigned = self.replicas.read_catalog(|catalog| catalog.assignment(shard));
+        assigned.unwrap_or_default().replicas.into_keys().collect()
     }
 }

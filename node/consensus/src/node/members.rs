@@ -1,14 +1,13 @@
-//! The nodes of which the cluster was formed. The catalog fixes them for good, whatever a node's
-//! configuration lists later. Never changes them.
+//! The nodes of a cluster that is not elastic yet. The catalog fixes them, whatever a node's
+//! configuration lists. Never changes them.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
-use std::sync::OnceLock;
 
 use waymark_node_state::Catalog;
 use waymark_proto::ids::NodeId;
 
-use crate::network::ConfiguredNode;
+use crate::network::NodeInfo;
 
 /// A list in a message names at most this many items.
 const MOST_NAMED: usize = 12;
@@ -16,9 +15,8 @@ const MOST_NAMED: usize = 12;
 /// The configuration lists other nodes than the cluster has.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "cluster.nodes lists {listed}, but the cluster was formed of {members}, and its nodes cannot change. To keep its data, list exactly \
-     {members} and stop any other node. For a new cluster of {listed}, back up the topics, stop all nodes, and empty the data directory \
-     of {members}",
+    "cluster.nodes lists {listed}, but the cluster was formed of {members}, and its nodes cannot change until its upgrade is \
+     finished. Run `waymark cluster upgrade --finish`, or list exactly {members} and stop any other node",
     listed = enumerated("node", .listed),
     members = enumerated("node", .members)
 )]
@@ -31,33 +29,10 @@ pub struct OtherMembers {
 
 impl OtherMembers {
     /// Compares the configured nodes with the cluster's. Returns `None` if they are the same.
-    pub(crate) fn between(listed: &[ConfiguredNode], members: &[NodeId]) -> Option<Self> {
+    pub(crate) fn between(listed: &[NodeInfo], members: &[NodeId]) -> Option<Self> {
         let listed: BTreeSet<NodeId> = listed.iter().map(|peer| peer.node).collect();
         let members = members.iter().copied().collect();
         (listed != members).then_some(Self { listed, members })
-    }
-}
-
-/// The cluster's nodes, once the local catalog has shown them.
-#[derive(Debug, Default)]
-pub(crate) struct ClusterMembers(OnceLock<Vec<NodeId>>);
-
-impl ClusterMembers {
-    pub(crate) fn get(&self) -> Option<&[NodeId]> {
-        self.0.get().map(Vec::as_slice)
-    }
-
-    /// Returns whether a node may belong to the cluster: any node may until the members are known.
-    pub(crate) fn may_include(&self, node: NodeId) -> bool {
-        self.get().is_none_or(|members| members.contains(&node))
-    }
-
-    /// Records the members. The first call warns if the configuration lists other nodes.
-    pub(crate) fn learn(&self, members: Vec<NodeId>, listed: &[ConfiguredNode]) {
-        let other = OtherMembers::between(listed, &members);
-        if let (Ok(()), Some(other)) = (self.0.set(members), other) {
-            tracing::warn!("this node goes on with the cluster that its disk belongs to: {other}");
-        }
     }
 }
 

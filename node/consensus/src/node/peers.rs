@@ -27,6 +27,11 @@ impl Peers {
         self.0.lock().insert(node, PeerInfo { heartbeat, at: Instant::now() });
     }
 
+    /// Forgets the nodes that have left the cluster.
+    pub(crate) fn retain(&self, nodes: &[NodeId]) {
+        self.0.lock().retain(|node, _| nodes.contains(node));
+    }
+
     pub(crate) fn count(&self) -> usize {
         self.0.lock().len()
     }

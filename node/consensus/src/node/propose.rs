@@ -23,7 +23,16 @@ impl LeaderClient {
         command: &Command,
         deadline: Instant,
     ) -> Result<Committed, ProposeError> {
-        let command = command.encode(self.features.active())?;
+        self.propose_encoded(shard, command.encode(self.features.active())?, deadline).await
+    }
+
+    /// Like `propose`, for a node that knows the active features only from a peer.
+    pub(crate) async fn propose_encoded(
+        &self,
+        shard: ShardId,
+        command: Bytes,
+        deadline: Instant,
+    ) -> Result<Committed, ProposeError> {
         let mut hint: Option<NodeId> = None;
         let mut refused = ProposeError::ExpiredUnsent;
         let mut round = 0;

@@ -15,6 +15,18 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 const ATTEMPT: Duration = Duration::from_millis(1_000);
 
 impl LeaderClient {
+    /// Waits until the local catalog includes everything that was committed before the call.
+    pub(crate) async fn catalog_barrier(&self, deadline: Instant) -> Result<(), ProposeError> {
+        let index = self.read_index(ShardId::CATALOG, deadline).await?;
+        while self.replicas.catalog().and_then(|shard| shard.applied_index()) < Some(index) {
+            if Instant::now() >= deadline {
+                return Err(ProposeError::NoQuorum(ShardId::CATALOG));
+            }
+            sleep_until(Instant::now() + RETRY_PAUSE).await;
+        }
+        Ok(())
+    }
+
     /// Gets the read index from the shard's leader, local or remote.
     pub(crate) async fn read_index(
         &self,

@@ -69,6 +69,28 @@ pub enum StartError {
         /// The listed nodes and the cluster's.
         other: OtherMembers,
     },
+    /// Two running nodes have the same id.
+    #[error(
+        "a node at {address} has the id {node} too: give each node its own node.id. If that is one node, set its advertise.peer to the address in cluster.seeds"
+    )]
+    IdInUse {
+        /// The id.
+        node: NodeId,
+        /// The peer address of the other node.
+        address: String,
+    },
+    /// The disk or the seeds belong to another cluster than the configuration says.
+    #[error(
+        "cluster.id is {expected:?}, but {what} cluster {found}: correct cluster.id, cluster.seeds or node.data"
+    )]
+    OtherClusterId {
+        /// The value of `cluster.id`.
+        expected: String,
+        /// What belongs to that cluster, with its verb.
+        what: &'static str,
+        /// The cluster.
+        found: ClusterId,
+    },
     /// Another disk has replaced this one.
     #[error(transparent)]
     Replaced(#[from] DiskReplaced),
@@ -123,6 +145,8 @@ impl StartError {
             | Self::EmptyDisk(_)
             | Self::DifferentClusters
             | Self::NotMember { .. }
+            | Self::IdInUse { .. }
+            | Self::OtherClusterId { .. }
             | Self::Replaced(_) => true,
             Self::Refused { reason, .. } => match reason {
                 StartRefusal::Disk(error) => error.kind() == io::ErrorKind::InvalidData,
@@ -130,11 +154,10 @@ impl StartError {
                 _ => true,
             },
             Self::Identity(error) => !matches!(error, IdentityError::Disk { .. }),
-            // The catalog refuses only the disks of nodes that it does not list.
-            Self::CatalogRefuses { change, .. } => {
-                matches!(**change, CatalogCommand::AdmitDisk { .. })
-            }
-            Self::NotJoined { .. } | Self::OfferedMeanwhile { .. } => false,
+
+            Self::CatalogRefuses { .. }
+            | Self::NotJoined { .. }
+            | Self::OfferedMeanwhile { .. } => false,
         }
     }
 }

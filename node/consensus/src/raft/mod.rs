@@ -2,6 +2,7 @@
 //! openraft's types to ours.
 
 pub mod apply_shutdown;
+pub(crate) mod directory;
 pub(crate) mod feature_gate;
 pub mod log;
 pub mod membership;

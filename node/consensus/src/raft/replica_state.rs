@@ -16,6 +16,7 @@ use waymark_node_storage::shard_store::{Checkpoint, ShardStore};
 use waymark_proto::ids::{ReplicaId, ReplicaKey, ShardId};
 
 use super::apply_shutdown::ApplyShutdown;
+use super::directory::Directory;
 use super::feature_gate::FeatureGate;
 use super::membership::decode_stored_membership;
 use super::observer::ApplyObserver;
@@ -48,6 +49,7 @@ pub(crate) struct ReplicaState {
     /// Notified when the catalog changes.
     pub(crate) catalog_changed: Arc<Notify>,
     pub(crate) features: FeatureGate,
+    directory: Directory,
     /// The entry that stopped this replica because this program cannot apply it.
     pub(crate) later_entry: OnceLock<LaterEntry>,
     pub(crate) awaited_state: AwaitedState,
@@ -89,6 +91,8 @@ pub struct StateMachineParts {
     pub catalog_changed: Arc<Notify>,
     /// The node's feature gate, which the catalog's replica keeps up to date.
     pub features: FeatureGate,
+    /// The node's directory, which that replica keeps up to date too.
+    pub directory: Directory,
 }
 
 impl ReplicaState {
@@ -98,6 +102,7 @@ impl ReplicaState {
         let key = ReplicaKey { shard: parts.shard, incarnation: parts.replica.incarnation };
         parts.store.follow_log(parts.journal.shard(key));
         parts.features.follow(&live.state);
+        parts.directory.follow(&live.state, live.applied);
         Ok(Self {
             shard: parts.shard,
             replica: parts.replica,
@@ -108,6 +113,7 @@ impl ReplicaState {
             live: RwLock::new(live),
             catalog_changed: parts.catalog_changed,
             features: parts.features,
+            directory: parts.directory,
             later_entry: OnceLock::new(),
             awaited_state: AwaitedState::default(),
             applied_bytes: AtomicU64::new(0),
@@ -150,6 +156,7 @@ impl ReplicaState {
             };
             if applied.effects.contains(&Effect::CatalogChanged) {
                 self.features.follow(&live.state);
+                self.directory.follow(&live.state, Some(id));
             }
             live.applied = Some(id);
             self.awaited_state.reached(id.index, &live.state);
@@ -209,6 +216,7 @@ impl ReplicaState {
             effects.push(Effect::CatalogChanged);
         }
         self.features.follow(&fresh.state);
+        self.directory.follow(&fresh.state, fresh.applied);
         self.awaited_state.reached(checkpoint.applied.index, &fresh.state);
         *self.change() = fresh;
         self.notify_applied(checkpoint.applied, &effects);

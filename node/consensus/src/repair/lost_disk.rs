@@ -1,24 +1,21 @@
 //! Replaces replicas whose disk was lost, or that must not keep their ids (S10–S12). The catalog
 //! assigns a new incarnation, the disk records which incarnations may run, and only then does a
 //! replica start. Rejects a disk that another one has replaced. Never changes a shard's membership:
-//! its leader does that (`replica_replacement`).
+//! its leader does that (`membership`).
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
-use tokio::time::{Instant, sleep, timeout};
-use waymark_node_base::coverage_marks::mark;
+use tokio::time::{Instant, sleep};
+
 use waymark_node_base::mutants;
-use waymark_node_state::{Catalog, CatalogCommand, Command, Features, Refusal, Reply};
+use waymark_node_state::{Catalog, CatalogCommand, Command, Refusal, Reply};
 use waymark_node_storage::journal::{Journal, ReplicaDoubt};
 use waymark_node_storage::shard_store::Store;
-use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ReplicaKey, ShardId};
+use waymark_proto::ids::{NodeId, ReplicaId, ReplicaKey, ShardId};
 
-use crate::network::Network;
 use crate::node::context::NodeContext;
-use crate::node::disk_identity::{DiskIdentity, FirstIdentity};
+use crate::node::disk_identity::DiskIdentity;
 use crate::node::leader_client::LeaderClient;
 use crate::node::replicas::Replicas;
 use crate::node::start_error::{DiskReplaced, StartError};
@@ -28,48 +25,10 @@ use crate::raft::types::BoxError;
 /// one for a long time.
 const ASK_AGAIN: Duration = Duration::from_millis(500);
 const PROPOSAL_TIME: Duration = Duration::from_secs(5);
-/// While shard 0 has no known leader, the node checks at this interval whether it was replaced.
+/// Interval at which a postponed replacement is tried again.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// A node without a heartbeat for this long may be down.
 const SILENCE: Duration = Duration::from_secs(5);
-
-/// Evidence of a lost disk: it is empty, but a peer holds data of a cluster that lists this node.
-pub(crate) struct LostDisk {
-    pub(crate) peer: NodeId,
-    pub(crate) cluster: ClusterId,
-    /// The features that the cluster requires.
-    pub(crate) needed: Features,
-}
-
-/// Requests the replacement of all of this node's replicas after a disk loss. Returns once their
-/// new incarnation is persisted. No replica may run before that.
-pub(crate) async fn rejoin(
-    identity: &DiskIdentity,
-    leaders: &LeaderClient,
-    network: &Network,
-    lost: &LostDisk,
-) -> Result<(), StartError> {
-    let (node, peer, cluster) = (identity.node, lost.peer, lost.cluster);
-    if mutants::planted!("replaced-keeps-its-id") {
-        return Ok(identity.join(cluster, lost.needed).await?);
-    }
-    tracing::warn!(
-        %node, %peer, %cluster,
-        "this disk is empty, but a peer holds data of a cluster that lists this node: the node has lost its votes and \
-         acknowledged entries, so its replicas will be replaced"
-    );
-    network.set_cluster(cluster);
-    let admitted = CatalogCommand::AdmitDisk { node, journal: identity.journal() };
-    let incarnation = new_incarnation(leaders, admitted).await?;
-    let first = FirstIdentity { incarnation, features: lost.needed };
-    identity.join_as(cluster, first).await?;
-    if identity.incarnation() != incarnation {
-        return Err(StartError::OfferedMeanwhile { node, cluster });
-    }
-    mark!("disk-admitted");
-    tracing::warn!(%node, incarnation, "this disk replaces the lost disk: its replicas start under new ids");
-    Ok(())
-}
 
 /// Requests the replacement of a replica whose vote or acknowledged entries were lost to damage.
 /// The shard does not run on this node until the catalog has assigned a new id. A shard's only
@@ -92,14 +51,14 @@ pub(crate) fn replace(context: &Arc<NodeContext>, key: ReplicaKey) {
 /// Returns whether no other node has a replica of the shard, once the local catalog lists it.
 async fn is_only_replica(context: &NodeContext, shard: ShardId) -> bool {
     if shard == ShardId::CATALOG {
-        return context.nodes.len() == 1;
+        return context.network.others().next().is_none();
     }
-    let count = |catalog: &Catalog| {
-        catalog.shards().find(|entry| entry.shard == shard).map(|entry| entry.replicas.len())
+    let is_only = |catalog: &Catalog| {
+        Some(catalog.assignment(shard)?.replicas.into_keys().eq([context.node]))
     };
     loop {
-        match context.replicas.read_catalog(count) {
-            Some(count) => return count == 1,
+        match context.replicas.read_catalog(is_only) {
+            Some(is_only) => return is_only,
             None => sleep(ASK_AGAIN).await,
         }
     }
@@ -131,11 +90,32 @@ async fn replace_one(
         "this replica may have lost votes or acknowledged entries, so it is to be replaced"
     );
     let asked = CatalogCommand::ReplaceReplica { shard: key.shard, old, votes: false };
-    let incarnation = new_incarnation(leaders, asked).await?;
+    let incarnation = match new_incarnation(leaders, asked).await {
+        Ok(incarnation) => incarnation,
+        // The supervisor deletes a replica that has moved away meanwhile.
+        Err(_) if has_moved(leaders, replicas, key.shard, old).await => return Ok(()),
+        Err(error) => return Err(error),
+    };
     identity.raise_least_incarnation(key.shard, incarnation).await?;
     replicas.forget_barred(key);
     replicas.catalog_changed.notify_one();
     Ok(())
+}
+
+/// Returns whether the newest catalog has taken a replica from its node.
+async fn has_moved(
+    leaders: &LeaderClient,
+    replicas: &Replicas,
+    shard: ShardId,
+    old: ReplicaId,
+) -> bool {
+    while leaders.catalog_barrier(Instant::now() + PROPOSAL_TIME).await.is_err() {
+        sleep(ASK_AGAIN).await;
+    }
+    let has_moved = |it: &Catalog| {
+        Some(it.has_dropped(shard, old) || it.replica_on(shard, old.node) > Some(old))
+    };
+    replicas.read_catalog(has_moved).unwrap_or(true)
 }
 
 /// Records that a follower lost acknowledged entries. Returns false if that is already known: the
@@ -184,6 +164,7 @@ async fn replace_voter(
                 Reply::Incarnation(_) => return,
                 // Another replica of the shard was replaced concurrently.
                 Reply::Refused(Refusal::NoMajorityWithout) => {}
+                _ if has_moved(leaders, replicas, shard, old).await => return,
                 reply => {
                     let why = why(reply).to_string();
                     tracing::error!(%shard, replica = %old, why, "a replica lost acknowledged entries, and the catalog refused to replace it");
@@ -212,7 +193,7 @@ async fn new_incarnation(
 }
 
 /// Converts a catalog reply that is not an incarnation to an error.
-fn why(reply: Reply) -> BoxError {
+pub(crate) fn why(reply: Reply) -> BoxError {
     match reply {
         Reply::Refused(refusal) => refusal.into(),
         _ => "the reply is of another kind".into(),
@@ -238,56 +219,14 @@ async fn ask_catalog(leaders: &LeaderClient, command: CatalogCommand) -> Reply {
 
 /// Returns whether the node has a newer disk than this one.
 pub(crate) fn is_replaced(identity: &DiskIdentity, newest: u32) -> bool {
-    newest > identity.incarnation() && !mutants::planted!("old-disk-votes")
+    newest > identity.incarnation()
+        && !identity.is_removed()
+        && !mutants::planted!("old-disk-votes")
 }
 
 /// Builds the error for a disk that has been replaced.
 pub(crate) fn replaced(identity: &DiskIdentity, newest: u32) -> DiskReplaced {
     DiskReplaced { node: identity.node, newest, here: identity.incarnation() }
-}
-
-/// Fails if a peer reports within `patience` that this disk was replaced. No response is required:
-/// peers may be down, and any vote from this disk is one that it could have cast earlier.
-pub(crate) async fn refuse_replaced(
-    identity: &DiskIdentity,
-    network: &Network,
-    patience: Duration,
-) -> Result<(), StartError> {
-    let hellos = network.others().map(|node| network.hello(node));
-    let mut hellos: FuturesUnordered<_> = hellos.collect();
-    let newer = async {
-        while let Some(answer) = hellos.next().await {
-            let newest = answer.map_or(0, |hello| hello.callers_disk);
-            if is_replaced(identity, newest) {
-                return Some(newest);
-            }
-        }
-        None
-    };
-    match timeout(patience, newer).await {
-        Ok(Some(newest)) => Err(replaced(identity, newest).into()),
-        Ok(None) | Err(_) => Ok(()),
-    }
-}
-
-/// Returns once this disk turns out to be replaced. No leader contacts such a disk, because its
-/// replicas are no longer members, so this polls the peers while shard 0 has no known leader.
-pub(crate) async fn until_replaced(
-    replicas: &Replicas,
-    identity: &DiskIdentity,
-    network: &Network,
-    patience: Duration,
-) -> StartError {
-    loop {
-        sleep(POLL_INTERVAL).await;
-        let Some(shard0) = replicas.catalog() else { continue };
-        if shard0.leadership().leader.is_some() {
-            continue;
-        }
-        if let Err(error) = refuse_replaced(identity, network, patience).await {
-            return error;
-        }
-    }
 }
 
 /// Removes the leftover data of replicas that may no longer run on this disk. Waits until the

@@ -4,5 +4,4 @@ pub(crate) mod checkpoint_restore;
 pub(crate) mod log_repair;
 pub(crate) mod lost_disk;
 pub(crate) mod recovery;
-pub(crate) mod replica_replacement;
 pub(crate) mod segment_repair;

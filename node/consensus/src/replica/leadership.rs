@@ -39,10 +39,15 @@ pub(crate) async fn publish(shard: &Shard) -> Fatal<C> {
             _ = followed.changed() => {}
         }
     }
-    let term = shard.leadership().term;
-    set(shard, Leadership { leader: None, term, ready: false, followed: false });
+    end(shard);
     let ended = shard.core.raft.metrics().borrow_watched().running_state.clone();
     ended.err().unwrap_or(Fatal::Panicked)
+}
+
+/// Tells those who wait on a replica that it serves no more.
+pub(crate) fn end(shard: &Shard) {
+    let term = shard.leadership().term;
+    set(shard, Leadership { leader: None, term, ready: false, followed: false });
 }
 
 fn set(shard: &Shard, now: Leadership) {

@@ -301,16 +301,17 @@ impl ReplicaCore {
     /// number of voters. The bound is a quorum, since the entry is applied, or the number of voters
     /// known to match if that is higher.
     fn durability(&self, index: u64) -> (u32, u32) {
+        // Raft may be at a later membership, whose larger quorum never saw this entry.
+        let live = self.applied.read();
+        let voters = live.membership.membership().get_joint_config().last();
+        let quorum = voters.map_or(1, |voters| majority::least(voters.len()));
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
-        let configs = metrics.membership_config.membership().get_joint_config();
-        let quorum = configs.iter().map(|voters| majority::least(voters.len())).max().unwrap_or(1);
         let all = metrics.replication.iter().flatten();
         let trusts_all = mutants::planted!("ack-counts-everyone");
         let has =
             |matched: &Option<LogId>| matched.is_some_and(|id| id.index >= index) || trusts_all;
-        // The last configuration is the target membership. Learners do not count.
-        let voters = configs.last();
+        // Learners do not count.
         let votes = |id: &RaftNode| voters.is_some_and(|voters| voters.contains(id));
         let known = all.filter(|(id, matched)| has(matched) && votes(id)).count();
         let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);

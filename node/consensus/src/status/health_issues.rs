@@ -8,6 +8,7 @@ use waymark_node_storage::journal::Journal;
 use waymark_node_storage::shard_store::DamagedRange;
 use waymark_proto::ids::ShardId;
 
+use crate::bootstrap::join;
 use crate::network::{HealthIssue, Network, Note};
 use crate::node::context::{Consensus, NodeContext};
 use crate::node::members::OtherMembers;
@@ -51,7 +52,13 @@ impl Consensus {
     /// Returns the difference between the configured nodes and the cluster's, if there is one.
     #[must_use]
     pub fn other_members(&self) -> Option<OtherMembers> {
-        OtherMembers::between(&self.context.nodes, self.context.members.get()?)
+        self.context.other_members()
+    }
+
+    /// Returns the reason and the cure if this node was removed from its cluster.
+    #[must_use]
+    pub fn removal(&self) -> Option<String> {
+        self.context.identity.is_removed().then(|| join::removal(self.context.node))
     }
 
     /// Returns whether this node listens for Kafka's clients.
@@ -114,10 +121,22 @@ pub(crate) fn health_issues(
         passes((*shard, what))
     }));
     drop(reverted);
-    issues.extend(network.lacking().into_iter().map(|(shard, bytes)| {
-        let what = "the replica pulls segments from peers";
-        passes((shard, format!("{what}, {bytes} bytes are left. {KEEP_PEERS} until it is done")))
-    }));
+    // The target of a move pulls by plan.
+    let is_voter = |shard: &ShardId| {
+        let node = replicas.get(*shard).map(|replica| replica.replica().node);
+        replicas
+            .read_catalog(|catalog| Some(catalog.voters_of(*shard).contains(&node?)))
+            .unwrap_or(true)
+    };
+    issues.extend(network.lacking().into_iter().filter(|(shard, _)| is_voter(shard)).map(
+        |(shard, bytes)| {
+            let what = "the replica pulls segments from peers";
+            passes((
+                shard,
+                format!("{what}, {bytes} bytes are left. {KEEP_PEERS} until it is done"),
+            ))
+        },
+    ));
     issues.extend_from_slice(&replicas.compaction_issues.lock());
     issues.truncate(MOST);
     // Peers count these to tell whether a shard has a majority, so none may be left out.

@@ -17,18 +17,21 @@ impl Consensus {
 /// Returns whether the catalog has its first pool, and every replica assigned to this node is
 /// running and knows its leader. Ignores replicas being replaced, whose shard may have been lost
 /// with them. Also ignores uninitialized shards of later pools: the first topic with a new
-/// replication factor creates shards, which does not affect existing topics.
+/// replication factor creates shards, which does not affect existing topics. A joining or removed
+/// node is not ready.
 pub(crate) fn is_ready(node: NodeId, replicas: &Replicas) -> bool {
     let led = |shard: ShardId| {
         replicas.get(shard).is_some_and(|shard| shard.leadership().leader.is_some())
     };
     let placed: Option<Vec<ShardId>> = replicas.read_catalog(|catalog| {
-        let mut all = catalog.shards().peekable();
-        let first_pool = all.peek().map(|shard| shard.replicas.len())?;
+        catalog.node_phase(node).filter(|phase| phase.is_member())?;
+        let first_pool = catalog.pool(catalog.shards().next()?.replication)?;
+        let all = catalog.shards();
         let here = all.filter(|shard| {
             let is_here = shard.replicas.iter().any(|replica| replica.node == node);
-            let counts = shard.initialized || shard.replicas.len() == first_pool;
-            is_here && counts && catalog.swap(shard.shard, node).is_none()
+            let counts = shard.initialized || first_pool.shards.contains(&shard.shard);
+            let leaves = catalog.move_of(shard.shard).is_some_and(|it| it.removing.contains(&node));
+            is_here && counts && !leaves && catalog.swap(shard.shard, node).is_none()
         });
         Some(here.map(|shard| shard.shard).collect())
     });

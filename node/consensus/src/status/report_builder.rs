@@ -12,12 +12,12 @@ use super::health_issues::{health_issues, notes};
 use super::readiness;
 use crate::network::{
     CatchUpProgress, CompactionStatus, LedShard, NodeReport, PartitionStatus, ReplicaCondition,
-    StatusRequest,
+    ReplicaUsage, StatusRequest,
 };
 use crate::node::context::NodeContext;
 use crate::node::disk_identity::DiskIdentity;
 use crate::node::replicas::Replicas;
-use crate::repair::replica_replacement;
+
 use crate::replica::shard::Shard;
 
 /// Maximum lag of an in-sync replica, in entries. Allows for the entries in flight under load.
@@ -55,7 +55,17 @@ pub(crate) async fn answer(
         kafka_listener: Some(context.options.kafka_listener),
         auth_settings: context.options.auth_settings.clone(),
         catalog_applied: replicas.catalog().and_then(|shard| shard.applied_index()),
+        usage: usage(context),
     }
+}
+
+/// Returns the size and the growth of each running replica.
+pub(crate) fn usage(context: &NodeContext) -> Vec<ReplicaUsage> {
+    let mut usage = context.diagnostics.usage.lock().clone();
+    for (shard, bytes) in context.network.lacking() {
+        usage.entry(shard).and_modify(|it| it.lacking = Some(bytes));
+    }
+    usage.into_values().collect()
 }
 
 /// Waits until the local catalog has applied `index`, which the caller has just committed.
@@ -104,12 +114,12 @@ fn led_shard(shard: &Shard) -> LedShard {
 
 /// Returns the progress of replacement replicas in the shards that this node leads.
 pub(crate) fn catching(replicas: &Replicas) -> Vec<CatchUpProgress> {
-    let each =
-        replica_replacement::swaps(replicas).into_iter().filter_map(|(shard, node, swap)| {
-            let led = replicas.get(shard).filter(|replica| replica.leadership().ready)?;
-            let (matched, last) = led.behind(ReplicaId { node, incarnation: swap.new });
-            Some(CatchUpProgress { shard, node, matched: matched.unwrap_or(0), last })
-        });
+    let swaps = replicas.read_catalog(|catalog| Some(catalog.swaps().collect::<Vec<_>>()));
+    let each = swaps.into_iter().flatten().filter_map(|(shard, node, swap)| {
+        let led = replicas.get(shard).filter(|replica| replica.leadership().ready)?;
+        let (matched, last) = led.behind(ReplicaId { node, incarnation: swap.new });
+        Some(CatchUpProgress { shard, node, matched: matched.unwrap_or(0), last })
+    });
     each.collect()
 }
 

@@ -6,7 +6,7 @@ use openraft::async_runtime::WatchReceiver;
 use waymark_proto::ids::{NodeId, ShardId};
 
 use super::report_builder;
-use crate::network::{CatchUpProgress, PullStats};
+use crate::network::{CatchUpProgress, PullStats, ReplicaUsage};
 use crate::node::context::Consensus;
 use crate::replica::shard::Shard;
 
@@ -53,6 +53,12 @@ impl Consensus {
     #[must_use]
     pub fn catching(&self) -> Vec<CatchUpProgress> {
         report_builder::catching(&self.context.replicas)
+    }
+
+    /// Returns the size and the growth of each running replica, by shard.
+    #[must_use]
+    pub fn usage(&self) -> Vec<ReplicaUsage> {
+        report_builder::usage(&self.context)
     }
 
     /// Returns the segment bytes transferred to and from peers since this node started.

@@ -19,12 +19,14 @@ pub(crate) struct ReplicaAssignment {
 /// Returns the assignment for shard 0. No catalog lists it, so it comes from the disk's identity.
 pub(crate) fn of_catalog(context: &NodeContext) -> ReplicaAssignment {
     let first = |node| ReplicaId { node, incarnation: 0 };
+    let nodes = context.directory().members();
+    // A cluster that has a list of nodes was initialized long ago. No node has the id 0.
     let entry = ShardEntry {
         shard: ShardId::CATALOG,
-        replicas: context.nodes.iter().map(|peer| first(peer.node)).collect(),
-        initializer: context.bootstrap_node(),
-        initialized: false,
-        replication: u32::try_from(context.nodes.len()).unwrap_or(u32::MAX),
+        replication: u32::try_from(nodes.len()).unwrap_or(u32::MAX),
+        replicas: nodes.into_iter().map(first).collect(),
+        initializer: context.bootstrap_node().unwrap_or_default(),
+        initialized: context.directory().version().is_some(),
     };
     let incarnation = context.identity.least_incarnation(ShardId::CATALOG);
     let replica = ReplicaId { node: context.node, incarnation };

@@ -1,29 +1,29 @@
 //! Transfers leadership: back to the catalog's preferred node after a failover (S13), and
-//! immediately away from a node whose disk fills up (S19). Never forces a transfer: the target must
-//! be alive and caught up.
+//! immediately away from a node that is drained or leaves (S28), or whose disk fills up (S19).
+//! Never forces a transfer: the target must be alive and caught up.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use openraft::async_runtime::{Instant as _, WatchReceiver};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
+use waymark_node_state::catalog::NodePhase;
 use waymark_node_state::majority;
 use waymark_proto::ids::{NodeId, ShardId};
 
 use crate::network::{DiskSpace, SpaceLevel};
 use crate::node::context::{Consensus, NodeContext};
-use crate::node::free_space::FreeSpace;
-use crate::node::options::ConsensusOptions;
+
 use crate::raft::types::RaftNode;
 use crate::replica::shard::Shard;
 
 /// Rebalances leaders forever.
 pub(crate) async fn balance(context: &NodeContext) {
     loop {
-        let is_urgent = until_due(&context.free_space, &context.options).await;
+        until_due(context).await;
         let shards = context.replicas.all();
-        if is_urgent {
+        if must_not_lead(context) {
             join_all(shards.iter().map(|shard| move_leader(context, shard))).await;
         } else {
             for shard in &shards {
@@ -33,20 +33,30 @@ pub(crate) async fn balance(context: &NodeContext) {
     }
 }
 
-/// Waits for the next round, and returns whether this node is low on disk space. Low space triggers
-/// a round immediately and shortens the interval: while this node leads, it either writes records
-/// into its reserve or keeps producers waiting.
-async fn until_due(free_space: &FreeSpace, options: &ConsensusOptions) -> bool {
-    if free_space.own_level() != SpaceLevel::Records {
-        sleep(options.settings.heartbeat).await;
-    } else {
-        let mut disk = free_space.watch_own();
-        let is_low = |disk: &Option<Arc<DiskSpace>>| {
-            disk.as_ref().is_some_and(|disk| disk.level != SpaceLevel::Records)
-        };
-        let _ = timeout(options.settings.balance_interval, disk.wait_for(is_low)).await;
+fn is_active(context: &NodeContext, node: NodeId) -> bool {
+    context.directory().phase(node) == Some(NodePhase::Active)
+}
+
+/// A leader that is low on space either writes records into its reserve or keeps producers waiting.
+fn must_not_lead(context: &NodeContext) -> bool {
+    context.free_space.own_level() != SpaceLevel::Records || !is_active(context, context.node)
+}
+
+/// Waits for the next round. It comes at once, and then often, when this node must not lead.
+async fn until_due(context: &NodeContext) {
+    let settings = &context.options.settings;
+    if must_not_lead(context) {
+        return sleep(settings.heartbeat).await;
     }
-    free_space.own_level() != SpaceLevel::Records
+    let mut disk = context.free_space.watch_own();
+    let is_low = |disk: &Option<Arc<DiskSpace>>| {
+        disk.as_ref().is_some_and(|disk| disk.level != SpaceLevel::Records)
+    };
+    tokio::select! {
+        _ = disk.wait_for(is_low) => {}
+        () = context.directory().changed() => {}
+        () = sleep(settings.balance_interval) => {}
+    }
 }
 
 async fn move_leader(context: &NodeContext, shard: &Shard) {
@@ -59,7 +69,7 @@ async fn move_leader(context: &NodeContext, shard: &Shard) {
     }
 }
 
-/// Picks a transfer target: the preferred node or, if this disk is full, any node with space.
+/// Picks a transfer target: the preferred node or, if this node must not lead, any other.
 fn better_leader(context: &NodeContext, shard: &Shard) -> Option<NodeId> {
     if context.free_space.own_level() == SpaceLevel::Nothing && !others_suffice(context, shard) {
         return None;
@@ -69,11 +79,21 @@ fn better_leader(context: &NodeContext, shard: &Shard) -> Option<NodeId> {
             && context.free_space.level_of(*node) == SpaceLevel::Records
             && is_level(shard, *node, context.options.settings.heartbeat)
     };
-    let preferred = preferred(context, shard.id()).filter(fits);
-    if context.free_space.own_level() == SpaceLevel::Records {
+    let leaving =
+        context.replicas.read_catalog(|it| Some(it.move_of(shard.id())?.removing.clone()));
+    let leaving = leaving.unwrap_or_default();
+    let should_lead = |node: &NodeId| is_active(context, *node) && !leaving.contains(node);
+    let preferred = preferred(context, shard.id()).filter(fits).filter(should_lead);
+    if preferred.is_some() || !must_not_lead(context) {
         return preferred;
     }
-    preferred.or_else(|| shard.progress().into_iter().map(|(id, _)| id.node).find(fits))
+    let mut others: Vec<NodeId> =
+        shard.progress().into_iter().map(|(id, _)| id.node).filter(fits).collect();
+    // Each shard begins with another follower, so that the leaderships spread.
+    let turn = shard.id().0 as usize % others.len().max(1);
+    others.rotate_left(turn);
+    let is_full = context.free_space.own_level() != SpaceLevel::Records;
+    others.iter().copied().find(should_lead).or(others.first().copied().filter(|_| is_full))
 }
 
 /// Returns whether the other nodes form a majority without this one, which would reject the next
@@ -87,10 +107,13 @@ fn others_suffice(context: &NodeContext, shard: &Shard) -> bool {
 }
 
 fn preferred(context: &NodeContext, shard: ShardId) -> Option<NodeId> {
-    if shard == ShardId::CATALOG {
-        return Some(context.bootstrap_node());
-    }
-    context.replicas.read_catalog(|catalog| Some(catalog.shard(shard)?.initializer))
+    context.replicas.read_catalog(|catalog| match catalog.shard(shard) {
+        Some(entry) => Some(entry.initializer),
+        None if shard != ShardId::CATALOG => None,
+        None if context.directory().version().is_none() => context.bootstrap_node(),
+        // The nodes of an elastic cluster may have different seeds, but must agree on this.
+        None => catalog.voters_of(shard).into_iter().find(|node| is_active(context, *node)),
+    })
 }
 
 /// Returns whether the target has responded within three `heartbeat` intervals and lags only

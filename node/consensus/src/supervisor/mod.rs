@@ -3,6 +3,7 @@
 
 mod assignments;
 pub(crate) mod disk_monitor;
+mod dropped_replicas;
 pub(crate) mod heartbeat_timer;
 pub(crate) mod journal_reclaimer;
 pub(crate) mod leader_balancer;
@@ -11,3 +12,4 @@ pub(crate) mod raft_config;
 pub(crate) mod replica_supervisor;
 mod replica_task;
 pub(crate) mod stall_detector;
+pub(crate) mod usage_meter;

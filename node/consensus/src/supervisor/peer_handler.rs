@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
 use waymark_node_state::Features;
+use waymark_node_state::command::MoveReason;
 use waymark_node_storage::shard_store::StoreError;
 use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ShardId, TopicPartition};
 
@@ -58,7 +59,22 @@ impl PeerHandler for NodePeerHandler {
 
     fn is_replaced(&self, shard: ShardId, replica: ReplicaId) -> bool {
         let here = self.0.replicas.get(shard);
-        here.is_some_and(|local| local.is_replaced(replica)) && !mutants::planted!("old-disk-votes")
+        let is_replaced = here.is_some_and(|local| local.is_replaced(replica));
+        let is_dropped = self.0.replicas.read_catalog(|it| Some(it.has_dropped(shard, replica)));
+        (is_replaced && !mutants::planted!("old-disk-votes"))
+            || (is_dropped == Some(true) && !mutants::planted!("removed-still-votes"))
+    }
+
+    fn move_rate(&self, shard: ShardId, to: NodeId) -> Option<u64> {
+        let rate = self.0.replicas.read_catalog(|catalog| {
+            let moving = catalog.move_of(shard).filter(|it| it.adds(to))?;
+            let rate = catalog.balance().rate.unwrap_or(self.0.options.cluster.balance_rate.0);
+            (moving.reason != MoveReason::Repair).then_some(rate)
+        })?;
+        // A move that is slower than its shard's producers would never end.
+        Some(rate.saturating_add(
+            self.0.diagnostics.usage.lock().get(&shard).map_or(0, |it| it.write_rate),
+        ))
     }
 
     fn log_reverted(&self, shard: ShardId, follower: ReplicaId, acknowledged: u64, lacks: u64) {
@@ -78,16 +94,24 @@ impl PeerHandler for NodePeerHandler {
 
     fn identity(&self, caller: NodeId) -> HelloAnswer {
         let cluster = self.0.identity.cluster();
-        let callers_disk = self.0.replicas.read_catalog(|catalog| Some(catalog.disk_of(caller)));
+        let of_caller = self.0.replicas.read_catalog(|catalog| {
+            let replica = catalog.replica_on(ShardId::CATALOG, caller);
+            Some((catalog.disk_of(caller), replica.map_or(0, |id| id.incarnation)))
+        });
+        let (callers_disk, callers_catalog) = of_caller.unwrap_or_default();
         let members = self.0.replicas.read_catalog(members::of_catalog);
         HelloAnswer {
             node: self.0.node,
             cluster,
             empty: self.0.identity.is_blank(),
-            callers_disk: callers_disk.unwrap_or(0),
+            callers_disk,
+            callers_catalog,
             features: self.0.features.known(),
             needed: self.0.identity.needed_features(),
             members: members.unwrap_or_default(),
+            info: Some(self.0.own_info()),
+            expects_cluster: !self.0.options.cluster.id.is_empty(),
+            ..HelloAnswer::default()
         }
     }
 

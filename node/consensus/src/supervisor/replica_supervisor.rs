@@ -1,6 +1,6 @@
 //! Starts and replaces this node's replicas as the catalog assigns them and the disk's identity
 //! allows (S10), and initializes new shards where this node is the designated initializer (S12).
-//! Never moves a replica to another node.
+//! Never decides where a replica belongs.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,11 +14,13 @@ use waymark_node_state::{Catalog, Features};
 use waymark_proto::ids::{ReplicaId, ReplicaKey, ShardId};
 
 use super::assignments::{self, ReplicaAssignment};
+use super::dropped_replicas::DroppedReplicas;
 use super::replica_task;
-use crate::bootstrap::shard_init;
+use crate::bootstrap::{join, shard_init};
 use crate::node::context::{ConsensusParts, NodeContext};
 use crate::node::disk_identity::{DiskIdentity, IdentityError};
 use crate::node::replicas::{Replicas, StartedReplica};
+use crate::node::start_error::StartError;
 use crate::repair::log_repair::{self, LogCondition, LogRepairer};
 use crate::repair::{checkpoint_restore, lost_disk};
 use crate::replica::shard::Shard;
@@ -37,13 +39,16 @@ pub(crate) async fn supervise(context: &Arc<NodeContext>) {
             start_in_background(context, assignment).await;
         }
     }
+    let mut dropped = DroppedReplicas::default();
     let mut reports = FuturesUnordered::new();
     let mut reported: BTreeSet<ShardId> = BTreeSet::new();
     loop {
-        let (journal, store) = (&context.parts.journal, &context.parts.store);
-        lost_disk::remove_replaced(journal, store, &context.identity, &context.replicas).await;
-        note_features(&context.identity, context.features.active()).await;
-        store.follow_features(context.features.active(), context.identity.needed_features());
+        update_disk(context, &mut dropped).await;
+        if context.identity.is_removed()
+            && let Err(error) = until_returned(context, &mut dropped).await
+        {
+            return context.shutdown.fail(&error);
+        }
         let Some(shard0) = context.replicas.catalog() else {
             // The catalog's replica may have been replaced meanwhile.
             start_in_background(context, assignments::of_catalog(context)).await;
@@ -88,6 +93,35 @@ pub(crate) async fn supervise(context: &Arc<NodeContext>) {
             () = sleep(POLL_INTERVAL) => {}
         }
     }
+}
+
+/// Brings the identity up to date, and deletes the replicas that may no longer run.
+async fn update_disk(context: &NodeContext, dropped: &mut DroppedReplicas) {
+    let (journal, store, identity) =
+        (&context.parts.journal, &context.parts.store, &context.identity);
+    lost_disk::remove_replaced(journal, store, identity, &context.replicas).await;
+    note_features(identity, context.features.active()).await;
+    store.follow_features(context.features.active(), identity.needed_features());
+    if let Err(error) = identity.store_nodes().await {
+        tracing::warn!(node = %identity.node, %error, "cannot record the nodes on the disk yet");
+    }
+    dropped.delete(context).await;
+}
+
+/// Runs no replica for as long as this node is removed. The process stays up, because whatever
+/// supervises it would only start it again.
+async fn until_returned(
+    context: &NodeContext,
+    dropped: &mut DroppedReplicas,
+) -> Result<(), StartError> {
+    tracing::warn!(reason = join::removal(context.node), "this node serves no more");
+    while context.identity.is_removed() {
+        context.replicas.all_started().values().for_each(|started| started.stop.cancel());
+        sleep(POLL_INTERVAL).await;
+        update_disk(context, dropped).await;
+        join::try_to_return(context).await?;
+    }
+    Ok(())
 }
 
 /// Records the cluster's active features in this disk's identity, however the disk joined, so that
@@ -145,10 +179,7 @@ async fn ensure_running(context: &Arc<NodeContext>, assignment: &ReplicaAssignme
         Some(_) => {}
         None => {
             let identity = &context.identity;
-            if *is_new
-                && let Err(error) =
-                    identity.raise_least_incarnation(shard, replica.incarnation).await
-            {
+            if let Err(error) = identity.raise_least_incarnation(shard, replica.incarnation).await {
                 return context.shutdown.fail(&error);
             }
             start_if_sound(context, entry, replica).await;
@@ -187,5 +218,7 @@ async fn start_if_sound(context: &Arc<NodeContext>, entry: &ShardEntry, replica:
 /// Returns false for a replica whose votes this disk may not have, even if a lagging catalog still
 /// assigns it (S10).
 fn may_run(identity: &DiskIdentity, replicas: &Replicas, key: ReplicaKey) -> bool {
-    key.incarnation >= identity.least_incarnation(key.shard) && !replicas.is_barred(key)
+    key.incarnation >= identity.least_incarnation(key.shard)
+        && !replicas.is_barred(key)
+        && !identity.is_removed()
 }

@@ -117,6 +117,7 @@ async fn open_parts(
         observer: Arc::clone(&context.parts.observer),
         catalog_changed: Arc::clone(&context.replicas.catalog_changed),
         features: context.features.clone(),
+        directory: context.directory().clone(),
     })?;
     let applied = Arc::clone(&machine.applied);
     let network = network.factory(shard, replica);
@@ -188,11 +189,12 @@ async fn end_before(replicas: &Replicas, shard: &Shard, later: &LaterEntry) {
     stop(shard).await;
 }
 
-/// Stops a replica that a newer one on this node replaces.
+/// Stops a replica that was replaced, or has moved away.
 async fn end_replaced(replicas: &Replicas, shard: &Shard) {
     let (id, replica) = (shard.id(), shard.replica());
-    tracing::warn!(shard = %id, %replica, "replica replaced, shutting it down");
+    tracing::info!(shard = %id, %replica, "replica replaced or moved away, shutting it down");
     replicas.withdraw(id);
+    leadership::end(shard);
     stop(shard).await;
     replicas.all_started().remove(&id);
     replicas.catalog_changed.notify_one();

@@ -61,6 +61,7 @@ impl Replica {
     async fn begin(store: Store, journal: &Journal) -> Result<Self, String> {
         let shard = store.open_shard(KEY, None).await.unwrap();
         let ground = StateMachineParts {
+            directory: waymark_node_consensus::Directory::default(),
             shard: KEY.shard,
             replica: LEADER,
             journal: journal.clone(),

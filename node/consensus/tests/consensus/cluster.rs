@@ -14,8 +14,8 @@ use waymark_node_base::compute::Compute;
 use waymark_node_config::{ClusterSection, ConsensusSection, JournalSection, Size, StoreSection};
 use waymark_node_consensus::env::{Env, Random, SystemClock};
 use waymark_node_consensus::{
-    ApplyObserver, Committed, ConfiguredNode, Consensus, ConsensusOptions, ConsensusParts,
-    Leadership, ProposeError, StartError,
+    ApplyObserver, Committed, Consensus, ConsensusOptions, ConsensusParts, Leadership, NodeInfo,
+    ProposeError, StartError,
 };
 use waymark_node_state::command::{CommitOffsets, Committer, OffsetCommit};
 use waymark_node_state::groups::Actor;
@@ -104,7 +104,7 @@ impl Drop for Node {
 pub(crate) struct Cluster {
     root: tempfile::TempDir,
     pub(crate) nodes: BTreeMap<u32, Node>,
-    pub(crate) configured: Vec<ConfiguredNode>,
+    pub(crate) configured: Vec<NodeInfo>,
     pub(crate) options: ConsensusOptions,
     pub(crate) journal: JournalOptions,
     driver: Runtime,
@@ -115,11 +115,12 @@ impl Cluster {
     pub(crate) fn of(count: u32, options: ConsensusOptions) -> Self {
         let held: Vec<std::net::TcpListener> =
             (0..count).map(|_| std::net::TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-        let configured = held.iter().zip(1..).map(|(socket, node)| ConfiguredNode {
+        let configured = held.iter().zip(1..).map(|(socket, node)| NodeInfo {
             node: NodeId(node),
             rack: String::new(),
             client_address: "127.0.0.1:1".to_owned(),
             peer_address: socket.local_addr().unwrap().to_string(),
+            ..NodeInfo::default()
         });
         Self {
             root: tempfile::tempdir().unwrap(),

@@ -44,6 +44,7 @@ async fn open_on(disk: Arc<dyn Disk>) -> (RaftLog, StateMachine) {
     let key = ReplicaKey { shard: SHARD, incarnation: 0 };
     let log = RaftLog::new(journal.shard(key), 1 << 20);
     let ground = StateMachineParts {
+        directory: waymark_node_consensus::Directory::default(),
         shard: SHARD,
         replica: ReplicaId { node: NodeId(0), incarnation: 0 },
         journal,

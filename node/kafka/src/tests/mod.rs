@@ -40,6 +40,7 @@ use waymark_fake_broker::{Fake, FakeGroups, at, open_access};
 use waymark_node_base::mutants;
 use waymark_node_broker::BrokerOptions;
 use waymark_node_broker::admin::NodeView;
+use waymark_node_broker::admin::{Directory, NodeInfo};
 use waymark_node_broker::groups::coordinator::{Assigned, Reason, Revoked};
 use waymark_node_budget::{Budget, Connections};
 use waymark_node_config::{AuthSection, BrokerSection, ClusterSection, CompactionSection};
@@ -48,7 +49,7 @@ use waymark_proto::failure::{Failure, FailureCode, LeaderHint};
 use waymark_proto::ids::{ClusterId, NodeId};
 use waymark_proto::transport::BoxedIo;
 
-use crate::{HostPort, KafkaListener, KafkaParts, ListenerSettings};
+use crate::{KafkaListener, KafkaParts, ListenerSettings};
 
 const CLUSTER: ClusterId = ClusterId([9; 16]);
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -77,8 +78,11 @@ impl Client {
         let node = NodeId(1);
         let here = NodeView { node, rack: String::new(), address: "n1:7001".to_owned() };
         let fake = Arc::new(Fake::leading(here, partitions));
-        let at =
-            |number: u32| (NodeId(number), HostPort { host: format!("n{number}"), port: 9092 });
+        let at = |number: u32| NodeInfo {
+            node: NodeId(number),
+            kafka_addresses: BTreeMap::from([(String::new(), format!("n{number}:9092"))]),
+            ..NodeInfo::default()
+        };
         let groups = Arc::new(FakeGroups::new(node));
         let parts = KafkaParts {
             node,
@@ -86,9 +90,15 @@ impl Client {
             access: open_access(&fake, &groups),
             broker: BrokerOptions {
                 settings: BrokerSection { auto_create_topics, ..BrokerSection::default() },
-                cluster: ClusterSection { shards_per_node: 1, replication: 1, partitions: 4 },
+                cluster: ClusterSection {
+                    shards_per_node: 1,
+                    replication: 1,
+                    partitions: 4,
+                    ..ClusterSection::default()
+                },
                 compaction: CompactionSection::default(),
                 auth: AuthSection::default(),
+                repair_rate: 1 << 20,
                 commit_target: Duration::MAX,
             },
             budget: Budget::new(Connections::new(1_000, ""), 256 << 20),
@@ -96,7 +106,7 @@ impl Client {
         };
         let (listener, incoming) = mpsc::channel(8);
         let settings = ListenerSettings {
-            addresses: BTreeMap::from([at(1), at(2)]),
+            directory: Directory::new(vec![at(1), at(2)]),
             ..ListenerSettings::default()
         };
         let _goes_on =

@@ -30,6 +30,12 @@ static REVERSIONS: Family = counter(
     "Followers of shards led here that had lost entries which they had acknowledged.",
 );
 
+static MOVES: Family = gauge("replica_moves", "Moves of replicas that run in the cluster.");
+static STALLED_MOVES: Family =
+    gauge("replica_moves_stalled", "Moves in the cluster that have made no progress for a minute.");
+static MOVE_BYTES: Family =
+    gauge("replica_moves_remaining_bytes", "Bytes that the running moves have yet to copy.");
+
 /// A per-replica metric and its accessor.
 type OfReplica = (&'static Family, fn(&ReplicaStats) -> u64);
 
@@ -51,6 +57,10 @@ pub(super) fn write(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result 
     }
     page.counter(&REPLACED, scrape.sources.consensus.replaced())?;
     page.counter(&REVERSIONS, scrape.sources.consensus.reversions())?;
+    let moves = scrape.sources.broker.move_stats();
+    page.gauge(&MOVES, moves.running as u64)?;
+    page.gauge(&STALLED_MOVES, moves.stalled as u64)?;
+    page.gauge(&MOVE_BYTES, moves.bytes_left)?;
     let mut changes = page.family(&LEADER_CHANGES)?;
     for (shard, replica) in &named {
         changes.counter(&[("shard", shard)], replica.leader_changes)?;

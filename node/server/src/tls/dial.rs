@@ -1,6 +1,5 @@
 //! Dials peers over TLS, and makes sure that each is the node that was meant.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
@@ -13,14 +12,15 @@ use waymark_proto::transport::{BoxedIo, Connecting, Dial};
 
 use super::Tls;
 use super::certificate::{Certificate, node_name};
+use super::seed_verifier::SeedVerifier;
 use super::trusted::WhileTrusted;
 
 #[derive(Debug, Clone)]
 pub(super) struct PeerDial {
     pub(super) tls: Arc<Tls>,
     pub(super) plain: Arc<dyn Dial>,
-    /// The node at each peer address.
-    pub(super) nodes: Arc<BTreeMap<String, NodeId>>,
+    /// The node that must answer; `None` for a seed, which may be any node of the cluster.
+    pub(super) node: Option<NodeId>,
 }
 
 impl Dial for PeerDial {
@@ -28,14 +28,16 @@ impl Dial for PeerDial {
         let (this, address) = (self.clone(), address.to_owned());
         async move { this.dial(&address).await }.boxed()
     }
+
+    fn only_to(&self, node: NodeId) -> Option<Arc<dyn Dial>> {
+        Some(Arc::new(Self { node: Some(node), ..self.clone() }))
+    }
 }
 
 impl PeerDial {
     async fn dial(&self, address: &str) -> io::Result<BoxedIo> {
-        let unlisted =
-            || io::Error::other(format!("no node in cluster.nodes has the peer address {address}"));
-        let node = *self.nodes.get(address).ok_or_else(unlisted)?;
-        let secured = self.secure(node, self.plain.connect(address).await?).await;
+        let node = self.node;
+        let secured = self.secure(self.plain.connect(address).await?).await;
         let failure = secured.as_ref().err().and_then(TlsError::within);
         // A node without TLS answers in plaintext, or closes the connection.
         let lacks_tls = secured.is_err() && failure.is_none_or(TlsError::is_plaintext_answer);
@@ -47,18 +49,27 @@ impl PeerDial {
         secured
     }
 
-    async fn secure(&self, node: NodeId, stream: BoxedIo) -> io::Result<BoxedIo> {
+    async fn secure(&self, stream: BoxedIo) -> io::Result<BoxedIo> {
         let mut sets = self.tls.sets.subscribe();
         let (set, remote) = (Arc::clone(&sets.borrow_and_update()), stream.remote());
         let mut config = Arc::clone(&set.dialling);
         if mutants::planted!("rejection-is-unknown-outcome") {
             Arc::make_mut(&mut config).alpn_protocols.clear();
         }
-        let stream = connect(config, &node_name(&set.cluster, node), stream).await?;
+        if self.node.is_none() {
+            let verifier = Arc::new(SeedVerifier(Arc::clone(&set)));
+            Arc::make_mut(&mut config).dangerous().set_certificate_verifier(verifier);
+        }
+        let name = node_name(&set.cluster, self.node.unwrap_or_default());
+        let stream = connect(config, &name, stream).await?;
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
         // rustls has checked the name too, but lets a wildcard stand for it.
         let certificate = chain.first().and_then(|der| Certificate::read(der)).unwrap_or_default();
-        if !certificate.nodes_of(&set.cluster).contains(&node) {
+        if !certificate
+            .nodes_of(&set.cluster)
+            .iter()
+            .any(|named| self.node.is_none_or(|node| node == *named))
+        {
             let why = "the node's certificate has only a wildcard: it must name the node exactly";
             return Err(TlsError::new(why).into());
         }

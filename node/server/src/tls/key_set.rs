@@ -40,6 +40,8 @@ pub(super) struct KeySet {
     pub(super) of_clients: Arc<dyn ClientCertVerifier>,
     pub(super) of_clients_required: Arc<dyn ClientCertVerifier>,
     pub(super) dialling: Arc<ClientConfig>,
+    /// Verifies the certificate of a node that is dialled.
+    pub(super) of_dialled: Arc<WebPkiServerVerifier>,
 }
 
 fn key_pair(directory: &str) -> Result<KeyPair, TlsError> {
@@ -105,24 +107,27 @@ impl KeySet {
                 .build()
                 .map_err(unusable)?,
             dialling: Arc::new(client_config((*of_nodes).clone(), Some(Arc::clone(&own.key)))),
+            of_dialled: WebPkiServerVerifier::builder_with_provider(of_nodes, provider())
+                .build()
+                .map_err(unusable)?,
             own,
         };
         let subject = format!("the certificate in {}", settings.dir);
-        set.check_own(of_nodes, node).map_err(|error| TlsError::of(&subject, &error))?;
+        set.check_own(node).map_err(|error| TlsError::of(&subject, &error))?;
         set.check_public()?;
         Ok(set)
     }
 
     /// Checks the node's certificate as its peers will, at both ends of a connection.
-    fn check_own(&self, roots: Arc<RootCertStore>, node: NodeId) -> Result<(), rustls::Error> {
+    fn check_own(&self, node: NodeId) -> Result<(), rustls::Error> {
         let general = |error: &dyn std::fmt::Display| rustls::Error::General(error.to_string());
         let chain = &self.own.key.cert;
         verify(self.of_nodes.as_ref(), chain)?;
         let name =
             ServerName::try_from(node_name(&self.cluster, node)).map_err(|it| general(&it))?;
-        let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider()).build();
-        let verifier = verifier.map_err(|error| general(&error))?;
-        verifier.verify_server_cert(&chain[0], &chain[1..], &name, &[], UnixTime::now()).map(drop)
+        self.of_dialled
+            .verify_server_cert(&chain[0], &chain[1..], &name, &[], UnixTime::now())
+            .map(drop)
     }
 
     fn check_public(&self) -> Result<(), TlsError> {

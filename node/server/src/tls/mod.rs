@@ -6,12 +6,14 @@
 //! | `certificate` | the names and dates in a certificate |
 //! | `key_set` | reading and checking the files |
 //! | `accept`, `dial` | the two sides of a handshake |
+//! | `seed_verifier` | the check of a seed, whose id the caller does not know |
 //! | `trusted` | the end of a connection whose certificate is no longer trusted |
 
 mod accept;
 mod certificate;
 mod dial;
 mod key_set;
+mod seed_verifier;
 mod trusted;
 
 use std::collections::BTreeMap;
@@ -83,9 +85,8 @@ impl Tls {
             turns: tokio::sync::Semaphore::new(HANDSHAKE_TURNS),
         });
         if config.tls.peer != TlsUse::Off {
-            let nodes = config.listed_nodes().into_iter().map(|node| (node.peer, NodeId(node.id)));
-            let (plain, nodes) = (Arc::clone(&env.dial), Arc::new(nodes.collect()));
-            env.dial = Arc::new(PeerDial { tls: Arc::clone(&tls), plain, nodes });
+            let plain = Arc::clone(&env.dial);
+            env.dial = Arc::new(PeerDial { tls: Arc::clone(&tls), plain, node: None });
         }
         Ok(Some(tls))
     }
@@ -104,6 +105,8 @@ impl Tls {
     /// Takes new files and renews the node's notes, for as long as the future is polled.
     pub(crate) async fn run(&self, env: &Env, consensus: &Consensus) {
         loop {
+            let nodes = consensus.directory().nodes();
+            self.dial_failures.lock().retain(|node, _| nodes.contains(node));
             consensus.set_notes("tls", self.notes(env.clock.now_ms()));
             sleep(self.settings.reload_interval).await;
             let failure =
@@ -131,7 +134,9 @@ impl Tls {
         Ok(())
     }
 
-    fn note_dial(&self, node: NodeId, failure: Option<&TlsError>) {
+    fn note_dial(&self, node: Option<NodeId>, failure: Option<&TlsError>) {
+        // A node that waits for its seeds logs why.
+        let Some(node) = node else { return };
         let mut failures = self.dial_failures.lock();
         let Some(failure) = failure else { return drop(failures.remove(&node)) };
         // The text of an expiry has the present time, so only the first failure is logged.

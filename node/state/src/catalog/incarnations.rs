@@ -49,10 +49,8 @@ impl Catalog {
             return Ok(Reply::Incarnation(known.disk));
         }
         let new = self.allot(node)?;
-        let held = self.shards.values().flat_map(|entry| {
-            let here = entry.replicas.iter().filter(|replica| replica.node == node);
-            here.map(|replica| (entry.shard, replica.incarnation))
-        });
+        let held =
+            self.shards.keys().filter_map(|shard| Some((*shard, self.settled_on(*shard, node)?)));
         let mut held: BTreeMap<ShardId, u32> = held.collect();
         let known = self.incarnations.entry(node).or_default();
         held.insert(ShardId::CATALOG, known.catalog);
@@ -108,7 +106,11 @@ impl Catalog {
         if shard == ShardId::CATALOG {
             known.catalog = replica.incarnation;
         } else if let Some(entry) = self.shards.get_mut(&shard) {
-            for here in entry.replicas.iter_mut().filter(|id| id.node == replica.node) {
+            let moving = self.topology.moves.get_mut(&shard);
+            self.dirty.topology |= moving.is_some();
+            let all =
+                entry.replicas.iter_mut().chain(moving.into_iter().flat_map(|it| &mut it.adding));
+            for here in all.filter(|id| id.node == replica.node) {
                 *here = replica;
             }
             self.dirty.shards.insert(shard);
@@ -118,7 +120,7 @@ impl Catalog {
     }
 
     /// Allocates an incarnation that no replica of the node has ever had.
-    fn allot(&mut self, node: NodeId) -> Result<u32, Refusal> {
+    pub(super) fn allot(&mut self, node: NodeId) -> Result<u32, Refusal> {
         let held = self.shards.values().flat_map(|entry| &entry.replicas);
         let held = held.filter(|id| id.node == node).map(|id| id.incarnation).max();
         let known = self.incarnations.get(&node).map_or(0, |known| known.greatest);
@@ -151,12 +153,18 @@ impl Catalog {
         let settled = if shard == ShardId::CATALOG {
             self.nodes.get(&node).map(|_| known.map_or(0, |known| known.catalog))
         } else {
-            let entry = self.shards.get(&shard)?;
-            entry.replicas.iter().find(|id| id.node == node).map(|id| id.incarnation)
+            self.settled_on(shard, node)
         };
         let swap = known.and_then(|known| known.swaps.get(&shard));
         let incarnation = swap.map_or(settled?, |swap| swap.new);
         Some(ReplicaId { node, incarnation })
+    }
+
+    /// Returns the incarnation of a node's voter, or of the replica that a move adds there.
+    fn settled_on(&self, shard: ShardId, node: NodeId) -> Option<u32> {
+        let adding = self.move_of(shard).into_iter().flat_map(|it| &it.adding);
+        let mut all = self.shards.get(&shard)?.replicas.iter().chain(adding);
+        all.find(|id| id.node == node).map(|id| id.incarnation)
     }
 
     /// Returns whether a shard keeps a majority without its replica on `node`, counting only
@@ -164,12 +172,7 @@ impl Catalog {
     /// so automatically removing an indispensable replica would stall the shard.
     #[must_use]
     pub fn can_spare(&self, shard: ShardId, node: NodeId, run: impl Fn(NodeId) -> bool) -> bool {
-        let holders: Vec<NodeId> = if shard == ShardId::CATALOG {
-            self.nodes.keys().copied().collect()
-        } else {
-            let entry = self.shards.get(&shard);
-            entry.map_or(Vec::new(), |entry| entry.replicas.iter().map(|id| id.node).collect())
-        };
+        let holders = self.voters_of(shard);
         let sound = |id: &&NodeId| **id != node && run(**id) && self.swap(shard, **id).is_none();
         majority::is_majority(holders.iter().filter(sound).count(), holders.len())
             || mutants::planted!("replaces-the-majority")

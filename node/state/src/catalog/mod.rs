@@ -12,6 +12,7 @@ pub mod steps;
 mod successors;
 pub mod topic;
 mod topics;
+mod topology;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,6 +23,8 @@ pub use steps::PendingStep;
 pub(crate) use successors::Successor;
 pub use topic::{TopicEntry, TopicPhase};
 pub use topics::MAX_PARTITIONS;
+pub use topology::{BalanceSettings, Move, NodeList, NodePhase, NodeRecord, ShardAssignment};
+pub(crate) use topology::{Registration, Topology};
 use waymark_proto::ids::{ClusterId, NodeId, ShardId, TopicId};
 
 use super::access::AccessState;
@@ -59,6 +62,7 @@ pub struct Catalog {
     /// By the names of recently deleted topics.
     pub(crate) successors: BTreeMap<String, Successor>,
     pub(crate) access: AccessState,
+    pub(crate) topology: Topology,
     pub(crate) dirty: CatalogDirty,
 }
 
@@ -76,6 +80,7 @@ pub struct Bootstrap {
 pub(crate) struct CatalogDirty {
     pub(crate) root: bool,
     pub(crate) features: bool,
+    pub(crate) topology: bool,
     pub(crate) topics: BTreeSet<TopicId>,
     pub(crate) shards: BTreeSet<ShardId>,
     pub(crate) incarnations: BTreeSet<NodeId>,
@@ -99,6 +104,7 @@ impl Default for Catalog {
             names: BTreeMap::new(),
             successors: BTreeMap::new(),
             access: AccessState::default(),
+            topology: Topology::default(),
             dirty: CatalogDirty::default(),
         }
     }
@@ -153,6 +159,7 @@ impl Catalog {
                 }
                 Ok(Reply::Done)
             }
+            CatalogCommand::Topology(change) => self.change_topology(change),
             CatalogCommand::Audited(..) => Err(Refusal::Misplaced("a change has one record")),
             CatalogCommand::ActivateFeatures { features } => Ok(self.activate(features)),
             CatalogCommand::AllocateProducerIds { count, .. } => self.allocate_producer_ids(count),
@@ -242,7 +249,7 @@ impl Catalog {
         &self.access
     }
 
-    /// The nodes, by id.
+    /// The nodes by id, without the removed ones.
     pub fn nodes(&self) -> impl Iterator<Item = &NodeEntry> {
         self.nodes.values()
     }

@@ -43,6 +43,20 @@ impl Catalog {
         if let Some(pool) = self.pools.get(&replication) {
             return Ok(Reply::Pool(pool.shards.clone()));
         }
+        let ids = self.create_shards(replication, shards)?;
+        if self.slot_shards.is_empty() {
+            self.slot_shards.clone_from(&ids);
+        }
+        self.pools.insert(replication, Pool::new(ids.clone(), 0));
+        self.note_change();
+        Ok(Reply::Pool(ids))
+    }
+
+    pub(super) fn create_shards(
+        &mut self,
+        replication: u32,
+        shards: Vec<(Vec<ReplicaId>, NodeId)>,
+    ) -> Result<Vec<ShardId>, Refusal> {
         if shards.is_empty() {
             return Err(Refusal::Invalid("a pool must have at least 1 shard".to_owned()));
         }
@@ -71,12 +85,7 @@ impl Catalog {
             self.shards.insert(*shard, entry);
             self.dirty.shards.insert(*shard);
         }
-        if self.slot_shards.is_empty() {
-            self.slot_shards.clone_from(&ids);
-        }
-        self.pools.insert(replication, Pool::new(ids.clone(), 0));
-        self.note_change();
-        Ok(Reply::Pool(ids))
+        Ok(ids)
     }
 
     fn check_replicas(

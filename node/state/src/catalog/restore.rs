@@ -10,7 +10,7 @@ use waymark_node_base::mutants;
 use waymark_proto::ids::{ClusterId, ReplicaId, ShardId, TopicId, TopicPartition};
 
 use super::{
-    Bootstrap, Catalog, PRODUCER_COUNTER_BITS, PRODUCER_SALT_BITS, TopicEntry, TopicPhase,
+    Bootstrap, Catalog, PRODUCER_COUNTER_BITS, PRODUCER_SALT_BITS, TopicEntry, TopicPhase, Topology,
 };
 use crate::command::NodeEntry;
 use crate::groups::{Actor, ChangeKind, ExpelCause, GroupChange, GroupEntry, GroupReset};
@@ -142,6 +142,7 @@ impl Catalog {
     fn spread_over(&mut self, nodes: &[NodeEntry]) -> Result<u32, Refusal> {
         self.nodes = nodes.iter().map(|entry| (entry.node, entry.clone())).collect();
         self.incarnations.clear();
+        self.topology = Topology::default();
         self.pools.clear();
         let count = u32::try_from(self.nodes.len()).unwrap_or(u32::MAX);
         let mut turn = self.nodes.keys().map(|id| ReplicaId { node: *id, incarnation: 0 }).cycle();

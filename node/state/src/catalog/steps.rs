@@ -51,7 +51,8 @@ impl Catalog {
     fn close_all(&self, topic: &TopicEntry) -> Vec<(ShardId, Command)> {
         let close = |shard| (shard, Command::ClosePartitions { topic: topic.id });
         let forget = |shard: &ShardId| (*shard, Command::ForgetTopic { topic: topic.id });
-        topic.by_shard().into_keys().map(close).chain(self.slot_shards.iter().map(forget)).collect()
+        let left = topic.by_shard().into_keys().filter(|shard| self.shards.contains_key(shard));
+        left.map(close).chain(self.slot_shards.iter().map(forget)).collect()
     }
 
     /// Returns an open command for each shard. Partitions that are already open adopt its settings

@@ -8,6 +8,7 @@ use waymark_proto::stored::{self, stored_command::Kind};
 
 use super::DecodeError;
 use super::access::{stored_change, stored_record};
+use super::topology;
 use super::values::{node, replica, stored_node, stored_replica, topic, topic_bytes};
 use crate::access::AuditRecord;
 use crate::command::CatalogCommand;
@@ -64,6 +65,7 @@ pub(super) fn to_stored(command: &CatalogCommand) -> Option<Kind> {
             Kind::ActivateFeatures(stored::ActivateFeatures { names: features.names() })
         }
         CatalogCommand::Access(change) => Kind::Access(stored_change(change)),
+        CatalogCommand::Topology(change) => Kind::Topology(topology::stored_change(change.clone())),
         CatalogCommand::Audited(record, command) => stored_audited(record, command),
         CatalogCommand::CreateTopic { .. } => stored_create(command)?,
         CatalogCommand::AlterTopic { .. } => stored_alter(command)?,
@@ -250,6 +252,7 @@ impl fmt::Display for CatalogCommand {
             }
             Self::ActivateFeatures { features } => write!(f, "activate the features {features}"),
             Self::Access(_) => f.write_str("change ACLs, a user or a quota"),
+            Self::Topology(_) => f.write_str("change the nodes or the homes of replicas"),
             Self::Audited(_, command) => command.fmt(f),
             Self::AllocateProducerIds { node, count } => {
                 write!(f, "give node {node} {count} producer ids")

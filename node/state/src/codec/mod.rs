@@ -12,6 +12,7 @@ mod compaction;
 pub(crate) mod group_commands;
 pub(crate) mod group_values;
 mod shard_commands;
+pub(crate) mod topology;
 pub(crate) mod values;
 
 use std::fmt;
@@ -193,6 +194,7 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
             catalog(Catalog::AllocateProducerIds { node: NodeId(it.node), count: it.count })
         }
         Kind::Access(it) => catalog(Catalog::Access(access::change(it)?)),
+        Kind::Topology(it) => catalog(Catalog::Topology(topology::change(it)?)),
         Kind::Audited(it) => catalog(audited(*it)?),
         Kind::ActivateFeatures(it) => {
             catalog(Catalog::ActivateFeatures { features: Features::from_names(it.names)? })

@@ -2,6 +2,7 @@
 
 use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ShardId, TopicId};
 
+use super::topology::TopologyChange;
 use crate::access::{AccessChange, AuditRecord};
 use crate::feature::Features;
 use crate::topic_config::KeySet;
@@ -150,6 +151,8 @@ pub enum CatalogCommand {
     },
     /// Change ACLs, a user or a quota.
     Access(AccessChange),
+    /// Change the nodes, or the homes of replicas.
+    Topology(TopologyChange),
     /// Apply another command and, if it changes anything, add a record to the history.
     Audited(AuditRecord, Box<CatalogCommand>),
     /// Allocate a range of producer ids to a node.

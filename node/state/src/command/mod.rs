@@ -2,9 +2,11 @@
 //! the state has no other input (S16, S18). Never applies a command.
 
 mod catalog;
+mod topology;
 
 use bytes::Bytes;
 pub use catalog::{CatalogCommand, NodeEntry, ShardEntry};
+pub use topology::{MoveReason, NodeInfo, PlannedMove, TopologyChange};
 use waymark_proto::ids::{TopicId, TopicPartition};
 
 use super::compaction::{CompactionEntry, CompactionSettings};

@@ -4,6 +4,7 @@
 use waymark_proto::ids::{NodeId, ShardId, TopicId, TopicPartition};
 
 use crate::access::AccessRow;
+use crate::catalog::Topology;
 use crate::reply::Row;
 use crate::shard::ShardState;
 
@@ -28,6 +29,7 @@ enum About {
     Incarnations(NodeId),
     Successor(String),
     Access(AccessRow),
+    Topology,
 }
 
 impl ShardState {
@@ -60,6 +62,7 @@ impl ShardState {
             all.extend(catalog.incarnations.keys().map(|id| About::Incarnations(*id)));
             all.extend(catalog.successors.keys().cloned().map(About::Successor));
             all.extend(catalog.access.rows().map(About::Access));
+            all.extend((catalog.topology != Topology::default()).then_some(About::Topology));
         }
         all
     }
@@ -103,6 +106,7 @@ impl ShardState {
             (About::Incarnations(id), Some(catalog)) => catalog.dirty.incarnations.extend([id]),
             (About::Successor(name), Some(catalog)) => catalog.dirty.successors.extend([name]),
             (About::Access(row), Some(catalog)) => catalog.access.dirty.extend([row]),
+            (About::Topology, Some(catalog)) => catalog.dirty.topology = true,
             // Only shard 0 lists them.
             (_, None) => {}
         }

@@ -23,6 +23,7 @@ pub(super) const ACL: u8 = 16;
 pub(super) const USER: u8 = 17;
 pub(super) const QUOTA: u8 = 18;
 pub(super) const AUDIT_RECORD: u8 = 19;
+pub(super) const TOPOLOGY: u8 = 20;
 
 /// A key being written.
 pub(super) struct KeyWriter(Vec<u8>);

@@ -23,6 +23,7 @@
 //! | 17 | name | a user's credentials | shard 0, until it is removed |
 //! | 18 | entity | its quotas | shard 0, until it is removed |
 //! | 19 | number | a record of the history | shard 0, until newer records evict it |
+//! | 20 | – | the phases of nodes, and the moves of replicas | shard 0, from their first change on |
 //!
 //! Tags from 64 upward are reserved for other layers.
 
@@ -43,6 +44,7 @@ mod producer;
 mod shard_entry;
 mod successor;
 mod topic;
+mod topology;
 
 pub use partition::PartitionExtent;
 use waymark_proto::ids::ShardId;
@@ -107,6 +109,7 @@ impl ShardState {
             features::drain(state, &mut rows);
             successor::drain(state, &mut rows);
             access::drain(&mut state.access, &mut rows);
+            topology::drain(state, &mut rows);
         }
         rows
     }
@@ -148,6 +151,7 @@ impl ShardState {
             (key::INCARNATIONS, Some(state)) => incarnations::load(state, key, value),
             (key::FEATURES, Some(state)) => features::load(state, key, value),
             (key::SUCCESSOR, Some(state)) => successor::load(state, key, value),
+            (key::TOPOLOGY, Some(state)) => topology::load(state, key, value),
             (key::ACL..=key::AUDIT_RECORD, Some(state)) => {
                 access::load(&mut state.access, *tag, key, value)
             }
@@ -157,7 +161,7 @@ impl ShardState {
                 | key::SHARD_ENTRY
                 | key::INCARNATIONS
                 | key::FEATURES
-                | key::SUCCESSOR..=key::AUDIT_RECORD,
+                | key::SUCCESSOR..=key::TOPOLOGY,
                 None,
             ) => Err(misplaced),
             (other, _) => Err(RowError::UnknownFamily(Some(other))),

@@ -451,6 +451,7 @@ fn of_catalog() -> impl Strategy<Value = Command> {
             CatalogCommand::ReplicaReplaced { shard: ShardId(shard), replica }
         }),
         1 => Just(CatalogCommand::ActivateFeatures { features: Features::all() }),
+        8 => super::arbitrary_topology::any_topology_change().prop_map(CatalogCommand::Topology),
         3 => audited(prop_oneof![3 => any_change().prop_map(CatalogCommand::Access), 1 => add()]),
         1 => (1_u32..4, -1_i32..1_000).prop_map(|(node, count)| {
             CatalogCommand::AllocateProducerIds { node: NodeId(node), count }

@@ -8,6 +8,7 @@ use proptest::test_runner::{Config, TestCaseResult, TestRunner};
 use waymark_proto::ids::{ShardId, TopicPartition};
 
 pub(crate) mod arbitrary;
+mod arbitrary_topology;
 mod effects;
 mod kafka_compatibility;
 

@@ -196,6 +196,8 @@ impl ClusterAdmin for Fake {
         BTreeMap::new()
     }
 
+    async fn learn_epochs(&self) {}
+
     async fn until_led(&self, _: &[TopicId], deadline: Instant) {
         if self.contents.lock().isolated {
             sleep_until(deadline).await;

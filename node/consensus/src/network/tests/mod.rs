@@ -32,7 +32,7 @@ use waymark_node_storage::raft_record as record;
 use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ShardId, TopicPartition};
 use waymark_proto::transport::{BoxedIo, Connecting, Dial, Purpose, server};
 
-use super::ConfiguredNode;
+use super::NodeInfo;
 use super::{
     DiskSpace, HeartbeatInfo, HelloAnswer, Network, NetworkOptions, OffsetStatus, PeerHandler,
     PullHeld, RaftRpc, RequestRefused, SegmentFiles, ShardNetwork, SpaceLevel,
@@ -181,7 +181,7 @@ impl PeerHandler for FakeHost {
             callers_disk: 0,
             features: Features::all(),
             needed: Features::NONE,
-            members: Vec::new(),
+            ..HelloAnswer::default()
         }
     }
     async fn accept_cluster(&self, cluster: ClusterId, _: Features) -> Result<(), RequestRefused> {
@@ -287,12 +287,13 @@ impl Nodes {
     }
 }
 
-fn configured() -> Vec<ConfiguredNode> {
-    let node = |id: u32| ConfiguredNode {
+fn configured() -> Vec<NodeInfo> {
+    let node = |id: u32| NodeInfo {
         node: NodeId(id),
         rack: String::new(),
         client_address: String::new(),
         peer_address: address(id),
+        ..NodeInfo::default()
     };
     (1..=3).map(node).collect()
 }

@@ -6,7 +6,7 @@
 //!
 //! An entry suffices, without reinitializing the shard: a replica uses the newest membership in its
 //! log, so the survivors elect a leader, which then replaces every lost replica
-//! (`replica_replacement`).
+//! (`membership`).
 
 pub(crate) mod held_checkpoint;
 mod replay;
@@ -29,7 +29,7 @@ use self::replay::{Replayed, newest, open_partitions, read_catalog, replay};
 pub use self::replay::{list_forgotten, topic_names};
 pub use self::voter_state::VoterState;
 use self::voter_state::voter_state;
-use crate::network::{ConfiguredNode, Network, NetworkOptions};
+use crate::network::{Network, NetworkOptions, NodeInfo};
 use crate::node::identity::Identity;
 use crate::raft::membership::{RaftMembership, encode_membership};
 use crate::raft::types::{BoxError, RaftNode};
@@ -160,8 +160,8 @@ pub struct OfflineNode<'a> {
     pub journal: &'a Journal,
     /// Its store.
     pub store: &'a Store,
-    /// All nodes of the cluster.
-    pub nodes: &'a [ConfiguredNode],
+    /// The configured nodes. The identity lists those that have joined since.
+    pub nodes: &'a [NodeInfo],
     /// Opens connections to them.
     pub dial: Arc<dyn Dial>,
     /// Network limits and timeouts.
@@ -213,6 +213,9 @@ impl Recovery {
         let (nodes, dial) = (parts.nodes.to_vec(), Arc::clone(&parts.dial));
         let network = Network::new(here.node, nodes, dial, parts.network.clone());
         network.set_cluster(parts.identity.cluster);
+        if let Some(nodes) = &parts.identity.nodes {
+            network.directory().adopt(nodes.clone());
+        }
         let (mut voters, mut unasked) = (BTreeMap::new(), None);
         for replica in all {
             let condition = match replica == here {

@@ -22,7 +22,7 @@ use waymark_node_storage::shard_store::{Store, StoreError};
 use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ReplicaKey, ShardId};
 use waymark_proto::transport::Dial;
 
-use crate::network::{ConfiguredNode, Network, NetworkOptions};
+use crate::network::{Network, NetworkOptions, NodeInfo};
 use crate::node::identity::Identity;
 use crate::raft::membership::{RaftMembership, encode_stored_membership};
 use crate::raft::types::{Membership, RaftNode, to_raft_log_id};
@@ -77,7 +77,7 @@ pub struct RestorePlan {
     /// How it differs from the backup.
     pub changes: RestoreChanges,
     node: NodeId,
-    nodes: Vec<ConfiguredNode>,
+    nodes: Vec<NodeInfo>,
     /// The shards with a replica on this node.
     shards: Vec<(ShardManifest, ShardState)>,
 }
@@ -90,7 +90,7 @@ impl RestorePlan {
     pub fn new(
         backup: &Backup,
         node: NodeId,
-        nodes: Vec<ConfiguredNode>,
+        nodes: Vec<NodeInfo>,
         options: &RestoreOptions,
     ) -> Result<Self, RestoreError> {
         let entries = nodes.iter().map(|it| NodeEntry {
@@ -175,7 +175,8 @@ impl RestorePlan {
             log.save_vote(Vote { term: applied.term + 1, voted_for, committed: false }).await?;
         }
         let (journal, floors, features) = (Some(journal.id()), BTreeMap::new(), catalog.features());
-        let identity = Identity { node, cluster, journal, incarnation: 0, floors, features };
+        let identity =
+            Identity { node, cluster, journal, incarnation: 0, floors, features, nodes: None };
         Ok(identity.save(disk).await?)
     }
 }

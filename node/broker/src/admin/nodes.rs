@@ -1,0 +1,163 @@
+//! Interface of the broker for changes of the cluster's nodes, and for the moves that follow.
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use tokio::time::Instant;
+pub use waymark_node_state::catalog::NodePhase;
+pub use waymark_node_state::command::MoveReason;
+use waymark_proto::failure::Failure;
+use waymark_proto::ids::{NodeId, ShardId};
+
+use super::{ConfigOperation, NodeView};
+
+/// What an operator asks of the cluster. Each change may be repeated.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ClusterChange {
+    /// Move the leaderships away from a node, so that it may stop.
+    Drain(NodeId),
+    /// Let a drained node lead again.
+    Undrain(NodeId),
+    /// Move all replicas away from nodes, and then reject those nodes.
+    Remove {
+        /// The nodes.
+        nodes: Vec<NodeId>,
+        /// The node that takes each replica of which it has none yet.
+        successor: Option<NodeId>,
+    },
+    /// Cancel the removal of a node, even a finished one.
+    Add(NodeId),
+    /// Remove the nodes with ids above this one, and cancel the removal of the others.
+    Resize(u32),
+    /// Change the replication factor of all topics, and groups, that have a certain one.
+    Replication {
+        /// Their factor.
+        from: u32,
+        /// Their new factor. The same factor cancels a rise.
+        to: u32,
+    },
+    /// Change the automatic balance. With neither setting, resume it and let it move the leaders
+    /// that operators have chosen.
+    Balance {
+        /// Whether it begins no further move.
+        is_paused: Option<bool>,
+        /// Bytes per second of each move; 0 restores the configured rate.
+        rate: Option<u64>,
+    },
+    /// Abandon a move of the automatic balance, and pause that.
+    Cancel(u64),
+}
+
+/// The nodes, what they hold, and what moves between them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ClusterLayout {
+    /// All nodes by id, the removed ones too.
+    pub nodes: Vec<NodeLayout>,
+    /// The pools, by replication factor.
+    pub pools: Vec<PoolLayout>,
+    /// The moves that have begun, then the planned ones in their order.
+    pub moves: Vec<MoveStatus>,
+    /// The estimated time until all of them have ended.
+    pub time_left: Duration,
+    /// Whether the automatic balance is paused. Its moves are not planned then.
+    pub is_paused: bool,
+    /// Bytes per second of each move.
+    pub rate: u64,
+    /// What holds planned work up, with the cure.
+    pub obstacles: Vec<String>,
+    /// Whether no node joins or leaves, no pool changes, and no replica or leader has to move.
+    pub is_settled: bool,
+}
+
+/// A node and its share.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeLayout {
+    /// The node.
+    pub view: NodeView,
+    /// Its phase.
+    pub phase: NodePhase,
+    /// Whether it is removed, and may join again.
+    pub may_return: bool,
+    /// Whether it has been in contact recently.
+    pub is_alive: bool,
+    /// Whether it votes in the catalog's shard.
+    pub is_catalog_voter: bool,
+    /// The number of other shards in which it votes.
+    pub shards: u32,
+    /// The number of those that it leads.
+    pub led_shards: u32,
+    /// Bytes of its segments; `None` if it has not told them lately.
+    pub bytes: Option<u64>,
+    /// Free bytes of its disk; `None` likewise.
+    pub free_bytes: Option<u64>,
+    /// Why a draining node must not stop yet.
+    pub must_run_because: Option<String>,
+}
+
+/// The shards of one replication factor.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PoolLayout {
+    /// The factor.
+    pub replication: u32,
+    /// The factor that it is to get. A pool takes a lower one at once, and a higher one at the end.
+    pub target: u32,
+    /// The number of its shards.
+    pub shards: u32,
+    /// The number of those that do not have `target` replicas yet.
+    pub changing_shards: u32,
+}
+
+/// How far a move has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MoveStep {
+    /// It has not begun.
+    Planned,
+    /// The targets start their replicas, and the leader writes a checkpoint for them.
+    Starting,
+    /// The targets pull segments.
+    Copying,
+    /// The targets take the latest entries, and then replace the old voters.
+    CatchingUp,
+    /// The leader has yet to abandon it.
+    Cancelling,
+}
+
+/// A move of a shard's replicas.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MoveStatus {
+    /// Its id, once it has begun.
+    pub id: Option<u64>,
+    /// The shard.
+    pub shard: ShardId,
+    /// The nodes that lose a voter.
+    pub from: Vec<NodeId>,
+    /// The nodes that get one.
+    pub to: Vec<NodeId>,
+    /// Why.
+    pub reason: MoveReason,
+    /// How far it has come.
+    pub step: MoveStep,
+    /// The bytes that all its targets need.
+    pub bytes: u64,
+    /// The bytes that they have.
+    pub copied_bytes: u64,
+    /// Bytes per second, once they are measured.
+    pub rate: Option<u64>,
+    /// The estimated time until it ends, its wait for other moves included.
+    pub time_left: Duration,
+}
+
+/// Changes of the nodes. The cluster carries them out by itself, whatever becomes of the caller.
+#[async_trait]
+pub trait NodeAdmin: Send + Sync + Debug + 'static {
+    /// Describes the nodes and the moves.
+    async fn layout(&self, deadline: Instant) -> Result<ClusterLayout, Failure>;
+
+    /// Begins a change, and returns the layout that follows from it. A dry run returns the same.
+    async fn change_cluster(
+        &self,
+        change: ClusterChange,
+        operation: ConfigOperation,
+    ) -> Result<ClusterLayout, Failure>;
+}

@@ -1,0 +1,163 @@
+//! Checks an operator's change on a copy of the catalog, and only then proposes it (S28). The
+//! catalog checks it again, but does not know which nodes answer or how full they are.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use tokio::time::Instant;
+use waymark_node_state::catalog::NodePhase;
+use waymark_node_state::command::{MoveReason, TopologyChange};
+use waymark_node_state::feature::InactiveFeature;
+use waymark_node_state::{Catalog, CatalogCommand, Feature};
+use waymark_proto::failure::{Failure, FailureCode};
+
+use super::layout::{check_stop, obstacles};
+use super::planner::BalancePlan;
+use super::view::Observations;
+use crate::admin::{ClusterChange, ClusterLayout, ConfigOperation, NodeAdmin};
+use crate::refusal::failure;
+use crate::{Broker, BrokerCore};
+
+/// Without a quorum, the layout comes from the local catalog after this time.
+const BARRIER_TIME: Duration = Duration::from_secs(2);
+/// At a lower rate, a pull would look stalled between two of its chunks.
+const LEAST_RATE: u64 = 64 << 10;
+
+#[async_trait]
+impl NodeAdmin for Broker {
+    async fn layout(&self, deadline: Instant) -> Result<ClusterLayout, Failure> {
+        let core = &self.core;
+        let is_newest =
+            core.catalog_barrier(deadline.min(Instant::now() + BARRIER_TIME)).await.is_ok();
+        let (catalog, seen) = core.survey().await?;
+        let plan = match core.is_active(Feature::Elastic) {
+            true => core.plan_for(&catalog, &seen).await,
+            false => BalancePlan::default(),
+        };
+        let mut layout = core.layout_of(&catalog, &seen, &plan);
+        if !is_newest {
+            let why = "the catalog has no majority, or this node does not reach it: see `waymark cluster health`";
+            layout.obstacles.insert(0, why.to_owned());
+            layout.is_settled = false;
+        }
+        Ok(layout)
+    }
+
+    async fn change_cluster(
+        &self,
+        change: ClusterChange,
+        operation: ConfigOperation,
+    ) -> Result<ClusterLayout, Failure> {
+        let (core, deadline) = (&self.core, operation.deadline);
+        // A node without a catalog says why, where a barrier would only time out.
+        core.catalog(|_| ())?;
+        core.catalog_barrier(deadline).await?;
+        if !core.is_active(Feature::Elastic) {
+            return Err(failure(
+                FailureCode::Unsupported,
+                InactiveFeature(Feature::Elastic).to_string(),
+            ));
+        }
+        let refused = |why: String| failure(FailureCode::InvalidArgument, why);
+        let (mut catalog, seen) = core.survey().await?;
+        let entries = entries_of(change, &catalog, &seen).map_err(refused)?;
+        let mut needs_homes = false;
+        for entry in &entries {
+            let before = catalog.metadata_version();
+            catalog.change_topology(entry.clone()).map_err(|it| refused(it.to_string()))?;
+            needs_homes |= adds_replicas(entry) && catalog.metadata_version() != before;
+        }
+        let plan = core.plan_for(&catalog, &seen).await;
+        if needs_homes && let Some(obstacle) = obstacles(&catalog, &seen, &plan).pop() {
+            return Err(refused(obstacle));
+        }
+        for entry in entries.into_iter().filter(|_| !operation.validate_only) {
+            let command = self.audited(CatalogCommand::Topology(entry));
+            core.change_catalog(command, FailureCode::InvalidArgument, deadline).await?;
+        }
+        Ok(core.layout_of(&catalog, &seen, &plan))
+    }
+}
+
+impl BrokerCore {
+    /// Asks every node now, because one that has just stopped has not timed out yet.
+    async fn survey(&self) -> Result<(Catalog, Observations), Failure> {
+        let silent = self.unreachable_peers().await;
+        let mut seen = self.observe();
+        seen.live.retain(|node, _| !silent.contains(node));
+        seen.locations.values_mut().for_each(|location| location.mark_silent(&silent));
+        Ok((self.catalog(Catalog::clone)?, seen))
+    }
+}
+
+fn adds_replicas(entry: &TopologyChange) -> bool {
+    match entry {
+        TopologyChange::SetReplication { from, to } => to > from,
+        entry => matches!(entry, TopologyChange::Remove { .. }),
+    }
+}
+
+fn entries_of(
+    change: ClusterChange,
+    catalog: &Catalog,
+    seen: &Observations,
+) -> Result<Vec<TopologyChange>, String> {
+    Ok(vec![match change {
+        ClusterChange::Drain(node) => {
+            if catalog.node_phase(node) == Some(NodePhase::Active) {
+                check_stop(catalog, seen, node)?;
+            }
+            TopologyChange::Drain(node)
+        }
+        ClusterChange::Undrain(node) => TopologyChange::Undrain(node),
+        ClusterChange::Remove { nodes, successor } => TopologyChange::Remove { nodes, successor },
+        ClusterChange::Add(node) => TopologyChange::Add(vec![node]),
+        ClusterChange::Resize(last) => {
+            let all = catalog.node_records().into_iter().map(|record| record.info.node);
+            let (kept, nodes): (_, Vec<_>) = all.partition(|node| node.0 <= last);
+            let removal =
+                (!nodes.is_empty()).then_some(TopologyChange::Remove { nodes, successor: None });
+            return Ok([TopologyChange::Add(kept)].into_iter().chain(removal).collect());
+        }
+        ClusterChange::Replication { from, to } => TopologyChange::SetReplication { from, to },
+        ClusterChange::Balance { rate: Some(rate @ 1..LEAST_RATE), .. } => {
+            return Err(format!(
+                "a move needs at least 64 KiB a second, not {rate} bytes: give a unit, as in 32MiB"
+            ));
+        }
+        ClusterChange::Balance { is_paused: None, rate: None } => {
+            TopologyChange::SetBalance { is_paused: Some(false), rate: None, unpins: true }
+        }
+        ClusterChange::Balance { is_paused, rate } => {
+            TopologyChange::SetBalance { is_paused, rate, unpins: false }
+        }
+        ClusterChange::Cancel(id) => return cancellation(catalog, id),
+    }])
+}
+
+/// The next plan would begin a cancelled move again, so its reason has to go too.
+fn cancellation(catalog: &Catalog, id: u64) -> Result<Vec<TopologyChange>, String> {
+    let Some(moving) = catalog.moves().find(|it| it.id == id) else {
+        return Err(format!("no move {id} is running: see `waymark cluster moves`"));
+    };
+    let cure = match moving.reason {
+        MoveReason::Rack | MoveReason::Balance => {
+            let pause =
+                TopologyChange::SetBalance { is_paused: Some(true), rate: None, unpins: false };
+            return Ok(vec![pause, TopologyChange::CancelMove(id)]);
+        }
+        MoveReason::Repair | MoveReason::Removal => {
+            let node = moving.removing.first().copied().unwrap_or_default();
+            format!("`waymark cluster add {node}` cancels the removal to which it belongs")
+        }
+        MoveReason::Replication => {
+            let factor = catalog.shard(moving.shard).map_or(0, |entry| entry.replication);
+            let before = catalog.voters_of(moving.shard).len();
+            format!(
+                "`waymark cluster replication {factor} --to {before}` takes back the change to which it belongs"
+            )
+        }
+        MoveReason::Catalog => "it copies nothing, and ends within seconds".to_owned(),
+    };
+    Err(format!("move {id} cannot be cancelled alone: {cure}"))
+}

@@ -1,0 +1,165 @@
+//! Follows the moves that have begun: their bytes, their rates, and those that stand still. Every
+//! node does that for itself, from its peers' reports.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use waymark_node_consensus::enumerated;
+use waymark_node_state::Feature;
+use waymark_node_state::catalog::{Move, NodePhase};
+use waymark_proto::ids::ShardId;
+
+use super::view::Observations;
+use crate::admin::{MoveStatus, MoveStep, Problem};
+use crate::{Broker, BrokerCore};
+
+/// A move that has copied nothing for so long is a problem.
+const STALL: Duration = Duration::from_secs(60);
+/// A rate is measured over at least this time, because reports come once a second.
+const RATE_TIME: Duration = Duration::from_secs(4);
+
+/// What this node has seen of a move.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct MoveProgress {
+    shard: ShardId,
+    bytes_left: u64,
+    progressed: Instant,
+    /// The time and the copied bytes from which the next rate is measured.
+    sample: (Instant, u64),
+    pub(super) rate: Option<u64>,
+}
+
+/// The moves that have begun, for metrics.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct MoveStats {
+    /// Their number.
+    pub running: usize,
+    /// The number of those that stand still.
+    pub stalled: usize,
+    /// The bytes that they have yet to copy.
+    pub bytes_left: u64,
+}
+
+/// Describes a move, but for its rate and its time.
+pub(super) fn status_of(moving: &Move, seen: &Observations) -> MoveStatus {
+    let shard = moving.shard;
+    let bytes = seen.of_shard(shard).bytes * moving.adding.len() as u64;
+    let copied_bytes = moving.targets().map(|node| seen.copied(shard, node)).sum();
+    let pulls =
+        moving.targets().any(|node| seen.usage(shard, node).is_some_and(|it| it.lacking.is_some()));
+    let step = match copied_bytes {
+        _ if moving.is_cancelled => MoveStep::Cancelling,
+        _ if pulls => MoveStep::Copying,
+        0 if bytes > 0 => MoveStep::Starting,
+        _ => MoveStep::CatchingUp,
+    };
+    MoveStatus {
+        id: Some(moving.id),
+        shard,
+        from: moving.removing.clone(),
+        to: moving.targets().collect(),
+        reason: moving.reason,
+        step,
+        bytes,
+        copied_bytes,
+        rate: None,
+        time_left: Duration::ZERO,
+    }
+}
+
+impl MoveProgress {
+    fn after(before: Option<&Self>, status: &MoveStatus) -> Self {
+        let (now, copied) = (Instant::now(), status.copied_bytes);
+        let (shard, bytes_left) = (status.shard, status.bytes - copied);
+        let mut next =
+            Self { shard, bytes_left, progressed: now, sample: (now, copied), rate: None };
+        let Some(before) = before else { return next };
+        if bytes_left >= before.bytes_left || status.step != MoveStep::Copying {
+            next.progressed = before.progressed;
+        }
+        let (elapsed, gained) = (now - before.sample.0, copied.saturating_sub(before.sample.1));
+        match status.step {
+            MoveStep::Copying if elapsed < RATE_TIME => {
+                (next.sample, next.rate) = (before.sample, before.rate)
+            }
+            MoveStep::Copying => {
+                next.rate = (u128::from(gained) * 1_000 / elapsed.as_millis()).try_into().ok()
+            }
+            _ => {}
+        }
+        next
+    }
+
+    fn is_stalled(&self) -> bool {
+        self.progressed.elapsed() >= STALL
+    }
+}
+
+impl Broker {
+    /// Returns what this node has seen of the cluster's moves.
+    #[must_use]
+    pub fn move_stats(&self) -> MoveStats {
+        let moves = self.core.moves.lock();
+        MoveStats {
+            running: moves.len(),
+            stalled: moves.values().filter(|it| it.is_stalled()).count(),
+            bytes_left: moves.values().map(|it| it.bytes_left).sum(),
+        }
+    }
+}
+
+impl BrokerCore {
+    pub(super) fn follow_moves(&self) {
+        let moves: Vec<Move> = self.catalog(|it| it.moves().cloned().collect()).unwrap_or_default();
+        let mut followed = BTreeMap::new();
+        if !moves.is_empty() {
+            let (seen, before) = (self.observe(), self.moves.lock());
+            let progress =
+                |it: &Move| (it.id, MoveProgress::after(before.get(&it.id), &status_of(it, &seen)));
+            followed.extend(moves.iter().map(progress));
+        }
+        *self.moves.lock() = followed;
+    }
+
+    pub(crate) fn stalled_moves(&self) -> Vec<Problem> {
+        let problem = |(id, it): (&u64, &MoveProgress)| {
+            let (shard, seconds) = (it.shard, it.progressed.elapsed().as_secs());
+            let what = format!("it has made no progress for {seconds} s");
+            let remedy = "Check the nodes that `waymark cluster moves` names, and the log of the shard's leader";
+            Problem::with_remedy(format!("move {id} of shard {shard}"), what, remedy)
+        };
+        self.moves.lock().iter().filter(|(_, it)| it.is_stalled()).map(problem).collect()
+    }
+
+    /// Returns the notes on nodes that are not active, on moves, and on groups without a copy.
+    pub(crate) fn balance_notes(&self) -> Vec<Problem> {
+        let notes = self.catalog(|catalog| {
+            let mut notes = Vec::new();
+            for node in catalog.nodes().map(|entry| entry.node) {
+                let message = match catalog.node_phase(node) {
+                    Some(NodePhase::Joining) => "it is joining, and copies the catalog".to_owned(),
+                    Some(NodePhase::Draining) => format!("it is drained until `waymark cluster undrain {node}`"),
+                    Some(NodePhase::Leaving) => "it is leaving: `waymark cluster moves` shows how far".to_owned(),
+                    _ => continue,
+                };
+                notes.push(Problem { subject: format!("node {node}"), message });
+            }
+            let mut note = |subject: &str, message: &str| notes.push(Problem { subject: subject.into(), message: message.into() });
+            if catalog.moves().next().is_some() {
+                let shards = enumerated("shard", catalog.moves().map(|it| it.shard));
+                note(&shards, "replicas are moving: `waymark cluster moves` shows how far");
+            }
+            if catalog.balance().is_paused {
+                note("balance", "it is paused until `waymark cluster balance --resume`");
+            }
+            let of_groups = catalog.slot_shard(0).and_then(|shard| catalog.shard(shard));
+            let could_have = catalog.nodes().count().min(self.options.cluster.replication as usize);
+            if could_have >= 3 && of_groups.is_some_and(|it| catalog.wanted_replicas(it) == 1) {
+                note("groups", "their offsets have one copy, as have the topics from before the cluster grew. Run `waymark cluster replication 1 --to 3`");
+            }
+            notes
+        });
+        notes.ok().filter(|_| self.is_active(Feature::Elastic)).unwrap_or_default()
+    }
+}

@@ -1,0 +1,195 @@
+//! Combines the catalog and the nodes' reports into what a plan needs. Never decides anything.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use waymark_node_consensus::{DiskSpace, ReplicaUsage};
+use waymark_node_state::Catalog;
+use waymark_node_state::catalog::NodePhase;
+use waymark_node_state::command::ShardEntry;
+use waymark_proto::ids::{NodeId, ShardId};
+
+use crate::BrokerCore;
+use crate::cluster::{ShardLocation, shard_sizes};
+
+/// The cluster as it will be once the moves that have begun have ended.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct ClusterView {
+    /// All nodes but the removed ones.
+    pub(super) nodes: BTreeMap<NodeId, NodeFacts>,
+    /// All shards but the catalog's.
+    pub(super) shards: Vec<ShardFacts>,
+    pub(super) catalog_voters: Vec<NodeId>,
+    pub(super) is_paused: bool,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct NodeFacts {
+    pub(super) rack: String,
+    pub(super) phase: NodePhase,
+    pub(super) successor: Option<NodeId>,
+    pub(super) is_alive: bool,
+    /// The bytes that its disk can still take above `store.min_free_bytes`.
+    pub(super) room: u64,
+    /// The bytes of segments that its disk can hold in all.
+    pub(super) capacity: u64,
+}
+
+impl NodeFacts {
+    pub(super) fn takes_replicas(&self) -> bool {
+        self.is_alive && self.phase.takes_replicas()
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct ShardFacts {
+    pub(super) shard: ShardId,
+    pub(super) nodes: Vec<NodeId>,
+    /// The number of replicas that it is to have.
+    pub(super) wanted: usize,
+    pub(super) partitions: u64,
+    pub(super) bytes: u64,
+    pub(super) write_rate: u64,
+    /// The preferred leader.
+    pub(super) leader: NodeId,
+    pub(super) is_pinned: bool,
+}
+
+/// What a node that answers has reported.
+#[derive(Debug, Default)]
+pub(super) struct LiveNode {
+    pub(super) usage: BTreeMap<ShardId, ReplicaUsage>,
+    pub(super) disk: Option<Arc<DiskSpace>>,
+    pub(super) catalog_applied: Option<u64>,
+}
+
+impl LiveNode {
+    pub(super) fn bytes(&self) -> u64 {
+        self.usage.values().map(|usage| usage.bytes).sum()
+    }
+}
+
+/// All that this node knows beside the catalog. It is gathered before the catalog is locked.
+#[derive(Debug)]
+pub(super) struct Observations {
+    pub(super) live: BTreeMap<NodeId, LiveNode>,
+    pub(super) locations: BTreeMap<ShardId, ShardLocation>,
+}
+
+impl BrokerCore {
+    pub(super) fn observe(&self) -> Observations {
+        let peers = self.consensus.peers().into_iter();
+        let mut disks: BTreeMap<_, _> = peers.map(|(node, it)| (node, it.heartbeat.disk)).collect();
+        disks.insert(self.node, self.consensus.disk_room());
+        let others = self
+            .recent_reports()
+            .into_iter()
+            .map(|(node, it)| (node, it.usage, it.catalog_applied));
+        let live = others.chain([(self.node, self.consensus.usage(), None)]);
+        let live = live.map(|(node, usage, catalog_applied)| {
+            let usage = usage.into_iter().map(|it| (it.shard, it)).collect();
+            (node, LiveNode { usage, disk: disks.remove(&node).flatten(), catalog_applied })
+        });
+        Observations { live: live.collect(), locations: self.shard_locations() }
+    }
+}
+
+impl Observations {
+    pub(super) fn usage(&self, shard: ShardId, node: NodeId) -> Option<ReplicaUsage> {
+        self.live.get(&node)?.usage.get(&shard).copied()
+    }
+
+    /// Returns the usage of a shard's leader, or else of its largest replica.
+    pub(super) fn of_shard(&self, shard: ShardId) -> ReplicaUsage {
+        let Some(location) = self.locations.get(&shard) else { return ReplicaUsage::default() };
+        let all = location.voters.iter().filter_map(|node| self.usage(shard, *node));
+        let led = location.leader.and_then(|leader| self.usage(shard, leader));
+        led.or_else(|| all.max_by_key(|usage| usage.bytes)).unwrap_or_default()
+    }
+
+    /// Returns whether a shard cannot change its members now.
+    pub(super) fn is_stuck(&self, entry: &ShardEntry) -> bool {
+        !entry.initialized
+            || self.locations.get(&entry.shard).is_none_or(ShardLocation::lacks_majority)
+    }
+
+    /// Returns why the automatic balance must leave the cluster alone (S29).
+    pub(super) fn disturbance(&self, catalog: &Catalog) -> Option<String> {
+        let of_node =
+            |node: NodeId| match (catalog.node_phase(node)?, self.live.contains_key(&node)) {
+                (NodePhase::Joining, true) => Some(format!("node {node} is joining")),
+                (NodePhase::Joining, false) | (_, true) => None,
+                (_, false) => Some(format!(
+                    "node {node} does not answer: start it, or run `waymark cluster remove {node}`"
+                )),
+            };
+        let is_short = |(shard, it): &(&ShardId, &ShardLocation)| {
+            catalog.move_of(**shard).is_none()
+                && (it.leader.is_none() || it.in_sync.len() < it.voters.len())
+        };
+        catalog.nodes().find_map(|entry| of_node(entry.node)).or_else(|| {
+            let (shard, _) = self.locations.iter().find(is_short)?;
+            Some(format!("shard {shard} has a replica that is not in sync"))
+        })
+    }
+
+    pub(super) fn view(&self, catalog: &Catalog) -> ClusterView {
+        let sizes = shard_sizes(catalog);
+        let shard = |entry: &ShardEntry| {
+            let (shard, usage) = (entry.shard, self.of_shard(entry.shard));
+            ShardFacts {
+                shard,
+                nodes: future_voters(catalog, shard),
+                wanted: catalog.wanted_replicas(entry),
+                partitions: sizes.get(&shard).map_or(0, |count| count.unsigned_abs().into()),
+                bytes: usage.bytes,
+                write_rate: usage.write_rate,
+                leader: entry.initializer,
+                is_pinned: catalog.is_pinned(shard),
+            }
+        };
+        let nodes = catalog.nodes().filter_map(|it| Some((it.node, self.node(catalog, it.node)?)));
+        ClusterView {
+            nodes: nodes.collect(),
+            shards: catalog.shards().map(shard).collect(),
+            catalog_voters: future_voters(catalog, ShardId::CATALOG),
+            is_paused: catalog.balance().is_paused,
+        }
+    }
+
+    fn node(&self, catalog: &Catalog, node: NodeId) -> Option<NodeFacts> {
+        let (record, live) = (catalog.node_record(node)?, self.live.get(&node));
+        let disk = live.and_then(|live| live.disk.as_ref());
+        let free = disk.map_or(0, |disk| disk.free_bytes.saturating_sub(disk.min_free_bytes));
+        let (mut awaited, mut pulled) = (0, 0);
+        for shard in catalog.moves().filter(|it| it.adds(node)).map(|it| it.shard) {
+            let copied = self.copied(shard, node);
+            awaited += self.of_shard(shard).bytes - copied;
+            pulled += copied.saturating_sub(self.usage(shard, node).map_or(0, |it| it.bytes));
+        }
+        Some(NodeFacts {
+            rack: record.info.rack,
+            phase: record.phase,
+            successor: record.successor,
+            is_alive: live.is_some(),
+            room: free.saturating_sub(awaited),
+            capacity: free.saturating_add(live.map_or(0, LiveNode::bytes) + pulled),
+        })
+    }
+
+    /// Returns how many of a shard's bytes the target of a move has.
+    pub(super) fn copied(&self, shard: ShardId, target: NodeId) -> u64 {
+        let (bytes, own) =
+            (self.of_shard(shard).bytes, self.usage(shard, target).unwrap_or_default());
+        own.lacking.map_or(own.bytes.min(bytes), |lacking| bytes.saturating_sub(lacking))
+    }
+}
+
+fn future_voters(catalog: &Catalog, shard: ShardId) -> Vec<NodeId> {
+    let mut voters = catalog.voters_of(shard);
+    if let Some(moving) = catalog.move_of(shard).filter(|it| !it.is_cancelled) {
+        voters.retain(|node| !moving.removing.contains(node));
+        voters.extend(moving.targets());
+    }
+    voters
+}

@@ -1,0 +1,87 @@
+//! Keeps the leader epochs of partitions without a voter on this node. Each epoch stays with the
+//! leader that reported it, because clients ignore a leader whose epoch is too low (S30).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::future::join_all;
+use tokio::time::Instant;
+use waymark_node_consensus::{NodeReport, StatusRequest};
+use waymark_proto::ids::{NodeId, PartitionId, TopicId, TopicPartition};
+
+use crate::BrokerCore;
+use crate::routing::LeaderAndEpoch;
+
+/// A partition's epoch, and the leadership that it belongs to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct RemoteEpoch {
+    pub(crate) term: u64,
+    pub(crate) epoch: i32,
+    pub(crate) node: NodeId,
+}
+
+impl RemoteEpoch {
+    /// Returns whether this is the epoch of a leadership, or of a later one.
+    pub(super) fn covers(&self, leader: Option<NodeId>, term: u64) -> bool {
+        leader.is_some() && (self.term > term || (self.term, Some(self.node)) == (term, leader))
+    }
+}
+
+impl From<RemoteEpoch> for LeaderAndEpoch {
+    fn from(remote: RemoteEpoch) -> Self {
+        Self { node: Some(remote.node), epoch: remote.epoch }
+    }
+}
+
+impl BrokerCore {
+    pub(crate) fn remote_epoch(&self, at: TopicPartition) -> Option<RemoteEpoch> {
+        self.epochs.lock().get(&at).copied()
+    }
+
+    /// Records the epochs in a node's report. A late report never lowers one.
+    pub(super) fn note_epochs(&self, node: NodeId, report: &NodeReport) {
+        let remote = report
+            .led
+            .iter()
+            .filter(|led| !report.statuses.is_empty() && self.voting_replica(led.shard).is_none());
+        let terms: BTreeMap<_, _> = remote.map(|led| (led.shard, led.term)).collect();
+        for status in report.statuses.iter().take_while(|_| !terms.is_empty()) {
+            let Some(&term) = self.shard_of(status.at).ok().and_then(|it| terms.get(&it)) else {
+                continue;
+            };
+            let reported = RemoteEpoch { term, epoch: status.leader_epoch, node };
+            let mut epochs = self.epochs.lock();
+            let known = epochs.entry(status.at).or_insert(reported);
+            *known = reported.max(*known);
+        }
+    }
+
+    /// Asks each leader for the topics whose epochs are missing or belong to an earlier leader.
+    pub(super) async fn learn_epochs(&self, deadline: Instant) {
+        let mut remote = self.shard_locations();
+        remote.retain(|shard, _| self.voting_replica(*shard).is_none());
+        let mut lacking: BTreeMap<NodeId, BTreeSet<TopicId>> = BTreeMap::new();
+        let _no_catalog_yet = self.catalog(|catalog| {
+            remote.retain(|shard, _| catalog.shard(*shard).is_some());
+            let mut epochs = self.epochs.lock();
+            epochs.retain(|at, _| catalog.topic(at.topic).is_some());
+            for topic in catalog.topics().take_while(|_| !remote.is_empty()) {
+                for (number, shard) in (0..).zip(&topic.partition_shards) {
+                    let at = TopicPartition { topic: topic.id, partition: PartitionId(number) };
+                    if let Some(location) = remote.get(shard)
+                        && let Some(leader) = location.leader
+                        && !epochs.get(&at).is_some_and(|it| it.covers(Some(leader), location.term))
+                    {
+                        lacking.entry(leader).or_default().insert(topic.id);
+                    }
+                }
+            }
+        });
+        let asked = lacking.into_iter().filter(|(node, _)| *node != self.node);
+        let answers = asked.map(|(node, topics)| async move {
+            let topics = topics.into_iter().collect();
+            self.ask_peer(node, &StatusRequest { topics, ..StatusRequest::default() }, deadline)
+                .await
+        });
+        join_all(answers).await;
+    }
+}

@@ -1,0 +1,150 @@
+//! What a node reports about itself, its replicas and the partitions that it leads.
+
+use waymark_node_storage::raft_record::LogId;
+use waymark_proto::ids::{NodeId, ReplicaKey, ShardId, TopicId, TopicPartition};
+
+/// A request for a node's status report.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct StatusRequest {
+    /// Topics whose partitions to report.
+    pub topics: Vec<TopicId>,
+    /// Delays the response until the node has applied this index of the catalog.
+    pub catalog: Option<u64>,
+    /// A replica on that node whose condition to report.
+    pub replica: Option<ReplicaKey>,
+}
+
+/// A node's status report.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct NodeReport {
+    /// The version of its software.
+    pub version: String,
+    /// The shards that it leads and serves.
+    pub led: Vec<LedShard>,
+    /// The requested partitions that it leads.
+    pub statuses: Vec<PartitionStatus>,
+    /// Problems with its replicas.
+    pub issues: Vec<HealthIssue>,
+    /// Progress of replacement replicas in the shards that it leads.
+    pub catching: Vec<CatchUpProgress>,
+    /// Condition of the requested replica, once the node has determined it.
+    pub condition: Option<ReplicaCondition>,
+    /// Features that it supports. Sent as names, because it may run a newer version.
+    pub features: Vec<String>,
+    /// Names of the features that its disk requires.
+    pub needed_features: Vec<String>,
+    /// Informational notes for operators.
+    pub notes: Vec<Note>,
+    /// Whether all of its replicas are running and know their leader.
+    pub ready: bool,
+    /// Whether it has lost its disk, and waits for the catalog to admit the new one.
+    pub lost_disk: bool,
+    /// Whether it listens for Kafka's clients; `None` if its program does not say.
+    pub kafka_listener: Option<bool>,
+    /// Its settings of `[auth]` that all nodes should share; empty if its program does not say.
+    pub auth_settings: String,
+    /// The index up to which it has applied the catalog's log.
+    pub catalog_applied: Option<u64>,
+    /// The size and the growth of each running replica, by shard.
+    pub usage: Vec<ReplicaUsage>,
+}
+
+/// The size and the growth of a replica.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ReplicaUsage {
+    /// The replica's shard.
+    pub shard: ShardId,
+    /// Bytes of its segments.
+    pub bytes: u64,
+    /// Bytes that it applies per second, smoothed.
+    pub write_rate: u64,
+    /// The bytes that it has yet to pull, while it pulls.
+    pub lacking: Option<u64>,
+}
+
+/// Information for operators that does not indicate a problem.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Note {
+    /// The subject of the note.
+    pub subject: String,
+    /// Human-readable text.
+    pub message: String,
+}
+
+/// A problem with a replica.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HealthIssue {
+    /// The replica's shard.
+    pub shard: ShardId,
+    /// Human-readable description.
+    pub what: String,
+    /// Whether the replica can never run again and must be replaced.
+    pub never_runs: bool,
+}
+
+/// Whether a replica may run on its node.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ReplicaCondition {
+    /// The replica was replaced, or lived on an earlier disk.
+    pub replaced: bool,
+    /// Its last vote or the end of its log is in doubt.
+    pub doubtful: bool,
+    /// The last entry in its log.
+    pub last: Option<LogId>,
+    /// The highest index lost to damage at the end of its log, if known.
+    pub lost_to: Option<u64>,
+}
+
+/// Catch-up progress of a replacement replica.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CatchUpProgress {
+    /// The replica's shard.
+    pub shard: ShardId,
+    /// The replica's node.
+    pub node: NodeId,
+    /// The replica's matched index.
+    pub matched: u64,
+    /// The leader's last log index.
+    pub last: u64,
+}
+
+/// A shard, as reported by its leader.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LedShard {
+    /// The shard.
+    pub shard: ShardId,
+    /// The leader's term.
+    pub term: u64,
+    /// Nodes whose replicas are at or near the leader's applied index, the leader included. Sorted.
+    pub in_sync: Vec<NodeId>,
+    /// Whether a quorum is known to have answered the leader lately.
+    pub followed: bool,
+}
+
+/// A partition's status on its leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PartitionStatus {
+    /// The partition.
+    pub at: TopicPartition,
+    /// Its leader epoch.
+    pub leader_epoch: i32,
+    /// Its first offset.
+    pub log_start: i64,
+    /// Its first offset that is not committed.
+    pub high_watermark: i64,
+    /// Bytes of its segments.
+    pub bytes: u64,
+    /// `None` if the topic is not compacted.
+    pub compaction: Option<CompactionStatus>,
+}
+
+/// The backlog and the last pass of a compacted partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CompactionStatus {
+    /// The furthest end of a pass.
+    pub clean_to: i64,
+    /// Bytes of the segments above it, the active one included.
+    pub dirty_bytes: u64,
+    /// The time at which the last pass ended, Unix ms.
+    pub last_pass_ms: Option<i64>,
+}
