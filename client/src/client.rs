@@ -40,6 +40,8 @@ pub struct Client {
 struct ClientShared {
     config: ClientConfig,
     bootstrap: Vec<Arc<str>>,
+    /// Further addresses of nodes, which are tried last.
+    fallbacks: parking_lot::Mutex<Vec<Arc<str>>>,
     connections: Connections,
     metadata: Metadata,
     /// The nodes' limits, read when connecting.
@@ -93,6 +95,7 @@ impl Client {
             connections: Connections::new(&config),
             preferred: AtomicUsize::new(usize::try_from(first).unwrap_or(0)),
             bootstrap,
+            fallbacks: parking_lot::Mutex::default(),
             config,
             metadata: Metadata::default(),
             limits: NodeLimits::default(),
@@ -171,6 +174,11 @@ impl Client {
     /// responds but may be stale.
     pub(crate) fn prefer_another_node(&self) {
         self.shared.preferred.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Replaces the addresses that are tried when no other one answers.
+    pub(crate) fn set_fallbacks(&self, addresses: Vec<Arc<str>>) {
+        self.shared.set_fallbacks(addresses);
     }
 
     /// Calls any node, and retries on other nodes until the operation's deadline.
@@ -288,12 +296,20 @@ impl ClientShared {
 
     fn addresses(&self) -> Vec<Arc<str>> {
         let mut all = self.metadata.addresses();
-        for address in &self.bootstrap {
+        for address in self.bootstrap.iter().chain(self.fallbacks.lock().iter()) {
             if !all.contains(address) {
                 all.push(Arc::clone(address));
             }
         }
         all
+    }
+
+    fn set_fallbacks(&self, addresses: Vec<Arc<str>>) {
+        // A longer list must not lead away from the node that answers: it may be the only one that
+        // this client can reach.
+        let index = self.preferred.load(Ordering::Relaxed) % self.addresses().len().max(1);
+        self.preferred.store(index, Ordering::Relaxed);
+        *self.fallbacks.lock() = addresses;
     }
 
     fn preferred_node(&self) -> Result<NodeLink> {

@@ -69,6 +69,10 @@ pub use admin::{
     ReplicaComparison, ReplicaDigest, ResetScope, ResetTo, Revocation, ServerInfo, StateVerdict,
     TopicConfig, TopicDescription, TopicListing, UpgradeDescription,
 };
+pub use admin::{
+    ClusterChange, ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeLayout, NodePhase,
+    PoolLayout,
+};
 pub use async_trait::async_trait;
 pub use client::Client;
 pub use config::{

@@ -75,7 +75,7 @@ call_answers! {
     GetServerInfoResponse InitProducerResponse ListGroupEventsResponse ListGroupsResponse
     ListOffsetHistoryResponse ListOffsetsResponse ListTopicsResponse RemoveMembersResponse
     ResetOffsetsResponse TransferLeadersResponse VerifyReplicasResponse VerifyStateResponse
-    DescribeCompactionResponse EraseFilesResponse EraseKeyResponse
+    DescribeCompactionResponse EraseFilesResponse EraseKeyResponse ClusterLayout
 }
 
 /// Reads a node's error from a failed call's trailers. Returns `None` for a transport error.

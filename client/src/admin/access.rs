@@ -14,7 +14,7 @@ pub(super) fn service(link: &NodeLink) -> AccessServiceClient<Channel> {
         .max_decoding_message_size(waymark_proto::transport::MAX_MESSAGE)
 }
 
-/// Makes one call of the access service, with retries.
+/// Makes one call of the `service` in scope, with retries.
 macro_rules! call {
     ($admin:expr, $what:literal, $method:ident, $request:expr) => {{
         let request = &$request;

@@ -6,6 +6,7 @@
 //!
 //! - `topics`, `deletion`, `configs`, `offsets`, `groups`, `cluster`: the calls; `model`: types.
 //! - `access`, `acl`: users, quotas, the history of changes, and ACLs.
+//! - `nodes` changes the nodes of the cluster; `layout` has the types that describe them.
 //! - `backup` reads the files of a shard.
 //! - `compaction` describes compacted topics, and erases a key.
 //! - `leader_transfer` moves all leaderships off a node.
@@ -21,8 +22,10 @@ mod configs;
 mod deletion;
 mod explain;
 mod groups;
+mod layout;
 mod leader_transfer;
 mod model;
+mod nodes;
 mod offsets;
 mod topics;
 
@@ -45,12 +48,16 @@ pub use groups::{
     GroupState, MemberPartition, MemberRemoval, MembersToRemove, OffsetChange, OffsetChangeKind,
     OffsetHistory, OffsetResetResult, PartitionLag, ResetScope, ResetTo, Revocation,
 };
+pub use layout::{
+    ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeLayout, NodePhase, PoolLayout,
+};
 pub use model::{
     ClusterDescription, ClusterFeature, ConfigChange, ConfigEntry, DeleteRecordsBefore, Health,
     LeaderTransfer, LeadersMoved, NewTopic, NodeDescription, NodeProgram, PartitionDescription,
     ReplicaComparison, ReplicaDigest, ServerInfo, StateVerdict, TopicConfig, TopicDescription,
     TopicListing, UpgradeDescription,
 };
+pub use nodes::ClusterChange;
 
 use crate::client::Client;
 use crate::connections::NodeLink;
@@ -90,6 +97,12 @@ impl Client {
 }
 
 impl Admin {
+    /// Directs the next call to another node.
+    #[cfg(feature = "cli")]
+    pub(crate) fn prefer_another_node(&self) {
+        self.client.prefer_another_node();
+    }
+
     /// Sends an idempotent request to any node, retrying even after a lost response.
     fn call<T, F: Future<Output = Result<T>>>(
         &self,

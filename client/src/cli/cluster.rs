@@ -12,7 +12,8 @@ use tokio::time::Instant;
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::history::{self, ClusterHistoryArguments};
-use super::output::{or_dash, rendered, table};
+use super::nodes::{self, NodeCommand};
+use super::output::or_dash;
 use super::upgrade::{self, UpgradeArguments};
 use super::verify::{self, VerifyArguments};
 use crate::admin::{Admin, Health, LeaderTransfer};
@@ -24,7 +25,7 @@ const ASK_AGAIN: Duration = Duration::from_millis(200);
 /// The commands about the cluster.
 #[derive(Debug, Clone, Subcommand)]
 pub enum ClusterCommand {
-    /// List the nodes: their addresses, whether they answer, and their partitions
+    /// List the nodes: their addresses, whether they answer, their partitions and their bytes
     #[command(after_help = EXIT_CODES)]
     Describe,
     /// Check that every node answers, and that every partition has a leader and all its replicas
@@ -38,8 +39,10 @@ pub enum ClusterCommand {
     Transfer(TransferArguments),
     /// Show the version of each node, and the features that finishing an upgrade will activate
     Upgrade(UpgradeArguments),
-    /// Show who has changed users, ACLs, quotas and topics
+    /// Show who has changed users, ACLs, quotas, topics and nodes
     History(ClusterHistoryArguments),
+    #[command(flatten)]
+    Nodes(NodeCommand),
 }
 
 #[derive(Debug, Clone, Args)]
@@ -90,7 +93,8 @@ pub(super) async fn run(
 ) -> Result<Exit, Failure> {
     let admin = context.global.connect().await?.admin();
     match command {
-        ClusterCommand::Describe => describe(&admin, context).await,
+        ClusterCommand::Describe => nodes::describe::run(&admin, context).await,
+        ClusterCommand::Nodes(command) => nodes::run(&admin, command, context).await,
         ClusterCommand::Health(arguments) => health(&admin, &arguments, context).await,
         ClusterCommand::Verify(arguments) => verify::run(&admin, &arguments, context).await,
         ClusterCommand::Info => info(&admin, context).await,
@@ -98,55 +102,6 @@ pub(super) async fn run(
         ClusterCommand::History(arguments) => history::run(&admin, &arguments, context).await,
         ClusterCommand::Upgrade(arguments) => upgrade::run(&admin, &arguments, context).await,
     }
-}
-
-#[derive(Debug, Serialize)]
-struct ClusterOutput {
-    cluster_id: Option<String>,
-    nodes: Vec<NodeOutput>,
-}
-
-#[derive(Debug, Serialize)]
-struct NodeOutput {
-    node_id: i32,
-    address: Option<String>,
-    rack: String,
-    alive: bool,
-    leaders: i32,
-    replicas: i32,
-    version: String,
-}
-
-async fn describe(admin: &Admin, context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let cluster = admin.describe_cluster().await?;
-    let nodes = cluster.nodes.into_iter().map(|node| NodeOutput {
-        node_id: node.node_id,
-        address: node.address,
-        rack: node.rack,
-        alive: node.alive,
-        leaders: node.leaders,
-        replicas: node.replicas,
-        version: node.version,
-    });
-    let cluster_id = cluster.cluster_id.map(|id| id.to_string());
-    let reported = ClusterOutput { cluster_id, nodes: nodes.collect() };
-    context.out.either(&reported, |reported| {
-        let mut lines = table(["node", "address", "state", "leads", "replicas", "rack", "version"]);
-        for node in &reported.nodes {
-            let rack = Some(&node.rack).filter(|rack| !rack.is_empty());
-            lines.add_row([
-                node.node_id.to_string(),
-                or_dash(node.address.as_ref()),
-                if node.alive { "alive" } else { "DOWN" }.to_owned(),
-                node.leaders.to_string(),
-                node.replicas.to_string(),
-                or_dash(rack),
-                node.version.clone(),
-            ]);
-        }
-        format!("cluster {}\n{}", or_dash(reported.cluster_id.as_ref()), rendered(&lines))
-    })?;
-    Ok(Exit::Done)
 }
 
 #[derive(Debug, Serialize)]

@@ -28,6 +28,9 @@ pub enum Exit {
     Terminated = 143,
 }
 
+/// The exit code of a wait that ends early. Callers match [`Exit`] whole, so it gets no variant.
+const UNFINISHED: u8 = 5;
+
 /// The exit codes, as help shows them.
 pub const EXIT_CODES: &str = "Exit codes:
   0    done
@@ -35,6 +38,7 @@ pub const EXIT_CODES: &str = "Exit codes:
   2    arguments, a setting or a file that cannot be used
   3    no node answered in time
   4    replicas differ, or the cluster is not healthy
+  5    the wait has ended, and the cluster goes on with the change
   129  ended by SIGHUP: its terminal was closed
   130  interrupted by Ctrl-C
   143  ended by SIGTERM";
@@ -50,6 +54,8 @@ impl From<Exit> for ExitCode {
 pub struct Failure {
     exit: Exit,
     message: String,
+    /// Gives the process the code [`UNFINISHED`].
+    is_unfinished: bool,
 }
 
 impl fmt::Display for Failure {
@@ -62,12 +68,17 @@ impl std::error::Error for Failure {}
 
 impl Failure {
     pub(super) fn new(exit: Exit, message: impl Into<String>) -> Self {
-        Self { exit, message: message.into() }
+        Self { exit, message: message.into(), is_unfinished: false }
     }
 
     /// Creates a failure for invalid user input.
     pub(super) fn unusable(message: impl Into<String>) -> Self {
         Self::new(Exit::Unusable, message)
+    }
+
+    /// Creates a failure for a wait that has ended before the cluster's work.
+    pub(super) fn unfinished(message: &str) -> Self {
+        Self { is_unfinished: true, ..Self::new(Exit::Different, message) }
     }
 
     pub(super) fn interrupted() -> Self {
@@ -88,6 +99,23 @@ impl Failure {
     #[must_use]
     pub fn exit(&self) -> Exit {
         self.exit
+    }
+
+    /// Like [`Self::exit`], but tells a wait that has ended early, 5, from [`Exit::Different`].
+    #[must_use]
+    pub fn exit_code(&self) -> ExitCode {
+        if self.is_unfinished { UNFINISHED.into() } else { self.exit.into() }
+    }
+
+    /// Converts the error of a call about nodes, which an older node does not know.
+    pub(super) fn about_nodes(error: &Error) -> Self {
+        match error.server_error() {
+            Some(it) if it.code == ErrorCode::Unsupported && !it.message.contains("upgrade") => {
+                let why = "this cluster cannot change its nodes yet: upgrade every node, and run `waymark cluster upgrade --finish`";
+                Self::new(Exit::Refused, why)
+            }
+            _ => Self::from(error),
+        }
     }
 
     /// Returns whether there is no message, as after a closed pipe or a signal.

@@ -2,7 +2,7 @@
 //! tests. Built only with the `cli` feature. Reaches a cluster only through the crate's public API.
 //!
 //! - a file (or folder) per family of commands: `topic`, `produce`, `consume`, `offsets`, `group`,
-//!   `cluster`, `bench`, `access`
+//!   `cluster`, `nodes`, `bench`, `access`
 //! - `call` embeds a command and the shared options (`global`, `profile`) in a command line
 //! - `exit` defines exit codes, `input` is the only reader of files, `output` the only writer to
 //!   standard output
@@ -32,6 +32,7 @@ mod host;
 mod input;
 mod measure;
 mod moment;
+mod nodes;
 mod offset_arg;
 mod offsets;
 mod output;
@@ -39,6 +40,7 @@ mod produce;
 mod profile;
 mod reach;
 mod signals;
+mod size_arg;
 mod topic;
 mod topic_describe;
 mod topic_erase;
@@ -80,7 +82,7 @@ pub enum Command {
     /// Consumer groups: list, describe, explain, watch; move their offsets, expel members
     #[command(subcommand)]
     Group(group::GroupCommand),
-    /// Describe the cluster, check its health, compare its replicas, move leaders
+    /// Describe the cluster, check its health, compare its replicas, change its nodes
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
     /// Benchmark the cluster's throughput, latency and failover
@@ -161,7 +163,7 @@ fn run_to_end(
             if !failure.is_silent() {
                 print_note!("error: {failure}");
             }
-            failure.exit().into()
+            failure.exit_code()
         }
     }
 }

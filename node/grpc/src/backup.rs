@@ -12,7 +12,7 @@ use waymark_proto::v1::backup_service_server::BackupService;
 use super::Api;
 use super::budget::{MessageSender, response_stream};
 use super::call::CallContext;
-use super::convert::fields::{by_id, or_default};
+use super::convert::fields::{by_id, or_default, unsigned};
 use super::refusal::{invalid, refuse};
 use super::status::whole_call;
 
@@ -91,8 +91,4 @@ fn range(request: &v1::ReadShardRequest) -> Result<CheckpointRange, Failure> {
         from: unsigned("from_byte", request.from_byte)?,
         most: or_default("max_bytes", request.max_bytes, CHUNK)?.min(CHUNK),
     })
-}
-
-fn unsigned<T>(field: &str, value: impl TryInto<T>) -> Result<T, Failure> {
-    value.try_into().map_err(|_| invalid(field, "must not be negative"))
 }

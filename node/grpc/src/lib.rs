@@ -7,6 +7,7 @@
 //! | `middleware`, `call`, `methods`, `features`, `status`, `refusal` | metadata of calls, deadlines, refusals |
 //! | `authentication`, `throttling` | who calls; applying quotas |
 //! | `access` | users, ACLs and quotas |
+//! | `nodes` | changes of the nodes, and their moves |
 //! | `backup` | reading shards for a backup |
 //! | `budget` | counting requests and responses against the memory that all clients share |
 //! | `topic_refs` | resolving topic references |
@@ -40,6 +41,7 @@ mod methods;
 mod middleware;
 mod node_channels;
 mod node_clients;
+mod nodes;
 mod offsets;
 mod other_nodes;
 mod produce;
@@ -78,6 +80,7 @@ use waymark_proto::v1::cluster_service_server::ClusterServiceServer;
 use waymark_proto::v1::compaction_service_server::CompactionServiceServer;
 use waymark_proto::v1::fetch_service_server::FetchServiceServer;
 use waymark_proto::v1::group_service_server::GroupServiceServer;
+use waymark_proto::v1::node_service_server::NodeServiceServer;
 use waymark_proto::v1::offset_service_server::OffsetServiceServer;
 use waymark_proto::v1::produce_service_server::ProduceServiceServer;
 use waymark_proto::v1::record_service_server::RecordServiceServer;
@@ -144,13 +147,14 @@ struct Api {
 }
 
 /// The public services, for health and reflection.
-pub const SERVICES: [&str; 10] = [
+pub const SERVICES: [&str; 11] = [
     "waymark.v1.AccessService",
     "waymark.v1.BackupService",
     "waymark.v1.ClusterService",
     "waymark.v1.CompactionService",
     "waymark.v1.FetchService",
     "waymark.v1.GroupService",
+    "waymark.v1.NodeService",
     "waymark.v1.OffsetService",
     "waymark.v1.ProduceService",
     "waymark.v1.RecordService",
@@ -187,6 +191,7 @@ fn with_services(routes: Routes, shared: &Arc<ApiShared>, entrance: Entrance) ->
         .add_service(served!(CompactionServiceServer))
         .add_service(served!(FetchServiceServer))
         .add_service(served!(GroupServiceServer))
+        .add_service(served!(NodeServiceServer))
         .add_service(served!(OffsetServiceServer))
         .add_service(served!(ProduceServiceServer))
         .add_service(served!(RecordServiceServer))

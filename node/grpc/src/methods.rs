@@ -73,7 +73,7 @@ const HEALTH: Method = Method { unformed: true, ..read("get_health").on_cluster(
 const REFLECTION: Method = Method { unformed: true, ..here("reflection", false).stream() };
 
 /// Sorted by path.
-const METHODS: [(&str, Method); 59] = [
+const METHODS: [(&str, Method); 61] = [
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
     ("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", REFLECTION),
     ("/waymark.v1.AccessService/AlterAcls", here("alter_acls", true)),
@@ -113,6 +113,8 @@ const METHODS: [(&str, Method); 59] = [
     ("/waymark.v1.GroupService/ResetOffsets", change("reset_offsets")),
     ("/waymark.v1.GroupService/Session", here("session", true).stream().free()),
     ("/waymark.v1.GroupService/UndoOffsets", change("undo_offsets")),
+    ("/waymark.v1.NodeService/ChangeCluster", here("change_cluster", true)),
+    ("/waymark.v1.NodeService/DescribeLayout", here("describe_layout", false)),
     ("/waymark.v1.OffsetService/CommitOffsets", change("commit_offsets").free()),
     ("/waymark.v1.OffsetService/DeleteOffsets", change("delete_offsets")),
     ("/waymark.v1.OffsetService/EpochEndOffsets", read("epoch_end_offsets")),

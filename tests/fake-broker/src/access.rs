@@ -9,7 +9,7 @@ use waymark_node_base::compute::Compute;
 use waymark_node_broker::access::{
     AccessChange, AccessControl, AccessParts, AccessState, AccessStore, AuditRecord,
 };
-use waymark_node_broker::admin::TopicAdmin;
+use waymark_node_broker::admin::Admin;
 use waymark_node_config::AuthSection;
 use waymark_proto::environment::Clock;
 use waymark_proto::failure::{Failure, FailureCode};
@@ -61,7 +61,7 @@ impl AccessStore for Fake {
         Err(Failure::new(FailureCode::Unsupported, "the fake stores no users"))
     }
 
-    fn recording(self: Arc<Self>, _: AuditRecord) -> Arc<dyn TopicAdmin> {
+    fn recording(self: Arc<Self>, _: AuditRecord) -> Arc<dyn Admin> {
         self
     }
 

@@ -3,6 +3,7 @@
 
 mod admin;
 mod backup;
+mod nodes;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

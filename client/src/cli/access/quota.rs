@@ -8,6 +8,7 @@ use super::user::user_name;
 use crate::admin::{Admin, Quota};
 use crate::cli::exit::{EXIT_CODES, Exit, Failure};
 use crate::cli::output::{Output, or_dash, printable, rendered, table};
+use crate::cli::size_arg::bytes;
 
 /// The name that stands for the default on the command line.
 const DEFAULT: &str = "*";
@@ -43,19 +44,6 @@ pub(in crate::cli) struct QuotaArguments {
     request_rate: Option<i64>,
 }
 
-fn bytes(text: &str) -> Result<i64, String> {
-    let (digits, unit) =
-        text.split_at(text.find(|it: char| !it.is_ascii_digit()).unwrap_or(text.len()));
-    let units = [("", 0), ("B", 0), ("KiB", 10), ("MiB", 20), ("GiB", 30)];
-    let shift = units.into_iter().find(|(name, _)| name.eq_ignore_ascii_case(unit.trim()));
-    let read = digits
-        .parse::<i64>()
-        .ok()
-        .zip(shift)
-        .and_then(|(count, (_, shift))| count.checked_mul(1 << shift));
-    read.ok_or_else(|| "write a whole number of bytes, or of KiB, MiB or GiB".to_owned())
-}
-
 fn rows(quotas: &[Quota]) -> String {
     let name = |it: &Option<String>| {
         or_dash(it.as_deref().map(|it| printable(if it.is_empty() { DEFAULT } else { it })))
@@ -88,20 +76,4 @@ pub(super) async fn run(
     now.retain(|it| (&it.user, &it.client_id) == (&quota.user, &quota.client_id));
     let text = if now.is_empty() { "it has no quota now".to_owned() } else { rows(&now) };
     report(out, &changed, json!({ "quotas": now }), &text)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_rate_is_a_whole_number_with_a_binary_unit_or_none() {
-        assert_eq!(
-            ["0", "1000", "10MiB", "2 kib"].map(|it| bytes(it).unwrap()),
-            [0, 1000, 10 << 20, 2048]
-        );
-        assert!(
-            ["", "-1", "1.5MiB", "10MB", "9999999999999GiB"].iter().all(|it| bytes(it).is_err())
-        );
-    }
 }

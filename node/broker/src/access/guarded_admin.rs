@@ -21,24 +21,24 @@ use waymark_proto::ids::{NodeId, TopicId, TopicPartition};
 
 use super::guard::Guard;
 use crate::admin::{
-    ClusterAdmin, Commits, ConfigOperation, EpochEnd, ErasureAdmin, ErasureProgress, FoundOffset,
-    GroupCommit, KeyErasure, NamedTopic, NewConfigs, NewTopic, NodeState, NodeView, OffsetAdmin,
-    OffsetSpec, PartitionLocation, PartitionStatus, Problem, Programs, ReplicaComparison,
-    StateComparison, Topic, TopicAdmin, WantedOffsets,
+    Admin, ClusterAdmin, Commits, ConfigOperation, EpochEnd, ErasureAdmin, ErasureProgress,
+    FoundOffset, GroupCommit, KeyErasure, NamedTopic, NewConfigs, NewTopic, NodeState, NodeView,
+    OffsetAdmin, OffsetSpec, PartitionLocation, PartitionStatus, Problem, Programs,
+    ReplicaComparison, StateComparison, Topic, TopicAdmin, WantedOffsets,
 };
 
 impl Guard {
-    /// Returns a handle whose change of a topic enters the history as `what`.
-    fn recording(&self, what: &str) -> Arc<dyn TopicAdmin> {
+    /// Returns a handle whose change of the catalog enters the history as `what`.
+    pub(super) fn recording(&self, what: &str) -> Arc<dyn Admin> {
         Arc::clone(&self.parts().store).recording(self.record(what))
     }
 
-    fn logged_unless_dry(
+    pub(super) fn logged_unless_dry<T>(
         &self,
         what: &str,
         change: ConfigOperation,
-        done: Result<Topic, Failure>,
-    ) -> Result<Topic, Failure> {
+        done: Result<T, Failure>,
+    ) -> Result<T, Failure> {
         if change.validate_only { done } else { self.logged(what, done) }
     }
 

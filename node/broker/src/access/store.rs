@@ -12,7 +12,7 @@ use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::NodeId;
 
 use crate::Broker;
-use crate::admin::TopicAdmin;
+use crate::admin::Admin;
 
 /// What access control needs of a broker besides the calls that it guards.
 #[async_trait]
@@ -34,8 +34,8 @@ pub trait AccessStore: Debug + Send + Sync + 'static {
         deadline: Instant,
     ) -> Result<Vec<NodeId>, Failure>;
 
-    /// Returns a handle whose change of a topic leaves this record in the history.
-    fn recording(self: Arc<Self>, record: AuditRecord) -> Arc<dyn TopicAdmin>;
+    /// Returns a handle whose change of the catalog leaves this record in the history.
+    fn recording(self: Arc<Self>, record: AuditRecord) -> Arc<dyn Admin>;
 
     /// Returns how many more bytes of batches may wait for the disks.
     fn free_bytes(&self) -> usize;
@@ -62,7 +62,7 @@ impl AccessStore for Broker {
         Ok(self.core.announce_catalog(deadline).await)
     }
 
-    fn recording(self: Arc<Self>, record: AuditRecord) -> Arc<dyn TopicAdmin> {
+    fn recording(self: Arc<Self>, record: AuditRecord) -> Arc<dyn Admin> {
         Arc::new(Self { core: Arc::clone(&self.core), audit: Some(Arc::new(record)) })
     }
 

@@ -356,9 +356,15 @@ pub trait ClusterAdmin: Send + Sync + Debug + 'static {
 }
 
 /// All operations needed by the topic, offset, cluster and compaction services.
-pub trait Admin: TopicAdmin + OffsetAdmin + ClusterAdmin + ErasureAdmin + BackupAdmin {}
+pub trait Admin:
+    TopicAdmin + OffsetAdmin + ClusterAdmin + ErasureAdmin + BackupAdmin + NodeAdmin
+{
+}
 
-impl<T: TopicAdmin + OffsetAdmin + ClusterAdmin + ErasureAdmin + BackupAdmin> Admin for T {}
+impl<T: TopicAdmin + OffsetAdmin + ClusterAdmin + ErasureAdmin + BackupAdmin + NodeAdmin> Admin
+    for T
+{
+}
 
 /// A shared handle to [`Admin`].
 pub type SharedAdmin = Arc<dyn Admin>;

@@ -101,3 +101,8 @@ pub(crate) fn topic_name(name: &str) -> Result<(), Failure> {
 pub(crate) fn known<E: TryFrom<i32>>(field: &str, value: i32) -> Result<E, Failure> {
     E::try_from(value).map_err(|_| unsupported(format!("{field}: {value} is not known here")))
 }
+
+/// Reads a number that must not be negative.
+pub(crate) fn unsigned<T>(field: &str, value: impl TryInto<T>) -> Result<T, Failure> {
+    value.try_into().map_err(|_| invalid(field, "must not be negative"))
+}

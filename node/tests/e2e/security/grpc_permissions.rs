@@ -59,6 +59,8 @@ fn of_cluster() -> GrpcRows {
         row!("alter cluster", "ClusterService/VerifyState", VerifyStateRequest),
         row!("alter cluster", "ClusterService/TransferLeaders", TransferLeadersRequest),
         row!("alter cluster", "ClusterService/FinalizeFeatures", FinalizeFeaturesRequest),
+        row!("describe cluster", "NodeService/DescribeLayout", DescribeLayoutRequest),
+        row!("alter cluster", "NodeService/ChangeCluster", ChangeClusterRequest, undrain: Some(1)),
         row!("cluster-action cluster", "BackupService/ReadShard", ReadShardRequest).showing(TOPIC),
         row!("describe cluster", "AccessService/ListUsers", ListUsersRequest),
         row!("describe cluster", "AccessService/ListAcls", ListAclsRequest),

@@ -16,7 +16,7 @@ use crate::checkers::repeated_calls::{RepeatableRequest, RepeatedAnswer};
 const HEAD: usize = 5;
 
 /// Idempotent calls. Their responses vary over time, so they are checked through the history.
-const HARMLESS: [&str; 32] = [
+const HARMLESS: [&str; 33] = [
     "AccessService/ListUsers",
     "AccessService/ListAcls",
     "AccessService/TestAcls",
@@ -41,6 +41,7 @@ const HARMLESS: [&str; 32] = [
     "GroupService/ListOffsetHistory",
     "GroupService/ListGroupEvents",
     "GroupService/GetLag",
+    "NodeService/DescribeLayout",
     "OffsetService/ListOffsets",
     "OffsetService/EpochEndOffsets",
     "OffsetService/FetchOffsets",
@@ -318,7 +319,7 @@ mod tests {
     }
 
     /// Calls that must not be repeated on a client's behalf, and why.
-    const NEVER: [(&str, &str); 21] = [
+    const NEVER: [(&str, &str); 22] = [
         ("AccessService/AlterAcls", "the second may undo a later change"),
         ("AccessService/DeleteUser", "the second finds no user, or another one"),
         ("AccessService/SetPassword", "the second may undo a later change"),
@@ -330,6 +331,7 @@ mod tests {
         ("GroupService/RemoveMembers", "the second finds no member, or one that came back"),
         ("GroupService/ResetOffsets", "the second is of before the first, and refused"),
         ("GroupService/UndoOffsets", "the second is of before the first, and refused"),
+        ("NodeService/ChangeCluster", "the second may undo a later change"),
         ("OffsetService/DeleteOffsets", "the second may find a commit of later"),
         ("ProduceService/InitProducer", "the second fences who got the answer to the first"),
         ("ProduceService/Produce", "a producer repeats what has its sequence"),

@@ -30,6 +30,7 @@ mod access;
 mod backup;
 pub(super) mod caller;
 mod groups;
+mod nodes;
 mod records;
 mod topics;
 
@@ -89,6 +90,7 @@ async fn round(caller: &mut FieldCaller, name: &str) -> Checked {
     topics::inspect(caller, &topic).await?;
     topics::compact(caller, &topic).await?;
     backup::read_shard(caller).await?;
+    nodes::plan(caller).await?;
     access::grant_and_revoke(caller, name).await?;
     access::limit(caller, name).await?;
     topics::delete(caller, &topic).await

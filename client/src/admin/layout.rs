@@ -1,0 +1,248 @@
+//! The nodes of a cluster, what they hold and what moves between them, read from a node's answer.
+
+use waymark_proto::v1 as wire;
+
+use crate::metadata::grpc_address;
+
+/// Defines an enum like the protocol's of the same name, with the word for each value.
+macro_rules! worded {
+    ($(#[$about:meta])* $name:ident { $($(#[$doc:meta])* $value:ident = $word:literal,)* }) => {
+        $(#[$about])*
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        #[cfg_attr(feature = "cli", derive(serde::Serialize), serde(rename_all = "kebab-case"))]
+        #[non_exhaustive]
+        pub enum $name {
+            $($(#[$doc])* $value,)*
+            /// A newer node has sent a value that this client does not know.
+            Unknown,
+        }
+
+        impl $name {
+            fn read(value: wire::$name) -> Self {
+                match value {
+                    $(wire::$name::$value => Self::$value,)*
+                    wire::$name::Unspecified => Self::Unknown,
+                }
+            }
+        }
+
+        impl std::fmt::Display for $name {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.write_str(match self {
+                    $(Self::$value => $word,)*
+                    Self::Unknown => "unknown",
+                })
+            }
+        }
+    };
+}
+
+worded! {
+    /// A node's part in its cluster.
+    NodePhase {
+        /// It copies the catalog, and serves no client yet.
+        Joining = "joining",
+        /// It leads, and receives replicas.
+        Active = "active",
+        /// It keeps its replicas, but leads only if no other node can.
+        Draining = "draining",
+        /// Its replicas move to other nodes.
+        Leaving = "leaving",
+        /// It has no replica, and its peers reject it.
+        Removed = "removed",
+    }
+}
+
+worded! {
+    /// Why a replica moves.
+    MoveReason {
+        /// Its node leaves and does not answer, so the shard lacks a copy.
+        Repair = "repair",
+        /// Its node leaves.
+        Removal = "removal",
+        /// The replication factor changes.
+        Replication = "replication",
+        /// The catalog changes its voters. Every node has its data already.
+        Catalog = "catalog",
+        /// Another replica of the shard is in the same rack.
+        Rack = "rack",
+        /// Its node holds more than its share.
+        Balance = "balance",
+    }
+}
+
+worded! {
+    /// How far a move has come.
+    MoveStep {
+        /// It has not begun.
+        Planned = "planned",
+        /// The targets start their replicas.
+        Starting = "starting",
+        /// The targets pull segments.
+        Copying = "copying",
+        /// The targets take the latest entries, and then replace the old voters.
+        CatchingUp = "catching-up",
+        /// The shard's leader has yet to abandon it.
+        Cancelling = "cancelling",
+    }
+}
+
+/// The nodes, what they hold, and what moves between them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[non_exhaustive]
+pub struct ClusterLayout {
+    /// All nodes by id, the removed ones too.
+    pub nodes: Vec<NodeLayout>,
+    /// The pools, by replication factor.
+    pub pools: Vec<PoolLayout>,
+    /// The moves that have begun, then the planned ones in their order.
+    pub moves: Vec<MoveStatus>,
+    /// The estimated time until all of them have ended.
+    pub time_left_ms: u64,
+    /// Whether the automatic balance is paused. Its moves are not planned then.
+    pub paused: bool,
+    /// The limit of each move, on top of its shard's write rate.
+    pub bytes_per_second: u64,
+    /// What holds planned work up, with the cure.
+    pub obstacles: Vec<String>,
+    /// Whether no node joins or leaves, no pool changes, and no replica or leader has to move.
+    pub settled: bool,
+}
+
+/// A node and its share.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[non_exhaustive]
+pub struct NodeLayout {
+    /// Its id.
+    pub node_id: i32,
+    /// Its address for gRPC clients.
+    pub address: Option<String>,
+    /// Its rack, which may be empty.
+    pub rack: String,
+    /// Its phase.
+    pub phase: NodePhase,
+    /// Whether it is removed, and may join again.
+    pub may_return: bool,
+    /// Whether it answers.
+    pub alive: bool,
+    /// Whether it votes in the catalog's shard.
+    pub catalog_voter: bool,
+    /// The number of other shards in which it votes.
+    pub shards: i32,
+    /// The number of those that it leads.
+    pub led_shards: i32,
+    /// Bytes of its segments; `None` if it has not reported them lately.
+    pub bytes: Option<u64>,
+    /// Free bytes of its disk; `None` likewise.
+    pub free_bytes: Option<u64>,
+    /// Why a draining node must not stop yet.
+    pub must_run_because: Option<String>,
+}
+
+/// The shards of one replication factor.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[non_exhaustive]
+pub struct PoolLayout {
+    /// The factor.
+    pub replication: i32,
+    /// The factor that it is to get. A pool takes a lower one at once, and a higher one at the end.
+    pub target: i32,
+    /// The number of its shards.
+    pub shards: i32,
+    /// The number of those that do not have `target` replicas yet.
+    pub changing_shards: i32,
+}
+
+/// A move of a shard's replicas.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[non_exhaustive]
+pub struct MoveStatus {
+    /// Its id, once it has begun.
+    pub id: Option<i64>,
+    /// The shard.
+    pub shard: i32,
+    /// The nodes that lose a voter.
+    pub from: Vec<i32>,
+    /// The nodes that get one.
+    pub to: Vec<i32>,
+    /// Why.
+    pub reason: MoveReason,
+    /// How far it has come.
+    pub step: MoveStep,
+    /// The bytes that all its targets need.
+    pub bytes: u64,
+    /// The bytes that they have.
+    pub copied_bytes: u64,
+    /// Its rate, once that is measured.
+    pub bytes_per_second: Option<u64>,
+    /// The estimated time until it ends, its wait for other moves included.
+    pub time_left_ms: u64,
+}
+
+impl ClusterLayout {
+    /// Returns a node, unless it has never joined.
+    #[must_use]
+    pub fn node(&self, id: i32) -> Option<&NodeLayout> {
+        self.nodes.iter().find(|node| node.node_id == id)
+    }
+
+    pub(crate) fn read(it: wire::ClusterLayout) -> Self {
+        let pool = |wire::PoolLayout { replication, target, shards, changing_shards }| PoolLayout {
+            replication,
+            target,
+            shards,
+            changing_shards,
+        };
+        Self {
+            nodes: it.nodes.into_iter().map(node).collect(),
+            pools: it.pools.into_iter().map(pool).collect(),
+            moves: it.moves.into_iter().map(move_status).collect(),
+            time_left_ms: unsigned(it.time_left_ms),
+            paused: it.paused,
+            bytes_per_second: unsigned(it.bytes_per_second),
+            obstacles: it.obstacles,
+            settled: it.settled,
+        }
+    }
+}
+
+fn unsigned(value: i64) -> u64 {
+    value.try_into().unwrap_or(0)
+}
+
+fn node(it: wire::NodeLayout) -> NodeLayout {
+    let (phase, node) = (NodePhase::read(it.phase()), it.node.unwrap_or_default());
+    NodeLayout {
+        node_id: node.node_id,
+        address: grpc_address(&node.endpoints).map(|address| address.to_string()),
+        rack: node.rack,
+        phase,
+        may_return: it.may_return,
+        alive: it.alive,
+        catalog_voter: it.catalog_voter,
+        shards: it.shards,
+        led_shards: it.led_shards,
+        bytes: it.bytes.map(unsigned),
+        free_bytes: it.free_bytes.map(unsigned),
+        must_run_because: it.must_run_because,
+    }
+}
+
+fn move_status(it: wire::MoveStatus) -> MoveStatus {
+    MoveStatus {
+        id: it.id,
+        shard: it.shard,
+        reason: MoveReason::read(it.reason()),
+        step: MoveStep::read(it.step()),
+        from: it.from_nodes,
+        to: it.to_nodes,
+        bytes: unsigned(it.bytes),
+        copied_bytes: unsigned(it.copied_bytes),
+        bytes_per_second: it.bytes_per_second.map(unsigned),
+        time_left_ms: unsigned(it.time_left_ms),
+    }
+}

@@ -1,0 +1,242 @@
+//! The `cluster` commands that show and change the nodes. The cluster checks, plans and carries out
+//! each change, so ending a command never stops one.
+//!
+//! `describe` lists the nodes, `moves` prints moves, and `wait` follows a change to its end.
+
+pub(super) mod describe;
+mod moves;
+mod wait;
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand, value_parser};
+use serde::Serialize;
+
+use super::Context;
+use super::exit::{EXIT_CODES, Exit, Failure};
+use super::output::listed;
+use super::size_arg;
+use crate::admin::{Admin, ClusterChange, ClusterLayout, NodePhase};
+
+/// `--wait` without a duration, which outlasts any move.
+const NO_LIMIT: &str = "10years";
+
+#[derive(Debug, Clone, Subcommand)]
+pub enum NodeCommand {
+    /// Move the leaderships off a node, and wait until it may stop. Its replicas stay
+    #[command(after_help = EXIT_CODES)]
+    Drain {
+        /// The node's id
+        node: i32,
+        /// Only check that the cluster can do without the node
+        #[arg(long, conflicts_with = "wait")]
+        dry_run: bool,
+        /// Wait up to this long
+        #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+        #[arg(num_args = 0..=1, default_value = "1m", default_missing_value = NO_LIMIT)]
+        wait: Duration,
+    },
+    /// Let a drained node lead again
+    #[command(after_help = EXIT_CODES)]
+    Undrain {
+        /// The node's id
+        node: i32,
+    },
+    /// Move all replicas off nodes, alive or dead, and take the nodes out of the cluster
+    Remove {
+        /// The nodes' ids
+        #[arg(required = true, value_name = "NODE")]
+        nodes: Vec<i32>,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Remove a node, and move its replicas straight to another one
+    Replace {
+        /// The node that leaves
+        node: i32,
+        /// The node that takes its replicas; it must have joined
+        #[arg(long, value_name = "NODE")]
+        with: i32,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Cancel the removal of a node, even a finished one. A new node joins without this command
+    Add {
+        /// The node's id
+        node: i32,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Remove the nodes with ids above N, and let the others return. --wait waits for no new node
+    Resize {
+        /// The greatest id that stays
+        #[arg(value_name = "N", value_parser = value_parser!(i32).range(1..))]
+        last: i32,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Change the replication factor of all topics, and groups, that have a certain one
+    Replication {
+        /// Their replication factor
+        factor: i32,
+        /// Their new one; the same factor cancels a rise
+        #[arg(long, value_name = "FACTOR")]
+        to: i32,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Steer the automatic balance. Without --pause, --resume or --rate: resume it, also for the
+    /// leaders that `cluster transfer` has placed
+    Balance {
+        /// Begin no further move, except for removals and replication factors
+        #[arg(long, conflicts_with = "resume")]
+        pause: bool,
+        /// End a pause
+        #[arg(long)]
+        resume: bool,
+        /// Bytes per second of each move, such as 64MiB; 0 restores the configured rate
+        #[arg(long, value_name = "BYTES", value_parser = size_arg::bytes)]
+        rate: Option<i64>,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// List the running and the planned moves of replicas
+    #[command(after_help = EXIT_CODES)]
+    Moves {
+        /// List them every second, until nothing is left to move
+        #[arg(long)]
+        watch: bool,
+    },
+    /// Abandon a move of the automatic balance, and pause the balance
+    Cancel {
+        /// The move's id, from `cluster moves`
+        id: i64,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+}
+
+#[derive(Debug, Clone, Copy, Default, Args)]
+#[command(after_help = EXIT_CODES)]
+pub struct ChangeOptions {
+    /// Show the moves with their targets, bytes and duration, and change nothing
+    #[arg(long, conflicts_with = "wait")]
+    dry_run: bool,
+    /// Show the progress until the change has ended, or up to this long
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(num_args = 0..=1, default_missing_value = NO_LIMIT)]
+    wait: Option<Duration>,
+}
+
+#[derive(Debug, Serialize)]
+struct ChangeOutput<'a> {
+    dry_run: bool,
+    done: bool,
+    #[serde(flatten)]
+    layout: &'a ClusterLayout,
+}
+
+pub(super) async fn run(
+    admin: &Admin,
+    command: NodeCommand,
+    context: &mut Context<'_>,
+) -> Result<Exit, Failure> {
+    let (change, ChangeOptions { dry_run, wait }) = match command {
+        NodeCommand::Moves { watch } => return moves::run(admin, watch, context).await,
+        NodeCommand::Drain { node, dry_run, wait } => (
+            ClusterChange::Drain(node),
+            ChangeOptions { dry_run, wait: (!dry_run).then_some(wait) },
+        ),
+        NodeCommand::Undrain { node } => (ClusterChange::Undrain(node), ChangeOptions::default()),
+        NodeCommand::Remove { nodes, options } => (ClusterChange::Remove(nodes), options),
+        NodeCommand::Replace { node, with, options } => {
+            (ClusterChange::Replace { node, with }, options)
+        }
+        NodeCommand::Add { node, options } => (ClusterChange::Add(node), options),
+        NodeCommand::Resize { last, options } => (ClusterChange::Resize(last), options),
+        NodeCommand::Replication { factor, to, options } => {
+            (ClusterChange::Replication { from: factor, to }, options)
+        }
+        NodeCommand::Balance { pause, resume, rate, options } => {
+            let paused = (pause || resume).then_some(pause);
+            (ClusterChange::Balance { paused, bytes_per_second: rate }, options)
+        }
+        NodeCommand::Cancel { id, options } => (ClusterChange::Cancel(id), options),
+    };
+    let begun = if dry_run {
+        admin.plan_change(&change).await
+    } else {
+        admin.change_cluster(&change).await
+    };
+    let mut layout = begun.map_err(|error| Failure::about_nodes(&error))?;
+    if let Some(limit) = wait {
+        layout = wait::follow(admin, &change, layout, limit).await?;
+    }
+    let done = !dry_run && change.is_done(&layout);
+    context.out.either(&ChangeOutput { dry_run, done, layout: &layout }, |_| {
+        match (dry_run, done) {
+            (true, _) => {
+                format!("{}\nThis was a dry run: nothing has changed.", moves::text(&layout))
+            }
+            (_, true) => state_of(&change, &layout),
+            _ if layout.moves.is_empty() && layout.obstacles.is_empty() => {
+                state_of(&change, &layout)
+            }
+            _ => format!("{}\n{}", moves::text(&layout), state_of(&change, &layout)),
+        }
+    })?;
+    if wait.is_some() && !done {
+        return Err(Failure::unfinished(
+            "the wait has ended, and the cluster goes on: repeat the command, or see `waymark cluster moves`",
+        ));
+    }
+    Ok(Exit::Done)
+}
+
+/// Says how far a change has come.
+fn state_of(change: &ClusterChange, layout: &ClusterLayout) -> String {
+    let is_done = change.is_done(layout);
+    match *change {
+        ClusterChange::Drain(id) => {
+            match layout.node(id).and_then(|it| it.must_run_because.as_ref()) {
+                Some(why) => format!("Node {id} must not stop yet: {why}."),
+                None if is_done => format!(
+                    "Node {id} may stop. When it is back, run `waymark cluster undrain {id}`."
+                ),
+                None => format!("Node {id} must not stop yet."),
+            }
+        }
+        ClusterChange::Undrain(id) | ClusterChange::Add(id) => {
+            match layout.node(id).map_or(NodePhase::Unknown, |it| it.phase) {
+                NodePhase::Removed => format!("Node {id} may return: it joins as soon as it runs."),
+                phase => format!("Node {id} is {phase}."),
+            }
+        }
+        ClusterChange::Remove(_) | ClusterChange::Replace { .. } | ClusterChange::Resize(_) => {
+            let nodes: Vec<i32> = change.leaving(layout).map(|it| it.node_id).collect();
+            let state = if is_done {
+                "removed, and may stop for good"
+            } else {
+                "leaving, and must not be stopped yet"
+            };
+            match nodes[..] {
+                [] => "No node has to leave.".to_owned(),
+                [id] => format!("Node {id} is {state}."),
+                _ => format!("Nodes {} are {state}.", listed(&nodes)),
+            }
+        }
+        ClusterChange::Replication { to, .. } if is_done => {
+            format!("The replication factor is {to}.")
+        }
+        ClusterChange::Replication { from, to } => {
+            format!("The replication factor changes from {from} to {to}.")
+        }
+        ClusterChange::Balance { .. } => moves::balance(layout),
+        ClusterChange::Cancel(id) if is_done => {
+            format!("Move {id} has ended. {}", moves::balance(layout))
+        }
+        ClusterChange::Cancel(id) => {
+            format!("Move {id} is being cancelled. {}", moves::balance(layout))
+        }
+    }
+}

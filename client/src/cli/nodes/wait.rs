@@ -1,0 +1,132 @@
+//! Follows a change until it ends, through whichever node answers, and shows its progress on
+//! standard error: as a bar on a terminal, and as a line now and then in a log.
+
+use std::time::Duration;
+
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::super::exit::{Exit, Failure};
+use super::moves::{bytes_left, summary};
+use super::state_of;
+use crate::admin::{Admin, ClusterChange, ClusterLayout, MoveReason, MoveStatus, NodePhase};
+use crate::error::ErrorClass;
+
+const POLL: Duration = Duration::from_millis(500);
+/// The time between two lines of progress in a log.
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
+/// A move weighs this much besides its bytes, so that the bar also advances on empty shards.
+const MOVE_WEIGHT: u64 = 1 << 20;
+
+/// Returns the layout in which the change has ended, or the last one within `limit`.
+pub(super) async fn follow(
+    admin: &Admin,
+    change: &ClusterChange,
+    mut layout: ClusterLayout,
+    limit: Duration,
+) -> Result<ClusterLayout, Failure> {
+    let mut progress = ChangeProgress::new();
+    let until_done = async {
+        while !change.is_done(&layout) {
+            if is_taken_back(change, &layout) {
+                let why =
+                    "another command has taken this change back: see `waymark cluster history`";
+                return Err(Failure::new(Exit::Refused, why));
+            }
+            progress.show(change, &layout);
+            layout = next_layout(admin, &layout, POLL, |note| progress.note(note)).await?;
+        }
+        Ok(())
+    };
+    timeout(limit, until_done).await.unwrap_or(Ok(()))?;
+    Ok(layout)
+}
+
+/// Asks after each pause, until a node answers or refuses for good.
+pub(super) async fn next_layout(
+    admin: &Admin,
+    last: &ClusterLayout,
+    pause: Duration,
+    note: impl Fn(&str),
+) -> Result<ClusterLayout, Failure> {
+    // The obstacle may be that the answering node is cut off.
+    if !last.obstacles.is_empty() {
+        admin.prefer_another_node();
+    }
+    loop {
+        sleep(pause).await;
+        match admin.describe_layout().await {
+            Err(error)
+                if matches!(error.class(), ErrorClass::Retryable | ErrorClass::Ambiguous) =>
+            {
+                note(&format!("no answer: {error}; trying again"));
+            }
+            outcome => return Ok(outcome?),
+        }
+    }
+}
+
+/// A layout with obstacles proves nothing: it may come from a node that has not seen the change.
+fn is_taken_back(change: &ClusterChange, layout: &ClusterLayout) -> bool {
+    layout.obstacles.is_empty()
+        && match *change {
+            ClusterChange::Drain(id) => {
+                layout.node(id).is_some_and(|it| it.phase != NodePhase::Draining)
+            }
+            ClusterChange::Replication { from, to } => {
+                layout.pools.iter().any(|it| it.replication == from && it.target != to)
+            }
+            _ => change
+                .leaving(layout)
+                .any(|it| !matches!(it.phase, NodePhase::Leaving | NodePhase::Removed)),
+        }
+}
+
+/// Returns the moves for which a change waits.
+fn awaited<'a>(change: &ClusterChange, layout: &'a ClusterLayout) -> Vec<&'a MoveStatus> {
+    let is_awaited = |it: &&MoveStatus| match change {
+        ClusterChange::Add(_) | ClusterChange::Balance { .. } => true,
+        ClusterChange::Replication { .. } => it.reason == MoveReason::Replication,
+        _ => change.leaving(layout).any(|node| it.from.contains(&node.node_id)),
+    };
+    layout.moves.iter().filter(is_awaited).collect()
+}
+
+struct ChangeProgress {
+    bar: ProgressBar,
+    next_line: Instant,
+    obstacles: Vec<String>,
+}
+
+impl ChangeProgress {
+    fn new() -> Self {
+        let bar = ProgressBar::new(1).with_finish(ProgressFinish::AndClear);
+        if let Ok(style) = ProgressStyle::with_template("{bar:20} {percent:>3}% {wide_msg}") {
+            bar.set_style(style);
+        }
+        Self { bar, next_line: Instant::now(), obstacles: Vec::new() }
+    }
+
+    fn note(&self, text: &str) {
+        self.bar.suspend(|| print_note!("{text}"));
+    }
+
+    fn show(&mut self, change: &ClusterChange, layout: &ClusterLayout) {
+        for obstacle in layout.obstacles.iter().filter(|it| !self.obstacles.contains(it)) {
+            self.note(&format!("note: {obstacle}"));
+        }
+        self.obstacles.clone_from(&layout.obstacles);
+        let moves = awaited(change, layout);
+        let message = if moves.is_empty() { state_of(change, layout) } else { summary(&moves) };
+        if self.bar.is_hidden() && Instant::now() >= self.next_line {
+            self.note(&message);
+            self.next_line = Instant::now() + LOG_INTERVAL;
+        }
+        // Moves that have ended leave the list, so the most work ever seen is the whole.
+        let left = 1 + moves.iter().map(|it| bytes_left(it) + MOVE_WEIGHT).sum::<u64>();
+        let whole = self.bar.length().unwrap_or(0).max(left);
+        self.bar.set_length(whole);
+        self.bar.set_position(whole - left);
+        self.bar.set_message(message);
+    }
+}
