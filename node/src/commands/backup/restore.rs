@@ -9,6 +9,7 @@ use indicatif::HumanBytes;
 use serde_json::{Value, json};
 use waymark_client::cli::{EXIT_CODES, Failure, HostCommand};
 use waymark_client::{Clock as _, SystemClock};
+use waymark_node::config::Config;
 use waymark_node::consensus::{RestoreOptions, RestorePlan};
 use waymark_node::env::Env;
 use waymark_node::node::{plan_restore, restore};
@@ -58,7 +59,10 @@ pub(super) async fn run(arguments: &RestoreArguments) -> Result<(Value, String),
     let name = arguments.name.clone().unwrap_or_default();
     let options = RestoreOptions { name, keeps_expired: arguments.keep_expired };
     let plan = plan_restore(&config, &backup, &options).map_err(|it| unusable(directory, it))?;
-    // The check of a large backup takes hours, so this mistake is reported before it.
+    // The check of a large backup takes hours, so these mistakes are reported before it.
+    if !arguments.dry_run {
+        check_settings(&config, &plan).map_err(HostCommand::unusable)?;
+    }
     if !arguments.dry_run
         && let Some(target) = open_to_read(data)?
     {
@@ -79,6 +83,19 @@ pub(super) async fn run(arguments: &RestoreArguments) -> Result<(Value, String),
         written.and(given_back).map_err(|error| unusable(data, error))?;
     }
     Ok(report)
+}
+
+fn check_settings(config: &Config, plan: &RestorePlan) -> Result<(), String> {
+    if !config.cluster.seeds.is_empty() {
+        let why = "cluster.seeds names no node ids, so each node would become a cluster of its own: \
+                   restore with a configuration that has cluster.nodes instead";
+        return Err(why.to_owned());
+    }
+    let (set, new) = (&config.cluster.id, plan.cluster);
+    if set.is_empty() || set.parse() == Ok(new) {
+        return Ok(());
+    }
+    Err(format!("cluster.id is {set}, but a restored cluster has a new id: set it to {new}"))
 }
 
 /// Returns the topics from which retention will remove records as soon as the cluster runs.

@@ -47,8 +47,8 @@ impl LiveCluster {
     pub(super) async fn open_all(&self) -> Result<(ClusterId, Vec<LiveShard<'_>>), BackupError> {
         let first = self.open(ShardId::CATALOG, None).await?;
         let (cluster, state) = (first.reader.cluster, first.manifest.state()?);
-        let listed = state.catalog().into_iter().flat_map(|catalog| catalog.shards());
-        let opening = stream::iter(listed).map(|entry| self.open(entry.shard, Some(cluster)));
+        let listed = state.catalog().into_iter().flat_map(|catalog| catalog.backed_up_shards());
+        let opening = stream::iter(listed).map(|shard| self.open(shard, Some(cluster)));
         let mut all: Vec<_> = opening.buffered(OPENED_AT_ONCE).try_collect().await?;
         all.insert(0, first);
         Ok((cluster, all))

@@ -69,8 +69,9 @@ impl RestoreTarget {
         states: &mut BTreeMap<ShardId, ShardState>,
     ) -> Result<(Catalog, RestoreChanges), Refusal> {
         let catalog = states.get(&ShardId::CATALOG).and_then(ShardState::catalog).cloned();
-        let catalog = catalog.filter(|it| it.shards.keys().eq(states.keys().skip(1)));
+        let catalog = catalog.filter(|it| it.backed_up_shards().eq(states.keys().skip(1).copied()));
         let mut catalog = catalog.ok_or(Refusal::Misplaced("the backup lacks a shard"))?;
+        catalog.shards.retain(|shard, _| states.contains_key(shard));
         let mut changes = RestoreChanges::default();
         catalog.rename(self.cluster);
         let nodes = catalog.spread_over(&self.nodes)?;
@@ -124,6 +125,12 @@ impl RestoreTarget {
 }
 
 impl Catalog {
+    /// Returns the shards that a backup copies after the catalog. An unopened shard holds nothing,
+    /// and may never get a leader.
+    pub fn backed_up_shards(&self) -> impl Iterator<Item = ShardId> {
+        self.shards.keys().copied().filter(|shard| !self.topology.unopened.contains(shard))
+    }
+
     /// Gives the cluster its new id, and producer ids above all that the old cluster has handed
     /// out, even since the backup. They must rise, because partitions tell old producers by them.
     fn rename(&mut self, cluster: ClusterId) {

@@ -202,3 +202,32 @@ fn bad_input_is_refused_with_its_cure_before_anything_is_written() {
     assert_eq!(kept["topic_changes"][0], "topic orders: retention.ms changes from 1 to -1");
     assert_eq!(kept["expired_topics"], serde_json::json!([]));
 }
+
+#[tokio::test]
+async fn nodes_that_were_restored_from_a_list_start_with_seeds_and_let_another_join() {
+    let mut machines = Machines::new(1);
+    machines.start();
+    machines.run("waymark topic create orders --partitions 2");
+    produce(&machines, 10);
+    machines.run(BACKUP);
+    let before = records(&machines, "orders");
+
+    machines.replace(3);
+    machines.expect(&format!("WAYMARK_CLUSTER_ID={} {RESTORE}", "A".repeat(22)), 2, "set it to");
+    machines.run(
+        r#"seed=$(grep -m 1 ^peer node-1.toml | cut -d = -f 2)
+        for id in 1 2 3; do
+            sed '/^id = 3/,$d' node-$id.toml | sed '$d' > list-$id.toml
+            { sed '/cluster.nodes/,$d' node-$id.toml; echo "seeds = [$seed]"; } > seeds.toml
+            mv seeds.toml node-$id.toml
+        done"#,
+    );
+    machines.expect(RESTORE, 2, "has cluster.nodes instead");
+    for list in ["list-1", "list-2"] {
+        machines.run(&RESTORE.replace("node-1", list));
+    }
+    machines.start();
+    wait_for(&machines, "waymark topic create everywhere --replication-factor 3").await;
+    assert_eq!(records(&machines, "orders"), before);
+    machines.run("waymark cluster backup tuesday; waymark cluster restore tuesday --dry-run");
+}

@@ -5,7 +5,7 @@ use waymark_proto::ids::{NodeId, PartitionId};
 
 use super::*;
 use crate::batch::tests::batch;
-use crate::command::{CatalogCommand, Command, Produce, ProduceItem};
+use crate::command::{CatalogCommand, Command, Produce, ProduceItem, TopologyChange};
 use crate::tests::arbitrary::{bootstrap, command, create, log, pool, topic};
 use crate::topic_config::KeySet;
 use crate::{EntryAt, Reply, SequenceRule};
@@ -130,6 +130,17 @@ fn fewer_nodes_lower_the_factor_and_more_nodes_share_the_replicas() {
     let nodes = four.shards().flat_map(|entry| &entry.replicas).map(|id| id.node);
     assert!(nodes.eq([1, 2, 3, 2, 3, 4].map(NodeId)));
     assert_eq!(changes, RestoreChanges::default());
+}
+
+#[test]
+fn a_restore_forgets_a_drain_and_needs_no_unopened_shard() {
+    let mut states = cluster();
+    let old = states.get_mut(&ShardId::CATALOG).unwrap().catalog.as_mut().unwrap();
+    let shards = vec![[1, 2, 3].map(NodeId).to_vec()];
+    old.change_topology(TopologyChange::ExtendPool { replication: 3, size: 2, shards }).unwrap();
+    old.change_topology(TopologyChange::Drain(NodeId(1))).unwrap();
+    let (new, _) = restore(&mut states, 3);
+    assert_eq!((new.shards.len(), new.topology), (2, Topology::default()));
 }
 
 proptest! {
