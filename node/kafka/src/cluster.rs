@@ -1,15 +1,12 @@
 //! Answers the calls that consoles and tools make about the whole cluster.
 
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
-use kafka_protocol::messages::{
-    DescribeClusterRequest, DescribeClusterResponse, ListPartitionReassignmentsRequest,
-    ListPartitionReassignmentsResponse,
-};
+use kafka_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
 use kafka_protocol::protocol::StrBytes;
-use waymark_node_broker::access::{Operation, Resource};
+use waymark_node_broker::access::Resource;
 
 use super::KafkaService;
-use super::error_codes::{MISMATCHED_ENDPOINT_TYPE, outcome_of};
+use super::error_codes::MISMATCHED_ENDPOINT_TYPE;
 
 /// The endpoint type of brokers. All nodes are brokers; there are no separate controllers.
 const BROKERS: i8 = 1;
@@ -43,15 +40,5 @@ impl KafkaService {
                 self.operations(asked.include_cluster_authorized_operations, Resource::CLUSTER),
             )
             .with_brokers(nodes.collect())
-    }
-
-    /// Returns an empty list, since replicas are never reassigned.
-    pub(super) async fn list_reassignments(
-        &self,
-        _: ListPartitionReassignmentsRequest,
-        _: i16,
-    ) -> ListPartitionReassignmentsResponse {
-        let (code, why) = outcome_of(&self.guard.check(Operation::Describe, Resource::CLUSTER));
-        ListPartitionReassignmentsResponse::default().with_error_code(code).with_error_message(why)
     }
 }

@@ -207,6 +207,7 @@ impl KafkaService {
             ApiKey::CreateAcls => answered!(create_acls),
             ApiKey::DeleteAcls => answered!(delete_acls),
             ApiKey::DescribeAcls => answered!(describe_acls),
+            ApiKey::AlterPartitionReassignments => answered!(alter_reassignments),
             ApiKey::ListPartitionReassignments => answered!(list_reassignments),
             ApiKey::DescribeUserScramCredentials => answered!(describe_credentials),
             ApiKey::AlterUserScramCredentials => answered!(alter_credentials),

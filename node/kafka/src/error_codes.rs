@@ -35,6 +35,7 @@ pub(super) const UNSUPPORTED_COMPRESSION_TYPE: i16 = 76;
 pub(super) const MEMBER_ID_REQUIRED: i16 = 79;
 pub(super) const PREFERRED_LEADER_NOT_AVAILABLE: i16 = 80;
 pub(super) const ELECTION_NOT_NEEDED: i16 = 84;
+pub(super) const NO_REASSIGNMENT_IN_PROGRESS: i16 = 85;
 pub(super) const GROUP_SUBSCRIBED_TO_TOPIC: i16 = 86;
 pub(super) const INVALID_RECORD: i16 = 87;
 pub(super) const RESOURCE_NOT_FOUND: i16 = 91;

@@ -20,7 +20,7 @@
 //! | `metadata`, `describe_topic_partitions` | partition leaders, in full or paginated |
 //! | `metadata_cache` | the encoded Metadata response for all topics |
 //! | `topics`, `replica_lists` | creating, growing and deleting topics |
-//! | `elect_leaders` | preferred leader elections |
+//! | `elect_leaders`, `reassignments` | preferred leader elections; replicas that move |
 //! | `groups`, `join_group`, `consumer_group_heartbeat` | members of the classic and of the newer protocol |
 //! | `client_assigned`, `issued_ids` | members that assign themselves; the ids of new members |
 //! | `members`, `remembered_members` | rules shared by both protocols; in-memory state of active members |
@@ -77,6 +77,7 @@ mod operations;
 mod pipelined_batches;
 mod produce;
 mod producers;
+mod reassignments;
 mod remembered_members;
 mod replica_lists;
 mod response;

@@ -33,7 +33,7 @@ const fn served(key: ApiKey, least: i16, most: i16) -> Served {
 
 /// Clients infer features from this list. Produce is advertised from version 0, although versions
 /// below 3 are refused, because librdkafka up to 2.11 otherwise disables compression.
-const TABLE: [Served; 42] = [
+const TABLE: [Served; 43] = [
     served(ApiKey::Produce, 0, 13),
     served(ApiKey::Fetch, 4, 16),
     served(ApiKey::ListOffsets, 1, 8),
@@ -64,6 +64,7 @@ const TABLE: [Served; 42] = [
     served(ApiKey::DeleteGroups, 0, 2),
     served(ApiKey::ElectLeaders, 0, 2),
     served(ApiKey::IncrementalAlterConfigs, 0, 1),
+    served(ApiKey::AlterPartitionReassignments, 0, 1),
     served(ApiKey::ListPartitionReassignments, 0, 0),
     served(ApiKey::OffsetDelete, 0, 0),
     served(ApiKey::DescribeClientQuotas, 0, 1),

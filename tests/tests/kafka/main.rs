@@ -16,6 +16,7 @@ mod offset_commits;
 mod offsets;
 mod own_cluster;
 mod produce;
+mod reassignments;
 mod requester;
 mod shared_cluster;
 mod stale_catalog;

@@ -159,6 +159,7 @@ async fn topics(tour: &mut Tour) {
 async fn cluster(tour: &mut Tour) {
     tour.same(&[], kafka::ApiVersionsRequest::default()).await;
     tour.same(&[], kafka::DescribeClusterRequest::default()).await;
+    tour.same(&[], kafka::AlterPartitionReassignmentsRequest::default()).await;
     tour.same(&[], kafka::ListPartitionReassignmentsRequest::default()).await;
     let topic = message!(describe_log_dirs_request::DescribableLogDirTopic {
         topic: topic_name(NAME),

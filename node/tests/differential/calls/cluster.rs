@@ -12,6 +12,8 @@ pub(super) fn all() -> Vec<Situation> {
     let software = json!({ "ClientSoftwareName": "test", "ClientSoftwareVersion": "1.0" });
     let partition = json!([{ "Topic": "$topic", "Partitions": [0] }]);
     let reassigned = json!({ "Topics": [{ "Name": "$topic", "PartitionIndexes": [0] }] });
+    let cancelled = json!([{ "PartitionIndex": 0, "Replicas": null }]);
+    let cancelled = json!({ "Topics": [{ "Name": "$topic", "Partitions": cancelled }] });
     let election = json!({ "TopicPartitions": partition, "TimeoutMs": AMPLE });
     let mut all = vec![
         every_field("ApiVersions", "a client", software).with("ClientSoftwareName", json!(["a b"])),
@@ -20,6 +22,9 @@ pub(super) fn all() -> Vec<Situation> {
         every_field("DescribeCluster", "brokers", json!({})).with("EndpointType", json!([2])),
         every_field("DescribeLogDirs", "records", json!({ "Topics": partition })).given(records()),
         every_field("ListPartitionReassignments", "a topic", reassigned).given(topic(1)),
+        every_field("AlterPartitionReassignments", "no move", cancelled)
+            .given(topic(1))
+            .with("Replicas", json!([[50], [1, 1]])),
         every_field("ElectLeaders", "a topic", election)
             .given(topic(1))
             .with("ElectionType", json!([1])),

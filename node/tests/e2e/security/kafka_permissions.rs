@@ -170,6 +170,7 @@ fn of_cluster() -> KafkaRows {
         row("", 1, message!(DescribeClusterRequest)),
         row("describe cluster", 4, message!(DescribeLogDirsRequest, topics: None)),
         row("describe cluster", 0, message!(ListPartitionReassignmentsRequest)),
+        row("alter cluster", 1, message!(AlterPartitionReassignmentsRequest)),
         row("alter cluster", 2, message!(ElectLeadersRequest, topic_partitions: None)),
         row("describe-configs cluster", 4, message!(DescribeConfigsRequest, resources: vec![node])),
         row("describe cluster", 3, message!(DescribeAclsRequest, resource_type_filter: 1, pattern_type_filter: 1, operation: 1, permission_type: 1)),
