@@ -158,6 +158,7 @@ mod tests {
                 short_memory: seed % 4 == 0,
                 references: seed % 3 == 1,
                 acls: seed % 5 == 0,
+                racks: seed % 7 == 0,
             };
             let of = |node| of(&NodeStart { node, nodes, seed: node.into() }, seed, needs);
             assert_eq!(of(1).consensus, of(3).consensus);
