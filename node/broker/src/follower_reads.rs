@@ -4,7 +4,7 @@
 use tokio::time::Instant;
 use waymark_node_base::mutants;
 use waymark_node_consensus::Shard;
-use waymark_node_state::Catalog;
+use waymark_node_state::catalog::{Catalog, NodePhase};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, ReplicaId, ShardId};
 
@@ -19,6 +19,8 @@ fn is_in_rack(catalog: &Catalog, node: NodeId, rack: &str) -> bool {
 /// Returns whether a replica is there to stay. Clients keep to a follower for minutes.
 fn stays(catalog: &Catalog, shard: ShardId, replica: ReplicaId) -> bool {
     catalog.shard(shard).is_some_and(|entry| entry.replicas.contains(&replica))
+        && catalog.node_phase(replica.node) == Some(NodePhase::Active)
+        && catalog.move_of(shard).is_none_or(|it| !it.removing.contains(&replica.node))
 }
 
 impl BrokerCore {

@@ -109,8 +109,8 @@ impl Cluster {
     }
 
     /// As [`Self::start_wired_for_kafka`], with a rack for each node.
-    pub(crate) async fn start_in_racks() -> Self {
-        let mut cluster = Self::prepare(Program::Current, "").for_kafka().wired().await;
+    pub(crate) async fn start_in_racks(settings: &'static str) -> Self {
+        let mut cluster = Self::prepare(Program::Current, settings).for_kafka().wired().await;
         cluster.has_racks = true;
         cluster.begin().await
     }

@@ -17,6 +17,7 @@ mod connect;
 mod cut_off;
 pub(crate) mod libraries;
 pub(crate) mod member;
+mod moves;
 mod offsets;
 mod producers;
 mod racks;

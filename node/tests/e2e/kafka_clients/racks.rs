@@ -42,7 +42,7 @@ async fn served_by(cluster: &Cluster, node: u32) -> f64 {
 }
 
 async fn consumers_go_on_after(fault: impl FnOnce(&mut Cluster, u32)) {
-    let (mut cluster, client) = Cluster::start_in_racks().await.with_topic(1).await;
+    let (mut cluster, client) = Cluster::start_in_racks("").await.with_topic(1).await;
     described(&client, |partition| partition.in_sync.len() == 3).await;
     let leader = leader(&client, TOPIC).await;
     let (follower, file) = (leader % 3 + 1, NamedTempFile::new().unwrap());
