@@ -7,11 +7,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tokio::time::Instant;
+use waymark_proto::failure::REMOVED_NODE;
 use waymark_proto::tls::TlsError;
 
 use crate::config::{ClientConfig, ConfigError};
 use crate::connections::{Carries, Connections, NodeLink};
-use crate::error::{Error, ErrorCode, Result};
+use crate::error::{Error, ErrorCode, Result, RetryClass};
 use crate::handshakes::Handshakes;
 use crate::metadata::{Metadata, TopicView};
 use crate::retry::{Repeat, Retry};
@@ -245,6 +246,17 @@ impl Client {
     pub(crate) fn denial(&self, refreshed: &Result<()>, topic: &str) -> Option<Error> {
         let of_login = refreshed.as_ref().err().filter(|it| it.is(ErrorCode::Unauthenticated));
         of_login.cloned().or_else(|| Some(from_failure(&self.metadata().denial(topic)?)))
+    }
+
+    /// Ends the retries after the refusal of a removed node, if the client knows no other node.
+    pub(crate) fn final_if_removed(&self, mut error: Error) -> Error {
+        if let Error::Refused(refusal) = &mut error
+            && refusal.subject == REMOVED_NODE
+            && self.shared.addresses().len() == 1
+        {
+            Arc::make_mut(refusal).retry = RetryClass::Fix;
+        }
+        error
     }
 
     /// Whether metadata is older than `metadata.max.age.ms`.

@@ -107,6 +107,9 @@ pub struct LeaderHint {
     pub address: String,
 }
 
+/// The subject of the failure with which a removed node sends its callers to other nodes.
+pub const REMOVED_NODE: &str = "removed node";
+
 /// The reason an item or a call was refused. Boxes its [`Facts`], because a failure is the rare
 /// variant of most results.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -55,7 +55,8 @@ impl Admin {
     pub async fn health(&self) -> Result<Health> {
         self.call("checking the health of the cluster", |link, timeout| async move {
             let call = link.call(wire::GetHealthRequest::default(), timeout);
-            let answer = link.answer(service(&link).get_health(call).await)?;
+            let answer = link.answer(service(&link).get_health(call).await);
+            let answer = answer.map_err(|error| self.client.final_if_removed(error))?;
             let in_words = |all: Vec<wire::HealthProblem>| {
                 all.into_iter().map(|problem| (problem.subject, problem.message)).collect()
             };

@@ -1,6 +1,6 @@
 //! Explains why a new or restarted node has no catalog yet. Never waits itself.
 
-use waymark_proto::failure::Failure;
+use waymark_proto::failure::{Failure, REMOVED_NODE};
 use waymark_proto::ids::ShardId;
 
 use super::BrokerCore;
@@ -10,7 +10,9 @@ impl BrokerCore {
     /// Returns a failure that explains why the local catalog is not readable yet.
     pub(super) fn no_catalog(&self) -> Failure {
         if let Some(removal) = self.consensus.removal() {
-            return no_leader(removal);
+            let mut failure = no_leader(removal);
+            REMOVED_NODE.clone_into(&mut failure.subject);
+            return failure;
         }
         let others = self.peer_ids();
         let alive = self.peer_ids().filter(|node| self.is_alive(*node)).count();
