@@ -26,7 +26,7 @@ impl NodeService for Api {
         request: Request<v1::ChangeClusterRequest>,
     ) -> Result<Response<v1::ClusterLayout>, Status> {
         let (call, request) = CallContext::split(request);
-        bounded(request.remove.as_ref().map_or(0, |it| it.nodes.len()))?;
+        request.remove.iter().try_for_each(|it| bounded(it.nodes.len()))?;
         let operation = ConfigOperation { validate_only: request.dry_run, deadline: call.deadline };
         let changed =
             self.admin().change_cluster(change(request).map_err(whole_call)?, operation).await;

@@ -10,7 +10,7 @@ use waymark_proto::v1;
 
 use crate::convert::cluster::{node, node_number};
 use crate::convert::fields::unsigned;
-use crate::refusal::{invalid, missing};
+use crate::refusal::invalid;
 
 /// Returns the one change that a request names.
 pub(crate) fn change(request: v1::ChangeClusterRequest) -> Result<ClusterChange, Failure> {
@@ -42,9 +42,6 @@ fn node_id(field: &str, id: i32) -> Result<NodeId, Failure> {
 }
 
 fn removal(given: v1::NodeRemoval) -> Result<ClusterChange, Failure> {
-    if given.nodes.is_empty() {
-        return Err(missing("nodes"));
-    }
     Ok(ClusterChange::Remove {
         nodes: given.nodes.into_iter().map(|id| node_id("nodes", id)).collect::<Result<_, _>>()?,
         successor: given.successor.map(|id| node_id("successor", id)).transpose()?,
