@@ -266,6 +266,10 @@ impl Client {
     }
 }
 
+fn is_from_removed(error: &Error) -> bool {
+    error.server_error().is_some_and(|it| it.subject == REMOVED_NODE)
+}
+
 impl ClientShared {
     async fn any_node<T, F>(
         &self,
@@ -285,12 +289,15 @@ impl ClientShared {
             // While untried addresses remain, an unresponsive node must not use up the deadline.
             let longest = if untried > 1 { patience } else { self.config.request_timeout };
             let timeout = retry.attempt_timeout(longest);
-            let outcome = tokio::time::timeout(timeout, attempt(link, timeout)).await;
+            let outcome = tokio::time::timeout(timeout, attempt(link.clone(), timeout)).await;
             let error = match outcome {
                 Ok(Ok(value)) => return Ok(value),
                 Ok(Err(error)) => error,
                 Err(_) => retry.timeout(None, true),
             };
+            if is_from_removed(&error) {
+                Box::pin(self.learn_from_removed(&link, retry.attempt_timeout(patience))).await;
+            }
             let connection = matches!(error, Error::Transport { .. } | Error::Timeout { .. });
             let never_sent = matches!(error, Error::Transport { sent: false, .. });
             if connection {
@@ -324,6 +331,16 @@ impl ClientShared {
         *self.fallbacks.lock() = addresses;
     }
 
+    /// Asks a removed node for the nodes that remain, because it may be the only one known.
+    async fn learn_from_removed(&self, link: &NodeLink, within: Duration) {
+        let asked = tokio::time::timeout(within, rpc::metadata(link, Vec::new(), within)).await;
+        if let Ok(Ok(answer)) = asked
+            && !answer.nodes.is_empty()
+        {
+            self.set_fallbacks(answer.nodes.into_values().collect());
+        }
+    }
+
     fn preferred_node(&self) -> Result<NodeLink> {
         let addresses = self.addresses();
         let index = self.preferred.load(Ordering::Relaxed) % addresses.len().max(1);
@@ -350,7 +367,7 @@ impl ClientShared {
             snapshot.unavailable.iter().find(|(name, _)| needed.is_none_or(|needed| needed == name))
         };
         let failure = failed.next().or_else(unavailable).map(|(_, failure)| from_failure(failure));
-        if !self.metadata.merge(snapshot) {
+        if !failure.as_ref().is_some_and(is_from_removed) && !self.metadata.merge(snapshot) {
             return Err(rpc::stale_metadata(needed.map_or("", |name| name)));
         }
         failure.map_or(Ok(()), Err)

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use waymark_proto::v1 as wire;
 
 use crate::config::ClientConfig;
-use crate::error::{Error, ErrorClass};
+use crate::error::{Error, ErrorClass, ErrorCode};
 use waymark_proto::environment::Random;
 
 /// Exponential back-off from `first` to `longest`. Each pause is 50 to 100% of its step.
@@ -80,10 +80,11 @@ pub(crate) fn decide(error: &Error, repeat: Repeat) -> RetryDecision {
     let (pause, elsewhere) = match error {
         Error::Refused(refusal) => match refusal.retry {
             // A partitioned leader keeps considering itself the leader. The other nodes know its
-            // successor.
-            wire::RetryClass::Retry => {
-                (refusal.retry_after, refusal.code == wire::FailureCode::NoQuorum)
-            }
+            // successor. A node that waits to join knows no leader, though the others do.
+            wire::RetryClass::Retry => (
+                refusal.retry_after,
+                matches!(refusal.code, ErrorCode::NoQuorum | ErrorCode::NoLeader),
+            ),
             wire::RetryClass::Reroute => (refusal.retry_after, true),
             wire::RetryClass::UnknownOutcome if !harmful => (refusal.retry_after, true),
             wire::RetryClass::Done => return RetryDecision::Done,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tonic::Status;
+use waymark_proto::failure::REMOVED_NODE;
 use waymark_proto::{rpc_status, v1 as wire};
 use wire::{FailureCode, RetryClass};
 
@@ -15,7 +16,8 @@ use crate::error::{Error, Result, ServerError};
 pub(crate) fn refusal(failure: &wire::Failure) -> ServerError {
     ServerError {
         code: failure.code(),
-        retry: failure.retry(),
+        // Its code asks for patience, but a removed node will not serve again.
+        retry: if failure.subject == REMOVED_NODE { RetryClass::Reroute } else { failure.retry() },
         message: failure.message.clone(),
         subject: failure.subject.clone(),
         log_start_offset: failure.log_start_offset,

@@ -150,7 +150,10 @@ impl Admin {
     /// Keeps the nodes' addresses, because the bootstrap nodes may be those that leave.
     fn learn(&self, answer: wire::ClusterLayout) -> ClusterLayout {
         let layout = ClusterLayout::read(answer);
-        let present = layout.nodes.iter().filter(|it| it.phase != NodePhase::Removed);
+        let present = layout
+            .nodes
+            .iter()
+            .filter(|it| !matches!(it.phase, NodePhase::Joining | NodePhase::Removed));
         self.client
             .set_fallbacks(present.filter_map(|it| it.address.as_deref().map(Arc::from)).collect());
         layout

@@ -30,7 +30,6 @@ impl Driver {
         let error = Error::Refused(Arc::new(refusal));
         match decide(&error, Repeat::Harmless) {
             RetryDecision::Again { pause, elsewhere } => {
-                let elsewhere = elsewhere || error.is(FailureCode::NoLeader);
                 let own = self.backoff.pause(&self.client.config().random);
                 let pause = pause.max(if elsewhere { own.min(LEADER_PAUSE) } else { own });
                 self.not_before = Instant::now() + pause;
