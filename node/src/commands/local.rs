@@ -35,7 +35,7 @@ const DISK_MARKS: &str =
     "[store]\nmin_free_bytes = \"256 MiB\"\ncritical_free_bytes = \"128 MiB\"\n";
 /// Per-node settings. They are not inherited from the parent's environment, where they would
 /// describe a different node.
-const OWN: [&str; 12] = [
+const OWN: [&str; 15] = [
     "WAYMARK_TLS_DIR",
     "WAYMARK_LISTEN_KAFKA_LISTENERS",
     "WAYMARK_NODE_ID",
@@ -48,6 +48,9 @@ const OWN: [&str; 12] = [
     "WAYMARK_ADVERTISE_PEER",
     "WAYMARK_METRICS_ADDRESS",
     "WAYMARK_CLUSTER_NODES",
+    "WAYMARK_CLUSTER_SEEDS",
+    "WAYMARK_CLUSTER_ID",
+    "WAYMARK_NODE_RACK",
 ];
 
 /// The ports of one node.
@@ -243,6 +246,17 @@ impl LocalCluster {
 
     /// Returns once every running node serves.
     pub(super) async fn ready(&mut self, patience: Duration) -> Result<(), CommandFailure> {
+        self.ready_except(patience, async |_| Vec::new()).await
+    }
+
+    /// As [`Self::ready`], but `excused` gets the address of a node that serves, and returns the
+    /// addresses of those that need not.
+    pub(super) async fn ready_except(
+        &mut self,
+        patience: Duration,
+        excused: impl AsyncFn(String) -> Vec<String>,
+    ) -> Result<(), CommandFailure> {
+        let mut serving = None;
         let deadline = Instant::now() + patience;
         let running = self.nodes.iter().filter(|node| node.child.is_some());
         let mut waiting: Vec<String> = running.map(|node| node.client.clone()).collect();
@@ -252,9 +266,15 @@ impl LocalCluster {
             }
             let mut left = Vec::new();
             for address in waiting {
-                if !serves(&address).await {
+                if serves(&address).await {
+                    serving = Some(address);
+                } else {
                     left.push(address);
                 }
+            }
+            if let Some(serving) = serving.clone().filter(|_| !left.is_empty()) {
+                let excused = excused(serving).await;
+                left.retain(|address| !excused.contains(address));
             }
             waiting = left;
             if !waiting.is_empty() && Instant::now() > deadline {

@@ -1,6 +1,8 @@
 //! `waymark dev`: runs a local development cluster until Ctrl-C. Owns the terminal output; `local`
 //! owns the processes.
 
+mod members;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -8,7 +10,6 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use waymark_client::cli::{OutputFormat, read_text_file};
-use waymark_client::{Client, ClientConfig, Security};
 use waymark_node::config::Config;
 
 use super::cert::{JAVA, LIBRDKAFKA, PROFILE};
@@ -17,7 +18,6 @@ use super::{CommandFailure, process, run_async};
 
 const DEFAULT_PORT: u16 = 7001;
 const DEFAULT_NODES: u16 = 3;
-const READY_WITHIN: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Initial and maximum backoff before a crashed node is restarted.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
@@ -35,7 +35,8 @@ pub(crate) struct DevArguments {
     /// ports 200 higher, and with --secure the ports for SASL 300 higher [default: 7001].
     #[arg(long, value_name = "PORT")]
     base_port: Option<u16>,
-    /// Number of nodes [default: 3].
+    /// Number of nodes. If the data has another number, nodes join or the last ones leave
+    /// [default: as before, or 3].
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(1..=9))]
     nodes: Option<u16>,
     /// Require TLS and enforce ACLs, with certificates in FOLDER/certs. A cluster stays secured.
@@ -61,16 +62,36 @@ pub(super) fn run(arguments: DevArguments) -> Result<(), CommandFailure> {
 
 async fn develop(arguments: DevArguments) -> Result<(), CommandFailure> {
     let DevArguments { data, base_port, nodes, secure, output } = arguments;
-    let (base_port, nodes) = with_earlier(&data, base_port, nodes)?;
+    let (base_port, earlier_nodes) = with_earlier(&data, base_port)?;
+    let nodes = nodes.or(earlier_nodes).unwrap_or(DEFAULT_NODES);
     let asked_to_stop = process::asked_to_stop()?;
-    let mut cluster = LocalCluster::prepare(&data, &ports_from(base_port, nodes)?)?;
-    let certificates = data.join("certs");
-    let admin =
-        (secure || certificates.exists()).then(|| cluster.secure(&certificates)).transpose()?;
+    tokio::pin!(asked_to_stop);
+    let prepare = |count| {
+        let mut cluster = LocalCluster::prepare(&data, &ports_from(base_port, count)?)?;
+        let certificates = data.join("certs");
+        let admin =
+            (secure || certificates.exists()).then(|| cluster.secure(&certificates)).transpose()?;
+        Ok::<_, CommandFailure>((cluster, admin))
+    };
+    if let Some(earlier) = earlier_nodes.filter(|earlier| *earlier != nodes) {
+        let (mut cluster, admin) = prepare(earlier)?;
+        if output == OutputFormat::Text {
+            print_line!("Changing the number of nodes from {earlier} to {nodes} …\n");
+        }
+        let resized = tokio::select! {
+            () = &mut asked_to_stop => None,
+            resized = members::resize(&mut cluster, admin.as_deref(), nodes) => Some(resized),
+        };
+        cluster.stop().await;
+        if resized.transpose()?.is_none() {
+            report_stopped(&data, output);
+            return Ok(());
+        }
+    }
+    let (mut cluster, admin) = prepare(nodes)?;
     if output == OutputFormat::Text {
         list_nodes(&cluster, &data);
     }
-    tokio::pin!(asked_to_stop);
     let served = tokio::select! {
         () = &mut asked_to_stop => Ok(()),
         served = serve(&mut cluster, output, admin.as_deref()) => served,
@@ -79,10 +100,14 @@ async fn develop(arguments: DevArguments) -> Result<(), CommandFailure> {
         print_line!("\nStopping the nodes …");
     }
     cluster.stop().await;
+    report_stopped(&data, output);
+    served
+}
+
+fn report_stopped(data: &Path, output: OutputFormat) {
     let data = data.display().to_string();
     let text = format!("Stopped. The data stays in {data}; `waymark dev` goes on with it.");
     report(output, &json!({ "event": "stopped", "data": data }), &text);
-    served
 }
 
 fn list_nodes(cluster: &LocalCluster, data: &Path) {
@@ -180,8 +205,7 @@ async fn serve(
     admin: Option<&Path>,
 ) -> Result<(), CommandFailure> {
     let started = Instant::now();
-    cluster.start_all()?;
-    cluster.ready(READY_WITHIN).await?;
+    members::start(cluster, admin).await?;
     report_ready(cluster, started.elapsed(), output, admin).await;
     let mut restarts: BTreeMap<u32, Restart> = BTreeMap::new();
     loop {
@@ -234,36 +258,22 @@ impl Restart {
 /// Returns the cluster's informational health notes, such as an unfinished upgrade. Returns none if
 /// the cluster does not respond.
 async fn notes(bootstrap: Vec<String>, admin: Option<&Path>) -> Vec<String> {
-    let mut config = ClientConfig::new(bootstrap);
-    if let Some(admin) = admin {
-        let tls = Security::tls().ca_file(admin.join("ca.crt"));
-        config = config.security(tls.certificate(admin.join("tls.crt"), admin.join("tls.key")));
-    }
-    let health = async {
-        let client = Client::connect(config).await?;
-        client.admin().health().await
-    };
+    let health = async { members::connect(bootstrap, admin).await?.health().await };
     let notes = health.await.map(|health| health.notes).unwrap_or_default();
     notes.into_iter().map(|(subject, what)| format!("Note on the {subject}: {what}.")).collect()
 }
 
-/// Returns the base port and node count. A cluster stores its addresses, so existing data decides.
-fn with_earlier(
-    data: &Path,
-    base_port: Option<u16>,
-    nodes: Option<u16>,
-) -> Result<(u16, u16), CommandFailure> {
+/// Returns the base port, which existing data decides, and the number of nodes that the data has.
+fn with_earlier(data: &Path, base_port: Option<u16>) -> Result<(u16, Option<u16>), CommandFailure> {
     let Some((earlier_port, earlier_nodes)) = earlier(data) else {
-        return Ok((base_port.unwrap_or(DEFAULT_PORT), nodes.unwrap_or(DEFAULT_NODES)));
+        return Ok((base_port.unwrap_or(DEFAULT_PORT), None));
     };
-    let same = base_port.is_none_or(|port| port == earlier_port)
-        && nodes.is_none_or(|nodes| nodes == earlier_nodes);
-    if same {
-        return Ok((earlier_port, earlier_nodes));
+    if base_port.is_none_or(|port| port == earlier_port) {
+        return Ok((earlier_port, Some(earlier_nodes)));
     }
     Err(CommandFailure(format!(
-        "the data in {} belongs to a cluster of {earlier_nodes} nodes from port {earlier_port} on: leave --base-port and \
-         --nodes out, or choose another folder with --data",
+        "the data in {} belongs to a cluster of {earlier_nodes} nodes from port {earlier_port} on: leave --base-port out, \
+         or choose another folder with --data",
         data.display()
     )))
 }
