@@ -2,7 +2,7 @@
 # Measures a three-node cluster on this machine: real processes, real disks, every acknowledgement after a sync on a quorum.
 # bench.sh RESULTS [FOLDER]: appends lines of text and JSON to RESULTS; data goes to FOLDER (up to 25 GB, removed at the end).
 # Run nothing else meanwhile. About ten minutes after the build. ONLY=load runs one part; the others are beside and passes,
-# for compaction, and security.
+# for compaction, security, and moves.
 set -eu
 out=$(realpath "$1"); folder=${2:-$(mktemp -d)}
 cd "$(dirname "$0")/.."
@@ -53,7 +53,7 @@ TOML
 }
 
 stop() {
-    for node in 1 2 3; do kill "$(cat "$folder/$node.pid" 2> /dev/null)" 2> /dev/null || true; done
+    for node in 1 2 3 4 watch; do kill "$(cat "$folder/$node.pid" 2> /dev/null)" 2> /dev/null || true; done
     wait
     rm -rf "$folder"
 }
@@ -169,7 +169,35 @@ security() {
     done
 }
 
-for part in ${ONLY:-load beside passes security}; do
+# A fourth node replaces the third, which holds MOVED_MIB, at the default rate of 32 MiB/s on top of the shard's writes.
+moves() {
+    local mib=${MOVED_MIB:-2048} secs began
+    # With its warm-up, the load ends before the moves do.
+    secs=$((mib / 32 - 4))
+    start
+    "$waymark" cluster balance --pause > /dev/null
+    WAYMARK_NODE_ID=4 WAYMARK_NODE_DATA=$folder/data-4 WAYMARK_CLUSTER_SEEDS=127.0.0.1:$((port + 100)) \
+        WAYMARK_LISTEN_CLIENT=127.0.0.1:$((port + 3)) WAYMARK_LISTEN_PEER=127.0.0.1:$((port + 103)) WAYMARK_METRICS_ADDRESS=off \
+        "$waymark" node 2> "$folder/4.log" &
+    echo $! > "$folder/4.pid"
+    # This run and the next write 32 MiB a second together.
+    bench rate --rate 22000 --secs $secs > /dev/null
+    "$waymark" cluster balance --pause --wait 1m > /dev/null
+    bench rate --rate 10000 --secs $secs | say "10k/s before the moves"
+    began=$SECONDS
+    "$waymark" cluster replace 3 --with 4 | grep 'to copy' | say "plan:"
+    "$waymark" cluster moves --watch --output json > "$folder/moves" &
+    echo $! > "$folder/watch.pid"
+    bench rate --rate 10000 --secs $secs | say "10k/s during the moves"
+    wait "$(cat "$folder/watch.pid")"
+    echo "$((SECONDS - began)) s" | say "all moves, with the steps between them:"
+    # A node measures the rate of a move once it has copied for 4 s.
+    grep -o '"copied_bytes":[0-9]*,"bytes_per_second":[0-9][0-9]*' "$folder/moves" | cut -d : -f 3 | sort -nu |
+        awk '{rate[NR] = $1 / 2^20} END {printf "median %.1f, %.1f to %.1f, of %d samples", rate[int((NR + 1) / 2)], rate[1], rate[NR], NR}' |
+        say "MiB/s while a move copies:"
+}
+
+for part in ${ONLY:-load beside passes security moves}; do
     $part
     stop
 done

@@ -1,6 +1,7 @@
 //! Configures, starts and kills the processes of one cluster. A failed test prints the tail of each
-//! node's log.
+//! node's log, and keeps its folder if `WAYMARK_KEEP_FAILED` is set.
 
+use std::collections::BTreeMap;
 use std::fmt::{Debug, Write};
 use std::fs::{self, File, OpenOptions};
 use std::path::{Path, PathBuf};
@@ -72,6 +73,10 @@ pub(crate) struct Cluster {
     open_files: Option<u32>,
     /// Whether node N is in the rack `rack-N`.
     has_racks: bool,
+    /// The number of nodes that form the cluster. Later ones have no list of nodes.
+    founders: u32,
+    /// The further variables of each node.
+    variables: Vec<BTreeMap<&'static str, String>>,
     _turn: Turn,
 }
 
@@ -121,8 +126,8 @@ impl Cluster {
         self
     }
 
-    fn for_kafka(mut self) -> Self {
-        self.kafka_ports = (0..NODES).flat_map(|_| free_ports::<1>()).collect();
+    pub(crate) fn for_kafka(mut self) -> Self {
+        self.kafka_ports = self.nodes().flat_map(|_| free_ports::<1>()).collect();
         self
     }
 
@@ -132,25 +137,54 @@ impl Cluster {
     }
 
     fn prepare(program: Program, settings: &'static str) -> Self {
-        let turn = Turn::wait();
-        let ports = (0..NODES).map(|_| free_ports()).map(|[client, peer]| (client, peer)).collect();
-        let metrics_ports = (0..NODES).flat_map(|_| free_ports::<1>()).collect();
-        Self {
+        Self::of_size(NODES, program, settings)
+    }
+
+    /// Configures so many nodes, and starts none.
+    pub(crate) fn of_size(founders: u32, program: Program, settings: &str) -> Self {
+        let mut cluster = Self {
+            _turn: Turn::wait(),
             folder: TempDir::new().unwrap(),
-            ports,
-            metrics_ports,
+            ports: Vec::new(),
+            metrics_ports: Vec::new(),
             kafka_ports: Vec::new(),
-            children: (0..NODES).map(|_| None).collect(),
+            children: Vec::new(),
             settings: settings.to_owned(),
-            programs: vec![program; NODES as usize],
+            programs: Vec::new(),
             wires: None,
             open_files: None,
             has_racks: false,
-            _turn: turn,
+            founders,
+            variables: Vec::new(),
+        };
+        for _ in 0..founders {
+            let node = cluster.add_machine();
+            cluster.install(node, program);
         }
+        cluster
     }
 
-    async fn begin(mut self) -> Self {
+    /// Reserves the ports of a further node, and returns its id.
+    pub(crate) fn add_machine(&mut self) -> u32 {
+        let [client, peer, metrics] = free_ports();
+        self.ports.push((client, peer));
+        self.metrics_ports.push(metrics);
+        if !self.kafka_ports.is_empty() {
+            self.kafka_ports.extend(free_ports::<1>());
+        }
+        self.children.push(None);
+        self.programs.push(Program::Current);
+        self.variables.push(BTreeMap::new());
+        u32::try_from(self.ports.len()).unwrap()
+    }
+
+    /// From its next start on, a node has this variable.
+    pub(crate) fn set(&mut self, node: u32, variable: &'static str, value: impl Into<String>) {
+        let at = self.at(node);
+        self.variables[at].insert(variable, value.into());
+    }
+
+    pub(crate) async fn begin(mut self) -> Self {
         for node in self.nodes() {
             self.boot(node);
         }
@@ -159,7 +193,7 @@ impl Cluster {
     }
 
     pub(crate) fn nodes(&self) -> impl Iterator<Item = u32> + use<> {
-        1..=NODES
+        1..=u32::try_from(self.ports.len()).unwrap()
     }
 
     fn at(&self, node: u32) -> usize {
@@ -181,7 +215,7 @@ impl Cluster {
         format!("127.0.0.1:{}", self.metrics_ports[self.at(node)])
     }
 
-    fn path(&self, name: String) -> PathBuf {
+    pub(crate) fn path(&self, name: String) -> PathBuf {
         self.folder.path().join(name)
     }
 
@@ -194,7 +228,8 @@ impl Cluster {
              [metrics]\naddress = {:?}\n",
             self.metrics_address(node)
         );
-        for (id, (client, peer)) in (1..).zip(&self.ports) {
+        let listed = if node <= self.founders && self.founders > 1 { self.founders } else { 0 };
+        for (id, (client, peer)) in (1..=listed).zip(&self.ports) {
             let wire = self.wires.as_ref().filter(|_| id != node);
             let peer = wire.map_or(*peer, |wires| wires.port(node, id));
             let kafka = self.kafka_line(id);
@@ -260,6 +295,7 @@ impl Cluster {
             .program(node)
             .args(["node", "--until-stdin-closes", "--config"])
             .envs(marks)
+            .envs(&self.variables[self.at(node)])
             .arg(config)
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
@@ -463,6 +499,10 @@ impl Drop for Cluster {
         }
         if !std::thread::panicking() {
             return;
+        }
+        if std::env::var_os("WAYMARK_KEEP_FAILED").is_some() {
+            self.folder.disable_cleanup(true);
+            eprintln!("--- data and logs stay in {}", self.folder.path().display());
         }
         for node in self.nodes() {
             let log = fs::read_to_string(self.path(format!("node-{node}.log"))).unwrap_or_default();

@@ -117,26 +117,20 @@ impl Drop for NodeProcess {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_ran_alone_keeps_serving_when_it_gets_a_list_of_three() {
+async fn a_node_that_ran_alone_takes_the_others_in_when_it_gets_a_list_of_three() {
     // The first node of a list takes another way into a cluster than the others.
     for (alone, empty) in [(1, [2, 3]), (2, [1, 3])] {
         let site = Site::new();
         site.start(alone, "", &[]).ready().await.answers("topic create old", 0, "created").await;
-        let list = site.list_of_three();
+        let list = site.list_of_three() + "\ncluster.settle_time = '300 ms'";
         let empty = empty.map(|node| site.start(node, &list, &[]));
         let node = site.start(alone, &list, &[]).ready().await;
-        let ids = format!("lists nodes 1, 2, 3, but the cluster was formed of node {alone}");
-        let cure = format!("list exactly node {alone}");
-        for process in empty {
-            let said = process.refusal().await;
-            assert!(said.contains(&ids) && said.contains(&cure), "{said}");
+        let empty = futures::future::join_all(empty.map(NodeProcess::ready)).await;
+        node.answers("topic create new --replication-factor 3", 0, "created").await;
+        for process in &empty {
+            process.answers("topic list", 0, "old").await;
         }
-        node.logged(&cure).await;
-        node.answers("topic create new", 0, "created").await;
-        node.answers("topic list", 0, "old").await;
-        let health = node.answers("cluster health", 4, &ids).await;
-        assert!(!health.contains("does not answer") && !health.contains("majority"), "{health}");
-        assert_eq!(node.logged(&ids).await.len(), 1);
+        node.answers("cluster health", 0, "waymark cluster replication 1 --to 3").await;
         assert!(!node.log().contains("the catalog refused"), "{}", node.log());
     }
 }

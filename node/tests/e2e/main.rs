@@ -56,6 +56,7 @@ mod retention;
 mod rolling;
 mod rot;
 mod running;
+mod scaling;
 mod security;
 mod short_topics;
 mod shutdown;

@@ -42,11 +42,11 @@ const RUN_IN_TEXT: [&str; 5] =
     ["waymark cluster ", "waymark group ", "waymark offsets ", "waymark probe ", "waymark topic "];
 
 /// Returns each fenced block of a text with its language.
-fn blocks(text: &str) -> impl Iterator<Item = (&str, &str)> {
+pub(crate) fn blocks(text: &str) -> impl Iterator<Item = (&str, &str)> {
     text.split("```").skip(1).step_by(2).map(|block| block.split_once('\n').unwrap())
 }
 
-fn shell_blocks(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn shell_blocks(text: &str) -> impl Iterator<Item = &str> {
     let is_shell = |language: &str| !["toml", "json", "yaml", "ini", "text"].contains(&language);
     blocks(text).filter(move |(language, _)| is_shell(language)).map(|(_, block)| block)
 }

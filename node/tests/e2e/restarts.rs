@@ -64,12 +64,12 @@ async fn a_leadership_goes_to_another_node_where_none_is_named() {
     .await;
 }
 
-/// Reserves a base port for three nodes, whose other ports are 100 and 200 higher.
+/// Reserves a base port for four nodes, whose other ports are 100 and 200 higher.
 pub(crate) fn free_base_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(20_000);
     let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
     let fits =
-        |base: &u16| (0..3).all(|at| [0, 100, 200, 300].iter().all(|gap| is_free(base + at + gap)));
+        |base: &u16| (0..4).all(|at| [0, 100, 200, 300].iter().all(|gap| is_free(base + at + gap)));
     std::iter::repeat_with(|| NEXT.fetch_add(400, Ordering::Relaxed)).find(fits).unwrap()
 }
 

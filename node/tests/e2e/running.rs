@@ -35,9 +35,10 @@ impl Running {
         Self::spawn(&signals, &cluster.addresses().join(","), words)
     }
 
-    fn spawn(signal_options: &[&str], bootstrap: &str, words: &str) -> Self {
+    /// As [`Self::start_at`], with these options or variables of `env`.
+    pub(crate) fn spawn(for_env: &[&str], bootstrap: &str, words: &str) -> Self {
         let mut command = Command::new("env");
-        command.args(signal_options).arg(Program::Current.path());
+        command.args(for_env).arg(Program::Current.path());
         command.args(words.split_whitespace()).env("WAYMARK_BOOTSTRAP", bootstrap);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut process = command.kill_on_drop(true).spawn().unwrap();

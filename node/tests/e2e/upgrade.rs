@@ -222,3 +222,32 @@ async fn the_client_of_a_release_reads_a_compacted_topic_from_any_offset() {
         assert_eq!(read, topic.lines_from(*start), "{words}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a released program: tests/upgrade.sh"]
+async fn one_node_and_three_nodes_of_a_release_grow_after_the_upgrade() {
+    for size in [1, 3] {
+        let mut cluster = Cluster::of_size(size, Program::Released, SETTINGS).begin().await;
+        let client = cluster.client().await;
+        client.admin().create_topic(NewTopic::new(TOPIC).partitions(6)).await.unwrap();
+        let (ledger, producer) = Ledger::with_producer(&client).await;
+        ledger.send(&producer, 0..10_000).await;
+        assert!(cluster.run("cluster describe").contains("alive"));
+        assert!(cluster.fail("cluster drain 1").contains("upgrade every node"));
+
+        cluster.settings += "[cluster]\nsettle_time = '1 s'\n";
+        replace_each(&mut cluster, Program::Current).await;
+        cluster.run("cluster health --wait 1m");
+        cluster.run("cluster upgrade --finish");
+        for _ in size..4 {
+            cluster.join(1);
+        }
+        cluster.ready().await;
+        cluster.run(&format!("cluster replication {size} --to 3 --wait 2m"));
+        cluster.run("cluster remove 1 --wait 2m");
+        cluster.stop(1).await;
+        ledger.send(&producer, 10_000..20_000).await;
+        ledger.judge(&client, 20_000).await;
+        cluster.assert_settled();
+    }
+}

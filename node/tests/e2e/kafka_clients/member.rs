@@ -105,11 +105,11 @@ pub(crate) struct Notes {
 }
 
 impl Notes {
-    pub(super) fn new(name: &str) -> Self {
+    pub(crate) fn new(name: &str) -> Self {
         Self { name: name.to_owned(), file: tempfile::tempfile().unwrap() }
     }
 
-    pub(super) fn writer(&self) -> File {
+    pub(crate) fn writer(&self) -> File {
         self.file.try_clone().unwrap()
     }
 
