@@ -68,7 +68,7 @@ pub use repair::recovery::{
 
 use repair::{log_repair, segment_repair};
 pub use replica::shard::{ProposalCallback, Shard};
-pub use status::raft_status::RaftStatus;
+pub use status::raft_status::{RaftMembers, RaftStatus};
 use status::report_builder;
 pub use status::stats::{ReplicaStats, WaitingBytes};
 use supervisor::{

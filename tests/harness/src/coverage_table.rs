@@ -17,9 +17,10 @@ use crate::readers::CHANGED;
 use crate::request_fields;
 use crate::scenarios::topic_churn::SHORT_LIVED;
 use crate::sim_cluster::client_settings;
-use crate::sim_cluster::kafka::ASSIGNED_BY_A_MEMBER;
+use crate::sim_cluster::kafka::{ASSIGNED_BY_A_MEMBER, SERVED_BY_A_FOLLOWER};
 use crate::swarm::{
-    FaultClass, JOURNAL_CUT, JOURNAL_DOUBTED, LIES_LOST, LOG_LIMIT_SET, MANY_NODES, ROTS,
+    FaultClass, JOURNAL_CUT, JOURNAL_DOUBTED, LIES_LOST, LOG_LIMIT_SET, MANY_NODES, NODES_CHANGED,
+    ROTS,
 };
 
 /// Number of storms after which every storm counter must be above zero.
@@ -60,9 +61,10 @@ pub fn states() -> impl Iterator<Item = &'static str> {
         .chain(coverage_marks::STATES_OF_COMPACTION)
         .copied()
         .chain(admin_workload::CHORES);
-    let of_storms = [LOG_LIMIT_SET, LIES_LOST, MANY_NODES, SHORT_LIVED, ASSIGNED_BY_A_MEMBER]
-        .into_iter()
-        .chain(ROTS);
+    let of_storms =
+        [LOG_LIMIT_SET, LIES_LOST, MANY_NODES, NODES_CHANGED, SHORT_LIVED, ASSIGNED_BY_A_MEMBER]
+            .into_iter()
+            .chain(ROTS);
     of_nodes
         .chain(of_storms)
         .chain(MOVES)
@@ -74,7 +76,8 @@ pub fn states() -> impl Iterator<Item = &'static str> {
 }
 
 /// Returns the states that scenarios must reach but storms need not: journal damage, the
-/// consequences of damage and of lying disks, unused groups, and faults of references and files.
+/// consequences of damage and of lying disks, unused groups, faults of references and files, and
+/// the rarer changes of nodes.
 pub fn states_of_stories() -> impl Iterator<Item = &'static str> {
     let of_damage =
         coverage_marks::STATES_AFTER_DAMAGE.iter().copied().chain([JOURNAL_DOUBTED, JOURNAL_CUT]);
@@ -83,7 +86,13 @@ pub fn states_of_stories() -> impl Iterator<Item = &'static str> {
     // Few runs end with a leftover file.
     let kinds = FileKind::ALL.into_iter().filter(|kind| *kind != FileKind::Leftover);
     let of_files = kinds.map(FileKind::name).chain(FileDamage::NAMES);
-    of_damage.chain(memory::OUTCOMES).chain(points).chain(ReferenceDamage::NAMES).chain(of_files)
+    of_damage
+        .chain(memory::OUTCOMES)
+        .chain(points)
+        .chain(ReferenceDamage::NAMES)
+        .chain(of_files)
+        .chain(coverage_marks::STATES_OF_ELASTICITY.iter().copied())
+        .chain([SERVED_BY_A_FOLLOWER])
 }
 
 /// Returns the storm counters that stayed at zero.

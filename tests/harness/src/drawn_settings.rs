@@ -32,7 +32,7 @@ const fn drawn(of: &'static str, key: &'static str, values: Values) -> Drawn {
 }
 
 /// Node settings, common to all nodes of a run.
-pub const NODE: [Drawn; 51] = [
+pub const NODE: [Drawn; 53] = [
     drawn("node", "broker.entries_in_flight", Within("1 to 8")),
     drawn("node", "broker.entry_bytes", OneOf(&["16 KiB", "64 KiB"])),
     // Longer than any clock skew, so that offsets of active groups never expire.
@@ -40,7 +40,9 @@ pub const NODE: [Drawn; 51] = [
     drawn("node", "broker.pending_bytes", OneOf(&["1 MiB"])),
     drawn("node", "broker.producer_idle", OneOf(&["1 d"])),
     drawn("node", "broker.retention_interval", OneOf(&["500 ms"])),
+    drawn("node", "cluster.balance_rate", OneOf(&["32 MiB", "1 MiB"])),
     drawn("node", "cluster.replication", Within("3, or all nodes")),
+    drawn("node", "cluster.settle_time", OneOf(&["1 s", "1 s", "10 s"])),
     drawn("node", "cluster.shards_per_node", Within("1 to 2")),
     drawn("node", "compaction.bytes_per_second", OneOf(&["64 KiB", "32 MiB"])),
     drawn("node", "compaction.interval", OneOf(&["200 ms"])),
@@ -114,7 +116,10 @@ pub const NOT_DRAWN: &[(&str, &str)] = &[
     ("advertise.peer", "addresses name the hosts of the simulated network"),
     ("broker.auto_create_topics", "clients of a simulation speak Waymark's own protocol"),
     ("broker.client_assigned_groups", "the members of a run choose by their assignor"),
+    ("cluster.id", "the scenario `grow` shows that a seed finds its cluster without it"),
     ("cluster.partitions", "every topic of a run says how many partitions it wants"),
+    ("cluster.replace_after", "the scenario `shrink` sets it"),
+    ("cluster.seeds", "spare hosts have it, and all nodes of the scenarios `grow` and `rack-lost`"),
     ("listen.client", "addresses name the hosts of the simulated network"),
     ("listen.connections", "a simulated process has no limit of open files"),
     ("listen.connections_per_address", "all clients of a simulation share one host"),
@@ -122,11 +127,13 @@ pub const NOT_DRAWN: &[(&str, &str)] = &[
     ("listen.streams_per_connection", "no client of a simulation has so many calls"),
     ("listen.kafka", "clients of a simulation speak Waymark's own protocol"),
     ("listen.peer", "addresses name the hosts of the simulated network"),
+    ("listen.peer_connections", "a simulated process has no limit of open files"),
     ("log.format", "lines are judged before they are written"),
     ("log.level", "lines are judged before they are written"),
     ("metrics.address", "nodes of a simulation have no door for metrics"),
     ("node.data", "a simulated disk has one folder"),
     ("node.id", "each node has its own"),
+    ("node.rack", "the scenario `rack-lost` sets it"),
     ("node.threads", "a simulation has one thread"),
     ("store.portable_io", "a simulated disk makes no system calls"),
 ];

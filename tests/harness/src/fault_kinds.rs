@@ -38,13 +38,15 @@ pub(crate) enum FaultKind {
     Moves,
     /// Group members crash, are cut off, join or leave.
     Members,
+    /// Nodes join and leave, or replicas move between them.
+    Nodes,
 }
 
 /// Returns the kinds of faults possible in a run of this plan.
 pub(crate) fn of(plan: &Plan) -> BTreeSet<FaultKind> {
     use FaultKind::{
         CheckpointRots, Cut, DiskFails, DiskFull, DiskLies, DiskLost, DiskSlow, Down, JournalRots,
-        Members, Moves, RecordsRot, Retention,
+        Members, Moves, Nodes, RecordsRot, Retention,
     };
     let of_story: &[FaultKind] = match plan.profile {
         Profile::Calm => &[],
@@ -82,6 +84,11 @@ pub(crate) fn of(plan: &Plan) -> BTreeSet<FaultKind> {
         }
         Profile::DiskReplaced | Profile::TopicChurn => &[Down, Cut, DiskLost],
         Profile::LateRetry => &[Down, Cut, DiskLost, Moves, Retention],
+        Profile::Grow | Profile::Shrink => &[Nodes, Moves, Down, DiskLost],
+        Profile::InterruptedMoves | Profile::RackLost | Profile::ThirtyNodes => {
+            &[Nodes, Moves, Down]
+        }
+        Profile::Balance => &[Nodes, Moves],
         Profile::DiskLies => &[Down, DiskLies],
         // Every storm ends with a node frozen, down or cut off, and its admin workload moves
         // leaders.
@@ -123,6 +130,7 @@ fn of_class(class: FaultClass) -> &'static [FaultKind] {
             FaultKind::RecordsRot,
             FaultKind::CheckpointRots,
         ],
+        FaultClass::NodeChanges => &[FaultKind::Nodes],
         FaultClass::Retention => &[FaultKind::Retention],
         FaultClass::LeaderTransfer => &[FaultKind::Moves],
         FaultClass::ClockJump | FaultClass::Overload | FaultClass::TopicChurn => &[],

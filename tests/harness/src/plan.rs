@@ -10,6 +10,7 @@ use rand::{Rng, SeedableRng};
 use crate::binary;
 use crate::scenarios::profile::Profile;
 use crate::sim_cluster::KafkaClients;
+use crate::sim_cluster::topology::Elasticity;
 use crate::swarm::FaultClass;
 
 /// Default duration of a storm, in simulated seconds.
@@ -42,7 +43,7 @@ pub struct Plan {
     pub profile: Profile,
     /// Decides every schedule and every fault.
     pub seed: u64,
-    /// Duration of a storm, in simulated seconds. Scenarios ignore it.
+    /// Duration of a storm, or of the rest in the scenario `balance`, in simulated seconds.
     pub seconds: u64,
     /// Classes of faults that a storm leaves out, though its seed draws them.
     pub without: BTreeSet<FaultClass>,
@@ -98,9 +99,10 @@ impl Plan {
     pub fn kafka_clients(&self) -> KafkaClients {
         match self.profile {
             Profile::Swarm if self.seed.is_multiple_of(KAFKA_CLIENTS_IN) => KafkaClients::Half,
-            Profile::KafkaClients | Profile::KafkaMembers | Profile::KafkaAssignors => {
-                KafkaClients::Half
-            }
+            Profile::KafkaClients
+            | Profile::KafkaMembers
+            | Profile::Balance
+            | Profile::KafkaAssignors => KafkaClients::Half,
             Profile::KafkaCommits
             | Profile::KafkaCutOff
             | Profile::KafkaTopicAnew
@@ -114,17 +116,46 @@ impl Plan {
         self.profile == Profile::Swarm && self.seed % REFERENCE_FAULTS_IN == REFERENCE_FAULTS_AT
     }
 
-    /// Returns the cluster size. More than three nodes add cases: minorities of several nodes, and
-    /// new shapes of network partitions.
+    /// Returns the size at the start. More than three nodes add cases: minorities of several nodes,
+    /// and new shapes of network partitions.
     #[must_use]
     pub fn nodes(&self) -> u32 {
-        if self.profile != Profile::Swarm {
-            return FEW;
+        match self.profile {
+            Profile::Swarm => {}
+            Profile::Grow => return 1,
+            Profile::InterruptedMoves | Profile::RackLost => return 4,
+            Profile::Shrink => return 5,
+            _ => return FEW,
         }
         match SmallRng::seed_from_u64(self.seed ^ SIZE).random_range(0..SEEDS) {
             drawn if drawn < OF_FIVE => 5,
             drawn if drawn < OF_FIVE + OF_FOUR => 4,
             _ => FEW,
+        }
+    }
+
+    /// Returns the number of nodes and of spare hosts together.
+    #[must_use]
+    pub fn hosts(&self) -> u32 {
+        self.nodes() + self.elasticity().spares
+    }
+
+    /// Returns how the cluster begins.
+    #[must_use]
+    pub fn elasticity(&self) -> Elasticity {
+        let scripted = Elasticity { scripted: true, ..Elasticity::default() };
+        match self.profile {
+            Profile::Grow => Elasticity { spares: 2, seeds: true, ..scripted },
+            Profile::Shrink => Elasticity { replaces: true, ..scripted },
+            Profile::InterruptedMoves => scripted,
+            Profile::Balance => Elasticity { spares: 2, ..scripted },
+            Profile::RackLost => Elasticity { spares: 1, seeds: true, ..scripted },
+            Profile::ThirtyNodes => Elasticity { spares: 27, seeds: true, ..scripted },
+            _ if self.classes().contains(&FaultClass::NodeChanges) => Elasticity {
+                spares: if self.nodes() == FEW { 2 } else { 1 },
+                ..Elasticity::default()
+            },
+            _ => Elasticity::default(),
         }
     }
 
@@ -134,7 +165,9 @@ impl Plan {
         let mut arguments =
             vec!["--profile".to_owned(), self.profile.name().to_owned(), "--seed".to_owned()];
         arguments.push(self.seed.to_string());
-        if self.profile == Profile::Swarm && self.seconds != STORM_SECONDS {
+        if matches!(self.profile, Profile::Swarm | Profile::Balance)
+            && self.seconds != STORM_SECONDS
+        {
             arguments.extend(["--seconds".to_owned(), self.seconds.to_string()]);
         }
         for (option, classes) in [("--only", &self.only), ("--without", &self.without)] {

@@ -40,6 +40,7 @@ pub(crate) fn snapshot(node: u32, log: &[LogId], applied: usize) -> ReplicaSnaps
         believed_vote: vote(1, 1),
         leads: node == 1,
         believed: Vec::new(),
+        members_at: None,
     };
     ReplicaSnapshot {
         node,

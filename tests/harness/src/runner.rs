@@ -52,7 +52,7 @@ pub fn run(
     counters: &Counters,
 ) -> Result<RunVerdict, Broken> {
     let mut sim = SimRun {
-        hosts: SimHosts::start(Arc::clone(cluster), plan.nodes(), plan.seed),
+        hosts: SimHosts::start(Arc::clone(cluster), plan.hosts(), plan.seed),
         cluster: Arc::clone(cluster),
         history: History::default(),
         names: Names::default(),
@@ -120,6 +120,7 @@ fn play(plan: &Plan, sim: &mut SimRun) -> Result<bool, Broken> {
     let group_run = scenarios::run(plan, sim)?;
     sim.hosts.run_for(Duration::from_secs(2))?;
     load.stop(&mut sim.hosts)?;
+    scenarios::run_after_load(plan, sim)?;
     read_everything(sim)?;
     let why = format!("{REPAIRED_WITHIN:?} after all was read, damage is left");
     sim.hosts.wait_until(REPAIRED_WITHIN, &why, || sim.cluster.open_damage() == 0)?;

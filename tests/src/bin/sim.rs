@@ -59,7 +59,7 @@ struct SimArguments {
     /// story with each twentieth seed
     #[arg(long, default_value = "mixed", value_parser = profiles)]
     profile: Profiles,
-    /// How long a storm lasts, simulated seconds
+    /// How long a storm lasts, or the rest in `balance`, simulated seconds
     #[arg(long, default_value_t = STORM_SECONDS, value_parser = clap::value_parser!(u64).range(1..=3600))]
     seconds: u64,
     /// Faults that a storm leaves out, by name or id
@@ -258,7 +258,10 @@ fn simulate(
 ) -> Result<(RunVerdict, Fingerprint), Broken> {
     let hash = TraceHash::new(level, trace, counters, Unexpected::of(plan));
     let hash = hash.map_err(|error| Broken(format!("the trace cannot be written: {error}")))?;
-    let nodes = SimCluster::new(plan.nodes(), plan.seed).reporting_acks_to(hash.acks());
+    let nodes = SimCluster::new(plan.hosts(), plan.seed).reporting_acks_to(hash.acks());
+    let nodes = nodes.with_elasticity(plan.elasticity());
+    let has_racks = matches!(plan.profile, Profile::RackLost | Profile::ThirtyNodes);
+    let nodes = if has_racks { nodes.with_racks() } else { nodes };
     let calls_fail = plan.classes().contains(&FaultClass::CallFaults)
         || plan.profile == Profile::GroupAskedAgain;
     let nodes = if calls_fail { nodes.with_faulty_calls() } else { nodes };

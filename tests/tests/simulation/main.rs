@@ -19,7 +19,7 @@ use waymark_harness::plan::Plan;
 use waymark_harness::process::{EndedRun, Simulation, for_each};
 use waymark_harness::regressions::scenarios;
 use waymark_harness::scenarios::profile::Profile;
-use waymark_harness::sim_cluster::kafka::ASSIGNED_BY_A_MEMBER;
+use waymark_harness::sim_cluster::kafka::{ASSIGNED_BY_A_MEMBER, SERVED_BY_A_FOLLOWER};
 use waymark_node::coverage_marks::{STATES_OF_COMPACTION, STATES_OF_REFERENCES};
 
 use self::part::part_of;
@@ -56,6 +56,10 @@ fn must_reach(scenario: Profile) -> &'static [&'static str] {
         Profile::KafkaAssignors => &[ASSIGNED_BY_A_MEMBER],
         Profile::References => STATES_OF_REFERENCES,
         Profile::Compaction => STATES_OF_COMPACTION,
+        Profile::Grow => &["node-joined", "disk-admitted"],
+        Profile::Shrink => &["node-returned", "replica-deleted"],
+        Profile::InterruptedMoves => &["move-finished", "move-abandoned", "joint-finished"],
+        Profile::RackLost => &[SERVED_BY_A_FOLLOWER],
         _ => &[],
     }
 }
@@ -157,7 +161,9 @@ mod rest {
     #[test]
     #[ignore = "runs in .ci/run"]
     fn promises_hold_in_every_other_scenario() {
-        let is_left = |profile: &Profile| *profile != Profile::Swarm && !USUAL.contains(profile);
+        let is_left = |profile: &Profile| {
+            !matches!(profile, Profile::Swarm | Profile::ThirtyNodes) && !USUAL.contains(profile)
+        };
         // With seed 2, a crash loses the names of pulled files unless they were made durable.
         let seed = |profile| if profile == Profile::PullInterrupted { 2 } else { SEED };
         let left = Profile::ALL.into_iter().filter(is_left);

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use waymark_node::coverage_marks::{
-    STATES, STATES_AFTER_DAMAGE, STATES_OF_COMPACTION, STATES_OF_REFERENCES,
+    STATES, STATES_AFTER_DAMAGE, STATES_OF_COMPACTION, STATES_OF_ELASTICITY, STATES_OF_REFERENCES,
 };
 
 use crate::source::{Finding, RustFile, TextFile, closing, whole_words};
@@ -188,7 +188,14 @@ pub(crate) fn check_paths(page: &TextFile, exists: impl Fn(&str) -> bool) -> Vec
 
 /// Checks that every `mark!` names a state that some run must reach.
 pub(crate) fn check_marks(file: &RustFile) -> Vec<Finding> {
-    let known = [STATES, STATES_AFTER_DAMAGE, STATES_OF_COMPACTION, STATES_OF_REFERENCES].concat();
+    let known = [
+        STATES,
+        STATES_AFTER_DAMAGE,
+        STATES_OF_COMPACTION,
+        STATES_OF_ELASTICITY,
+        STATES_OF_REFERENCES,
+    ]
+    .concat();
     let marks = file.strings.iter().filter(|(at, _)| file.code[..*at].ends_with("mark!("));
     let cure = "no run must reach this state: list it in node/base/src/coverage_marks.rs";
     let unknown = marks.filter(|(_, state)| !known.contains(&state.as_str()));

@@ -1,6 +1,8 @@
 //! Reports a replica's current log and vote, for tests that check all replicas and disks together.
 //! Sends no requests and decides nothing.
 
+use std::collections::BTreeSet;
+
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use waymark_node_storage::journal::ShardLog;
@@ -30,6 +32,17 @@ pub struct RaftStatus {
     pub leads: bool,
     /// On a leader, the last entry it believes to be durable on each replica, including itself.
     pub believed: Vec<(ReplicaId, LogId)>,
+    /// The newest entry that has changed the members, committed or not.
+    pub members_at: Option<LogId>,
+}
+
+/// The members of a shard, as of [`RaftStatus::members_at`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RaftMembers {
+    /// One set of voters, or the old and the new one of a joint configuration.
+    pub voters: Vec<BTreeSet<ReplicaId>>,
+    /// The voters and the learners.
+    pub all: BTreeSet<ReplicaId>,
 }
 
 impl Consensus {
@@ -62,6 +75,18 @@ impl Shard {
             believed_vote,
             leads: is_of_now && metrics.state == ServerState::Leader,
             believed: held.collect(),
+            members_at: metrics.membership_config.log_id().map(from_raft_log_id),
+        }
+    }
+
+    /// Returns the newest members that this replica knows.
+    #[must_use]
+    pub fn raft_members(&self) -> RaftMembers {
+        let stored = self.core.raft.metrics().borrow_watched().membership_config.clone();
+        let configs = stored.membership().get_joint_config().iter();
+        RaftMembers {
+            voters: configs.map(|voters| voters.iter().map(|id| id.0).collect()).collect(),
+            all: stored.membership().nodes().map(|(id, _)| id.0).collect(),
         }
     }
 

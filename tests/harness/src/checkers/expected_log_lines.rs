@@ -42,6 +42,7 @@ const CHECKPOINT: &[FaultKind] = &[FaultKind::CheckpointRots, FaultKind::DiskLie
 /// Records are unreadable, permanently or temporarily. Segments may refer to journal files.
 const RECORDS: &[FaultKind] =
     &[FaultKind::RecordsRot, FaultKind::JournalRots, FaultKind::DiskLies, FaultKind::ReadsFail];
+const NODES: &[FaultKind] = &[FaultKind::Nodes];
 const SHORT: &[FaultKind] = &[FaultKind::Retention];
 const SLOW: &[FaultKind] = &[FaultKind::DiskSlow, FaultKind::DiskFull, FaultKind::Cut];
 
@@ -104,6 +105,26 @@ pub(super) const EXPECTED: &[(&str, &[Expected])] = &[
     (
         "waymark_node_consensus::bootstrap::catalog_bootstrap",
         &[expected("the catalog is not complete yet", ALWAYS, "there is no quorum yet")],
+    ),
+    (
+        "waymark_node_consensus::bootstrap::join",
+        &[
+            expected("this disk is empty", LOST, "disks are lost"),
+            expected("replaces the lost disk", LOST, "disks are lost"),
+            expected("has not admitted this node yet", ALWAYS, "there is no quorum yet"),
+        ],
+    ),
+    (
+        "waymark_node_consensus::supervisor",
+        &[
+            expected("this node serves no more", NODES, "nodes are removed"),
+            expected("cannot record the nodes on the disk yet", DISK, "disks fail"),
+            expected("cannot delete a replica that has moved away", DISK, "disks fail"),
+        ],
+    ),
+    (
+        "waymark_node_broker::balance",
+        &[expected("removing a node that was silent", NODES, "a node stays dead")],
     ),
     (
         "waymark_node_consensus::bootstrap::shard_init",
@@ -186,8 +207,6 @@ pub(super) const EXPECTED: &[(&str, &[Expected])] = &[
     (
         "waymark_node_consensus::repair::lost_disk",
         &[
-            expected("this disk is empty", LOST, "disks are lost"),
-            expected("replaces the lost disk", LOST, "disks are lost"),
             expected("so it is to be replaced", LOST, "journals rot"),
             expected("replacement postponed", LOST, "a disk lies while another node is silent"),
             expected("the catalog does not answer yet", ALWAYS, "there is no quorum yet"),

@@ -5,6 +5,7 @@ mod expected_log_lines;
 pub(crate) mod final_read;
 pub mod lateness;
 pub mod log_lines;
+pub(crate) mod membership_checker;
 pub mod repeated_calls;
 pub mod replica_checker;
 pub(crate) mod state_checker;

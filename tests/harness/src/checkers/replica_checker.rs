@@ -16,8 +16,8 @@ use crate::checkers::state_checker::StateChecker;
 use crate::oracle::Violation;
 use crate::replica_snapshot::ReplicaSnapshot;
 
-/// Each rule's id and description.
-pub const RULES: [(&str, &str); 9] = [
+/// Each rule's id and description. `membership_checker` checks the last three.
+pub const RULES: [(&str, &str); 12] = [
     ("R1", "a leader that restarts never reuses its term, so no log id is given twice"),
     ("R2", "what is applied at an index is the same entry on every replica, for ever"),
     ("R3", "logs that share an entry share the one before it"),
@@ -30,6 +30,12 @@ pub const RULES: [(&str, &str); 9] = [
     ("R7", "what waits for a disk, and the files that are open on it, stay within their bounds"),
     ("R8", "replicas that have applied the same entries have the same state"),
     ("R9", "an ack counts no replica that does not have its entry on disk"),
+    ("S25", "a node runs no replica before its identity is durable"),
+    (
+        "S26",
+        "members change one step at a time, to new ids that have caught up, and keep the leader",
+    ),
+    ("S27", "the catalog names the voters; no assigned replica is deleted, no removed one elected"),
 ];
 /// If a log is new or jumps ahead, only this many of its newest entries are compared.
 const MOST_AT_ONCE: u64 = 256;
@@ -131,7 +137,8 @@ impl ReplicaChecker {
         &self.diverged
     }
 
-    fn find(&mut self, id: &'static str, evidence: String) {
+    /// Records a violation, which aborts the run.
+    pub(crate) fn find(&mut self, id: &'static str, evidence: String) {
         self.found.push(Violation { id, evidence });
     }
 

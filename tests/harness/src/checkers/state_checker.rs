@@ -57,9 +57,10 @@ impl StateChecker {
 
 /// Waits until every shard had all its replicas at one entry, and compares them there.
 pub(crate) fn compare_all(sim: &mut SimRun) -> Result<Vec<Violation>, Broken> {
-    let (nodes, copies) = (sim.hosts.nodes().count(), sim.cluster.replicas() as usize);
+    let (nodes, copies) =
+        (|| sim.cluster.catalog().nodes().count(), sim.cluster.replicas() as usize);
     // Every node has a replica of the catalog.
-    let copies = |shard| if shard == ShardId::CATALOG { nodes } else { copies };
+    let copies = |shard| if shard == ShardId::CATALOG { nodes() } else { copies };
     let mut last = Last::default();
     let why = format!("{SETTLE:?} after all was read, replicas do not stand at the same entry");
     sim.hosts.wait_until(SETTLE, &why, || last.compare(&sim.cluster.snapshots(), copies))?;

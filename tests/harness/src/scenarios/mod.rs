@@ -4,6 +4,7 @@
 mod compaction;
 pub(crate) mod disk_full;
 pub(crate) mod disk_replacement;
+mod elastic;
 pub(crate) mod faults;
 pub(crate) mod file_damage;
 pub(crate) mod interrupted_catch_up;
@@ -39,6 +40,14 @@ pub(crate) fn run_before_load(profile: Profile, sim: &mut SimRun) -> Result<(), 
     FaultSeries { count: 6, faults, longest_pause_ms: 300 }.strike(sim)
 }
 
+/// Runs the part of a scenario that is too long for the workload.
+pub(crate) fn run_after_load(plan: &Plan, sim: &mut SimRun) -> Result<(), Broken> {
+    match plan.profile {
+        Profile::Balance => elastic::balance::rest(sim, plan.seconds),
+        _ => Ok(()),
+    }
+}
+
 /// Returns the producers' pace, which is slower in group scenarios so that members keep up, and
 /// where the load is only a background.
 pub(crate) fn pace(profile: Profile) -> Pace {
@@ -59,6 +68,11 @@ pub(crate) fn pace(profile: Profile) -> Pace {
         | Profile::FileDamage
         | Profile::Compaction
         | Profile::Revocation
+        | Profile::Grow
+        | Profile::Shrink
+        | Profile::InterruptedMoves
+        | Profile::Balance
+        | Profile::ThirtyNodes
         | Profile::RareFields => Pace::STEADY,
         _ => Pace::BUSY,
     }
@@ -87,8 +101,7 @@ pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Bro
         }
         Profile::Chaos | Profile::KafkaAssignors => any_faults(sim),
         Profile::KafkaClients => {
-            any_faults(sim)?;
-            sim.wait_until_served("after the faults")
+            any_faults(sim).and_then(|()| sim.wait_until_served("after the faults"))
         }
         Profile::KafkaCommits => kafka::paused_followers::run(sim),
         Profile::KafkaCutOff => return kafka::cut_off::run(sim),
@@ -109,6 +122,11 @@ pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Bro
         Profile::LateCommit => late_commits::run(sim),
         Profile::LateRetry => late_retries::run(sim),
         Profile::RareFields => rare_fields::run(sim),
+        Profile::Grow => elastic::growing::run(sim),
+        Profile::Shrink => elastic::shrinking::run(sim),
+        Profile::InterruptedMoves => elastic::interrupted_moves::run(sim, plan.seed),
+        Profile::Balance => elastic::balance::run(sim),
+        Profile::RackLost | Profile::ThirtyNodes => elastic::racks::run(sim),
         Profile::GroupMoved => memory::run(sim),
         Profile::Upgrade => upgrades::run(sim),
         Profile::GroupPlanned | Profile::GroupAskedAgain => {

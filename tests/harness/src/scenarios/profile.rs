@@ -99,6 +99,18 @@ named_enum! {
         Compaction = "compaction",
         /// A user's right or password is revoked during any fault, and then all nodes restart.
         Revocation = "revocation",
+        /// One node grows into three, with power losses. Then the seed loses its disk.
+        Grow = "grow",
+        /// Nodes are drained, removed alive and dead, and return.
+        Shrink = "shrink",
+        /// Nodes die, and moves are cancelled, at each stage of a move.
+        InterruptedMoves = "interrupted-moves",
+        /// Two nodes join under Kafka's clients. Then nothing moves for as long as the plan says.
+        Balance = "balance",
+        /// Five nodes in three racks lose one rack, while readers prefer their own.
+        RackLost = "rack-lost",
+        /// Three seeds grow into thirty nodes, which balance and lose a rack.
+        ThirtyNodes = "thirty-nodes",
         /// Faults of several classes at once, drawn by the seed, for as long as the plan says.
         Swarm = "swarm",
     }

@@ -11,9 +11,9 @@ use async_trait::async_trait;
 use tokio::time::{Instant, timeout_at};
 use waymark_client::config::{CLIENT_KEYS, CONSUMER_KEYS, PRODUCER_KEYS};
 use waymark_client::{
-    Admin, Client, ClientConfig, ConfigChange, Consumer, ConsumerConfig, ConsumerRecord, Error,
-    ErrorCode, LeaderTransfer, NewTopic, OffsetReset, OffsetSpec, Producer, ProducerConfig,
-    ProducerRecord, StartAt, TopicPartition,
+    Admin, Client, ClientConfig, ClusterChange, ConfigChange, Consumer, ConsumerConfig,
+    ConsumerRecord, Error, ErrorCode, LeaderTransfer, NewTopic, OffsetReset, OffsetSpec, Producer,
+    ProducerConfig, ProducerRecord, StartAt, TopicPartition,
 };
 
 use super::client_settings;
@@ -51,6 +51,7 @@ pub struct WaymarkClient {
     topic: Vec<(&'static str, &'static str)>,
     /// Replaces the timeouts of attempts and operations.
     patience: Option<Duration>,
+    rack: Option<String>,
     client: Option<Client>,
     producer: Option<Producer>,
     follower: Option<Consumer>,
@@ -69,6 +70,10 @@ impl WaymarkClient {
     /// Sets the settings with which this client creates the topic.
     pub(super) fn making(self, topic: Vec<(&'static str, &'static str)>) -> Self {
         Self { topic, ..self }
+    }
+
+    pub(super) fn in_rack(self, rack: Option<String>) -> Self {
+        Self { rack, ..self }
     }
 
     /// Creates a client of a real cluster.
@@ -98,6 +103,7 @@ impl WaymarkClient {
         }
         config.api_timeout = OPERATION;
         client_settings::draw("client", CLIENT_KEYS, self.seed, &mut config);
+        config.rack = self.rack.clone().or(config.rack);
         if let Some(patience) = self.patience {
             config = config.request_timeout(patience);
             config.api_timeout = patience;
@@ -106,7 +112,7 @@ impl WaymarkClient {
         Ok(self.client.insert(client).clone())
     }
 
-    pub(super) async fn admin(&mut self) -> io::Result<Admin> {
+    pub(crate) async fn admin(&mut self) -> io::Result<Admin> {
         Ok(self.client().await.map_err(failed)?.admin())
     }
 
@@ -333,6 +339,10 @@ impl WaymarkClient {
         let moves = [LeaderTransfer { at, to_node: Some(number(to)) }];
         let moved = admin.transfer_leaders(moves).await.map_err(failed)?;
         moved.into_iter().collect::<Result<Vec<()>, Error>>().map(drop).map_err(failed)
+    }
+
+    pub(crate) async fn change_cluster(&mut self, change: &ClusterChange) -> io::Result<()> {
+        self.admin().await?.change_cluster(change).await.map(drop).map_err(failed)
     }
 
     pub(crate) async fn limit_logs(&mut self, bytes: Option<u32>) -> io::Result<()> {

@@ -67,6 +67,9 @@ impl SimCluster {
         let kafka_ports = &[KAFKA_PORT, SASL_PORT][..config.all_kafka_listeners().len()];
         // Do this before the future runs, or the node would still appear to have just stopped.
         let mut disk = machine.begin_life();
+        if machine.is_spare.load(Ordering::SeqCst) {
+            return Box::pin(pending());
+        }
         Box::pin(async move {
             tokio::spawn(SimMachine::skip_when_told(machine.skip.subscribe()));
             let mut env = Env {
@@ -262,8 +265,8 @@ impl SimCluster {
 
     /// Returns how many arbitrary nodes can be down without any partition losing its quorum.
     pub fn spare(&self) -> usize {
-        // The partitions' replica count sets the limit; the catalog has a replica on every node.
-        (settings::replication(self.nodes(), self.seed) as usize - 1) / 2
+        let copies = settings::replication(self.nodes(), self.seed, self.needs) as usize;
+        (copies.min(self.catalog().voters_of(ShardId::CATALOG).len()) - 1) / 2
     }
 
     /// Returns whether all nodes and replicas run, and all replicas vote and are nearly caught up.

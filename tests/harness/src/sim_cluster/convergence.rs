@@ -1,47 +1,50 @@
-//! Determines whether a cluster can lose any one disk: every replica votes and is nearly caught up.
-//! Uses the nodes' replica statistics.
+//! Determines whether a cluster can lose any one disk: every replica that should vote does, and
+//! every member is nearly caught up.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use waymark_node::consensus::{Consensus, ReplicaStats};
-use waymark_proto::ids::ShardId;
+use waymark_node::consensus::{Consensus, RaftStatus, Shard};
+use waymark_node::state::Catalog;
+use waymark_proto::ids::{ReplicaId, ShardId};
 
 /// Returns whether every replica's durable log lags its leader by at most `close` entries.
-pub(super) fn is_whole(nodes: &[Consensus], close: u64) -> bool {
-    let Some(shards) = nodes.iter().map(settled_shards).collect::<Option<Vec<_>>>() else {
+pub(super) fn is_whole(catalog: &Catalog, nodes: &[Consensus], close: u64) -> bool {
+    if !is_complete(catalog) || !nodes.iter().all(has_complete_catalog) {
         return false;
-    };
-    let mut leaders: BTreeMap<ShardId, ReplicaStats> = BTreeMap::new();
+    }
+    let mut leaders: BTreeMap<ShardId, (RaftStatus, Shard)> = BTreeMap::new();
     // A replica that waits for lost data is not running, and its leader's view of it is stale.
-    let mut running: BTreeMap<ShardId, usize> = BTreeMap::new();
-    for numbers in nodes.iter().flat_map(Consensus::replica_stats) {
-        *running.entry(numbers.shard).or_default() += 1;
-        if !numbers.leads {
-            continue;
-        }
+    let mut running = BTreeSet::new();
+    for replica in nodes.iter().flat_map(Consensus::shards) {
+        running.insert((replica.id(), replica.replica()));
+        let status = replica.raft_status();
         // An old leader may not know yet that it was deposed.
-        if leaders.get(&numbers.shard).is_none_or(|known| known.term < numbers.term) {
-            leaders.insert(numbers.shard, numbers);
+        let known = leaders.get(&replica.id()).map(|(known, _)| known.believed_vote.term);
+        if status.leads && known < Some(status.believed_vote.term) {
+            leaders.insert(replica.id(), (status, replica));
         }
     }
-    let is_level = |(shard, replicas): &(ShardId, usize)| {
-        running.get(shard) == Some(replicas)
-            && leaders.get(shard).is_some_and(|leader| {
-                leader.lags.len() + 1 == *replicas
-                    && leader.lags.iter().all(|(_, lag)| *lag <= close)
-            })
-    };
-    shards.iter().flatten().all(is_level)
+    catalog.shards().map(|entry| entry.shard).chain([ShardId::CATALOG]).all(|shard| {
+        let Some((status, leader)) = leaders.get(&shard) else { return false };
+        let Some(assigned) = catalog.assignment(shard) else { return false };
+        let (members, last) = (leader.raft_members(), status.last.map_or(0, |it| it.index));
+        let is_close = |id: &ReplicaId| {
+            let has = status.believed.iter().any(|(of, at)| of == id && at.index + close >= last);
+            *id == leader.replica() || (has && running.contains(&(shard, *id)))
+        };
+        members.voters.iter().all(|voters| voters.len() == assigned.voters.len())
+            && members.all.iter().chain(assigned.replicas.values()).all(is_close)
+    })
 }
 
-/// Returns a node's known shards and replica counts, or `None` during replacement or bootstrap.
-fn settled_shards(node: &Consensus) -> Option<Vec<(ShardId, usize)>> {
-    node.shard(ShardId::CATALOG)?.read(|state| {
-        let catalog = state.catalog().filter(|catalog| catalog.swaps().next().is_none())?;
-        let complete =
-            catalog.shards().all(|shard| shard.initialized) && catalog.shards().next().is_some();
-        let pools = catalog.shards().map(|shard| (shard.shard, shard.replicas.len()));
-        let all = pools.chain([(ShardId::CATALOG, catalog.nodes().count())]);
-        complete.then(|| all.collect())
-    })
+fn has_complete_catalog(node: &Consensus) -> bool {
+    let replica = node.shard(ShardId::CATALOG);
+    replica.is_some_and(|it| it.read(|state| state.catalog().is_some_and(is_complete)))
+}
+
+/// Returns false during a replacement or a bootstrap.
+fn is_complete(catalog: &Catalog) -> bool {
+    catalog.swaps().next().is_none()
+        && catalog.shards().all(|shard| shard.initialized)
+        && catalog.shards().next().is_some()
 }

@@ -81,7 +81,9 @@ pub(super) struct SimMachine {
     /// Set by each start, taken by each power cut: nothing of a dead node may be kept alive.
     replicas: Mutex<Option<Consensus>>,
     /// Number of starts so far.
-    lives: AtomicU32,
+    pub(super) lives: AtomicU32,
+    /// The machine runs no node yet.
+    pub(super) is_spare: AtomicBool,
     /// From its next start, the node knows only the entry types of the first release.
     pub(super) runs_older: AtomicBool,
 }
@@ -109,6 +111,7 @@ impl SimMachine {
             skip: watch::Sender::default(),
             replicas: Mutex::default(),
             lives: AtomicU32::default(),
+            is_spare: AtomicBool::default(),
             runs_older: AtomicBool::default(),
         };
         machine.set_disk(DiskCondition::Healthy);

@@ -2,6 +2,7 @@
 //! survive crashes, and access to the nodes' internal state. Nodes and clients run the product's
 //! code.
 
+mod candidate;
 pub(crate) mod client;
 pub(crate) mod client_settings;
 mod conditional;
@@ -20,12 +21,14 @@ mod settings;
 pub(crate) mod side_topics;
 pub mod single_calls;
 mod stops;
+pub(crate) mod topology;
 pub(crate) mod translation;
 
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use waymark_node::consensus::Consensus;
@@ -84,6 +87,7 @@ pub struct SimCluster {
     calls: Option<CallFaults>,
     acks: DurabilityClaims,
     kafka_clients: KafkaClients,
+    catalog: Mutex<topology::NewestCatalog>,
 }
 
 impl SimCluster {
@@ -121,7 +125,7 @@ impl SimCluster {
         Self { needs: Needs { acls: true, ..self.needs }, ..self }
     }
 
-    /// Puts node N into the rack `rack-N`.
+    /// Puts the nodes into `rack-1`, `rack-2` and `rack-3` in turn, and each gRPC client into one.
     #[must_use]
     pub fn with_racks(self) -> Self {
         Self { needs: Needs { racks: true, ..self.needs }, ..self }
@@ -200,7 +204,10 @@ impl SimCluster {
 
     fn beginning_at(&self, nodes: RangeInclusive<u32>, seed: u64) -> WaymarkClient {
         let topic = settings::of_topic(self.seed, self.needs);
-        WaymarkClient::new(nodes, seed, self.dial(CLIENTS, Purpose::Stream)).making(topic)
+        let rack = self.needs.racks.then(|| format!("rack-{}", seed % 3 + 1));
+        WaymarkClient::new(nodes, seed, self.dial(CLIENTS, Purpose::Stream))
+            .making(topic)
+            .in_rack(rack)
     }
 
     fn caller_of(&self, nodes: RangeInclusive<u32>, seed: u64) -> SingleCalls {
@@ -209,11 +216,12 @@ impl SimCluster {
         SingleCalls::new(dial, addresses.collect(), seed)
     }
 
-    /// Returns whether every node runs and no replica lags by more than `entries`.
+    /// Returns whether every member runs and no replica lags by more than `entries`.
     fn is_within(&self, entries: u64) -> bool {
-        let running = self.machines.iter().map(|machine| machine.replicas().clone());
+        let catalog = self.catalog();
+        let running = catalog.nodes().map(|entry| self.running(entry.node.0));
         let nodes = running.collect::<Option<Vec<Consensus>>>();
-        nodes.is_some_and(|nodes| convergence::is_whole(&nodes, entries))
+        nodes.is_some_and(|nodes| convergence::is_whole(&catalog, &nodes, entries))
     }
 
     fn nodes(&self) -> u32 {
@@ -235,7 +243,7 @@ impl Clients for SimCluster {
     }
 
     fn replicas(&self) -> u32 {
-        settings::replication(self.nodes(), self.seed)
+        settings::replication(self.nodes(), self.seed, self.needs)
     }
 
     fn client(&self, seed: u64) -> Box<dyn LogClient> {

@@ -9,6 +9,7 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use waymark_node::config::Config;
 
+use super::topology::{Elasticity, rack_of};
 use super::{CLIENT_PORT, KAFKA_PORT, PEER_PORT, SASL_PORT};
 use crate::drawn_settings::{Drawn, NODE, TOPIC};
 use crate::node_start::{NodeStart, host};
@@ -34,12 +35,14 @@ pub(super) struct Needs {
     pub(super) references: bool,
     /// ACLs are enforced for all but anonymous callers, and users log in at a second listener.
     pub(super) acls: bool,
-    /// Each node has a rack of its own.
+    /// The nodes are in three racks.
     pub(super) racks: bool,
+    pub(super) elasticity: Elasticity,
 }
 
 /// Returns the replication factor. It is odd, since an even one tolerates no more failures.
-pub(super) fn replication(nodes: u32, seed: u64) -> u32 {
+pub(super) fn replication(hosts: u32, seed: u64, needs: Needs) -> u32 {
+    let nodes = if needs.elasticity.scripted { FEW } else { hosts - needs.elasticity.spares };
     let all = nodes > FEW && nodes % 2 == 1 && (seed / 2).is_multiple_of(ALL_REPLICAS_IN);
     if all { nodes } else { FEW.min(nodes) }
 }
@@ -53,7 +56,16 @@ pub(super) fn of(start: &NodeStart, seed: u64, needs: Needs) -> Config {
         NODE.iter().map(|setting| (setting.key, setting.by(seed_of(setting.key)).to_owned()));
     let mut values: BTreeMap<&str, String> = drawn.collect();
     values.extend(within_ranges(start, seed, needs));
-    let mut text = text(&values) + &addresses(start, needs);
+    let founders = start.nodes - needs.elasticity.spares;
+    let has_seeds = needs.elasticity.seeds || start.node > founders;
+    values.extend(of_host(start.node));
+    if has_seeds {
+        values.extend(with_seeds(start.node, founders, needs));
+    }
+    let mut text = text(&values);
+    if !has_seeds {
+        text += &node_list(founders, needs);
+    }
     if needs.acls {
         let _ = writeln!(
             text,
@@ -86,10 +98,16 @@ fn within_ranges(start: &NodeStart, seed: u64, needs: Needs) -> BTreeMap<&'stati
         ("store.scrub_interval", format!("{scrub_ms} ms")),
         ("broker.entries_in_flight", format!("{entries}")),
         ("cluster.shards_per_node", format!("{shards}")),
-        ("cluster.replication", format!("{}", replication(start.nodes, seed))),
+        ("cluster.replication", format!("{}", replication(start.nodes, seed, needs))),
     ]);
     if needs.kept_logs {
         drawn.insert("consensus.catchup_log_time", "1 d".to_owned());
+    }
+    if needs.elasticity.scripted {
+        drawn.insert("cluster.settle_time", "1 s".to_owned());
+    }
+    if needs.elasticity.replaces {
+        drawn.insert("cluster.replace_after", "6 s".to_owned());
     }
     if needs.short_memory {
         drawn.insert("broker.producer_idle", FORGOTTEN_AFTER.to_owned());
@@ -113,26 +131,46 @@ fn text(values: &BTreeMap<&str, String>) -> String {
             last = section;
         }
         let is_number = value.bytes().all(|byte| byte.is_ascii_digit());
-        let quote = if is_number { "" } else { "\"" };
+        let quote = if is_number || value.starts_with('[') { "" } else { "\"" };
         let _ = writeln!(text, "{key} = {quote}{value}{quote}");
     }
     text
 }
 
-/// Formats the node's listen addresses and the addresses of all nodes.
-fn addresses(start: &NodeStart, needs: Needs) -> String {
-    let id = start.node;
-    let mut text = format!(
-        "[node]\nid = {id}\n[listen]\nclient = \"0.0.0.0:{CLIENT_PORT}\"\npeer = \"0.0.0.0:{PEER_PORT}\"\nkafka = \"0.0.0.0:{KAFKA_PORT}\"\n"
-    );
-    for id in 1..=start.nodes {
+fn of_host(node: u32) -> [(&'static str, String); 4] {
+    [
+        ("node.id", node.to_string()),
+        ("listen.client", format!("0.0.0.0:{CLIENT_PORT}")),
+        ("listen.peer", format!("0.0.0.0:{PEER_PORT}")),
+        ("listen.kafka", format!("0.0.0.0:{KAFKA_PORT}")),
+    ]
+}
+
+/// Returns what a node needs in place of a list of nodes.
+fn with_seeds(node: u32, founders: u32, needs: Needs) -> Vec<(&'static str, String)> {
+    let address = |node, port| format!("{}:{port}", host(node));
+    let seeds: Vec<String> = (1..=founders).map(|seed| address(seed, PEER_PORT)).collect();
+    let mut values = vec![
+        ("cluster.seeds", format!("{seeds:?}")),
+        ("advertise.client", address(node, CLIENT_PORT)),
+        ("advertise.peer", address(node, PEER_PORT)),
+        ("advertise.kafka", address(node, KAFKA_PORT)),
+    ];
+    values.extend(needs.racks.then(|| ("node.rack", rack_of(node))));
+    values
+}
+
+/// Formats `cluster.nodes`.
+fn node_list(founders: u32, needs: Needs) -> String {
+    let mut text = String::new();
+    for id in 1..=founders {
         let name = host(id);
         let _ = writeln!(
             text,
             "[[cluster.nodes]]\nid = {id}\nclient = \"{name}:{CLIENT_PORT}\"\npeer = \"{name}:{PEER_PORT}\"\nkafka = \"{name}:{KAFKA_PORT}\""
         );
         if needs.racks {
-            let _ = writeln!(text, "rack = 'rack-{id}'");
+            let _ = writeln!(text, "rack = '{}'", rack_of(id));
         }
     }
     text
@@ -143,6 +181,8 @@ pub(super) fn of_topic(seed: u64, needs: Needs) -> Vec<(&'static str, &'static s
     let holds = |setting: &&Drawn| setting.key.starts_with("retention.hold");
     let must_trim = needs.short_memory || needs.references;
     let drawn = TOPIC.iter().filter(|setting| !(must_trim && holds(setting)));
+    // A cluster that begins with seeds may begin with one node.
+    let drawn = drawn.filter(|it| !(needs.elasticity.seeds && it.key == "min.insync.replicas"));
     drawn.map(|setting| (setting.key, setting.by(seed))).collect()
 }
 
@@ -158,7 +198,8 @@ mod tests {
                 short_memory: seed % 4 == 0,
                 references: seed % 3 == 1,
                 acls: seed % 5 == 0,
-                racks: seed % 7 == 0,
+                racks: seed % 2 == 0,
+                elasticity: Elasticity { seeds: seed % 7 == 0, ..Elasticity::default() },
             };
             let of = |node| of(&NodeStart { node, nodes, seed: node.into() }, seed, needs);
             assert_eq!(of(1).consensus, of(3).consensus);

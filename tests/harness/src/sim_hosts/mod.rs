@@ -19,6 +19,7 @@ use tokio::sync::mpsc::{Sender, channel};
 use tokio::task::spawn_local;
 use turmoil::Sim;
 
+use crate::checkers::membership_checker::MembershipChecker;
 use crate::checkers::replica_checker::{NodeViolations, ReplicaChecker};
 use crate::deterministic_libc;
 use crate::links::{Cause, Links};
@@ -27,7 +28,7 @@ use crate::node_start::{NodeStart, host};
 use crate::sim_cluster::SimCluster;
 
 /// Maximum simulated duration. A run that exceeds it counts as hung.
-const DURATION: Duration = Duration::from_secs(600);
+const DURATION: Duration = Duration::from_secs(3_600 + 600);
 /// Half-open connections per host; a crash loop leaves many, and running out ends the run.
 const CONNECTIONS: usize = 4096;
 
@@ -79,6 +80,7 @@ pub struct SimHosts {
     broken: BTreeMap<String, Vec<Cause>>,
     without_power: BTreeMap<u32, Cause>,
     view: ReplicaChecker,
+    members: MembershipChecker,
 }
 
 impl fmt::Debug for SimHosts {
@@ -131,6 +133,7 @@ impl SimHosts {
         });
         Self {
             sim,
+            members: MembershipChecker::new(&cluster),
             cluster,
             nodes,
             clients: vec![CLIENTS.to_owned()],
@@ -201,6 +204,16 @@ impl SimHosts {
         self.sim.elapsed()
     }
 
+    fn step(&mut self) -> Result<(), Broken> {
+        let stepped = deterministic_libc::step(self.sim.elapsed(), || self.sim.step());
+        stepped.map(drop).map_err(|error| Broken(format!("a host ended: {error}")))
+    }
+
+    /// Lets an idle cluster run without the checks of each step, which cost more than it does.
+    pub(crate) fn run_unchecked(&mut self, time: Duration) -> Result<(), Broken> {
+        (0..time.as_millis()).try_for_each(|_| self.step())
+    }
+
     /// Runs the simulation for `time`.
     ///
     /// # Errors
@@ -223,12 +236,15 @@ impl SimHosts {
             if holds() {
                 return Ok(true);
             }
-            let stepped = deterministic_libc::step(self.sim.elapsed(), || self.sim.step());
-            stepped.map_err(|error| Broken(format!("a host ended: {error}")))?;
+            self.step()?;
             let it = &self.cluster;
             let durable = it.wrongly_held_for_durable().or_else(|| it.broken_reference());
             let bound = it.beyond_bounds();
-            self.view.check(&it.snapshots(), &it.acks(), NodeViolations { durable, bound });
+            let snapshots = it.snapshots();
+            self.view.check(&snapshots, &it.acks(), NodeViolations { durable, bound });
+            if let Err(found) = self.members.check(it, &snapshots) {
+                self.view.find(found.id, found.evidence);
+            }
             if let Some(found) = self.view.found().first() {
                 return Err(Broken(found.to_string()));
             }

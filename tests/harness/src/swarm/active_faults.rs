@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
+use waymark_client::ClusterChange;
 use waymark_sim_disk::conditions::DiskCondition;
 use waymark_sim_disk::{ArmedPoint, Point};
 
@@ -65,6 +66,8 @@ pub(super) enum ActiveFault {
     Limited,
     /// Topics are created and deleted until the value is dropped.
     Churn(Churn),
+    /// A node is drained or removed, which this change takes back.
+    NodeChange(ClusterChange),
     /// Nothing to undo.
     Done,
 }
@@ -80,7 +83,7 @@ pub(super) struct FaultState {
     trapped: BTreeSet<u32>,
     calls: BTreeSet<u32>,
     /// The clients for admin operations and for overload.
-    admin: AdminQueue,
+    pub(super) admin: AdminQueue,
     flood: Flood,
     /// The node that most recently lost its disk or durable data.
     pub(super) lost: Option<u32>,
@@ -165,6 +168,7 @@ impl FaultState {
                 Some(ActiveFault::Limited)
             }
             FaultClass::Overload => self.flood.send_burst().then_some(ActiveFault::Done),
+            FaultClass::NodeChanges => Some(self.change_nodes(node, sim, random)),
             FaultClass::DiskLost => self.lose_disk(node, sim),
             FaultClass::LyingDisk => self.begin_lies(node, sim),
             FaultClass::Rot => self.rot(node, sim, random),
@@ -217,6 +221,7 @@ impl FaultState {
                 sim.cluster.set_calls(node, 0);
             }
             ActiveFault::Churn(clients) => drop(clients),
+            ActiveFault::NodeChange(undoing) => self.admin.push(AdminOp::ChangeNodes(undoing)),
             ActiveFault::Done => {}
         }
         None
@@ -322,7 +327,8 @@ impl FaultState {
     /// every partition can spare. Returns the frozen nodes.
     pub(super) fn freeze(&mut self, sim: &mut SimRun) -> Vec<u32> {
         let spare = sim.cluster.spare() as u64;
-        let drawn = sim.hosts.any_node();
+        let members: Vec<u32> = sim.cluster.catalog().nodes().map(|it| it.node.0).collect();
+        let drawn = sim.hosts.pick(&members);
         let count = if spare > 1 { sim.hosts.draw(1, spare + 1) } else { spare };
         // Include a node that awaits replacement: with a full minority it would make a majority.
         let first = self.lost.filter(|_| !sim.cluster.is_whole()).unwrap_or(drawn);

@@ -1,6 +1,6 @@
-//! Admin operations that a storm requests: leadership transfers and retention limits. A separate,
-//! ordinary client runs them. No promise depends on their outcome, but the cluster must keep
-//! working.
+//! Admin operations that a storm requests: leadership transfers, retention limits and changes of
+//! nodes. A separate, ordinary client runs them. No promise depends on their outcome, but the
+//! cluster must keep working.
 
 use std::collections::VecDeque;
 use std::io;
@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::sleep;
+use waymark_client::ClusterChange;
 
 use crate::admin_workload::LEADER_MOVED;
 use crate::log_client::LogClient;
@@ -21,26 +22,32 @@ const MOST: usize = 32;
 
 /// Counter of retention limit changes.
 pub(crate) const LOG_LIMIT_SET: &str = "log-limit-set";
+/// Counter of the changes of nodes that the cluster has accepted.
+pub(crate) const NODES_CHANGED: &str = "nodes-changed";
 
 /// An admin operation.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(super) enum AdminOp {
     /// Transfers a partition's leadership to a node.
     MoveLeader { partition: u32, to: u32 },
     /// Sets the retention size of the workload's logs. `None` removes the limit.
     LimitLogs { bytes: Option<u32> },
+    /// Drains, removes or adds a node.
+    ChangeNodes(ClusterChange),
 }
 
 impl AdminOp {
-    fn name(self) -> &'static str {
+    fn name(&self) -> &'static str {
         match self {
             Self::MoveLeader { .. } => LEADER_MOVED,
             Self::LimitLogs { .. } => LOG_LIMIT_SET,
+            Self::ChangeNodes(_) => NODES_CHANGED,
         }
     }
 
-    async fn run(self, client: &mut dyn LogClient) -> io::Result<()> {
-        match self {
+    async fn run(&self, client: &mut dyn LogClient) -> io::Result<()> {
+        match *self {
+            Self::ChangeNodes(ref change) => client.grpc().change_cluster(change).await,
             Self::MoveLeader { partition, to } => client.grpc().move_leader(partition, to).await,
             Self::LimitLogs { bytes } => client.grpc().limit_logs(bytes).await,
         }

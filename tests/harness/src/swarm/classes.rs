@@ -68,6 +68,8 @@ pub enum FaultClass {
     /// A machine comes back with a file or folder removed, emptied, shortened, zeroed or replaced
     /// by an older copy, one at a time and only when all replicas are whole.
     FileDamage,
+    /// Spare hosts join, and nodes are drained, removed, replaced and added again.
+    NodeChanges,
 }
 
 /// A class's line in the table.
@@ -80,7 +82,7 @@ struct ClassFacts {
     lasts: RangeInclusive<u64>,
 }
 
-const TABLE: [ClassFacts; 28] = [
+const TABLE: [ClassFacts; 29] = [
     facts(FaultClass::Partition, "F1", "partition", 50..=6_000),
     facts(FaultClass::OneWay, "F2", "one-way", 50..=6_000),
     facts(FaultClass::Hold, "F3", "hold", 20..=3_000),
@@ -109,6 +111,7 @@ const TABLE: [ClassFacts; 28] = [
     facts(FaultClass::Rot, "F11", "rot", 1..=2),
     facts(FaultClass::TopicChurn, "F20", "topic-churn", 500..=6_000),
     facts(FaultClass::FileDamage, "F11b", "file-damage", 1..=5_000),
+    facts(FaultClass::NodeChanges, "F21", "node-changes", 300..=15_000),
 ];
 
 const fn facts(

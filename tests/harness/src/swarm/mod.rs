@@ -9,11 +9,12 @@ mod disk_faults;
 mod disks;
 mod fault_schedule;
 mod link_faults;
+mod node_changes;
 mod overload;
 
 use std::time::Duration;
 
-pub(crate) use admin_ops::LOG_LIMIT_SET;
+pub(crate) use admin_ops::{LOG_LIMIT_SET, NODES_CHANGED};
 pub use classes::FaultClass;
 pub(crate) use corruption::{JOURNAL_CUT, JOURNAL_DOUBTED, ROTS};
 pub(crate) use disks::LIES_LOST;

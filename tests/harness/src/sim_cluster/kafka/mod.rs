@@ -14,6 +14,7 @@ mod pipeline;
 mod producer;
 mod reader;
 mod reader_session;
+mod single_node;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -31,6 +32,8 @@ pub(crate) use self::metadata::probe_metadata;
 pub(crate) use self::nodes::KafkaNodes;
 use self::producer::KafkaProducer;
 use self::reader::{END, Positions, START, follow, list_offset, read_from};
+pub use self::single_node::SERVED_BY_A_FOLLOWER;
+pub(crate) use self::single_node::{probe_ends, probe_leaders};
 use super::client::{WaymarkClient, group_name};
 use super::translation::failed;
 use crate::log_client::{AppendResult, LogClient, Read};

@@ -22,7 +22,7 @@ use crate::net::SimDial;
 /// delay Metadata after a leader has died.
 const ATTEMPTS_OF_A_LOOKUP: u32 = 3;
 /// The leader epoch of a node that does not know it.
-const NO_EPOCH: i32 = -1;
+pub(super) const NO_EPOCH: i32 = -1;
 
 /// A partition's leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

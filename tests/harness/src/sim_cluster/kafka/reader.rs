@@ -19,9 +19,9 @@ use super::connection::KafkaConnection;
 use super::nodes::{KafkaNodes, Leader};
 use crate::log_client::Read;
 
-const FETCH: i16 = 12;
+pub(super) const FETCH: i16 = 12;
 const LIST_OFFSETS: i16 = 7;
-const OUT_OF_RANGE: i16 = 1;
+pub(super) const OUT_OF_RANGE: i16 = 1;
 /// How long a leader waits for the next record, ms.
 const WAIT_MS: i32 = 100;
 const BYTES: i32 = 1 << 20;
@@ -160,7 +160,7 @@ pub(super) async fn list_offset(
     }
 }
 
-fn wanted(partition: u32, offset: u64, leader: Leader) -> FetchPartition {
+pub(super) fn wanted(partition: u32, offset: u64, leader: Leader) -> FetchPartition {
     FetchPartition::default()
         .with_partition(number(partition))
         .with_current_leader_epoch(leader.epoch)
@@ -168,7 +168,7 @@ fn wanted(partition: u32, offset: u64, leader: Leader) -> FetchPartition {
         .with_partition_max_bytes(BYTES)
 }
 
-fn fetch() -> FetchRequest {
+pub(super) fn fetch() -> FetchRequest {
     FetchRequest::default()
         .with_replica_id(BrokerId(-1))
         .with_max_wait_ms(WAIT_MS)

@@ -1,0 +1,41 @@
+//! Scenario: a cluster in three racks grows, balances and loses a rack, while readers prefer the
+//! followers in their own racks (S29, S30).
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use waymark_node::state::catalog::NodePhase;
+
+use super::{PAUSE_BALANCE, ensure};
+use crate::sim_cluster::kafka::probe_ends;
+use crate::sim_cluster::topology::rack_of;
+use crate::sim_hosts::Broken;
+use crate::sim_run::SimRun;
+
+pub(in super::super) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+    sim.start_spares(sim.hosts.nodes());
+    sim.wait_for_phase(sim.hosts.nodes(), NodePhase::Active)?;
+    sim.wait_until_settled()?;
+    let mut used = BTreeSet::new();
+    for entry in sim.cluster.catalog().shards() {
+        let racks: BTreeSet<String> = entry.replicas.iter().map(|id| rack_of(id.node.0)).collect();
+        ensure(racks.len() == entry.replicas.len(), "a shard has two replicas in one rack")?;
+        used.extend(entry.replicas.iter().map(|id| id.node.0));
+    }
+    ensure(used.into_iter().eq(sim.hosts.nodes()), "a node of a balanced cluster has no replica")?;
+    let probe =
+        |node| sim.start_probe(probe_ends(Arc::clone(&sim.cluster), node, sim.history.clone()));
+    let probes = [1, 2, 3].map(probe);
+    sim.pause(500..1_500)?;
+    let rack = rack_of(sim.hosts.any_node());
+    let lost: Vec<u32> = sim.hosts.nodes().filter(|node| rack_of(*node) == rack).collect();
+    sim.hosts.power_loss(&lost);
+    sim.pause(500..1_500)?;
+    sim.wait_until_served("after the loss of a rack")?;
+    // The catalog takes entries too.
+    sim.change(PAUSE_BALANCE)?;
+    sim.hosts.restart(&lost);
+    sim.wait_until_whole()?;
+    probes.iter().for_each(|probe| probe.abort());
+    Ok(())
+}

@@ -1,0 +1,86 @@
+//! Scenario: of five nodes, one is drained, two leave while a disk is lost, one of those returns,
+//! and the cluster removes a dead one by itself.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use waymark_client::ClusterChange;
+use waymark_node::state::Catalog;
+use waymark_node::state::catalog::NodePhase;
+use waymark_proto::ids::NodeId;
+
+use super::{PAUSE_BALANCE, ensure};
+use crate::scenarios::faults::Fault;
+use crate::sim_cluster::topology::MoveStage;
+use crate::sim_hosts::Broken;
+use crate::sim_run::SimRun;
+use crate::workload::SETTLE;
+
+/// Every replica writes a checkpoint within this time.
+const CHECKPOINTED: Duration = Duration::from_secs(3);
+
+pub(in super::super) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+    let nodes: Vec<u32> = sim.nodes_in_turn(4).collect();
+    let (leaving, returning, unlucky, dead) = (nodes[0], nodes[1], nodes[2], nodes[3]);
+    sim.change(PAUSE_BALANCE)?;
+    drain_across_a_restart(sim, leaving)?;
+
+    let before = sim.cluster.catalog();
+    sim.change(ClusterChange::Remove(vec![leaving.cast_signed(), returning.cast_signed()]))?;
+    check_refused(sim, dead)?;
+    sim.wait_for_move(MoveStage::Learning)?;
+    sim.hosts.power_loss(&[unlucky]);
+    sim.hosts.lose_disk(unlucky);
+    sim.pause(1..1_000)?;
+    sim.hosts.restart(&[unlucky]);
+    sim.wait_for_phase([leaving, returning], NodePhase::Removed)?;
+    check_gone(sim, leaving, &before)?;
+
+    sim.change(ClusterChange::Add(returning.cast_signed()))?;
+    sim.wait_for_phase([returning], NodePhase::Active)?;
+    check_gone(sim, returning, &before)?;
+
+    let before = sim.cluster.catalog();
+    sim.hosts.power_loss(&[dead]);
+    sim.wait_for_phase([dead], NodePhase::Removed)?;
+    sim.hosts.restart(&[dead]);
+    check_gone(sim, dead, &before)
+}
+
+fn drain_across_a_restart(sim: &mut SimRun, node: u32) -> Result<(), Broken> {
+    sim.drain(node)?;
+    sim.hosts.run_for(CHECKPOINTED)?;
+    Fault::PowerLossAll.strike(sim)?;
+    sim.wait_until_served("after the restart")?;
+    sim.wait_until_whole()?;
+    ensure(sim.cluster.phase(node) == Some(NodePhase::Draining), "a restart has ended a drain")?;
+    let leads_nothing = || sim.cluster.running(node).is_some_and(|it| it.led().is_empty());
+    sim.hosts.wait_until(SETTLE, "a drained node goes on leading", leads_nothing)
+}
+
+/// Checks that a node cannot leave if only two would stay (S28).
+fn check_refused(sim: &mut SimRun, node: u32) -> Result<(), Broken> {
+    let (mut client, removal) = (sim.new_client(), ClusterChange::Remove(vec![node.cast_signed()]));
+    let asked = async move { client.grpc().change_cluster(&removal).await };
+    let answer = sim.complete("a removal gets no answer", asked)?;
+    ensure(answer.is_err(), "a removal has begun that leaves replicas without a home")
+}
+
+/// Checks that a node deletes its former replicas, and that the voters reject them (S27).
+fn check_gone(sim: &mut SimRun, node: u32, before: &Catalog) -> Result<(), Broken> {
+    sim.wait_until_settled()?;
+    let now = sim.cluster.catalog();
+    for entry in now.shards() {
+        let shard = entry.shard;
+        let Some(former) = before.replica_on(shard, NodeId(node)) else { continue };
+        let is_deleted = || !sim.cluster.has_files(shard, former);
+        sim.hosts.wait_until(SETTLE, "a removed replica keeps its files", is_deleted)?;
+        let mut ask = |from| {
+            let asked = Arc::clone(&sim.cluster).ask_for_vote(shard, from, entry.replicas[0]);
+            sim.complete("a candidate gets no answer", asked)
+        };
+        ask(entry.replicas[1])?.map_err(|why| Broken(format!("a voter is rejected: {why}")))?;
+        ensure(ask(former)?.is_err(), "a removed replica takes part in an election")?;
+    }
+    Ok(())
+}
