@@ -1,14 +1,15 @@
-//! `cluster moves`, and the table of moves that every change prints.
+//! `cluster moves`: polls the moves and prints them, as every change does too.
 
 use std::time::Duration;
 
 use indicatif::HumanBytes;
+use tokio::time::sleep;
 
 use super::super::Context;
 use super::super::exit::{Exit, Failure};
 use super::super::output::{listed, or_dash, rendered, table};
-use super::wait::next_layout;
 use crate::admin::{Admin, ClusterLayout, MoveStatus};
+use crate::error::ErrorClass;
 
 /// Nodes report their progress once a second.
 const REDRAW: Duration = Duration::from_secs(1);
@@ -31,6 +32,30 @@ pub(super) async fn run(
             return Ok(Exit::Done);
         }
         layout = next_layout(admin, &layout, REDRAW, |note| print_note!("{note}")).await?;
+    }
+}
+
+/// Asks after each pause, until a node answers or refuses for good.
+pub(super) async fn next_layout(
+    admin: &Admin,
+    last: &ClusterLayout,
+    pause: Duration,
+    note: impl Fn(&str),
+) -> Result<ClusterLayout, Failure> {
+    // The obstacle may be that the answering node is cut off.
+    if !last.obstacles.is_empty() {
+        admin.prefer_another_node();
+    }
+    loop {
+        sleep(pause).await;
+        match admin.describe_layout().await {
+            Err(error)
+                if matches!(error.class(), ErrorClass::Retryable | ErrorClass::Ambiguous) =>
+            {
+                note(&format!("no answer: {error}; trying again"));
+            }
+            outcome => return Ok(outcome?),
+        }
     }
 }
 

@@ -4,13 +4,12 @@
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::super::exit::{Exit, Failure};
-use super::moves::{bytes_left, summary};
+use super::moves::{bytes_left, next_layout, summary};
 use super::state_of;
 use crate::admin::{Admin, ClusterChange, ClusterLayout, MoveReason, MoveStatus, NodePhase};
-use crate::error::ErrorClass;
 
 const POLL: Duration = Duration::from_millis(500);
 /// The time between two lines of progress in a log.
@@ -40,30 +39,6 @@ pub(super) async fn follow(
     };
     timeout(limit, until_done).await.unwrap_or(Ok(()))?;
     Ok(layout)
-}
-
-/// Asks after each pause, until a node answers or refuses for good.
-pub(super) async fn next_layout(
-    admin: &Admin,
-    last: &ClusterLayout,
-    pause: Duration,
-    note: impl Fn(&str),
-) -> Result<ClusterLayout, Failure> {
-    // The obstacle may be that the answering node is cut off.
-    if !last.obstacles.is_empty() {
-        admin.prefer_another_node();
-    }
-    loop {
-        sleep(pause).await;
-        match admin.describe_layout().await {
-            Err(error)
-                if matches!(error.class(), ErrorClass::Retryable | ErrorClass::Ambiguous) =>
-            {
-                note(&format!("no answer: {error}; trying again"));
-            }
-            outcome => return Ok(outcome?),
-        }
-    }
 }
 
 /// A layout with obstacles proves nothing: it may come from a node that has not seen the change.
