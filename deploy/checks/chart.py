@@ -1,6 +1,6 @@
-"""Installs and upgrades the chart with Helm, against the API server, scheduler and controllers of Kubernetes.
+"""Installs, upgrades and resizes the chart with Helm, against the API server, scheduler and controllers of Kubernetes.
 
-No kubelet runs. This script plays its part for the upgrade hook: it runs the hook's command against real nodes, as processes.py
+No kubelet runs. This script plays its part for the hooks: it runs a hook's command against real nodes, as processes.py
 runs them, and reports the exit code.
 
     chart.py HELM KUBERNETES PROGRAM [RUNNING]
@@ -198,7 +198,7 @@ def check_values(helm):
     assert container["image"] == "waymark:20261226", container["image"]
     assert list(pod["affinity"]["podAntiAffinity"]) == ["preferredDuringSchedulingIgnoredDuringExecution"], pod["affinity"]
     # As `--reuse-values` gives them for a release of the first chart.
-    first = dict.fromkeys(["antiAffinity", "upgradeCheck", "tls", "auth", "kafka"])
+    first = dict.fromkeys(["seeds", "antiAffinity", "upgradeCheck", "tls", "auth", "kafka"])
     assert rendered(first, "--is-upgrade") == rendered({}, "--is-upgrade")
     assert "Job" not in rendered({}) and "Job" not in rendered({"upgradeCheck": False}, "--is-upgrade")
     assert len(rendered({}, "--is-upgrade", release="w" * 52)["Job"]["metadata"]["name"]) <= 63
@@ -224,12 +224,33 @@ def check_values(helm):
     print("Helm chart: values that would not secure the cluster are refused")
 
 
+def check_seeds(helm: Helm) -> None:
+    def planned(command: str, release: str, values: str) -> processes.Objects:
+        said = helm.does(command, release, CHART, "--dry-run=server", "--output", "json", "--set", values)
+        return processes.by_kind_and_name(yaml.safe_load_all(json.loads(said)["manifest"]))
+
+    def seeds(command: str, release: str, values: str) -> int:
+        [container] = planned(command, release, values)["StatefulSet", release]["spec"]["template"]["spec"]["containers"]
+        return sum(len(it["value"].split(";")) for it in container["env"] if it["name"] == "WAYMARK_CLUSTER_SEEDS")
+
+    assert [seeds("install", "new", it) for it in ["nodes=1", "nodes=5", "image.tag=0.2.0"]] == [1, 3, 0]
+    assert seeds("upgrade", "apart", "nodes=2") == 3 and seeds("upgrade", "waymark", "nodes=3") == 0
+    helm.does("uninstall", "preferred")
+    assert seeds("install", "preferred", "nodes=3") == 0, "the volumes may be an earlier release's"
+    for value in ["seeds=4", "seeds=many"]:
+        assert "from 0 to the 3 nodes" in helm.refuses("install", "new", CHART, "--set", value), value
+    said = helm.does("template", "w", CHART, "--kube-version", "1.37", "--set", "nodes=5,seeds=3,tls.issuerRef.name=a,tls.clusterLabel=c")
+    assert "node-5.c.waymark.internal" in said and "w-5.w-nodes.default.svc" in said
+    print("Helm chart: a new cluster gets seeds, and a release keeps what it has")
+
+
 def check_placement(kubernetes, helm):
     for number in range(9):
         kubernetes.add_volume(f"volume-{number}")
     kubernetes.add_machine("a")
     kubernetes.add_machine("b")
-    helm.does("install", "waymark", CHART)
+    # As a release of an earlier chart.
+    helm.does("install", "waymark", CHART, "--set", "seeds=0")
     helm.does("install", "apart", CHART, "--set", "antiAffinity=required")
     until("three pods on two machines", lambda: kubernetes.machines_of("waymark") in (["a", "a", "b"], ["a", "b", "b"]))
 
@@ -274,16 +295,16 @@ def check_upgrades(kubernetes, helm, hosts, start):
     print("Helm chart: while a node is down, an upgrade needs --no-hooks and a rollback does not")
 
     for nodes in [1, 5]:
-        assert "--set nodes=3" in helm.refuses(*upgrade("healthy"), "--set", f"nodes={nodes}") and generation() == 4
+        assert "--set nodes=3,seeds=3" in helm.refuses(*upgrade("healthy"), "--set", f"nodes={nodes}") and generation() == 4
     helm.does(*upgrade("healthy"), "--set", "nodes=5,upgradeCheck=false")
     assert generation() == 5 and not kubelet.logs
-    print("Helm chart: an upgrade keeps the number of nodes")
+    print("Helm chart: without seeds, an upgrade keeps the number of nodes")
 
 
 def check_securing(
     kubernetes: Kubernetes, helm: Helm, hosts: list[processes.Host], start: Callable[[processes.Host], None], program: pathlib.Path
-) -> None:
-    """Secures the running cluster in two upgrades, with the commands of the manual."""
+) -> pathlib.Path:
+    """Secures the running cluster in two upgrades as the manual says, and gives it seeds. Returns the folder of its CA."""
     *certificates, kubectl, install = secured.block_of_manual("Secure Kubernetes", "sh").splitlines()
     *_, name, _option, folder = kubectl.split()
     folder = secured.run_as_operator("\n".join(certificates), program) / folder
@@ -298,25 +319,76 @@ def check_securing(
             start(host)
 
     assert "tls.peer=optional first" in helm.refuses(*secure)
-    external = "kafka.external.type=NodePort,kafka.external.addresses={a:30001,a:30002,a:30003}"
-    helm.does("upgrade", "waymark", CHART, "--set", f"tls.secretName={name},auth.mode=report,{external}")
+    external = "kafka.external.type=NodePort,kafka.external.addresses={a:30001,a:30002,a:30003,a:30004,a:30005}"
+    helm.does("upgrade", "waymark", CHART, "--set", f"tls.secretName={name},auth.mode=report,seeds=3,{external}")
     roll_out()
     assert kubernetes.get("/api/v1/namespaces/default/services/waymark-2-kafka")["spec"]["ports"][0]["nodePort"] == 30002
     hosts[0].said("waymark", "produce", "t", "--profile", "/dev/null", text="in plaintext\n")
     assert processes.kafka_brokers(hosts[0], 9092)
-    helm.does(*secure)
+    helm.does(*secure, "--set", f"{external},settings.WAYMARK_CLUSTER_SETTLE_TIME=500ms")
     roll_out()
     helm.does("upgrade", "waymark", CHART, "--reuse-values", "--set", "image.tag=secured")
     assert "tls.peer=optional first" in helm.refuses("upgrade", "waymark", CHART, "--reset-values")
     assert hosts[0].said("waymark", "consume", "t", "-e") == "in plaintext\n"
     print("Helm chart: two upgrades secure a running cluster, and the hooks keep reaching it")
     secured.check_access("Helm chart", hosts[0], "localhost:7001")
+    return folder.parent
+
+
+def check_resizing(kubernetes: Kubernetes, helm: Helm, first: processes.Host, authority: pathlib.Path, program: pathlib.Path) -> None:
+    """Takes the secured cluster from three nodes to five, back, and to four with a volume that has stayed."""
+    resize = lambda nodes: ["upgrade", "waymark", CHART, "--reuse-values", "--set", f"nodes={nodes}"]
+    template = kubernetes.get(STATEFUL_SET)["spec"]["template"]
+    records = [str(number) for number in range(900)]
+    first.said("waymark", "topic", "create", "spread", "--partitions", "9")
+    first.said("waymark", "produce", "spread", text="\n".join(records))
+
+    def holders() -> list[int]:
+        nodes = json.loads(first.said("waymark", "cluster", "describe", "--output", "json"))["nodes"]
+        return [node["node_id"] for node in nodes if node["replicas"]]
+
+    def check_size(nodes: int) -> None:
+        spec = kubernetes.get(STATEFUL_SET)["spec"]
+        assert spec["replicas"] == nodes and spec["template"] == template, "Kubernetes would restart the pods"
+        assert sorted(first.said("waymark", "consume", "spread", "-e").split(), key=int) == records
+
+    secured.output(program, "cert", "node", authority, 1, 2, 3, 4, 5, "--host", "*.waymark-nodes.default.svc")
+    renewed = secured.secret_of(authority / "node-1-2-3-4-5", ["tls.crt", "tls.key"])
+    kubernetes.call("PATCH", "/api/v1/namespaces/default/secrets/waymark-tls", renewed)
+    helm.does(*resize(5))
+    service = kubernetes.get("/api/v1/namespaces/default/services/waymark-nodes")
+    objects = kubernetes.files() | processes.by_kind_and_name([kubernetes.get(STATEFUL_SET), service])
+    added, command, is_ready = processes.pods(first.network, program, objects, existing=3)
+    secured.start("Helm chart", first.network, added, command, is_ready)
+    until("replicas on five nodes", lambda: holders() == [1, 2, 3, 4, 5])
+    check_size(5)
+
+    helm.does(*resize(3))
+    assert holders() == [1, 2, 3], "the pods would go with their replicas"
+    for host in added:
+        until("a removed node that is not ready", lambda host=host: not is_ready(host))
+        # A command that waited for health would outlast this check's patience.
+        hook = host.call(host.before_stop, timeout=processes.PATIENCE)
+        assert "was removed" in hook.stderr and "took longer" not in hook.stderr, hook
+        host.before_stop = None
+        host.stop(signal.SIGTERM)
+    check_size(3)
+    first.said("waymark", "cluster", "verify")
+    print("Helm chart: the cluster grows to five nodes and shrinks to three, keeps its records, and restarts no pod")
+
+    assert "waymark-resize" in helm.refuses(*resize(2)) and "replica" in helm.kubelet.logs[-1], helm.kubelet.logs
+    check_size(3)
+    helm.does(*resize(4))
+    secured.start("Helm chart", first.network, added[:1], command, is_ready)
+    check_size(4)
+    print("Helm chart: fewer nodes than replicas are refused, and a removed node returns with its volume")
 
 
 def install_and_upgrade(helm, programs, program, running):
     network = processes.Network()
     kubernetes = Kubernetes(programs)
     check_placement(kubernetes, helm)
+    check_seeds(helm)
     hosts, command, is_ready = processes.pods(network, running)
     image = processes.image()
     helm.kubelet = Kubelet(kubernetes, processes.Host(network, ["hook"], program, image["user"], image["data"], image["environment"]))
@@ -337,7 +409,8 @@ def install_and_upgrade(helm, programs, program, running):
         start(hosts[1])
         helm.kubelet.wait = None
         helm.does("upgrade", "waymark", CHART, "--set", "upgradeCheck=false")
-        check_securing(kubernetes, helm, hosts, start, program)
+        authority = check_securing(kubernetes, helm, hosts, start, program)
+        check_resizing(kubernetes, helm, hosts[0], authority, program)
 
 
 def main():

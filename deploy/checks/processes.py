@@ -90,6 +90,7 @@ class Host:
         self.published = None
         # The groups that its user has joined.
         self.groups = []
+        self.network = network
         network.hosts.append(self)
         self.furnish(program, data)
         self.connect()
@@ -165,9 +166,9 @@ class Host:
         environment = {**self.environment}
         self.process = subprocess.Popen(self.words(command), env=with_tools(environment), stderr=self.log)
 
-    def call(self, command, text="", **environment):
+    def call(self, command, text="", timeout=None, **environment):
         environment = with_tools({**self.environment, **environment})
-        return subprocess.run(self.words(command), env=environment, input=text, text=True, capture_output=True)
+        return subprocess.run(self.words(command), env=environment, input=text, text=True, capture_output=True, timeout=timeout)
 
     def said(self, *command, text=""):
         done = self.call(list(command), text)
@@ -325,8 +326,11 @@ def by_kind_and_name(documents: Iterable[dict]) -> Objects:
     return {(it["kind"], it["metadata"]["name"]): it for it in documents}
 
 
-def pods(network, program, objects=None):
-    """The pods of a StatefulSet, by default the manifests': their hosts, their command, and whether one of them is ready."""
+def pods(network, program, objects=None, existing=0):
+    """The pods of a StatefulSet, by default the manifests': their hosts, their command, and whether one of them is ready.
+
+    It leaves out the first `existing` pods.
+    """
     objects = objects or by_kind_and_name(yaml.safe_load_all((DEPLOY / "kubernetes/waymark.yaml").read_text()))
     spec = objects["StatefulSet", "waymark"]["spec"]
     pod = spec["template"]["spec"]
@@ -334,7 +338,7 @@ def pods(network, program, objects=None):
     assert ("Service", spec["serviceName"]) in objects and container["securityContext"]["readOnlyRootFilesystem"]
     [data] = [it["mountPath"] for it in container["volumeMounts"] if it["name"] == "data"]
     hosts = []
-    for index in range(spec["ordinals"]["start"], spec["ordinals"]["start"] + spec["replicas"]):
+    for index in range(spec["ordinals"]["start"] + existing, spec["ordinals"]["start"] + spec["replicas"]):
         name = f"waymark-{index}"
         names = [name, f"{name}.{spec['serviceName']}.default.svc"]
         host = Host(network, names, program, pod["securityContext"]["runAsUser"], data, {})
@@ -348,7 +352,7 @@ def pods(network, program, objects=None):
         """As the kubelet: gRPC's health service, at the pod's own address."""
         def answers(probe):
             at = {"WAYMARK_LISTEN_CLIENT": f"{host.address}:{probe['port']}"}
-            return host.call(["waymark", "probe", probe.get("service", "ready")], **at).returncode == 0
+            return host.call(["waymark", "probe", probe.get("service") or "ready"], **at).returncode == 0
 
         return all(map(answers, probes))
 

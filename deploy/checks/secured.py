@@ -208,11 +208,12 @@ def publish(objects: Objects, hosts: list[Host], addresses: list[Address], resol
 
 
 def chart(program: Path, _docker_compose: Path, helm: Path) -> None:
-    """A new cluster with cert-manager. chart.py secures a running one with the manual's Secret."""
+    """A new cluster with seeds and cert-manager. chart.py secures a running one with the manual's Secret."""
     title, network = "values-secure.yaml", Network()
     outside = [("k1.example", 9094), ("k2.example", 443), ("127.0.0.3", 9094)]
     resolved = {"k1.example": "127.0.0.1", "k2.example": "127.0.0.2"}
     values = ["tls.issuerRef.name=ca", "tls.caConfigMap=cas", f"kafka.external.addresses={{{','.join(f'{a}:{b}' for a, b in outside)}}}"]
+    values.append("seeds=3")
     rendered = output(helm, "template", "waymark", CHART, "--kube-version", "1.37", "--values", CHART / title, "--set", ",".join(values))
     objects = processes.by_kind_and_name(yaml.safe_load_all(rendered))
     certificate = objects["Certificate", "waymark"]["spec"]

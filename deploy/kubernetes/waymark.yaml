@@ -77,7 +77,7 @@ spec:
   # Node 1 is pod 1.
   ordinals:
     start: 1
-  # A cluster is formed once all of its nodes run.
+  # A cluster is formed once all of its seeds or listed nodes run.
   podManagementPolicy: Parallel
   minReadySeconds: 10
   selector:
@@ -158,6 +158,7 @@ spec:
             preStop:
               exec:
                 # The node that restarted before catches up first, so that every partition keeps its majority.
+                # On a removed node, the command ends at once.
                 command: [waymark, cluster, health, --wait, 2m]
           startupProbe:
             grpc:

@@ -1,5 +1,11 @@
-# The cluster keeps the nodes with which it was formed: choose the number once.
+# With seeds, `helm upgrade` changes the number: new pods join, and the last pods go once their replicas have moved.
 nodes: 3
+
+# The number of first pods through which a node finds the cluster. A change restarts every pod.
+# 0: every pod gets a list of all nodes instead, and `nodes` must stay.
+# auto: `helm install` gives a new cluster up to 3, `helm upgrade` keeps what the release has, and `helm template` takes 0.
+# For a release without seeds, run `waymark cluster upgrade --finish`, and then set 3.
+seeds: auto
 
 image:
   repository: waymark
@@ -29,12 +35,14 @@ antiAffinity: preferred
 # may join another node on its machine, unless antiAffinity is required.
 sharedMachine: DoNotSchedule
 
-# `helm upgrade` refuses a cluster that is not healthy, and a change of `nodes`. `--no-hooks` skips the health check once.
+# `helm upgrade` refuses a cluster that is not healthy, and a change of `nodes` without seeds. `--no-hooks` skips the health check
+# once, but never pass it while `nodes` changes: pods would go before their replicas have moved.
 upgradeCheck: true
 
 # A certificate turns TLS on: give secretName or issuerRef. values-secure.yaml then refuses plaintext and enforces ACLs.
 tls:
   # A Secret with tls.crt, tls.key and ca.crt. All pods share it, so its certificate names every node.
+  # Add the new ids to it before `nodes` rises.
   secretName: ""
   # An issuer of cert-manager, such as {name: waymark-ca, kind: Issuer}. It fills the Secret, by default RELEASE-tls.
   issuerRef: {}
@@ -59,6 +67,7 @@ kafka:
   # A listener for Kafka's clients outside of Kubernetes, with a Service RELEASE-ID-kafka for each pod.
   external:
     # The host:port at which these clients reach node 1, node 2 and so on. Each Service gets that port. Empty: no such listener.
+    # A change restarts every pod. With seeds, the list may already name the nodes that you will add.
     addresses: []
     protocol: SASL_SSL  # or SSL, SASL_PLAINTEXT, PLAINTEXT
     type: LoadBalancer  # or NodePort, ClusterIP

@@ -70,7 +70,9 @@ WAYMARK_AUTH_SUPER_USERS: {{ toJson . }}
 {{- fail (printf "kafka.external %s, or set kafka.external.protocol to one without SSL" $cure) }}
 {{- end }}
 {{- end }}
-{{- if and $external.addresses (ne (len ($external.addresses | default list)) (int .Values.nodes)) }}
+{{- /* A change of the addresses restarts every pod, so a cluster that can grow may name those of later nodes. */}}
+{{- $spare := sub (len ($external.addresses | default list)) .Values.nodes }}
+{{- if and $external.addresses (or (lt $spare 0) (and $spare (eq (include "waymark.seeds" .) "0"))) }}
 {{- fail (printf "kafka.external.addresses needs one address for each of the %d nodes" (int .Values.nodes)) }}
 {{- end }}
 {{- end }}

@@ -47,6 +47,7 @@ spec:
       targetPort: metrics
 {{- $external := (.Values.kafka).external | default dict }}
 {{- range $index, $address := $external.addresses }}
+{{- if lt $index (int $.Values.nodes) }}
 {{- $pod := printf "%s-%d" $.Release.Name (add1 $index) }}
 {{- $port := splitList ":" $address | last }}
 ---
@@ -76,4 +77,5 @@ spec:
       {{- if eq (toString $external.type) "NodePort" }}
       nodePort: {{ $port }}
       {{- end }}
+{{- end }}
 {{- end }}

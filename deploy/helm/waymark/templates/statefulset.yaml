@@ -1,17 +1,23 @@
 {{- include "waymark.checkSecurity" . -}}
+{{- $seeds := include "waymark.seeds" . | int -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ .Release.Name }}
   labels:
     {{- include "waymark.labels" . | nindent 4 }}
+  {{- if $seeds }}
+  annotations:
+    # The size that the cluster was last given. No part of the pods depends on it, so a change restarts none.
+    waymark.io/nodes: {{ int .Values.nodes | quote }}
+  {{- end }}
 spec:
   serviceName: {{ .Release.Name }}-nodes
   replicas: {{ .Values.nodes }}
   # Node 1 is pod 1.
   ordinals:
     start: 1
-  # A cluster is formed once all of its nodes run.
+  # A cluster is formed once all of its seeds or listed nodes run.
   podManagementPolicy: Parallel
   minReadySeconds: 10
   selector:
@@ -76,8 +82,22 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+            {{- if $seeds }}
+            - name: WAYMARK_CLUSTER_SEEDS
+              value: {{ include "waymark.addresses" (list . $seeds "$(POD_NAMESPACE)" 7101) | replace "," ";" }}
+            {{- $host := printf "%s-$(WAYMARK_NODE_ID).%s-nodes.$(POD_NAMESPACE).svc" .Release.Name .Release.Name }}
+            - name: WAYMARK_ADVERTISE_CLIENT
+              value: {{ $host }}:7001
+            - name: WAYMARK_ADVERTISE_PEER
+              value: {{ $host }}:7101
+            {{- if and (include "waymark.kafkaPorts" . | fromYaml).kafka (not (hasKey (.Values.settings | default dict) "WAYMARK_LISTEN_KAFKA")) }}
+            - name: WAYMARK_ADVERTISE_KAFKA
+              value: {{ $host }}:9092
+            {{- end }}
+            {{- else }}
             - name: WAYMARK_CLUSTER_NODES
               value: {{ include "waymark.nodes" . | squote }}
+            {{- end }}
             {{- range $name, $value := include "waymark.securitySettings" . | fromYaml }}
             {{- if not (hasKey ($.Values.settings | default dict) $name) }}
             - name: {{ $name }}
@@ -108,6 +128,7 @@ spec:
             preStop:
               exec:
                 # The node that restarted before catches up first, so that every partition keeps its majority.
+                # On a removed node, the command ends at once.
                 command: [waymark, cluster, health, --wait, 2m]
           startupProbe:
             grpc:

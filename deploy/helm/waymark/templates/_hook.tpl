@@ -1,0 +1,86 @@
+{{- /* A job that runs a command against the cluster before an upgrade. Takes the chart, and what differs between such jobs. */}}
+{{- define "waymark.hook" -}}
+{{- $job := last . }}
+{{- with $chart := first . }}
+{{- /* The job calls the nodes as they run now, so it takes their certificate and not that of the new values. */}}
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name | dig "spec" "template" "spec" dict }}
+{{- $tls := dict }}
+{{- range $installed.volumes }}
+{{- if and (eq .name "tls") (contains (printf "%s-profile" $chart.Release.Name) (toJson .)) }}
+{{- $tls = . }}
+{{- end }}
+{{- end }}
+{{- $name := .Release.Name }}
+{{- $staying := min .Values.nodes ((include "waymark.installed" . | fromYaml).nodes | default .Values.nodes) }}
+{{- $addresses := include "waymark.addresses" (list . $staying .Release.Namespace 7001) }}
+{{- /* A job's name has at most 63 characters. */}}
+{{- if gt (len $name) 30 }}
+{{- $name = printf "%s-%s" (trunc 21 $name) (sha256sum $name | trunc 8) }}
+{{- end }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-{{ $job.name }}
+  annotations:
+    helm.sh/hook: pre-upgrade
+    helm.sh/hook-weight: {{ quote $job.weight }}
+    # A failed job stays, because its log lists the cluster's problems.
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  backoffLimit: 0
+  {{- with $job.seconds }}
+  activeDeadlineSeconds: {{ . }}
+  {{- end }}
+  # `helm uninstall` does not remove hooks.
+  ttlSecondsAfterFinished: 86400
+  template:
+    metadata:
+      # Not the labels of a node, which the services, the disruption budget and the anti-affinity select.
+      labels:
+        app.kubernetes.io/name: waymark-{{ $job.label }}
+        app.kubernetes.io/instance: {{ .Release.Name }}
+    spec:
+      restartPolicy: Never
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        {{- if $tls }}
+        fsGroup: 10001
+        {{- end }}
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: {{ $job.container }}
+          # The new image, so that one that cannot be pulled stops the upgrade before any node does.
+          image: {{ include "waymark.image" . | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          # Any node can answer, so it does not matter which one is down.
+          args: {{ concat $job.args (list "--bootstrap" $addresses) | toJson }}
+          resources:
+            requests:
+              cpu: 100m
+              memory: 64Mi
+            limits:
+              memory: 256Mi
+          securityContext:
+            readOnlyRootFilesystem: true
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop: [ALL]
+      {{- with $tls }}
+          env:
+            - name: WAYMARK_PROFILE
+              value: /etc/waymark/tls/profile.properties
+          volumeMounts:
+            - name: tls
+              mountPath: /etc/waymark/tls
+              readOnly: true
+      volumes:
+        - {{ toJson . }}
+      {{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,65 @@
+{{- /* How nodes find each other: by a list of all nodes, which every release reads, or by seeds, which let `nodes` change. */}}
+
+{{- /* All nodes, for a cluster without seeds. */}}
+{{- define "waymark.nodes" -}}
+{{- $name := .Release.Name -}}
+{{- $nodes := list -}}
+{{- range $id := untilStep 1 (add1 .Values.nodes | int) 1 -}}
+{{- $host := printf "%s-%d.%s-nodes.$(POD_NAMESPACE).svc" $name $id $name -}}
+{{- $nodes = append $nodes (printf "{ id = %d, client = \"%s:7001\", peer = \"%s:7101\" }" $id $host $host) -}}
+{{- end -}}
+[{{ join ", " $nodes }}]
+{{- end }}
+
+{{- /* Takes the chart, a number of pods, their namespace and a port. Gives the addresses of the first pods. */}}
+{{- define "waymark.addresses" -}}
+{{- $name := (first .).Release.Name -}}
+{{- range $index := until (index . 1 | int) -}}
+{{ if $index }},{{ end }}{{ $name }}-{{ add1 $index }}.{{ $name }}-nodes.{{ index $ 2 }}.svc:{{ last $ }}
+{{- end -}}
+{{- end }}
+
+{{- /* The installed cluster's nodes and seeds, or nothing. Its replicas do not count, because `kubectl scale` changes them. */}}
+{{- define "waymark.installed" -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name -}}
+{{- $peer := printf `%s-\d+\.%s-nodes\.\$\(POD_NAMESPACE\)\.svc:7101` $.Release.Name $.Release.Name -}}
+{{- $named := regexFindAll $peer (toJson .spec) -1 | uniq | len -}}
+{{- $nodes := dig "metadata" "annotations" "waymark.io/nodes" "" . -}}
+nodes: {{ $nodes | default $named }}
+seeds: {{ if $nodes }}{{ $named }}{{ else }}0{{ end }}
+{{- end -}}
+{{- end }}
+
+{{- /*
+The number of seeds, or 0 for the list. Unless the values say otherwise, a release keeps what it has, and only a cluster that is
+certainly new gets seeds: `helm template` sees no volumes, and its output may be applied to nodes of an earlier release.
+*/}}
+{{- define "waymark.seeds" -}}
+{{- $installed := include "waymark.installed" . | fromYaml -}}
+{{- $given := ternary "auto" (toString .Values.seeds) (kindIs "invalid" .Values.seeds) -}}
+{{- if ne $given "auto" -}}
+{{- if or (not (regexMatch `^\d+$` $given)) (gt (int64 $given) (max .Values.nodes $installed.seeds)) -}}
+{{- fail (printf "seeds is %q: write auto, or a number from 0 to the %d nodes" $given (int .Values.nodes)) -}}
+{{- end -}}
+{{ $given }}
+{{- else if $installed -}}
+{{ $installed.seeds }}
+{{- else -}}
+{{- $volumes := lookup "v1" "PersistentVolumeClaim" .Release.Namespace "" -}}
+{{- $hasData := regexMatch (printf `"data-%s-\d+"` .Release.Name) (toJson $volumes) -}}
+{{- $isEarlier := regexMatch `:v?0\.[12]\b` (include "waymark.image" .) -}}
+{{- $hasOwnList := (.Values.settings).WAYMARK_CLUSTER_NODES -}}
+{{ if and $volumes (not (or $hasData $isEarlier $hasOwnList)) }}{{ min 3 .Values.nodes }}{{ else }}0{{ end }}
+{{- end -}}
+{{- end }}
+
+{{- /* Fails if the number of nodes changes while the pods have the list, or are to get it. */}}
+{{- define "waymark.keepNodes" -}}
+{{- $installed := include "waymark.installed" . | fromYaml -}}
+{{- $count := int $installed.nodes -}}
+{{- if and $count (ne $count (int .Values.nodes)) (not (and $installed.seeds (include "waymark.seeds" . | int))) -}}
+{{- $cause := printf "nodes is %d, but the cluster has %d and needs seeds to change that" (int .Values.nodes) $count -}}
+{{- $cure := printf "run `waymark cluster upgrade --finish`, and upgrade once with --set nodes=%d,seeds=%d" $count (min 3 $count) -}}
+{{- fail (printf "%s: %s. If it was not formed with %d, pass --set upgradeCheck=false" $cause $cure $count) -}}
+{{- end -}}
+{{- end }}
