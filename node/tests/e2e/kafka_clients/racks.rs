@@ -13,6 +13,8 @@ use crate::delivery_log::Ledger;
 use crate::metrics::scrape;
 
 const PER_ROUND: u32 = 5;
+/// On a busy machine, each needless election or late lease keeps consumers at the leader for 30 s.
+const PATIENT: &str = "[consensus]\nelection_min = '2 s'\nelection_max = '3 s'\n";
 
 /// Starts our consumer, Java's and librdkafka's with this setting, each in a group of its own.
 fn consumers(
@@ -42,7 +44,7 @@ async fn served_by(cluster: &Cluster, node: u32) -> f64 {
 }
 
 async fn consumers_go_on_after(fault: impl FnOnce(&mut Cluster, u32)) {
-    let (mut cluster, client) = Cluster::start_in_racks("").await.with_topic(1).await;
+    let (mut cluster, client) = Cluster::start_in_racks(PATIENT).await.with_topic(1).await;
     described(&client, |partition| partition.in_sync.len() == 3).await;
     let leader = leader(&client, TOPIC).await;
     let (follower, file) = (leader % 3 + 1, NamedTempFile::new().unwrap());
