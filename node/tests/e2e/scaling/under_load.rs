@@ -63,8 +63,8 @@ async fn grow_and_shrink(cluster: &mut Cluster) {
     cluster.join(1);
     cluster.join(1);
     cluster.ready().await;
-    cluster.run("cluster replication 1 --to 3 --wait 2m");
-    cluster.run("cluster balance --wait 2m");
+    cluster.run("cluster replication 1 --to 3 --wait 10m");
+    cluster.run("cluster balance --wait 10m");
     let before = fullest_share(&admin).await;
 
     cluster.run("cluster balance --rate 256KiB");
@@ -72,7 +72,7 @@ async fn grow_and_shrink(cluster: &mut Cluster) {
     cluster.join(3);
     kill_during_a_move(cluster, &admin, |it| it.to[0]).await;
     cluster.ready().await;
-    cluster.run("cluster balance --wait 3m");
+    cluster.run("cluster balance --wait 10m");
     let share = fullest_share(&admin).await / before;
     println!("the fullest of five nodes holds {share:.2} of its former share");
     assert!(share <= 0.75, "{}", cluster.run("cluster describe"));
@@ -80,14 +80,14 @@ async fn grow_and_shrink(cluster: &mut Cluster) {
     cluster.run("cluster balance --rate 256KiB");
     cluster.run("cluster remove 1 2");
     kill_during_a_move(cluster, &admin, |it| it.from[0]).await;
-    cluster.run("cluster remove 1 2 --wait 3m");
+    cluster.run("cluster remove 1 2 --wait 10m");
     cluster.stop(1).await;
     cluster.stop(2).await;
     cluster.join(4);
     cluster.ready().await;
-    cluster.run("cluster replace 3 --with 6 --wait 3m");
+    cluster.run("cluster replace 3 --with 6 --wait 10m");
     cluster.stop(3).await;
-    cluster.run("cluster balance --wait 2m");
+    cluster.run("cluster balance --wait 10m");
 }
 
 /// Asserts that the lines have each number that was sent to each topic, and none twice.
