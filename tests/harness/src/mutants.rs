@@ -210,7 +210,7 @@ pub const TABLE: &[Mutant] = &[
     ),
     mutant("append-stream-never-ends", "G7", Profile::Calm, Says("never began to serve"), 1),
     mutant("removed-still-votes", "G7", Profile::Shrink, Says("takes part in an election"), 1),
-    mutant("removed-while-leading", "G7", Profile::InterruptedMoves, Breaks("S26"), 1),
+    mutant("removed-while-leading", "G7", Profile::Balance, Breaks("S26"), 1),
     mutant("leaving-takes-replicas", "G7", Profile::Shrink, Says("replicas without a home"), 1),
     mutant("drain-forgotten", "G7", Profile::Shrink, Says("has ended a drain"), 1),
     mutant("two-voters", "G7", Profile::Grow, Says("a new node does not join"), 1),

@@ -29,6 +29,7 @@ use crate::group::{GroupRun, GroupScenario, memory, upgrades};
 use crate::plan::Plan;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
+use crate::swarm::FaultClass;
 use crate::workload::Pace;
 
 /// Injects faults during cluster bootstrap and the creation of the first topic.
@@ -44,6 +45,7 @@ pub(crate) fn run_before_load(profile: Profile, sim: &mut SimRun) -> Result<(), 
 pub(crate) fn run_after_load(plan: &Plan, sim: &mut SimRun) -> Result<(), Broken> {
     match plan.profile {
         Profile::Balance => elastic::balance::rest(sim, plan.seconds),
+        _ if plan.classes().contains(&FaultClass::NodeChanges) => sim.finish_node_changes(),
         _ => Ok(()),
     }
 }

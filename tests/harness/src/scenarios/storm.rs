@@ -55,9 +55,6 @@ pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Bro
         group_run.wait_until_moved(sim)?;
     }
     stop_admin.store(true, Ordering::SeqCst);
-    if plan.classes().contains(&FaultClass::NodeChanges) {
-        sim.finish_node_changes()?;
-    }
     compacted.map_or(Ok(()), |mut topic| topic.settle(sim, false))?;
     Ok(group_run)
 }

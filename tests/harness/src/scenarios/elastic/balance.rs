@@ -4,9 +4,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::AbortHandle;
 use tokio::time::sleep;
 use waymark_client::ClusterChange;
 use waymark_node::state::catalog::NodePhase;
+use waymark_node::state::command::ShardEntry;
 use waymark_proto::ids::{NodeId, ShardId};
 
 use super::ensure;
@@ -16,6 +18,7 @@ use crate::sim_cluster::kafka::probe_leaders;
 use crate::sim_cluster::topology::MoveStage;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
+use crate::workload::SETTLE;
 
 const NEW_NODES: [u32; 2] = [4, 5];
 /// Bytes per second of each move.
@@ -45,9 +48,14 @@ pub(in super::super) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     }
     sim.wait_for_phase(NEW_NODES, NodePhase::Active)?;
     sim.wait_until_settled()?;
-    probes.iter().for_each(|probe| probe.abort());
+    probes.iter().for_each(AbortHandle::abort);
     let have_shares = NEW_NODES.iter().all(|node| pulled(&sim.cluster, *node) > BURST);
     ensure(have_shares, "a new node has not taken its share")?;
+    let is_led = |it: &ShardEntry| {
+        sim.cluster.leadership(it.shard).is_some_and(|(_, node)| node == it.initializer.0)
+    };
+    let are_led = || sim.cluster.catalog().shards().all(is_led);
+    sim.hosts.wait_until(SETTLE, "a preferred leader does not take over", are_led)?;
     let before = placement(sim);
     sim.hosts.run_for(REST_UNDER_LOAD)?;
     check_unmoved(sim, &before)
@@ -80,7 +88,9 @@ fn placement(sim: &SimRun) -> Vec<String> {
 }
 
 fn check_unmoved(sim: &SimRun, before: &[String]) -> Result<(), Broken> {
-    match before.iter().zip(placement(sim)).find(|(before, now)| *before != now) {
+    let now = placement(sim);
+    ensure(now.len() == before.len(), "a balanced cluster changes its shards")?;
+    match before.iter().zip(now).find(|(before, now)| *before != now) {
         Some((before, now)) => Err(Broken(format!("a balanced cluster changes {before} to {now}"))),
         None => Ok(()),
     }

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use futures::future::AbortHandle;
 use waymark_node::state::catalog::NodePhase;
 
 use super::{PAUSE_BALANCE, ensure};
@@ -36,6 +37,6 @@ pub(in super::super) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     sim.change(PAUSE_BALANCE)?;
     sim.hosts.restart(&lost);
     sim.wait_until_whole()?;
-    probes.iter().for_each(|probe| probe.abort());
+    probes.iter().for_each(AbortHandle::abort);
     Ok(())
 }
