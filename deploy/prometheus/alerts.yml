@@ -47,6 +47,15 @@ groups:
           summary: "{{ $value }} partitions lack a replica that keeps up"
           description: A node is down or catches up. Another loss may take partitions offline.
 
+      - alert: WaymarkMoveStalled
+        expr: max(waymark_replica_moves_stalled) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} moves of replicas make no progress"
+          description: A removal or the balance waits for them. `waymark cluster moves` names their nodes.
+
       - alert: WaymarkAcknowledgedEntriesLost
         expr: increase(waymark_raft_reversions_total[1h]) > 0
         labels:

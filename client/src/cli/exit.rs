@@ -218,10 +218,11 @@ mod tests {
             Exit::Interrupted,
             Exit::Terminated,
         ];
-        assert_eq!(EXIT_CODES.lines().count(), all.len() + 1);
-        for exit in all {
-            let code = format!("  {:<5}", exit as u8);
-            assert!(EXIT_CODES.lines().any(|line| line.starts_with(&code)), "{exit:?}");
+        let codes: Vec<u8> = all.into_iter().map(|exit| exit as u8).chain([UNFINISHED]).collect();
+        assert_eq!(EXIT_CODES.lines().count(), codes.len() + 1);
+        for code in codes {
+            let start = format!("  {code:<5}");
+            assert!(EXIT_CODES.lines().any(|line| line.starts_with(&start)), "{code}");
         }
     }
 

@@ -1,4 +1,4 @@
-//! Bounds how stale a follower's reads are (E20). A follower serves only under a lease: less than
+//! Bounds how stale a follower's reads are (S30). A follower serves only under a lease: less than
 //! an election timeout ago it asked the leader for the commit index, and it has applied that index.
 //! Heartbeats would not prove this, because they also come from a deposed leader and also reach a
 //! replica whose disk hangs. Only readers renew a lease, so a shard without them costs nothing.

@@ -1,5 +1,5 @@
 //! Reads from a follower in the reader's rack: which follower a leader names, and what that
-//! follower serves. Only a leader judges a reader's position (E20).
+//! follower serves. Only a leader judges a reader's position (S30).
 
 use tokio::time::Instant;
 use waymark_node_base::mutants;

@@ -107,7 +107,7 @@ fn what_does_not_exist_is_refused_with_what_does() {
     assert_eq!(
         complaint("[listen]\nclients = \"a:1\""),
         "there is no setting listen.clients; its section has client, peer, kafka, \
-         kafka_protocol, connections, connections_per_address, streams_per_connection, \
+         kafka_protocol, connections, peer_connections, connections_per_address, streams_per_connection, \
          kafka_listeners"
     );
     assert!(complaint("[jurnal]\n").starts_with("there is no section [jurnal]; the sections are"));

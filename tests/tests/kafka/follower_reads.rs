@@ -1,4 +1,4 @@
-//! Fetches from a follower in the reader's rack (E20).
+//! Fetches from a follower in the reader's rack (S30).
 
 use std::time::Duration;
 

@@ -9,15 +9,15 @@ use waymark_proto::ids::{NodeId, ShardId};
 
 use super::view::{ClusterView, NodeFacts};
 
-type Candidate<'a> = (&'a NodeId, &'a NodeFacts);
+type PossibleVoter<'a> = (&'a NodeId, &'a NodeFacts);
 
 /// Returns the change of the voters that the cluster needs and can make.
 pub(super) fn plan(view: &ClusterView) -> Option<PlannedMove> {
     let voters = &view.catalog_voters;
-    let may_vote = |(node, facts): &Candidate<'_>| {
+    let may_vote = |(node, facts): &PossibleVoter<'_>| {
         facts.takes_replicas() || (facts.phase.stays() && voters.contains(node))
     };
-    let mut candidates: Vec<Candidate<'_>> = view.nodes.iter().filter(may_vote).collect();
+    let mut candidates: Vec<PossibleVoter<'_>> = view.nodes.iter().filter(may_vote).collect();
     candidates.sort_by_key(|(node, facts)| (!voters.contains(node), !facts.takes_replicas()));
     let staying = view.nodes.values().filter(|facts| facts.phase.stays()).count();
     // Two voters stop when either node does. That pays only if data needs both nodes anyway.
@@ -50,12 +50,12 @@ pub(super) fn plan(view: &ClusterView) -> Option<PlannedMove> {
     })
 }
 
-fn in_rack(chosen: &[Candidate<'_>], of: &NodeFacts) -> usize {
+fn in_rack(chosen: &[PossibleVoter<'_>], of: &NodeFacts) -> usize {
     chosen.iter().filter(|(_, other)| is_same_rack(&other.rack, &of.rack)).count()
 }
 
 /// Takes the earliest candidate of the rack with the fewest voters, again and again.
-fn choose<'a>(candidates: &[Candidate<'a>], count: usize) -> Vec<Candidate<'a>> {
+fn choose<'a>(candidates: &[PossibleVoter<'a>], count: usize) -> Vec<PossibleVoter<'a>> {
     let mut chosen = Vec::new();
     for _ in 0..count {
         let free = candidates.iter().filter(|it| !chosen.contains(*it));
@@ -65,7 +65,7 @@ fn choose<'a>(candidates: &[Candidate<'a>], count: usize) -> Vec<Candidate<'a>> 
     chosen
 }
 
-fn survives_a_rack(chosen: &[Candidate<'_>]) -> bool {
+fn survives_a_rack(chosen: &[PossibleVoter<'_>]) -> bool {
     let count = chosen.len();
     chosen.iter().all(|(_, facts)| majority::is_majority(count - in_rack(chosen, facts), count))
 }

@@ -93,7 +93,13 @@ fn new_nodes_take_their_share_of_replicas_and_leaders() {
 #[test]
 fn small_changes_of_size_move_nothing() {
     let mut view = settled(grown(3, 5, 3));
-    view.shards.iter_mut().for_each(|it| it.bytes += GIB / 100 * u64::from(it.shard.0));
+    // Only the shards that could go from the fullest node to the emptiest grow.
+    let mut nodes: Vec<_> = replicas(&view).into_iter().zip((1..).map(NodeId)).collect();
+    nodes.sort_unstable();
+    let (emptiest, fullest) = (nodes[0].1, nodes[4].1);
+    let could_go =
+        |it: &&mut ShardFacts| it.nodes.contains(&fullest) && !it.nodes.contains(&emptiest);
+    view.shards.iter_mut().filter(could_go).for_each(|it| it.bytes += GIB / 20);
     holds_unless("balance-flaps", || plan(view.clone()).moves.is_empty());
 }
 

@@ -150,9 +150,7 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::AlterPartitions(it) => shard_commands::alter_partitions(&it, plain_settings),
         Kind::AlterCompacted(it) => shard_commands::alter_partitions(&it, compacted_settings),
         Kind::Compaction(it) => compaction::entry(it).map(Command::Compaction),
-        Kind::ClosePartitions(it) => {
-            Ok(Command::ClosePartitions { topic: values::topic(&it.topic_id)? })
-        }
+        Kind::ClosePartitions(it) => shard_commands::close_partitions(&it),
         Kind::AdvanceLogStart(it) => shard_commands::advance_log_start(&it),
         Kind::ExpireProducers(it) => Ok(shard_commands::expire_producers(it, false)),
         Kind::ExpireKeepingSequences(it) => Ok(shard_commands::expire_producers(it, true)),

@@ -211,6 +211,10 @@ pub(super) fn alter_partitions(
     Ok(Command::AlterPartitions { topic, settings: settings(entry.settings.as_ref())? })
 }
 
+pub(super) fn close_partitions(entry: &stored::ClosePartitions) -> Result<Command, DecodeError> {
+    Ok(Command::ClosePartitions { topic: topic(&entry.topic_id)? })
+}
+
 pub(super) fn advance_log_start(entry: &stored::AdvanceLogStart) -> Result<Command, DecodeError> {
     let item = |item: &stored::advance_log_start::Item| {
         let at = topic_partition(&item.topic_id, item.partition)?;

@@ -7,7 +7,7 @@ use super::*;
 use crate::ShardState;
 use crate::command::TopologyChange as Change;
 use crate::command::{CatalogCommand, MoveReason, NodeInfo, PlannedMove};
-use crate::tests::arbitrary::{bootstrap, create, pool, topic};
+use crate::tests::arbitrary::{bootstrap, create, topic};
 
 const SHARD: ShardId = ShardId(1);
 
@@ -46,7 +46,10 @@ fn refusal(catalog: &Catalog, change: Change) -> String {
 fn four_nodes() -> Catalog {
     let mut catalog = Catalog::default();
     let initialized = CatalogCommand::ShardInitialized { shard: SHARD };
-    for command in [bootstrap(3), pool(3, 1), initialized, create(topic(1), "a", 1)] {
+    let first = [1, 2, 3].map(|node| ReplicaId { node: NodeId(node), incarnation: 0 });
+    let pool =
+        CatalogCommand::CreatePool { replication: 3, shards: vec![(first.into(), NodeId(1))] };
+    for command in [bootstrap(3), pool, initialized, create(topic(1), "a", 1)] {
         catalog.apply(command).unwrap();
     }
     after(catalog, [join(4), Change::FinishJoin(NodeId(4))])
