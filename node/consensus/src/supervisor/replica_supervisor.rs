@@ -42,6 +42,8 @@ pub(crate) async fn supervise(context: &Arc<NodeContext>) {
     let mut dropped = DroppedReplicas::default();
     let mut reports = FuturesUnordered::new();
     let mut reported: BTreeSet<ShardId> = BTreeSet::new();
+    let node = context.node;
+    let of_this_node = |it: &Catalog| (assignments::of_node(it, node), it.disk_of(node));
     loop {
         update_disk(context, &mut dropped).await;
         if context.identity.is_removed()
@@ -55,12 +57,8 @@ pub(crate) async fn supervise(context: &Arc<NodeContext>) {
             sleep(POLL_INTERVAL).await;
             continue;
         };
-        let (assigned, newest_disk) = shard0.read(|state| {
-            let of = |catalog: &Catalog| {
-                (assignments::of_node(catalog, context.node), catalog.disk_of(context.node))
-            };
-            state.catalog().map(of).unwrap_or_default()
-        });
+        let (assigned, newest_disk) =
+            shard0.read(|state| state.catalog().map(of_this_node).unwrap_or_default());
         if lost_disk::is_replaced(&context.identity, newest_disk) {
             return context.shutdown.refuse(&lost_disk::replaced(&context.identity, newest_disk));
         }
@@ -75,10 +73,7 @@ pub(crate) async fn supervise(context: &Arc<NodeContext>) {
         let start = |assignment: ReplicaAssignment| start_in_background(context, assignment);
         stream::iter(assigned.clone()).for_each_concurrent(STARTS_AT_ONCE, start).await;
         for entry in assigned.iter().map(|assignment| &assignment.entry) {
-            if !entry.initialized
-                && entry.initializer == context.node
-                && reported.insert(entry.shard)
-            {
+            if !entry.initialized && entry.initializer == node && reported.insert(entry.shard) {
                 let (replicas, leaders) = (&context.replicas, &context.leaders);
                 reports.push(shard_init::report_initialized(replicas, leaders, entry.shard));
             }

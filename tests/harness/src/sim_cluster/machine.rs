@@ -13,7 +13,7 @@ use rand::{Rng, SeedableRng};
 use tokio::sync::watch;
 use tokio::time::advance;
 use waymark_node::config::Config;
-use waymark_node::consensus::{Consensus, Shard};
+use waymark_node::consensus::{Consensus, Shard, StartError, StartRefusal};
 use waymark_node::env::Env;
 use waymark_node::node::{Listeners, NodeError, RunningNode};
 use waymark_node::state::{Features, ShardState};
@@ -182,7 +182,12 @@ impl SimMachine {
 
     /// Whether a fault explains this refusal to start, and its cure is an empty data directory.
     pub(super) fn needs_an_empty_disk(&self, error: &NodeError) -> bool {
-        let is_lost = matches!(error, NodeError::Journal(JournalError::Lost { .. }));
+        // A node rewrites its identity when the nodes change, so a lying disk can lose that too.
+        let is_lost = matches!(
+            error,
+            NodeError::Journal(JournalError::Lost { .. })
+                | NodeError::Start(StartError::Refused { reason: StartRefusal::Disk(_), .. })
+        );
         let is_explained = self.has_damaged_file.load(Ordering::SeqCst)
             || (is_lost && self.has_lost_synced_data());
         is_explained && error.is_permanent() && error.to_string().contains("empty")

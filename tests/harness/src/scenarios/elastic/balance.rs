@@ -69,7 +69,7 @@ pub(in super::super) fn rest(sim: &mut SimRun, seconds: u64) -> Result<(), Broke
         client = sim.complete("a record gets no answer", async move {
             history.note_sent(partition, PRODUCER, &values);
             let results = client.append(partition, &values).await;
-            history.note_results(partition, &values, results.into_iter());
+            history.note_results(partition, &values, results);
             client
         })?;
         sim.hosts.run_unchecked(Duration::from_secs(1))?;
