@@ -38,6 +38,9 @@
 #[cfg(feature = "cli")]
 pub mod cli;
 pub mod config;
+#[cfg(feature = "cli")]
+#[doc(hidden)]
+pub mod json;
 
 mod admin;
 mod client;
@@ -70,8 +73,12 @@ pub use admin::{
     TopicConfig, TopicDescription, TopicListing, UpgradeDescription,
 };
 pub use admin::{
+    ClientProtocol, GroupProtocols, Metric, MetricHistory, MetricSelection, MetricSeries,
+    PartitionStatus, RecordsRead, TopicRates, TopicSetting, TopicSettings,
+};
+pub use admin::{
     ClusterChange, ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeLayout, NodePhase,
-    PoolLayout,
+    PoolLayout, ShardLayout,
 };
 pub use async_trait::async_trait;
 pub use client::Client;

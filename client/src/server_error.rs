@@ -78,6 +78,7 @@ call_answers! {
     ListOffsetHistoryResponse ListOffsetsResponse ListTopicsResponse RemoveMembersResponse
     ResetOffsetsResponse TransferLeadersResponse VerifyReplicasResponse VerifyStateResponse
     DescribeCompactionResponse EraseFilesResponse EraseKeyResponse ClusterLayout
+    GetMetricHistoryResponse FetchResponse
 }
 
 /// Reads a node's error from a failed call's trailers. Returns `None` for a transport error.

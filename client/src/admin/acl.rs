@@ -125,6 +125,8 @@ pub struct AclList {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct AclTest {
+    /// The principal that was tested.
+    pub principal: String,
     /// Whether a node that enforces ACLs allows it.
     pub is_allowed: bool,
     /// The ACL that decides; `None` for a super user, and if none matches.
@@ -169,7 +171,8 @@ impl Admin {
         Ok(call!(self, "removing ACLs", alter_acls, request).into())
     }
 
-    /// Says whether the ACLs allow a principal an operation, and which of them decides.
+    /// Says whether the ACLs allow a principal an operation, and which of them decides. An empty
+    /// principal is the caller.
     ///
     /// # Errors
     /// For another principal than the caller's, without the right to describe the cluster.
@@ -188,6 +191,7 @@ impl Admin {
         };
         let answer = call!(self, "testing ACLs", test_acls, request);
         Ok(AclTest {
+            principal: answer.principal,
             is_allowed: answer.allowed,
             deciding: answer.deciding.and_then(Acl::read),
             is_super_user: answer.super_user,

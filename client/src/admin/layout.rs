@@ -96,6 +96,9 @@ pub struct ClusterLayout {
     pub nodes: Vec<NodeLayout>,
     /// The pools, by replication factor.
     pub pools: Vec<PoolLayout>,
+    /// The shards, by id. The commands leave them out of their JSON.
+    #[cfg_attr(feature = "cli", serde(skip))]
+    pub shards: Vec<ShardLayout>,
     /// The moves that have begun, then the planned ones in their order.
     pub moves: Vec<MoveStatus>,
     /// The estimated time until all of them have ended.
@@ -156,6 +159,29 @@ pub struct PoolLayout {
     pub changing_shards: i32,
 }
 
+/// A set of partitions and groups that replicate together.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[non_exhaustive]
+pub struct ShardLayout {
+    /// Its id; 0 is the catalog.
+    pub shard: i32,
+    /// Its leader, unless it lacks one or a majority.
+    pub leader: Option<i32>,
+    /// Nodes with a vote.
+    pub voters: Vec<i32>,
+    /// The voters that are in sync.
+    pub in_sync: Vec<i32>,
+    /// The voters that are unreachable.
+    pub offline: Vec<i32>,
+    /// The number of its partitions.
+    pub partitions: i32,
+    /// Bytes of one replica; `None` if none has reported them lately.
+    pub bytes: Option<u64>,
+    /// Bytes that it is written each second; `None` likewise.
+    pub write_rate: Option<u64>,
+}
+
 /// A move of a shard's replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[cfg_attr(feature = "cli", derive(serde::Serialize))]
@@ -200,6 +226,7 @@ impl ClusterLayout {
         Self {
             nodes: it.nodes.into_iter().map(node).collect(),
             pools: it.pools.into_iter().map(pool).collect(),
+            shards: it.shards.into_iter().map(shard).collect(),
             moves: it.moves.into_iter().map(move_status).collect(),
             time_left_ms: unsigned(it.time_left_ms),
             paused: it.paused,
@@ -229,6 +256,19 @@ fn node(it: wire::NodeLayout) -> NodeLayout {
         bytes: it.bytes.map(unsigned),
         free_bytes: it.free_bytes.map(unsigned),
         must_run_because: it.must_run_because,
+    }
+}
+
+fn shard(it: wire::ShardLayout) -> ShardLayout {
+    ShardLayout {
+        shard: it.shard,
+        leader: it.leader,
+        voters: it.voters,
+        in_sync: it.in_sync,
+        offline: it.offline,
+        partitions: it.partitions,
+        bytes: it.bytes.map(unsigned),
+        write_rate: it.write_rate.map(unsigned),
     }
 }
 

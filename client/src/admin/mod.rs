@@ -7,6 +7,7 @@
 //! - `topics`, `deletion`, `configs`, `offsets`, `groups`, `cluster`: the calls; `model`: types.
 //! - `access`, `acl`: users, quotas, the history of changes, and ACLs.
 //! - `nodes` changes the nodes of the cluster; `layout` has the types that describe them.
+//! - `topic_status`, `records`, `metrics`: logs, their records and their throughput, for consoles.
 //! - `backup` reads the files of a shard.
 //! - `compaction` describes compacted topics, and erases a key.
 //! - `leader_transfer` moves all leaderships off a node.
@@ -24,9 +25,12 @@ mod explain;
 mod groups;
 mod layout;
 mod leader_transfer;
+mod metrics;
 mod model;
 mod nodes;
 mod offsets;
+mod records;
+mod topic_status;
 mod topics;
 
 use std::time::Duration;
@@ -43,14 +47,16 @@ pub use explain::{
     Cause, Explanation, Facts, Finding, Moved, Pending, Phase, PhaseName, Round, Severity, Trigger,
 };
 pub use groups::{
-    Actor, ExpelCause, GroupDescription, GroupEvent, GroupEventKind, GroupFilter, GroupLag,
-    GroupListing, GroupListings, GroupMember, GroupReset, GroupResetResult, GroupRestore,
-    GroupState, MemberPartition, MemberRemoval, MembersToRemove, OffsetChange, OffsetChangeKind,
-    OffsetHistory, OffsetResetResult, PartitionLag, ResetScope, ResetTo, Revocation,
+    Actor, ClientProtocol, ExpelCause, GroupDescription, GroupEvent, GroupEventKind, GroupFilter,
+    GroupLag, GroupListing, GroupListings, GroupMember, GroupProtocols, GroupReset,
+    GroupResetResult, GroupRestore, GroupState, MemberPartition, MemberRemoval, MembersToRemove,
+    OffsetChange, OffsetChangeKind, OffsetHistory, OffsetResetResult, PartitionLag, ResetScope,
+    ResetTo, Revocation,
 };
 pub use layout::{
-    ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeLayout, NodePhase, PoolLayout,
+    ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeLayout, NodePhase, PoolLayout, ShardLayout,
 };
+pub use metrics::{Metric, MetricHistory, MetricSelection, MetricSeries, TopicRates};
 pub use model::{
     ClusterDescription, ClusterFeature, ConfigChange, ConfigEntry, DeleteRecordsBefore, Health,
     LeaderTransfer, LeadersMoved, NewTopic, NodeDescription, NodeProgram, PartitionDescription,
@@ -58,6 +64,8 @@ pub use model::{
     TopicListing, UpgradeDescription,
 };
 pub use nodes::ClusterChange;
+pub use records::RecordsRead;
+pub use topic_status::{PartitionStatus, TopicSetting, TopicSettings};
 
 use crate::client::Client;
 use crate::connections::NodeLink;

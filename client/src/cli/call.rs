@@ -27,7 +27,7 @@ pub struct AccessCall {
     pub(super) global: GlobalOptions,
 }
 
-fn with_options(order: usize, command: &Grammar) -> Grammar {
+pub(super) fn with_options(order: usize, command: &Grammar) -> Grammar {
     // Not augmented directly: the options would bring their own description along.
     let options = GlobalOptions::augment_args(Grammar::new("options")).arg(profile::option());
     let options =

@@ -98,7 +98,7 @@ impl GlobalOptions {
     }
 
     /// Lists all settings. The last value of a key wins, so the user's settings come last.
-    fn pairs(&self, defaults: &[(&str, String)]) -> Vec<(String, String)> {
+    pub(super) fn pairs(&self, defaults: &[(&str, String)]) -> Vec<(String, String)> {
         let whole = self.timeout.as_millis().max(1);
         let attempt = whole.min(ATTEMPT.as_millis());
         let mut pairs = vec![

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use clap::ArgMatches;
 
-use super::call::global_options;
-use super::{Exit, Failure, GlobalOptions, run_to_end};
+use super::call::{global_options, with_options};
+use super::{Exit, Failure, GlobalOptions, OutputFormat, run_to_end};
 use crate::client::Client;
 
 /// The environment of a subcommand that the binary implements.
@@ -33,6 +33,20 @@ impl HostCommand {
     /// If a setting is invalid, or no node answers.
     pub async fn connect(&self) -> Result<Client, Failure> {
         self.0.connect().await
+    }
+
+    /// Adds the shared options to a command of the binary.
+    #[must_use]
+    pub fn with_shared_options(command: &clap::Command) -> clap::Command {
+        with_options(command.get_display_order(), command)
+    }
+
+    /// Returns the output format, and the client's settings by Kafka's names. `matches` are those
+    /// of the whole command line.
+    #[must_use]
+    pub fn settings(matches: &ArgMatches) -> (OutputFormat, Vec<(String, String)>) {
+        let global = global_options(matches).unwrap_or_else(|error| error.exit());
+        (global.output, global.pairs(&[]))
     }
 
     /// Creates a failure for an argument or a file that cannot be used.

@@ -42,6 +42,7 @@ mod reach;
 mod signals;
 mod size_arg;
 mod topic;
+mod topic_delete_records;
 mod topic_describe;
 mod topic_erase;
 mod topic_file;

@@ -161,7 +161,7 @@ fn help_of_every_command_ends_with_the_exit_codes() {
     }
     let mut leaves = 0;
     walk(&mut CommandLine::command(), "", &mut leaves);
-    assert_eq!(leaves, 48);
+    assert_eq!(leaves, 49);
 }
 
 #[test]
@@ -177,7 +177,7 @@ fn the_list_of_commands_stays_as_it_is() {
     assert_eq!(
         names,
         [
-            "topic create|list|describe|alter|delete|erase",
+            "topic create|list|describe|alter|delete|delete-records|erase",
             "produce ",
             "consume ",
             "offsets list|show|commit",

@@ -10,6 +10,7 @@ use super::access::note_leftovers;
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::global::key_value;
 use super::output::{rendered, table};
+use super::topic_delete_records::{DeleteRecordsArguments, delete_records};
 use super::topic_describe::{DescribeArguments, describe};
 use super::topic_erase::{EraseArguments, erase};
 use super::topic_file;
@@ -29,6 +30,8 @@ pub enum TopicCommand {
     Alter(AlterArguments),
     /// Delete topics with all their records
     Delete(DeleteArguments),
+    /// Delete the oldest records of a topic, or all of them
+    DeleteRecords(DeleteRecordsArguments),
     /// Remove all values of a key from every file of every replica, and confirm it
     Erase(EraseArguments),
 }
@@ -106,6 +109,7 @@ pub(super) async fn run(command: TopicCommand, context: &mut Context<'_>) -> Res
         TopicCommand::Describe(arguments) => describe(&admin, arguments, context).await,
         TopicCommand::Alter(arguments) => alter(&admin, arguments, context).await,
         TopicCommand::Delete(arguments) => delete(&admin, arguments, context).await,
+        TopicCommand::DeleteRecords(arguments) => delete_records(&admin, arguments, context).await,
         TopicCommand::Erase(arguments) => erase(&admin, arguments, context).await,
     }
 }

@@ -13,7 +13,7 @@ use crate::record::{ConsumerRecord, Header, TopicPartition};
 
 /// Decodes the records of one response: whole batches, back to back.
 #[derive(Debug)]
-pub(super) struct Decoder {
+pub(crate) struct Decoder {
     at: TopicPartition,
     rest: Bytes,
     check_crcs: bool,
@@ -33,7 +33,7 @@ struct Open {
 }
 
 impl Decoder {
-    pub(super) fn new(at: TopicPartition, batches: Bytes, check_crcs: bool) -> Self {
+    pub(crate) fn new(at: TopicPartition, batches: Bytes, check_crcs: bool) -> Self {
         Self { at, rest: batches, check_crcs, open: None }
     }
 
@@ -41,7 +41,7 @@ impl Decoder {
     ///
     /// # Errors
     /// [`Error::Corrupt`], after which decoding cannot continue.
-    pub(super) fn next_from(&mut self, position: i64) -> Result<Option<ConsumerRecord>> {
+    pub(crate) fn next_from(&mut self, position: i64) -> Result<Option<ConsumerRecord>> {
         loop {
             let Some(open) = &mut self.open else {
                 if self.rest.is_empty() {

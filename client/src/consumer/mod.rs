@@ -39,6 +39,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 pub use commit::CommitFuture;
 pub(crate) use commit::{first_sequence, member_id};
+pub(crate) use decode::Decoder;
 pub use membership::{OwnedPartition, RebalanceContext, RebalanceListener};
 pub use membership_status::GroupMetadata;
 pub use notice::Notice;

@@ -27,7 +27,7 @@
 //! | `retention_holds` | the retention floors of groups |
 //! | `read_barrier`, `read_token` | shared read barriers and read freshness |
 //! | `change_notifier` | waking waiting readers |
-//! | `stats` | the broker's counters |
+//! | `stats`, `metric_history` | the broker's counters, and their samples of the last day |
 //! | `refusal` | mapping refusals to failures |
 
 pub mod access;
@@ -48,6 +48,7 @@ pub mod groups;
 mod idle_producers;
 pub mod limits;
 pub mod logs;
+mod metric_history;
 mod offsets;
 mod old_timestamps;
 pub mod other_nodes;
@@ -158,6 +159,7 @@ struct BrokerCore {
     holds: RetentionHolds,
     erasures: compaction::Erasures,
     stats: BrokerStats,
+    sampled: Mutex<metric_history::SampledMetrics>,
 }
 
 impl BrokerCore {
@@ -199,6 +201,7 @@ impl Broker {
             holds: RetentionHolds::default(),
             erasures: compaction::Erasures::default(),
             stats: BrokerStats::default(),
+            sampled: Mutex::default(),
         };
         Self { core: Arc::new(core), audit: None }
     }

@@ -14,6 +14,7 @@
 //! | `page` | the commented file of all defaults, `deploy/node.toml` |
 
 mod advertised;
+mod console;
 mod environment;
 mod kafka_listeners;
 mod listed_nodes;
@@ -29,6 +30,7 @@ mod value;
 use std::collections::BTreeSet;
 
 pub use advertised::{DerivedAddress, reached_from_here};
+pub use console::{AutoSwitch, ConsoleSection};
 use kafka_listeners::{KAFKA_LISTENERS, read_listeners};
 pub use kafka_listeners::{KafkaListenerSettings, KafkaProtocol};
 pub use listed_nodes::ListedNode;
@@ -141,6 +143,8 @@ pub struct Config {
     pub compaction: CompactionSection,
     /// `[metrics]`.
     pub metrics: MetricsSection,
+    /// `[console]`.
+    pub console: ConsoleSection,
     /// `[log]`.
     pub log: LogSection,
 }
@@ -161,6 +165,7 @@ macro_rules! each_section {
         $do!(broker: BrokerSection);
         $do!(compaction: CompactionSection);
         $do!(metrics: MetricsSection);
+        $do!(console: ConsoleSection);
         $do!(log: LogSection);
     };
 }

@@ -156,6 +156,9 @@ impl Config {
         ));
         let metrics = self.metrics.listens_at().map(str::to_owned);
         listeners.extend(metrics.map(|at| ("metrics.address".to_owned(), at, tls.metrics)));
+        let console = self.console_address().map(str::to_owned);
+        let https = tls.in_effect(TlsUse::Required);
+        listeners.extend(console.map(|at| ("console.address".to_owned(), at, https)));
         let is_exposed =
             |(_, at, tls): &(_, String, _)| *tls != TlsUse::Required && !is_loopback(at);
         let plaintext = listeners.into_iter().filter(is_exposed);

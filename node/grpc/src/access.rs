@@ -78,7 +78,10 @@ impl AccessService for Api {
         &self,
         request: Request<v1::TestAclsRequest>,
     ) -> Result<Response<v1::TestAclsResponse>, Status> {
-        let asked = request.into_inner();
+        let mut asked = request.into_inner();
+        if asked.principal.is_empty() {
+            asked.principal = self.guard.caller().login.principal().to_string();
+        }
         let verdict = async {
             let resource = resource(asked.resource_type, &asked.name)?;
             self.guard.test_acls(&asked.principal, operation(asked.operation)?, resource).await
@@ -94,6 +97,7 @@ impl AccessService for Api {
             deciding,
             super_user,
             mode,
+            principal: asked.principal,
             ..Default::default()
         }))
     }

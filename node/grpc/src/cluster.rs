@@ -225,6 +225,14 @@ impl ClusterService for Api {
         Ok(Response::new(upgrade::described(programs, active)))
     }
 
+    async fn get_metric_history(
+        &self,
+        request: Request<v1::GetMetricHistoryRequest>,
+    ) -> Result<Response<v1::GetMetricHistoryResponse>, Status> {
+        let (call, request) = CallContext::split(request);
+        self.metric_history(&call, request).await.map(Response::new)
+    }
+
     async fn finalize_features(
         &self,
         request: Request<v1::FinalizeFeaturesRequest>,

@@ -38,6 +38,7 @@ mod frame;
 mod groups;
 mod metadata_stream;
 mod methods;
+mod metric_history;
 mod middleware;
 mod node_channels;
 mod node_clients;

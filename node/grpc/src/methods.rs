@@ -73,7 +73,7 @@ const HEALTH: Method = Method { unformed: true, ..read("get_health").on_cluster(
 const REFLECTION: Method = Method { unformed: true, ..here("reflection", false).stream() };
 
 /// Sorted by path.
-const METHODS: [(&str, Method); 61] = [
+const METHODS: [(&str, Method); 62] = [
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
     ("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", REFLECTION),
     ("/waymark.v1.AccessService/AlterAcls", here("alter_acls", true)),
@@ -92,6 +92,7 @@ const METHODS: [(&str, Method); 61] = [
     ("/waymark.v1.ClusterService/FindCoordinators", read("find_coordinators")),
     ("/waymark.v1.ClusterService/GetHealth", HEALTH),
     ("/waymark.v1.ClusterService/GetMetadata", read("get_metadata")),
+    ("/waymark.v1.ClusterService/GetMetricHistory", here("get_metric_history", false)),
     ("/waymark.v1.ClusterService/GetServerInfo", SERVER_INFO),
     ("/waymark.v1.ClusterService/TransferLeaders", change("transfer_leaders").on_cluster(Alter)),
     ("/waymark.v1.ClusterService/VerifyReplicas", read("verify_replicas").on_cluster(Alter)),

@@ -12,7 +12,8 @@ use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeart
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::Instant;
 use waymark_node_broker::groups::coordinator::{
-    Assigned, Assignor, GroupProtocol, Limits, MemberAssignment, MemberUpdate, Subscription,
+    Assigned, Assignor, ClientProtocol, GroupProtocol, Limits, MemberAssignment, MemberUpdate,
+    Subscription,
 };
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{PartitionId, TopicId, TopicPartition};
@@ -95,6 +96,7 @@ impl KafkaService {
         };
         let name = asked.server_assignor.as_deref().unwrap_or(UNIFORM);
         let update = MemberUpdate {
+            speaks: Some(ClientProtocol::KafkaConsumer),
             group: group.to_owned(),
             member: member.to_owned(),
             // A rejoining member starts afresh, but keeps partitions that were not revoked.

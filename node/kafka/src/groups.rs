@@ -16,7 +16,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::Instant;
 use waymark_node_broker::access::{Operation, Resource};
-use waymark_node_broker::groups::coordinator::{MemberAssignment, MemberUpdate};
+use waymark_node_broker::groups::coordinator::{ClientProtocol, MemberAssignment, MemberUpdate};
 use waymark_proto::failure::FailureCode;
 
 use super::KafkaService;
@@ -143,6 +143,7 @@ impl KafkaService {
 
     pub(super) async fn heartbeat(&self, asked: HeartbeatRequest, _: i16) -> HeartbeatResponse {
         let update = MemberUpdate {
+            speaks: Some(ClientProtocol::KafkaClassic),
             group: asked.group_id.to_string(),
             member: asked.member_id.to_string(),
             member_epoch: Some(asked.generation_id),

@@ -16,7 +16,7 @@ use waymark_node_base::mutants;
 use waymark_node_broker::access::Operation::Read;
 use waymark_node_broker::access::Resource;
 use waymark_node_broker::groups::coordinator::{
-    Assigned, Assigner, GroupProtocol, MemberAssignment, MemberUpdate, Subscription,
+    Assigned, Assigner, ClientProtocol, GroupProtocol, MemberAssignment, MemberUpdate, Subscription,
 };
 use waymark_node_broker::limits::MAX_ID;
 use waymark_proto::failure::{Failure, FailureCode};
@@ -163,6 +163,7 @@ impl KafkaService {
             self.log_unsupported(&why);
         }
         let update = MemberUpdate {
+            speaks: Some(ClientProtocol::KafkaClassic),
             group: asked.group_id.to_string(),
             member: member.to_string(),
             instance: instance.map(ToString::to_string),

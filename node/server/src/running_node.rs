@@ -116,6 +116,7 @@ impl RunningNode {
         });
         let (background, is_secured, noted) =
             (CancellationToken::new(), config.is_secured(), consensus.clone());
+        tokio::spawn(background.clone().run_until_cancelled_owned(broker.clone().sample_metrics()));
         let upkeep = async move {
             let access = OptionFuture::from(is_secured.then(|| access.run()));
             futures::join!(

@@ -3,7 +3,6 @@
 
 use std::fmt::{Display, Write};
 use std::fs::{self, File, OpenOptions};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
@@ -14,16 +13,11 @@ use tokio::time::{Instant, sleep, timeout};
 use waymark_node::config::{Config, KafkaProtocol};
 
 use super::cert::{self, Authority};
+use super::ports::Ports;
 use super::{CommandFailure, probe};
 
-/// Offset of a node's peer port from its client port.
-const PEER_PORTS: u16 = 100;
-/// Offset of a node's metrics port from its client port.
-const METRICS_PORTS: u16 = 200;
 /// Offset of a secured node's port for passwords from its client port.
-const SASL_PORTS: u16 = 300;
-/// Kafka's default port, used for the first node.
-const KAFKA_PORT: u16 = 9092;
+const SASL_PORTS: u16 = 400;
 const ASK_AGAIN: Duration = Duration::from_millis(50);
 const ANSWER_WITHIN: Duration = Duration::from_millis(500);
 /// A node that was asked to stop gets this long before it is killed.
@@ -35,7 +29,7 @@ const DISK_MARKS: &str =
     "[store]\nmin_free_bytes = \"256 MiB\"\ncritical_free_bytes = \"128 MiB\"\n";
 /// Per-node settings. They are not inherited from the parent's environment, where they would
 /// describe a different node.
-const OWN: [&str; 15] = [
+const OWN: [&str; 16] = [
     "WAYMARK_TLS_DIR",
     "WAYMARK_LISTEN_KAFKA_LISTENERS",
     "WAYMARK_NODE_ID",
@@ -47,69 +41,12 @@ const OWN: [&str; 15] = [
     "WAYMARK_ADVERTISE_CLIENT",
     "WAYMARK_ADVERTISE_PEER",
     "WAYMARK_METRICS_ADDRESS",
+    "WAYMARK_CONSOLE_ADDRESS",
     "WAYMARK_CLUSTER_NODES",
     "WAYMARK_CLUSTER_SEEDS",
     "WAYMARK_CLUSTER_ID",
     "WAYMARK_NODE_RACK",
 ];
-
-/// The ports of one node.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Ports {
-    client: u16,
-    peer: u16,
-    metrics: u16,
-    kafka: u16,
-}
-
-/// Ports for `count` nodes from `base` on, all free now.
-pub(super) fn ports_from(base: u16, count: u16) -> Result<Vec<Ports>, CommandFailure> {
-    let too_high = || CommandFailure(format!("--base-port {base} is too high: ports end at 65535"));
-    let (mut ports, mut held) = (Vec::new(), Vec::new());
-    for node in 0..count {
-        let client = base.checked_add(node).ok_or_else(too_high)?;
-        let peer = client.checked_add(PEER_PORTS).ok_or_else(too_high)?;
-        let metrics = client.checked_add(METRICS_PORTS).ok_or_else(too_high)?;
-        for port in [client, peer, metrics] {
-            TcpListener::bind(("127.0.0.1", port)).map_err(|error| {
-                CommandFailure(format!("port {port}: {error}; choose other ports with --base-port"))
-            })?;
-        }
-        let kafka = kafka_port(node, &mut held)?;
-        ports.push(Ports { client, peer, metrics, kafka });
-    }
-    Ok(ports)
-}
-
-/// Returns Kafka's default port plus the node's index, or any free port if that one is taken. Keeps
-/// the listener in `held`, so that the next node cannot get the same port.
-fn kafka_port(node: u16, held: &mut Vec<TcpListener>) -> Result<u16, CommandFailure> {
-    let refused = |error| CommandFailure::because("no free port", error);
-    let listener = TcpListener::bind(("127.0.0.1", KAFKA_PORT + node))
-        .or_else(|_| TcpListener::bind(("127.0.0.1", 0)))
-        .map_err(refused)?;
-    let port = listener.local_addr().map_err(refused)?.port();
-    held.push(listener);
-    Ok(port)
-}
-
-/// Ports for `count` nodes that the system says are free.
-pub(super) fn free_ports(count: u16) -> Result<Vec<Ports>, CommandFailure> {
-    let refused = |error| CommandFailure::because("no free port", error);
-    // Keep all listeners open until the last port is chosen, so that no port is chosen twice.
-    let mut held = Vec::new();
-    let mut ports = Vec::new();
-    for _ in 0..count {
-        let mut next = || {
-            let listener = TcpListener::bind(("127.0.0.1", 0)).map_err(refused)?;
-            let port = listener.local_addr().map_err(refused)?.port();
-            held.push(listener);
-            Ok::<u16, CommandFailure>(port)
-        };
-        ports.push(Ports { client: next()?, peer: next()?, metrics: next()?, kafka: next()? });
-    }
-    Ok(ports)
-}
 
 /// One node: a process, or its files while it is down.
 #[derive(Debug)]
@@ -122,6 +59,8 @@ pub(super) struct LocalNode {
     pub(super) metrics: String,
     /// Address of the Kafka listener.
     pub(super) kafka: String,
+    /// Address of the console, if it has one.
+    pub(super) console: Option<String>,
     /// Address of the Kafka listener for passwords, if the node is secured.
     pub(super) sasl: Option<String>,
     pub(super) log: PathBuf,
@@ -158,6 +97,7 @@ impl LocalCluster {
                 peer: format!("127.0.0.1:{}", ports.peer),
                 metrics: format!("127.0.0.1:{}", ports.metrics),
                 kafka: format!("127.0.0.1:{}", ports.kafka),
+                console: ports.console.map(|port| format!("127.0.0.1:{port}")),
                 sasl: None,
                 log: folder.join(format!("node-{id}.log")),
                 config: folder.join(format!("node-{id}.toml")),
@@ -331,13 +271,15 @@ impl LocalCluster {
 fn settings(node: &LocalNode, nodes: &[LocalNode], data: &Path) -> String {
     let mut text = format!(
         "# Written at every start of the cluster; change a copy.\n[node]\nid = {}\ndata = {:?}\n\n[listen]\nclient = {:?}\n\
-         peer = {:?}\nkafka = {:?}\n\n[broker]\nauto_create_topics = true\n\n{DISK_MARKS}\n[metrics]\naddress = {:?}\n",
+         peer = {:?}\nkafka = {:?}\n\n[broker]\nauto_create_topics = true\n\n{DISK_MARKS}\n[metrics]\naddress = {:?}\n\n\
+         [console]\naddress = {:?}\n",
         node.id,
         data.display().to_string(),
         node.client,
         node.peer,
         node.kafka,
-        node.metrics
+        node.metrics,
+        node.console.as_deref().unwrap_or("off")
     );
     for other in nodes {
         // Writing to a String cannot fail.
@@ -368,21 +310,4 @@ fn start(program: &Path, node: &mut LocalNode) -> Result<(), CommandFailure> {
 /// Returns whether the node at `address` reports that it is ready.
 async fn serves(address: &str) -> bool {
     timeout(ANSWER_WITHIN, probe::serves(address, "")).await == Ok(Some(true))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_node_takes_its_kafka_port_counted_from_9092_or_a_free_one_if_that_is_taken() {
-        let bind = |port: u16| TcpListener::bind(("127.0.0.1", port));
-        // A development cluster on this machine may take the ports of the first nodes at any time.
-        let free = (50..150).find_map(|node| Some((node, bind(9092 + node).ok()?)));
-        let (node, taken) = free.unwrap();
-        let fallback = kafka_port(node, &mut Vec::new()).unwrap();
-        assert!(![0, 9092 + node].contains(&fallback), "{fallback}");
-        drop(taken);
-        assert_eq!(kafka_port(node, &mut Vec::new()).unwrap(), 9092 + node);
-    }
 }

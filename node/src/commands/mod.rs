@@ -21,6 +21,7 @@ macro_rules! print_note {
 mod address;
 mod backup;
 mod cert;
+mod console;
 mod defaults;
 mod demo;
 mod dev;
@@ -28,6 +29,7 @@ mod local;
 mod log_filter;
 mod log_targets;
 mod node;
+mod ports;
 mod probe;
 mod process;
 mod recover;
@@ -56,6 +58,7 @@ enum NodeCommand {
     Node(node::NodeArguments),
     Dev(dev::DevArguments),
     Demo(demo::DemoArguments),
+    Console(console::ConsoleArguments),
     Recover(recover::RecoverArguments),
     Probe(probe::ProbeArguments),
     /// Make, show, renew and rotate certificates
@@ -80,7 +83,7 @@ impl CommandFailure {
 
 /// Runs the command that the process was started with.
 pub(crate) fn run() -> ExitCode {
-    let mut grammar = backup::added_to(Arguments::command());
+    let mut grammar = console::added_to(backup::added_to(Arguments::command()));
     let matches = grammar.get_matches_mut();
     if let Some(exit) = backup::run(&matches) {
         return exit;
@@ -94,6 +97,7 @@ pub(crate) fn run() -> ExitCode {
         }
         NodeCommand::Dev(arguments) => dev::run(arguments).map(|()| ExitCode::SUCCESS),
         NodeCommand::Demo(arguments) => demo::run(arguments).map(|()| ExitCode::SUCCESS),
+        NodeCommand::Console(arguments) => console::run(arguments, &matches),
         NodeCommand::Recover(arguments) => recover::run(&arguments).map(|()| ExitCode::SUCCESS),
         NodeCommand::Probe(arguments) => probe::run(&arguments),
         NodeCommand::Cert(command) => cert::run(command).map(|()| ExitCode::SUCCESS),

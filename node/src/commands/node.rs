@@ -16,7 +16,7 @@ use waymark_node::storage::real_disk::RealDisk;
 use waymark_node::storage::tables::SledTables;
 use waymark_proto::transport::TcpDial;
 
-use super::{CommandFailure, address, defaults, process, run_async, telemetry, usage};
+use super::{CommandFailure, address, console, defaults, process, run_async, telemetry, usage};
 
 /// `EX_CONFIG` of sysexits.h: a supervisor need not start the node again before someone has changed
 /// its configuration or its data directory.
@@ -224,5 +224,6 @@ async fn serve(config: &Config, stop: BoxFuture<'_, ()>) -> Result<(), NodeFailu
         kafka,
     };
     let env = environment(config)?;
+    console::start_beside(config)?;
     Ok(node::run(config, env, listeners, stop).await?)
 }

@@ -295,6 +295,7 @@ impl Cluster {
             .program(node)
             .args(["node", "--until-stdin-closes", "--config"])
             .envs(marks)
+            .env("WAYMARK_CONSOLE_ADDRESS", "off")
             .envs(&self.variables[self.at(node)])
             .arg(config)
             .stdin(Stdio::piped())

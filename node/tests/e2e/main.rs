@@ -19,6 +19,7 @@ mod cluster_backup;
 mod commands;
 mod compacted_topic;
 mod configuration;
+mod console;
 mod delivery_log;
 mod earlier_releases;
 mod ecosystem;

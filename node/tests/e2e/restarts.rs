@@ -68,8 +68,9 @@ async fn a_leadership_goes_to_another_node_where_none_is_named() {
 pub(crate) fn free_base_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(20_000);
     let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
-    let fits =
-        |base: &u16| (0..4).all(|at| [0, 100, 200, 300].iter().all(|gap| is_free(base + at + gap)));
+    let fits = |base: &u16| {
+        (0..4).all(|at| [0, 100, 200, 300, 400].iter().all(|gap| is_free(base + at + gap)))
+    };
     std::iter::repeat_with(|| NEXT.fetch_add(400, Ordering::Relaxed)).find(fits).unwrap()
 }
 

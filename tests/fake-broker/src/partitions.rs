@@ -3,6 +3,7 @@
 
 mod admin;
 mod backup;
+mod metrics;
 mod nodes;
 
 use std::collections::{BTreeMap, VecDeque};

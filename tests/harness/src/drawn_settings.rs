@@ -110,6 +110,7 @@ pub const TOPIC: [Drawn; 13] = [
 /// Settings of nodes, or whole sections of them, that no run draws, and why.
 pub const NOT_DRAWN: &[(&str, &str)] = &[
     ("auth", "the scenario `revocation` enforces ACLs; a simulation has no certificates or tokens"),
+    ("console", "the console is a client beside the node, and browsers test it"),
     ("tls", "TLS is not deterministic"),
     ("advertise.client", "addresses name the hosts of the simulated network"),
     ("advertise.kafka", "clients of a simulation speak Waymark's own protocol"),

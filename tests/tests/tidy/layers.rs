@@ -254,8 +254,12 @@ const OWNED: [Owned; 5] = [
     },
     Owned {
         name: "tokio::fs",
-        owner: "the command line",
-        allowed: |file| in_tests(file) || file.is_command_line(),
+        owner: "the command line and the console's `--web-dir`",
+        allowed: |file| {
+            in_tests(file)
+                || file.is_command_line()
+                || file.path() == "client/console/src/assets.rs"
+        },
     },
 ];
 

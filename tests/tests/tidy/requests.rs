@@ -21,6 +21,11 @@ const HEEDED: &[(&str, &str, &str)] = &[
     ("ReadShardRequest", "backup.rs", "shard segment from_byte max_bytes"),
     ("SegmentRef", "backup.rs", "topic_id partition base_offset generation"),
     ("GetMetadataRequest", "cluster.rs", "topics all_topics consistency"),
+    (
+        "GetMetricHistoryRequest",
+        "metric_history.rs",
+        "totals topics group_ids topic_rates range_ms end_ms",
+    ),
     ("TopicRef", "convert/fields.rs", "name topic_id"),
     ("Consistency", "convert/fetch.rs", "level tokens max_age_ms"),
     ("WatchMetadataRequest", "metadata_stream.rs", "topics all_topics"),

@@ -2,6 +2,7 @@
 //! calls. Never joins a group: only the consumer does.
 //!
 //! - `members` lists, describes and deletes groups and expels members; `model` has its types
+//! - `protocols` tells which protocols the members speak, and who assigns
 //! - `moves` resets committed offsets, or restores earlier ones
 //! - `history` reads the offset ledger, `events` the group's events, and `lag` its lag
 
@@ -11,6 +12,7 @@ mod lag;
 mod members;
 mod model;
 mod moves;
+mod protocols;
 
 pub use events::{Actor, ExpelCause, GroupEvent, GroupEventKind};
 pub use history::{OffsetChange, OffsetChangeKind, OffsetHistory};
@@ -24,6 +26,7 @@ pub use moves::{
     GroupReset, GroupResetResult, GroupRestore, OffsetResetResult, ResetScope, ResetTo,
 };
 
+pub use protocols::{ClientProtocol, GroupProtocols};
 use tonic::transport::Channel;
 use waymark_proto::ids::TopicId;
 use waymark_proto::v1 as wire;

@@ -149,24 +149,45 @@ impl Admin {
         group: &str,
         reset: &GroupReset,
     ) -> Result<GroupResetResult> {
-        let request = &wire::ResetOffsetsRequest {
+        self.as_seen(group, reset.dry_run, |seen| self.send_reset(group, reset, seen)).await
+    }
+
+    /// Like [`Self::reset_group_offsets`], but only if nobody has reset the group since it had
+    /// this generation. So what a dry run has shown cannot overwrite another operator's reset.
+    ///
+    /// # Errors
+    /// Also [`crate::ErrorCode::ConditionFailed`], if somebody has.
+    pub async fn reset_group_offsets_since(
+        &self,
+        group: &str,
+        reset: &GroupReset,
+        generation: i32,
+    ) -> Result<GroupResetResult> {
+        self.send_reset(group, reset, Some(generation)).await
+    }
+
+    async fn send_reset(
+        &self,
+        group: &str,
+        reset: &GroupReset,
+        seen_generation: Option<i32>,
+    ) -> Result<GroupResetResult> {
+        let request = wire::ResetOffsetsRequest {
             group_id: group.to_owned(),
             targets: reset.targets.iter().map(|(scope, to)| target(scope, *to)).collect(),
             dry_run: reset.dry_run,
             note: reset.note.clone(),
-            seen_generation: None,
+            seen_generation,
         };
-        let send = |seen_generation| {
-            let request = wire::ResetOffsetsRequest { seen_generation, ..request.clone() };
-            self.client.call("resetting offsets", reset.repeat(), move |link, timeout| {
+        self.client
+            .call("resetting offsets", reset.repeat(), move |link, timeout| {
                 let call = link.call(request.clone(), timeout);
                 async move {
                     let answer = service(&link).reset_offsets(call).await;
                     link.answer(answer).and_then(moves)
                 }
             })
-        };
-        self.as_seen(group, reset.dry_run, send).await
+            .await
     }
 
     /// Restores a group's committed offsets to their values at an earlier time, from the ledger.
@@ -180,26 +201,47 @@ impl Admin {
         group: &str,
         restore: &GroupRestore,
     ) -> Result<GroupResetResult> {
-        let request = &wire::UndoOffsetsRequest {
+        self.as_seen(group, restore.dry_run, |seen| self.send_restore(group, restore, seen)).await
+    }
+
+    /// Like [`Self::restore_group_offsets`], but only if nobody has reset the group since it had
+    /// this generation. So what a dry run has shown cannot overwrite another operator's reset.
+    ///
+    /// # Errors
+    /// Also [`crate::ErrorCode::ConditionFailed`], if somebody has.
+    pub async fn restore_group_offsets_since(
+        &self,
+        group: &str,
+        restore: &GroupRestore,
+        generation: i32,
+    ) -> Result<GroupResetResult> {
+        self.send_restore(group, restore, Some(generation)).await
+    }
+
+    async fn send_restore(
+        &self,
+        group: &str,
+        restore: &GroupRestore,
+        seen_generation: Option<i32>,
+    ) -> Result<GroupResetResult> {
+        let request = wire::UndoOffsetsRequest {
             group_id: group.to_owned(),
             to_time_ms: Some(restore.to_time_ms),
             partitions: restore.partitions.iter().map(partition_ref).collect(),
             dry_run: restore.dry_run,
             note: restore.note.clone(),
-            seen_generation: None,
+            seen_generation,
         };
-        let send = |seen_generation| {
-            let request = wire::UndoOffsetsRequest { seen_generation, ..request.clone() };
-            let repeat = if restore.dry_run { Repeat::Harmless } else { Repeat::Conditional };
-            self.client.call("restoring offsets", repeat, move |link, timeout| {
+        let repeat = if restore.dry_run { Repeat::Harmless } else { Repeat::Conditional };
+        self.client
+            .call("restoring offsets", repeat, move |link, timeout| {
                 let call = link.call(request.clone(), timeout);
                 async move {
                     let answer = service(&link).undo_offsets(call).await;
                     link.answer(answer).and_then(moves)
                 }
             })
-        };
-        self.as_seen(group, restore.dry_run, send).await
+            .await
     }
 
     /// The former name of [`Self::restore_group_offsets`]; the tuple is `(dry_run, note)`.

@@ -8,8 +8,9 @@ use super::super::moment::{MOMENTS, Moment};
 use super::super::output::{or_dash, rendered, table};
 use super::reset_target::{Selection, partitions_of};
 use super::{EXIT_CODES, Exit, Failure, about};
+use crate::admin::OffsetHistory;
 use crate::admin::words::rfc3339;
-use crate::admin::{OffsetChange, OffsetHistory};
+use crate::json::{ChangeRow, change_row};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
@@ -34,26 +35,6 @@ struct HistoryOutput {
     changes: Vec<ChangeRow>,
 }
 
-#[derive(Debug, Serialize)]
-struct ChangeRow {
-    sequence: i64,
-    time_ms: i64,
-    topic: String,
-    partition: i32,
-    before: Option<i64>,
-    after: Option<i64>,
-    kind: &'static str,
-    cause: Option<&'static str>,
-    member: Option<String>,
-    principal: Option<String>,
-    client_id: Option<String>,
-    address: Option<String>,
-    generation: i32,
-    note: String,
-    count: i32,
-    first_time_ms: i64,
-}
-
 pub(super) async fn run(
     arguments: HistoryArguments,
     context: &mut Context<'_>,
@@ -69,32 +50,9 @@ pub(super) async fn run(
         let limit = usize::try_from(limit).unwrap_or(usize::MAX);
         changes.drain(..changes.len().saturating_sub(limit));
     }
-    let changes = changes.into_iter().map(reported).collect();
+    let changes = changes.into_iter().map(change_row).collect();
     context.out.either(&HistoryOutput { group, exact_since_ms, changes }, text)?;
     Ok(Exit::Done)
-}
-
-fn reported(change: OffsetChange) -> ChangeRow {
-    let [principal, address] =
-        [change.actor.principal(), change.actor.network_address()].map(|it| it.map(str::to_owned));
-    ChangeRow {
-        sequence: change.sequence,
-        time_ms: change.time_ms,
-        topic: change.at.topic.to_string(),
-        partition: change.at.partition,
-        before: change.before,
-        after: change.after,
-        kind: change.kind.as_str(),
-        cause: change.cause,
-        member: change.actor.member_id,
-        client_id: change.actor.client_id,
-        principal,
-        address,
-        generation: change.generation,
-        note: change.note,
-        count: change.count,
-        first_time_ms: change.first_time_ms,
-    }
 }
 
 fn text(reported: &HistoryOutput) -> String {

@@ -2,14 +2,14 @@
 
 use clap::Args;
 use regex::Regex;
-use serde::Serialize;
 
 use super::super::Context;
 use super::super::output::{rendered, table};
-use super::rows::{self, PartitionRow, Totals, row, totals};
+use super::rows;
 use super::{EXIT_CODES, Exit, Failure, about, select_groups};
 use crate::admin::{Admin, GroupLag};
 use crate::error::Result;
+pub(super) use crate::json::{LagOutput, lag_output};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
@@ -25,31 +25,11 @@ pub struct LagArguments {
     partitions: bool,
 }
 
-#[derive(Debug, Serialize)]
-pub(super) struct LagOutput {
-    pub(super) group: String,
-    pub(super) state: &'static str,
-    #[serde(flatten)]
-    pub(super) totals: Totals,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(super) partitions: Vec<PartitionRow>,
-}
-
 impl LagOutput {
     /// Renders one line per partition.
     pub(super) fn text(&self) -> String {
         let head = format!("group {}  state {}  {}", self.group, self.state, self.totals.text());
         format!("{head}\n{}", rows::text(&self.partitions))
-    }
-}
-
-pub(super) fn reported(lag: &GroupLag, partitions: bool) -> LagOutput {
-    let rows = if partitions { lag.partitions.iter().map(row).collect() } else { Vec::new() };
-    LagOutput {
-        group: lag.group.clone(),
-        state: lag.state.as_str(),
-        totals: totals(lag),
-        partitions: rows,
     }
 }
 
@@ -79,7 +59,7 @@ pub(super) async fn run(
     let mut all = Vec::new();
     for (group, lag) in lags {
         match lag {
-            Ok(lag) => all.push(reported(&lag, named || arguments.partitions)),
+            Ok(lag) => all.push(lag_output(&lag, named || arguments.partitions)),
             Err(error) => {
                 failure.get_or_insert_with(|| about(&group, &error));
             }

@@ -1,76 +1,8 @@
 //! The partition rows that `describe`, `lag` and `watch` print. Unknown is distinct from zero.
 
-use serde::Serialize;
-
 use super::super::output::{or_dash, rendered, table};
-use crate::admin::words::{millis, span};
-use crate::admin::{GroupLag, PartitionLag};
-
-/// One partition of a group.
-#[derive(Debug, Serialize)]
-pub(super) struct PartitionRow {
-    pub(super) topic: String,
-    pub(super) partition: i32,
-    member: Option<String>,
-    client_id: Option<String>,
-    /// Null if nothing is committed; never omitted, because `--from-file` requires the field.
-    committed: Option<i64>,
-    log_start: Option<i64>,
-    log_end: Option<i64>,
-    /// Absent if unknown, like the optional figures below.
-    lag: Option<i64>,
-    lag_ms: Option<i64>,
-    catching_up_per_second: Option<f64>,
-    loss_in_ms: Option<i64>,
-    lost_records: i64,
-    held: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    error: Option<String>,
-}
-
-pub(super) fn row(lag: &PartitionLag) -> PartitionRow {
-    PartitionRow {
-        topic: lag.at.topic.to_string(),
-        partition: lag.at.partition,
-        member: lag.member_id.clone(),
-        client_id: lag.client_id.clone(),
-        committed: lag.committed,
-        log_start: lag.log_start,
-        log_end: lag.high_watermark,
-        lag: lag.records,
-        lag_ms: lag.behind.map(millis),
-        catching_up_per_second: lag.catching_up_per_second,
-        loss_in_ms: lag.loss_in.map(millis),
-        lost_records: lag.lost_records,
-        held: lag.held,
-        error: lag.error.as_ref().map(ToString::to_string),
-    }
-}
-
-/// The total lag of a group.
-#[derive(Debug, Serialize)]
-pub(super) struct Totals {
-    /// The sum over the partitions whose lag is known.
-    pub(super) lag: i64,
-    pub(super) lag_ms: i64,
-    pub(super) catching_up_per_second: Option<f64>,
-    pub(super) loss_in_ms: Option<i64>,
-    pub(super) lost_records: i64,
-    pub(super) unknown_partitions: usize,
-    pub(super) measured_time_ms: i64,
-}
-
-pub(super) fn totals(lag: &GroupLag) -> Totals {
-    Totals {
-        lag: lag.records,
-        lag_ms: millis(lag.behind),
-        catching_up_per_second: lag.catching_up_per_second(),
-        loss_in_ms: lag.loss_in().map(millis),
-        lost_records: lag.lost_records(),
-        unknown_partitions: lag.unknown(),
-        measured_time_ms: lag.measured_time_ms,
-    }
-}
+use crate::admin::words::span;
+pub(super) use crate::json::{PartitionRow, Totals, row, totals};
 
 impl Totals {
     /// Renders the heading of a partition table.

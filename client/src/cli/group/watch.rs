@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 
 use super::super::Context;
-use super::lag::{LagOutput, query_lag, reported, summary};
+use super::lag::{LagOutput, lag_output, query_lag, summary};
 use super::{EXIT_CODES, Exit, Failure, about};
 use crate::admin::Admin;
 use crate::admin::words::rfc3339;
@@ -67,7 +67,7 @@ async fn fetch_lag(admin: &Admin, group: Option<&str>) -> Result<Vec<LagOutput>,
     let mut all = Vec::new();
     for (name, lag) in lags {
         match lag {
-            Ok(lag) => all.push(reported(&lag, one)),
+            Ok(lag) => all.push(lag_output(&lag, one)),
             Err(error) if one => return Err(about(&name, &error)),
             // When watching all groups, omit a group while its query fails.
             Err(_) => {}

@@ -88,6 +88,7 @@ impl wire::cluster_service_server::ClusterService for Fake {
         verify_state(VerifyStateRequest) -> VerifyStateResponse;
         describe_upgrade(DescribeUpgradeRequest) -> DescribeUpgradeResponse;
         finalize_features(FinalizeFeaturesRequest) -> FinalizeFeaturesResponse;
+        get_metric_history(GetMetricHistoryRequest) -> GetMetricHistoryResponse;
         transfer_leaders(TransferLeadersRequest) -> TransferLeadersResponse;
     }
 }

@@ -20,6 +20,7 @@ mod guarded_admin;
 mod guarded_backup;
 mod guarded_groups;
 mod guarded_logs;
+mod guarded_metrics;
 mod guarded_nodes;
 mod management;
 mod passwords;

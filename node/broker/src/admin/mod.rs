@@ -4,6 +4,7 @@
 mod backup;
 mod config_changes;
 mod erasure;
+mod metrics;
 mod nodes;
 mod offsets;
 
@@ -23,13 +24,14 @@ pub use waymark_node_consensus::{
 use waymark_node_state::Features;
 use waymark_node_storage::disk::Space;
 use waymark_proto::failure::Failure;
-use waymark_proto::ids::{NodeId, PartitionId, TopicId, TopicPartition};
+use waymark_proto::ids::{NodeId, PartitionId, ShardId, TopicId, TopicPartition};
 
 pub use self::backup::{BackupAdmin, CheckpointRange, HeldCheckpoint, SegmentKey};
 pub use self::config_changes::stage_config;
+pub use self::metrics::{Metric, MetricAdmin, MetricQuery, MetricSubject, NodeHistory};
 pub use self::nodes::{
     ClusterChange, ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeAdmin, NodeLayout,
-    NodePhase, PoolLayout,
+    NodePhase, PoolLayout, ShardLayout,
 };
 pub use self::offsets::{
     Commits, EpochEnd, FoundOffset, GroupCommit, OffsetAdmin, OffsetSpec, WantedOffsets,
@@ -104,6 +106,8 @@ pub struct NewConfigs {
 pub struct PartitionLocation {
     /// The partition.
     pub partition: PartitionId,
+    /// The shard that holds it.
+    pub shard: ShardId,
     /// The leader; `None` if there is none or it is unknown.
     pub leader: Option<NodeId>,
     /// Whether another node may lead by now, because this one does and no quorum answers it; or
@@ -357,12 +361,13 @@ pub trait ClusterAdmin: Send + Sync + Debug + 'static {
 
 /// All operations needed by the topic, offset, cluster and compaction services.
 pub trait Admin:
-    TopicAdmin + OffsetAdmin + ClusterAdmin + ErasureAdmin + BackupAdmin + NodeAdmin
+    TopicAdmin + OffsetAdmin + ClusterAdmin + ErasureAdmin + BackupAdmin + NodeAdmin + MetricAdmin
 {
 }
 
-impl<T: TopicAdmin + OffsetAdmin + ClusterAdmin + ErasureAdmin + BackupAdmin + NodeAdmin> Admin
-    for T
+impl<
+    T: TopicAdmin + OffsetAdmin + ClusterAdmin + ErasureAdmin + BackupAdmin + NodeAdmin + MetricAdmin,
+> Admin for T
 {
 }
 

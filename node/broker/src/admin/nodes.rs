@@ -56,6 +56,8 @@ pub struct ClusterLayout {
     pub nodes: Vec<NodeLayout>,
     /// The pools, by replication factor.
     pub pools: Vec<PoolLayout>,
+    /// The shards, by id.
+    pub shards: Vec<ShardLayout>,
     /// The moves that have begun, then the planned ones in their order.
     pub moves: Vec<MoveStatus>,
     /// The estimated time until all of them have ended.
@@ -106,6 +108,27 @@ pub struct PoolLayout {
     pub shards: u32,
     /// The number of those that do not have `target` replicas yet.
     pub changing_shards: u32,
+}
+
+/// The replicas of a shard.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ShardLayout {
+    /// The shard.
+    pub shard: ShardId,
+    /// Its leader, unless it lacks one or a majority.
+    pub leader: Option<NodeId>,
+    /// The nodes that vote.
+    pub voters: Vec<NodeId>,
+    /// The voters that are in sync.
+    pub in_sync: Vec<NodeId>,
+    /// The voters that are silent.
+    pub offline: Vec<NodeId>,
+    /// The number of its partitions.
+    pub partitions: i32,
+    /// Bytes of one replica; `None` if none has told them lately.
+    pub bytes: Option<u64>,
+    /// Bytes that it is written each second; `None` likewise.
+    pub write_rate: Option<u64>,
 }
 
 /// How far a move has come.

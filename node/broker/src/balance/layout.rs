@@ -13,7 +13,8 @@ use super::planner::{self, BalancePlan};
 use super::progress::status_of;
 use super::view::{LiveNode, Observations};
 use crate::BrokerCore;
-use crate::admin::{ClusterLayout, MoveStatus, MoveStep, NodeLayout, PoolLayout};
+use crate::admin::{ClusterLayout, MoveStatus, MoveStep, NodeLayout, PoolLayout, ShardLayout};
+use crate::cluster::{ShardLocation, shard_sizes};
 
 /// About how long the steps of a move take apart from copying.
 const STEPS_TIME: Duration = Duration::from_millis(1_500);
@@ -124,6 +125,7 @@ impl BrokerCore {
                 && !nodes.iter().any(is_changing),
             nodes,
             pools: catalog.replication_factors().map(pool).collect(),
+            shards: shard_layouts(catalog, seen),
             time_left: moves.iter().map(|it| it.time_left).max().unwrap_or_default(),
             moves,
             is_paused: catalog.balance().is_paused,
@@ -191,6 +193,25 @@ impl BrokerCore {
                 .flatten(),
         }
     }
+}
+
+fn shard_layouts(catalog: &Catalog, seen: &Observations) -> Vec<ShardLayout> {
+    let sizes = shard_sizes(catalog);
+    let layout = |(shard, it): (&ShardId, &ShardLocation)| {
+        let is_reported = it.voters.iter().any(|node| seen.usage(*shard, *node).is_some());
+        let usage = is_reported.then(|| seen.of_shard(*shard));
+        ShardLayout {
+            shard: *shard,
+            leader: it.leader.filter(|leader| !it.lacks_majority() && !it.offline.contains(leader)),
+            voters: it.voters.clone(),
+            in_sync: it.in_sync.clone(),
+            offline: it.offline.clone(),
+            partitions: sizes.get(shard).copied().unwrap_or(0),
+            bytes: usage.map(|usage| usage.bytes),
+            write_rate: usage.map(|usage| usage.write_rate),
+        }
+    };
+    seen.locations.iter().map(layout).collect()
 }
 
 fn planned(it: &PlannedMove, seen: &Observations) -> MoveStatus {

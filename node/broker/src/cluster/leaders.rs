@@ -1,6 +1,5 @@
 //! Reports the replicas and leaders of partitions. Each shard is looked up once for all its
-//! partitions, so a topic of a thousand partitions costs a dozen lookups. Shards are never exposed
-//! to clients.
+//! partitions, so a topic of a thousand partitions costs a dozen lookups.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -111,6 +110,7 @@ impl BrokerCore {
                 .is_none_or(|it| location.voters.contains(&it) || location.adding.contains(&it));
             PartitionLocation {
                 partition: at.partition,
+                shard: *shard,
                 leader,
                 is_in_doubt: is_in_doubt || !is_listed,
                 leader_epoch: led.map_or(0, |led| led.epoch).max(first_epoch),

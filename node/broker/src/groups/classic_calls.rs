@@ -29,6 +29,8 @@ pub struct RebalanceView {
     pub phase: RebalancePhase,
     /// The generation that members were told.
     pub generation: i32,
+    /// The member that assigns in that generation.
+    pub leader: Option<MemberId>,
 }
 
 impl RebalanceView {
@@ -38,6 +40,7 @@ impl RebalanceView {
             protocol: group.chosen_protocol().to_owned(),
             phase: state.phase,
             generation: state.generation,
+            leader: state.leader.clone(),
         })
     }
 }

@@ -22,6 +22,17 @@ pub use super::classic_calls::{
     Assigner, ClassicSync, GenerationMember, JoinedGeneration, RebalanceView, SentShare,
 };
 
+/// The protocol that a member speaks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClientProtocol {
+    /// Waymark's own.
+    Grpc,
+    /// Kafka's classic protocol.
+    KafkaClassic,
+    /// Kafka's protocol of KIP-848.
+    KafkaConsumer,
+}
+
 /// A member's request, with its subscription and the partitions that it owns.
 #[derive(Debug, Clone, Default)]
 pub struct MemberUpdate {
@@ -46,6 +57,8 @@ pub struct MemberUpdate {
     pub assignor_only_if_first: bool,
     /// How a Kafka member joins; `None` for any other member.
     pub protocol: Option<GroupProtocol>,
+    /// The protocol in which the request came, which operators see.
+    pub speaks: Option<ClientProtocol>,
     /// The member's timeouts; required for a join.
     pub limits: Option<Limits>,
     /// The owned partitions with their fencing epochs; `None` if unchanged.
@@ -169,6 +182,8 @@ pub struct MemberState {
     pub away: bool,
     /// Whether the member has an open session.
     pub connected: bool,
+    /// The member's protocol; `None` if this coordinator has not heard from it.
+    pub speaks: Option<ClientProtocol>,
     /// Empty unless the group is client-assigned.
     pub classic: ClassicMember,
 }

@@ -15,9 +15,9 @@ use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
 
 use super::coordinator::{
-    Assigner, ClassicSync, EventsPage, GroupCoordinator, GroupDescription, GroupLag, GroupPhase,
-    GroupSummary, JoinedGeneration, MemberAssignment, MemberState, MemberUpdate, OffsetHistory,
-    PartitionReset, RebalanceView, ResetOutcome, ResetRequest,
+    Assigner, ClassicSync, ClientProtocol, EventsPage, GroupCoordinator, GroupDescription,
+    GroupLag, GroupPhase, GroupSummary, JoinedGeneration, MemberAssignment, MemberState,
+    MemberUpdate, OffsetHistory, PartitionReset, RebalanceView, ResetOutcome, ResetRequest,
 };
 use super::liveness::{GroupLiveness, millis};
 use super::session::{assigned, count_down};
@@ -227,6 +227,21 @@ impl BrokerCore {
         }
     }
 
+    /// Remembers a member's protocol for its description. No entry stores it.
+    pub(super) fn note_protocol(
+        &self,
+        shard: &Shard,
+        group: &str,
+        member: &str,
+        speaks: Option<ClientProtocol>,
+    ) {
+        let mut present = self.coordination.present.lock();
+        let group = present.get_mut(&shard.id()).and_then(|groups| groups.get_mut(group));
+        if let Some((group, speaks)) = group.zip(speaks) {
+            group.note_protocol(member, speaks);
+        }
+    }
+
     fn described(&self, shard: &Shard, name: &str) -> Result<GroupDescription, Failure> {
         let mut described = shard.read(|state| {
             let group = state.group(name).ok_or_else(no_group)?;
@@ -243,6 +258,7 @@ impl BrokerCore {
                 assigned: assigned(state, name, group, id),
                 away: member.away_since_ms.is_some(),
                 connected: false,
+                speaks: group.client_assigned.as_ref().map(|_| ClientProtocol::KafkaClassic),
                 classic: member.classic.clone(),
             };
             let unowned =
@@ -285,4 +301,5 @@ fn add_presence(member: &mut MemberState, presences: &GroupLiveness, now: Instan
     member.silent_ms = presence.spoke.then(|| millis(presence.silent(now)));
     member.working_ms = presence.working(now).map(millis);
     member.connected = presence.is_connected();
+    member.speaks = member.speaks.or(presence.speaks);
 }

@@ -126,6 +126,11 @@ pub(crate) async fn measure(core: &BrokerCore) {
 }
 
 impl BrokerCore {
+    /// Shows the latest measurement of each group that this node coordinates.
+    pub(crate) fn visit_last_lags(&self, visit: impl FnMut(&GroupLag)) {
+        self.coordination.measured.lock().last.values().for_each(visit);
+    }
+
     /// Like [`BrokerCore::lags`], but includes everything committed before the call. Costs one
     /// quorum round per shard.
     pub(super) async fn confirmed_lags(

@@ -19,6 +19,8 @@ use tokio::time::Instant;
 use waymark_node_state::groups::{Assignor, ExpelCause, Group, Limits, MemberId, RebalancePhase};
 use waymark_proto::ids::TopicPartition;
 
+use super::coordinator::ClientProtocol;
+
 /// How long the liveness state of an empty group is kept, since a member may be about to join.
 const STALE: Duration = Duration::from_secs(10);
 
@@ -78,6 +80,8 @@ pub(super) struct MemberLiveness {
     away: Option<Instant>,
     /// The assignor that the member last requested from this coordinator.
     assignor: Option<Assignor>,
+    /// The protocol of its last request.
+    pub(super) speaks: Option<ClientProtocol>,
 }
 
 /// Timeouts that have expired and must be written to the log.
@@ -99,6 +103,7 @@ impl MemberLiveness {
             broke: false,
             away: None,
             assignor: None,
+            speaks: None,
         }
     }
 
@@ -180,6 +185,12 @@ impl GroupLiveness {
     pub(super) fn note_assignor(&mut self, member: &str, assignor: Assignor) {
         if let Some(presence) = self.members.get_mut(member) {
             presence.assignor = Some(assignor);
+        }
+    }
+
+    pub(super) fn note_protocol(&mut self, member: &str, speaks: ClientProtocol) {
+        if let Some(presence) = self.members.get_mut(member) {
+            presence.speaks = Some(speaks);
         }
     }
 

@@ -41,7 +41,7 @@ impl BrokerCore {
     ) -> Result<MemberAssignment, Failure> {
         let shard = self.coordinating(&update.group)?;
         let (group, member) = (update.group.clone(), update.member.clone());
-        let leaves = update.leave.is_some();
+        let (leaves, speaks) = (update.leave.is_some(), update.speaks);
         let final_offsets = if update.member_epoch.is_none() && !leaves {
             self.join(&shard, update, deadline).await?;
             Vec::new()
@@ -51,6 +51,7 @@ impl BrokerCore {
         if leaves {
             return Ok(MemberAssignment { final_offsets, ..gone() });
         }
+        self.note_protocol(&shard, &group, &member, speaks);
         Ok(MemberAssignment { final_offsets, ..self.assignment(&shard, &group, &member)? })
     }
 

@@ -1,8 +1,8 @@
 //! Converts group descriptions, events and ledger entries to wire messages.
 
 use waymark_node_broker::groups::coordinator::{
-    Actor, ChangeKind, Event, EventKind, ExpelCause, GroupDescription, GroupLag, GroupSummary,
-    LedgerFact, MemberState, PartitionLag,
+    Actor, ChangeKind, ClientProtocol, Event, EventKind, ExpelCause, GroupDescription, GroupLag,
+    GroupSummary, LedgerFact, MemberState, PartitionLag,
 };
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
@@ -49,7 +49,11 @@ pub(crate) fn description(
     coordinator: Option<v1::Node>,
     name_of: NameOf<'_>,
 ) -> v1::GroupDescription {
+    let rebalance = it.summary.rebalance.as_ref();
+    let assigning = rebalance.and_then(|it| it.leader.as_deref()).unwrap_or_default();
     v1::GroupDescription {
+        protocol_type: rebalance.map(|it| it.protocol_type.clone()).unwrap_or_default(),
+        assigning_member: assigning.to_owned(),
         kind: group_kind(&it.summary).into(),
         assignor: assignor(&it.summary),
         group_id: it.summary.group,
@@ -73,7 +77,14 @@ pub(crate) fn undescribed(group: String, failure: Failure) -> v1::GroupDescripti
 
 fn member(it: MemberState) -> v1::GroupMember {
     let revoking = it.assigned.iter().filter_map(|one| Some(revoke(one, one.revoked?)));
+    let protocol = match it.speaks {
+        None => v1::ClientProtocol::Unspecified,
+        Some(ClientProtocol::Grpc) => v1::ClientProtocol::Grpc,
+        Some(ClientProtocol::KafkaClassic) => v1::ClientProtocol::KafkaClassic,
+        Some(ClientProtocol::KafkaConsumer) => v1::ClientProtocol::KafkaConsumer,
+    };
     v1::GroupMember {
+        protocol: protocol.into(),
         revoking: revoking.collect(),
         member_id: it.member,
         instance_id: it.instance,

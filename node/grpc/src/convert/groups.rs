@@ -5,8 +5,8 @@ use std::ops::RangeInclusive;
 
 use waymark_node_broker::admin::Topic;
 use waymark_node_broker::groups::coordinator::{
-    Actor, Assigned, Assignor, GroupPhase, Limits, MemberAssignment, MemberUpdate, Reason,
-    Subscription,
+    Actor, Assigned, Assignor, ClientProtocol, GroupPhase, Limits, MemberAssignment, MemberUpdate,
+    Reason, Subscription,
 };
 use waymark_node_broker::limits::{MAX_ID, group_id};
 use waymark_node_state::command::OffsetCommit;
@@ -113,6 +113,7 @@ pub(crate) fn update(
     let limits = limits(&given)?;
     sizes(&given)?;
     Ok(MemberUpdate {
+        speaks: Some(ClientProtocol::Grpc),
         protocol: None,
         replaces: false,
         assignor_only_if_first: false,

@@ -2,7 +2,7 @@
 
 use waymark_node_broker::admin::{
     ClusterChange, ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeLayout, NodePhase,
-    PoolLayout,
+    PoolLayout, ShardLayout,
 };
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::NodeId;
@@ -57,6 +57,7 @@ pub(crate) fn layout(it: ClusterLayout) -> v1::ClusterLayout {
     v1::ClusterLayout {
         nodes: it.nodes.into_iter().map(node_layout).collect(),
         pools: it.pools.into_iter().map(pool).collect(),
+        shards: it.shards.into_iter().map(shard_layout).collect(),
         moves: it.moves.into_iter().map(move_status).collect(),
         time_left_ms: signed(it.time_left.as_millis()),
         paused: it.is_paused,
@@ -95,6 +96,20 @@ fn pool(it: PoolLayout) -> v1::PoolLayout {
         target: it.target.cast_signed(),
         shards: it.shards.cast_signed(),
         changing_shards: it.changing_shards.cast_signed(),
+    }
+}
+
+fn shard_layout(it: ShardLayout) -> v1::ShardLayout {
+    let numbers = |nodes: Vec<NodeId>| nodes.into_iter().map(node_number).collect();
+    v1::ShardLayout {
+        shard: it.shard.0.cast_signed(),
+        leader: it.leader.map(node_number),
+        voters: numbers(it.voters),
+        in_sync: numbers(it.in_sync),
+        offline: numbers(it.offline),
+        partitions: it.partitions,
+        bytes: it.bytes.map(signed),
+        write_rate: it.write_rate.map(signed),
     }
 }
 

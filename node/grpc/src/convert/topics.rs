@@ -217,6 +217,7 @@ pub(crate) fn partition_description(
     location: PartitionLocation,
     stand: Option<PartitionStatus>,
 ) -> v1::PartitionDescription {
+    let shard = location.shard.0.cast_signed();
     let wire = partition_metadata(location);
     let told_epoch = stand.map_or(0, |stand| stand.leader_epoch);
     v1::PartitionDescription {
@@ -230,6 +231,7 @@ pub(crate) fn partition_description(
         log_start_offset: stand.map(|stand| stand.log_start),
         high_watermark: stand.map(|stand| stand.high_watermark),
         size_bytes: stand.map(|stand| i64::try_from(stand.bytes).unwrap_or(i64::MAX)),
+        shard,
     }
 }
 

@@ -21,7 +21,8 @@ mod tally;
 
 use std::path::{Path, PathBuf};
 
-use super::local::{LocalCluster, free_ports};
+use super::local::LocalCluster;
+use super::ports::free_ports;
 use super::{CommandFailure, process, run_async};
 use input::DemoRecords;
 use screen::Screen;

@@ -13,7 +13,8 @@ use waymark_client::cli::{OutputFormat, read_text_file};
 use waymark_node::config::Config;
 
 use super::cert::{JAVA, LIBRDKAFKA, PROFILE};
-use super::local::{LocalCluster, ports_from};
+use super::local::{LocalCluster, LocalNode};
+use super::ports::ports_from;
 use super::{CommandFailure, process, run_async};
 
 const DEFAULT_PORT: u16 = 7001;
@@ -32,7 +33,8 @@ pub(crate) struct DevArguments {
     #[arg(long, value_name = "FOLDER", default_value = "waymark-data")]
     data: PathBuf,
     /// Client port of node 1; further nodes use the next ports. Peer ports are 100 higher, metrics
-    /// ports 200 higher, and with --secure the ports for SASL 300 higher [default: 7001].
+    /// ports 200 higher, consoles 300 higher, and with --secure the ports for SASL 400 higher
+    /// [default: 7001].
     #[arg(long, value_name = "PORT")]
     base_port: Option<u16>,
     /// Number of nodes. If the data has another number, nodes join or the last ones leave
@@ -136,7 +138,7 @@ async fn report_ready(
         let nodes = cluster.nodes.iter().map(|node| {
             json!({
                 "node_id": node.id, "client": node.client, "kafka": node.kafka, "metrics": node.metrics,
-                "kafka_sasl": node.sasl, "log": node.log.display().to_string(),
+                "console": url_of(node), "kafka_sasl": node.sasl, "log": node.log.display().to_string(),
             })
         });
         let (nodes, profile) =
@@ -145,7 +147,14 @@ async fn report_ready(
         print_line!("{ready}");
         return;
     }
-    print_line!("\nReady after {:.1} s. In another terminal:\n", took.as_secs_f64());
+    print_line!("\nReady after {:.1} s. Open the console:\n", took.as_secs_f64());
+    print_line!("  {}", cluster.nodes.first().and_then(url_of).unwrap_or_default());
+    if admin.is_some() {
+        print_line!(
+            "  Log in with a user's password, or run `waymark console` for a link as admin."
+        );
+    }
+    print_line!("\nOr, in another terminal:\n");
     let reach = match admin {
         Some(admin) => {
             print_line!("  export WAYMARK_PROFILE={}", quoted(&admin.join(PROFILE)));
@@ -168,6 +177,10 @@ async fn report_ready(
         print_line!("\n{note}");
     }
     print_line!("\nCtrl-C stops all nodes.");
+}
+
+fn url_of(node: &LocalNode) -> Option<String> {
+    node.console.as_ref().map(|address| format!("http://{address}/"))
 }
 
 /// Quotes a path for a shell.

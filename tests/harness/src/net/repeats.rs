@@ -16,7 +16,7 @@ use crate::checkers::repeated_calls::{RepeatableRequest, RepeatedAnswer};
 const HEAD: usize = 5;
 
 /// Idempotent calls. Their responses vary over time, so they are checked through the history.
-const HARMLESS: [&str; 33] = [
+const HARMLESS: [&str; 34] = [
     "AccessService/ListUsers",
     "AccessService/ListAcls",
     "AccessService/TestAcls",
@@ -42,6 +42,7 @@ const HARMLESS: [&str; 33] = [
     "GroupService/ListGroupEvents",
     "GroupService/GetLag",
     "NodeService/DescribeLayout",
+    "ClusterService/GetMetricHistory",
     "OffsetService/ListOffsets",
     "OffsetService/EpochEndOffsets",
     "OffsetService/FetchOffsets",

@@ -30,6 +30,7 @@ mod access;
 mod backup;
 pub(super) mod caller;
 mod groups;
+mod metrics;
 mod nodes;
 mod records;
 mod topics;
@@ -91,6 +92,7 @@ async fn round(caller: &mut FieldCaller, name: &str) -> Checked {
     topics::compact(caller, &topic).await?;
     backup::read_shard(caller).await?;
     nodes::plan(caller).await?;
+    metrics::history(caller).await?;
     access::grant_and_revoke(caller, name).await?;
     access::limit(caller, name).await?;
     topics::delete(caller, &topic).await

@@ -1,0 +1,33 @@
+//! The web console. It is an ordinary client of the cluster: it has no users or rights of its own,
+//! and calls with the password of whoever has logged in. It runs on a thread of its own, so a
+//! search never blocks a node.
+//!
+//! Each file uses only those below it:
+//!
+//! | file | owns |
+//! |---|---|
+//! | `server` | the thread, the connections and HTTPS |
+//! | `routes` | which handler answers a request, after which checks |
+//! | `api` | the answers, with a file for each page |
+//! | `search` | reading, filtering and showing records |
+//! | `login`, `request_checks`, `assets` | who may ask, from where, and the files of the pages |
+//! | `session`, `cache` | a user's client, and the lists that it has read |
+//! | `mask`, `json_fields` | hiding and finding the fields of a JSON value |
+//! | `options`, `response` | the settings; answers and errors |
+
+mod api;
+mod assets;
+mod cache;
+mod json_fields;
+mod login;
+mod mask;
+mod options;
+mod request_checks;
+mod response;
+mod routes;
+mod search;
+mod server;
+mod session;
+
+pub use options::{ConsoleOptions, Credentials};
+pub use server::{Console, ConsoleError};

@@ -1,0 +1,207 @@
+//! Takes a request through its checks to its handler. Every change passes one gate, so read-only
+//! mode cannot miss one.
+
+use std::convert::Infallible;
+use std::net::IpAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, ORIGIN, SET_COOKIE};
+use http::request::Parts;
+use http::{HeaderValue, Method, Request, StatusCode};
+use http_body_util::{BodyExt as _, Limited, StreamBody};
+use hyper::body::{Frame, Incoming};
+use serde_json::{Value, json};
+use tokio::sync::{Semaphore, mpsc};
+use tokio::task::spawn_local;
+use tokio::time::timeout;
+use tokio_stream::StreamExt as _;
+use tokio_stream::wrappers::ReceiverStream;
+
+use crate::api::{self, ApiCall, Site};
+use crate::assets;
+use crate::login::Logins;
+use crate::mask::Mask;
+use crate::options::Credentials;
+use crate::request_checks::{check_host, check_origin};
+use crate::response::{ApiError, ApiResult, HttpResponse, of_json};
+use crate::search::{Lines, Search};
+
+const API: &str = "/api/v1/";
+const MOST_BODY_BYTES: usize = 1 << 20;
+const BODY_TIME: Duration = Duration::from_secs(15);
+const MOST_SEARCHES: usize = 2;
+const MOST_TAILS: usize = 8;
+/// A search waits so long for another to end: one without a filter takes milliseconds.
+const SEARCH_PATIENCE: Duration = Duration::from_secs(2);
+/// The lines of a stream that may wait for the browser.
+const QUEUED_LINES: usize = 16;
+const HEADERS: [(&str, &str); 4] = [
+    ("cache-control", "no-store"),
+    ("x-content-type-options", "nosniff"),
+    ("referrer-policy", "same-origin"),
+    ("cross-origin-resource-policy", "same-origin"),
+];
+
+pub(crate) struct Routes {
+    site: Rc<Site>,
+    logins: Logins,
+    searches: Arc<Semaphore>,
+    tails: Arc<Semaphore>,
+}
+
+async fn read_body(body: Incoming) -> ApiResult<Bytes> {
+    let too_large =
+        || ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, "TOO_LARGE", "a request has at most 1 MiB");
+    if hyper::body::Body::size_hint(&body).lower() > MOST_BODY_BYTES as u64 {
+        return Err(too_large().advising("Send a larger record with `waymark produce`."));
+    }
+    let read = timeout(BODY_TIME, Limited::new(body, MOST_BODY_BYTES).collect()).await;
+    let read =
+        read.map_err(|_| ApiError::invalid("the body of the request did not arrive in time"))?;
+    read.map(|it| it.to_bytes()).map_err(|_| too_large())
+}
+
+impl Routes {
+    pub(crate) fn new(site: Site, logins: Logins) -> Self {
+        let [searches, tails] = [MOST_SEARCHES, MOST_TAILS].map(|it| Arc::new(Semaphore::new(it)));
+        Self { site: Rc::new(site), logins, searches, tails }
+    }
+
+    pub(crate) fn sweep(&self) {
+        self.logins.sweep();
+    }
+
+    pub(crate) async fn answer(&self, request: Request<Incoming>, from: IpAddr) -> HttpResponse {
+        let (head, body) = request.into_parts();
+        let mut response = self.route(&head, body, from).await.unwrap_or_else(|error| {
+            // The cluster no longer takes the password.
+            if error.status == StatusCode::UNAUTHORIZED {
+                self.logins.log_out(&head.headers);
+            }
+            error.response()
+        });
+        let headers = response.headers_mut();
+        for (name, value) in HEADERS {
+            headers.insert(name, HeaderValue::from_static(value));
+        }
+        let nothing = HeaderValue::from_static("default-src 'none'; frame-ancestors 'none'");
+        headers.entry(CONTENT_SECURITY_POLICY).or_insert(nothing);
+        response
+    }
+
+    async fn route(&self, head: &Parts, body: Incoming, from: IpAddr) -> ApiResult<HttpResponse> {
+        let (options, is_post) = (&self.site.options, head.method == Method::POST);
+        check_host(&head.headers, options)?;
+        if !is_post && head.method != Method::GET && head.method != Method::HEAD {
+            return Err(ApiError::new(
+                StatusCode::METHOD_NOT_ALLOWED,
+                "INVALID_ARGUMENT",
+                "the console takes GET and POST",
+            ));
+        }
+        let Some(path) = head.uri.path().strip_prefix(API) else {
+            return assets::file(head.uri.path(), options.web_dir.as_deref()).await;
+        };
+        check_origin(&head.method, &head.headers, options)?;
+        let body = if is_post { Some(read_body(body).await?) } else { None };
+        match (path, &body) {
+            ("console", None) => return Ok(of_json(&self.describe(head))),
+            ("login", Some(body)) => return self.log_in(head, body, from).await,
+            ("logout", Some(_)) => {
+                self.logins.log_out(&head.headers);
+                return Ok(of_json(&json!({})));
+            }
+            _ => {}
+        }
+        let (session, query) =
+            (self.logins.session(&head.headers)?, head.uri.query().unwrap_or_default());
+        let call = ApiCall { site: Rc::clone(&self.site), session, query: query.to_owned(), body };
+        match (path, is_post) {
+            (_, false) => api::read(path, &call).await.map(|it| of_json(&it)),
+            ("records/search" | "records/tail", true) => {
+                self.stream(call, path == "records/tail").await
+            }
+            _ if self.site.is_read_only => {
+                let refusal = ApiError::forbidden("READ_ONLY", "this console is read-only");
+                Err(refusal.advising("Copy the command, or set console.read_only to false."))
+            }
+            _ => {
+                let changed = api::change(path, &call).await;
+                call.session.forget_lists().await;
+                changed.map(|it| of_json(&it))
+            }
+        }
+    }
+
+    /// Says what a page must know before its first call. A stranger learns only how to log in.
+    fn describe(&self, head: &Parts) -> Value {
+        let Site { options, mask, is_read_only } = &*self.site;
+        let login = match options.credentials {
+            Credentials::None => "none",
+            Credentials::Passwords => "password",
+            Credentials::Own => "token",
+        };
+        if self.logins.session(&head.headers).is_err() {
+            return json!({ "login": login, "logged_in": false, "label": options.label });
+        }
+        json!({
+            "login": login, "logged_in": true, "label": options.label, "read_only": is_read_only,
+            "show_records": !matches!(mask, Mask::Everything), "masks": matches!(mask, Mask::Fields(_)),
+            "bootstrap": options.client_setting("bootstrap.servers"), "version": env!("CARGO_PKG_VERSION"),
+        })
+    }
+
+    async fn log_in(&self, head: &Parts, body: &[u8], from: IpAddr) -> ApiResult<HttpResponse> {
+        // The parser's error could quote the password.
+        let request = serde_json::from_slice(body)
+            .map_err(|_| ApiError::invalid("give a user and a password"))?;
+        let cookie = Box::pin(self.logins.log_in(request, from, &self.site.options)).await?;
+        let is_proxied =
+            head.headers.get(ORIGIN).is_some_and(|it| it.as_bytes().starts_with(b"https:"));
+        let secure =
+            if is_proxied || self.site.options.certificate_dir.is_some() { "; Secure" } else { "" };
+        let mut response = of_json(&json!({}));
+        response
+            .headers_mut()
+            .extend(HeaderValue::try_from(cookie + secure).map(|it| (SET_COOKIE, it)));
+        Ok(response)
+    }
+
+    /// Answers with lines of JSON, until the work ends or the browser goes away.
+    async fn stream(&self, call: ApiCall, is_tail: bool) -> ApiResult<HttpResponse> {
+        let (room, most, what) = match is_tail {
+            true => (&self.tails, MOST_TAILS, "live tails"),
+            false => (&self.searches, MOST_SEARCHES, "searches"),
+        };
+        let permit = timeout(SEARCH_PATIENCE, Arc::clone(room).acquire_owned())
+            .await
+            .ok()
+            .and_then(Result::ok);
+        let permit = permit.ok_or_else(|| {
+            ApiError::busy(format!("this console runs {most} {what} already: try again soon"))
+        })?;
+        let search =
+            Search::new(call.session.reader().await?, call.site.mask.clone(), call.input()?);
+        let search = Box::pin(search).await?;
+        let (sender, lines) = mpsc::channel(QUEUED_LINES);
+        spawn_local(async move {
+            let out = Lines(sender);
+            tokio::select! {
+                () = Box::pin(search.run(&out, is_tail)) => {}
+                () = out.0.closed() => {}
+            }
+            drop(permit);
+        });
+        let frames = ReceiverStream::new(lines).map(|line| Ok::<_, Infallible>(Frame::data(line)));
+        let mut response = HttpResponse::new(StreamBody::new(frames).boxed_unsync());
+        response
+            .headers_mut()
+            .insert(CONTENT_TYPE, HeaderValue::from_static("application/x-ndjson"));
+        // Or nginx would hold the lines back.
+        response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
+        Ok(response)
+    }
+}

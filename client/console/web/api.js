@@ -1,0 +1,67 @@
+// Calls the console's server. All URLs are relative, so the pages work under any path of a proxy.
+
+import { site, updateSite } from './site.js';
+
+export class ApiError extends Error {
+  /** @param {number} status 0 if the console itself did not answer. @param {Failure} failure */
+  constructor(status, failure) {
+    super(failure.message);
+    this.status = status;
+    this.failure = failure;
+  }
+
+  /** Whether the same request may succeed later. */
+  get passes() {
+    return this.status === 0 || this.status === 429 || this.status >= 500;
+  }
+}
+
+/** @param {Params} params */
+export function query(params) {
+  const given = Object.entries(params).filter(([, value]) => value != null && value !== '');
+  return given.length ? `?${new URLSearchParams(given.map(([key, value]) => [key, String(value)]))}` : '';
+}
+
+/** @param {unknown} error */
+export function asApiError(error) {
+  if (error instanceof ApiError) return error;
+  const message = error instanceof Error ? error.message : String(error);
+  return new ApiError(400, { code: 'INVALID_ARGUMENT', class: 'rejected', message, advice: '' });
+}
+
+/** @param {string} route @param {RequestInit} init */
+async function request(route, init) {
+  const advice = init.method ? 'It is unknown whether the request took effect.' : '';
+  const silence = { code: 'UNAVAILABLE', class: init.method ? 'ambiguous' : 'retryable', message: 'the console does not answer', advice };
+  const response = await fetch(`api/v1/${route}`, init).catch(() => null);
+  if (response?.ok) return response;
+  if (response?.status === 401 && route !== 'login') updateSite({ info: { ...site.info, logged_in: false }, dialog: null });
+  throw new ApiError(response?.status ?? 0, (await response?.json().catch(() => null)) ?? silence);
+}
+
+/** @param {unknown} body @returns {RequestInit} */
+const withBody = (body) => ({ method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) });
+
+/** @param {string} route @param {Params} [params] @param {AbortSignal} [signal] */
+export const get = async (route, params = {}, signal) => (await request(route + query(params), { signal })).json();
+
+/** Sends a request that changes nothing, such as a dry run. @param {string} route @param {unknown} body */
+export const post = async (route, body) => (await request(route, withBody(body))).json();
+
+/** Changes the cluster. @param {string} route @param {unknown} body */
+export const change = (route, body) => post(route, body).finally(() => updateSite({ changes: site.changes + 1 }));
+
+/**
+ * Passes on the lines of an answer as they arrive.
+ * @param {string} route @param {unknown} body @param {AbortSignal} signal @param {(lines: SearchLine[]) => void} onLines
+ */
+export async function stream(route, body, signal, onLines) {
+  const response = await request(route, { ...withBody(body), signal });
+  const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = '';
+  for (let read = await reader?.read(); read && !read.done; read = await reader?.read()) {
+    const lines = (rest + read.value).split('\n');
+    rest = lines.pop() ?? '';
+    onLines(lines.map((line) => JSON.parse(line)));
+  }
+}

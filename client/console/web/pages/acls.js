@@ -1,0 +1,135 @@
+// ACLs: their table, and the dialogs that add, remove and test them.
+
+import { useState } from 'preact/hooks';
+import { change, get } from '../api.js';
+import { command } from '../command.js';
+import { Action, Banner, Card, Empty, Field, name, state, useRefusal } from '../components/basics.js';
+import { ChangeDialog } from '../components/dialog.js';
+import { Filter, PagedTable, useTable } from '../components/table.js';
+import { nodeNames, plural, sentence } from '../format.js';
+import { html } from '../html.js';
+import { usePoll, useSettled } from '../poll.js';
+import { notify } from '../site.js';
+
+/** @param {string[]} words */
+const choices = (words) => words.map((word) => [word, sentence(word.replaceAll('-', ' '))]);
+const OPERATIONS = choices(['read', 'write', 'create', 'delete', 'alter', 'describe', 'describe-configs', 'alter-configs', 'idempotent-write', 'cluster-action', 'all']);
+const RESOURCES = choices(['topic', 'group', 'transactional-id', 'cluster']);
+const PRESETS = [['producer', 'Producer: writes to a topic'], ['consumer', 'Consumer: reads a topic in a group'], ['other', 'Something else']];
+
+/** @param {Acl} acl */
+const pattern = (acl) => acl.name + (acl.prefixed ? '*' : '');
+/** @param {Acl} acl */
+const userOf = (acl) => acl.principal.replace(/^User:/, '');
+/** @param {Acl} acl */
+const resourceText = (acl) => (acl.resource === 'cluster' ? 'the cluster' : html`${acl.resource} <code>${name(pattern(acl))}</code>`);
+/** @param {Acl} acl */
+export const aclText = (acl) => html`${acl.denies ? 'may not' : 'may'} ${acl.operation} ${resourceText(acl)}`;
+
+/** A star at the end of a name stands for any rest. @param {string} user @param {string} operation @param {string} resource @param {string} text @returns {Acl} */
+function aclOf(user, operation, resource, text, denies = false) {
+  const prefixed = resource !== 'cluster' && text.length > 1 && text.endsWith('*');
+  return { principal: `User:${user}`, denies, operation, resource, name: resource === 'cluster' ? '' : prefixed ? text.slice(0, -1) : text, prefixed };
+}
+
+/** @param {string} verb @param {Acl} acl */
+const aclCommand = (verb, acl) => command(`acl ${verb}`, [userOf(acl), acl.operation], { [acl.resource]: acl.resource === 'cluster' || pattern(acl) });
+
+/** Names the nodes that have not confirmed a change. @param {AccessChanged} changed */
+export const unconfirmed = ({ unconfirmed_nodes: nodes }) =>
+  (nodes.length ? html`<${Banner} tone="warning">The change is stored, but ${nodeNames(nodes)} did not confirm it, and may apply it only later.<//>` : null);
+
+/** Says which topics or groups a name covers now. @param {{ resource: string, text: string }} props */
+function Covered({ resource, text }) {
+  const settled = useSettled(text);
+  const isPrefix = settled.endsWith('*') && ['topic', 'group'].includes(resource);
+  /** @type {import('../poll.js').Polled<Page<{ name: string }>>} */
+  const { data } = usePoll(isPrefix ? `${resource}/list` : null, { prefix: settled.slice(0, -1), limit: 5 }, 10000);
+  if (!data) return 'A * at the end stands for any rest of the name';
+  const names = data.rows.map((it) => it.name).join(', ');
+  return html`Covers ${plural(data.total, resource)} now${data.total > 0 && html`: ${name(names)}`}${data.total > data.rows.length && ', …'}`;
+}
+
+/** @param {{ label: string, resource: string, value: string, set: (text: string) => void }} props */
+const NameField = ({ resource, ...field }) => html`<${Field} ...${field} required hint=${html`<${Covered} resource=${resource} text=${field.value} />`} />`;
+
+/** @param {{ user?: string, topic?: string }} props */
+export function AddAcl(props) {
+  const [user, setUser] = useState(props.user ?? '');
+  const [preset, setPreset] = useState('producer');
+  const [text, setText] = useState(props.topic ?? '');
+  const [group, setGroup] = useState('');
+  const [effect, setEffect] = useState('allow');
+  const [operation, setOperation] = useState('describe');
+  const [chosen, setChosen] = useState('topic');
+  const resource = preset === 'other' ? chosen : 'topic';
+  const acls = {
+    producer: [aclOf(user, 'write', 'topic', text)],
+    consumer: [aclOf(user, 'read', 'topic', text), aclOf(user, 'read', 'group', group)],
+  }[preset] ?? [aclOf(user, operation, resource, text, effect === 'deny')];
+  const lines = acls.map((acl) => aclCommand(acl.denies ? 'deny' : 'allow', acl));
+  return html`<${ChangeDialog} title="Add ACL" verb="Add" command=${lines.includes(null) ? null : lines.join(' && ')}
+    submit=${async () => unconfirmed(await change('acl/add', acls)) ?? notify('ACL added')}>
+    <${Field} label="User" required value=${user} set=${setUser} hint="A * is everybody who has authenticated" />
+    <${Field} label="Role" options=${PRESETS} value=${preset} set=${setPreset} />
+    ${preset === 'other' && html`<div class="row">
+      <${Field} grow label="Effect" options=${choices(['allow', 'deny'])} value=${effect} set=${setEffect} />
+      <${Field} grow label="Operation" options=${OPERATIONS} value=${operation} set=${setOperation} />
+      <${Field} grow label="Resource" options=${RESOURCES} value=${chosen} set=${setChosen} />
+    </div>`}
+    ${resource !== 'cluster' && html`<${NameField} label=${sentence(resource.replace('-', ' '))} resource=${resource} value=${text} set=${setText} />`}
+    ${preset === 'consumer' && html`<${NameField} label="Group" resource="group" value=${group} set=${setGroup} />`}
+  <//>`;
+}
+
+/** @param {{ acl: Acl }} props */
+const RemoveAcl = ({ acl }) => html`<${ChangeDialog} title="Remove ACL" verb="Remove" command=${aclCommand('remove', acl)}
+  submit=${async () => unconfirmed(await change('acl/remove', [acl])) ?? notify('ACL removed')}>
+  <p>This removes the rule that <b>${name(userOf(acl))}</b> ${aclText(acl)}. It applies to open connections too.</p>
+<//>`;
+
+export function TestAccess() {
+  const [user, setUser] = useState('');
+  const [operation, setOperation] = useState('read');
+  const [resource, setResource] = useState('topic');
+  const [text, setText] = useState('');
+  const acl = { ...aclOf(user, operation, resource, text), name: resource === 'cluster' ? '' : text, prefixed: false };
+  const submit = async () => {
+    /** @type {{ allowed: boolean, super_user: boolean, deciding: Maybe<Acl> }} */
+    const { allowed, super_user: isSuper, deciding } = await get('acl/test', { principal: acl.principal, operation, resource, name: acl.name });
+    const why = deciding ? html`This ACL decides: ${name(userOf(deciding))} ${aclText(deciding)}.` : isSuper ? 'No ACL applies to a super user.' : 'No ACL allows it.';
+    return html`<${Banner} tone=${allowed ? 'healthy' : 'critical'}><b>${allowed ? 'Allowed.' : 'Denied.'}</b> ${why}<//>`;
+  };
+  return html`<${ChangeDialog} title="Test access" verb="Test" command=${aclCommand('test', acl)} submit=${submit}>
+    <${Field} label="User" required value=${user} set=${setUser} />
+    <div class="row">
+      <${Field} grow label="Operation" options=${OPERATIONS} value=${operation} set=${setOperation} />
+      <${Field} grow label="Resource" options=${RESOURCES} value=${resource} set=${setResource} />
+    </div>
+    ${resource !== 'cluster' && html`<${Field} label="Name" required value=${text} set=${setText} />`}
+  <//>`;
+}
+
+/** @param {{ mode?: string }} props */
+export const ModeBanner = ({ mode }) => (mode && mode !== 'enforce'
+  ? html`<${Banner} tone="note">ACLs deny nothing, because <code>auth.mode</code> is ${mode}. They take effect once it is <code>enforce</code>.<//>`
+  : null);
+
+/** All ACLs, or those that cover a topic. @param {{ topic?: string }} props */
+export function AclTable({ topic }) {
+  const [polled, refusal] = [useTable('acl/list', { topic }), useRefusal('cluster')('alter')];
+  /** @type {import('../components/table.js').Column<Acl>[]} */
+  const columns = [
+    { label: 'Resource', cell: resourceText },
+    { label: 'User', cell: (it) => html`<b>${name(userOf(it))}</b>` },
+    { label: 'Effect', cell: (it) => (it.denies ? state('critical', 'Deny') : state('healthy', 'Allow')) },
+    { label: 'Operation', kind: 'wide', cell: (it) => it.operation },
+    { label: 'Actions', kind: 'actions', cell: (it) => html`<${Action} kind="danger" refusal=${refusal} dialog=${html`<${RemoveAcl} acl=${it} />`}>Remove<//>` },
+  ];
+  const tools = html`<${Filter} label="Filter by user or name" /><${Action} refusal=${refusal} dialog=${html`<${AddAcl} topic=${topic} />`}>Add ACL<//>`;
+  return html`<${ModeBanner} mode=${polled.data?.mode} />
+    <${Card} title=${polled.data ? plural(polled.data.total, 'ACL') : 'ACLs'} tools=${tools}>
+      <${PagedTable} label="ACLs" polled=${polled} columns=${columns} id=${JSON.stringify}
+        empty=${html`<${Empty} title=${topic ? 'No ACL covers this topic' : 'No ACLs yet'}>An ACL allows one user one operation on topics, groups or the cluster.<//>`} />
+    <//>`;
+}

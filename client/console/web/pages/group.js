@@ -1,0 +1,91 @@
+// One consumer group: its lag over time, what an operator can do to it, and its tabs.
+
+import { useState } from 'preact/hooks';
+import { change } from '../api.js';
+import { command } from '../command.js';
+import { Action, Banner, Field, PageHead, Pending, Stats, Tabs, chosenTab, known, name, useRefusal } from '../components/basics.js';
+import { CHARTS, Charts } from '../components/chart.js';
+import { ChangeDialog } from '../components/dialog.js';
+import { count } from '../format.js';
+import { html } from '../html.js';
+import { usePoll } from '../poll.js';
+import { go, href } from '../router.js';
+import { notify } from '../site.js';
+import { Events, Members, OffsetHistory, Partitions } from './group-tabs.js';
+import { groupState, lagInRecords, lagInTime, timeToLoss } from './groups.js';
+import { ResetOffsets } from './reset.js';
+
+const TABS = { partitions: 'Partitions', members: 'Members', events: 'Events', history: 'Offset history' };
+const TAB_COMMANDS = { partitions: 'group lag', members: 'group members', events: 'group explain', history: 'group history' };
+
+/** @param {{ group: Group }} props */
+function HoldRetention({ group }) {
+  const [topic, setTopic] = useState(group.topics[0]);
+  /** @type {import('../poll.js').Polled<Settings>} */
+  const { data } = usePoll('topic/settings', { topic });
+  const holders = data?.settings.find((it) => it.key === 'retention.hold.groups')?.value?.split(',').filter(Boolean) ?? [];
+  const holds = !holders.includes(group.name);
+  const after = holds ? [...holders, group.name] : holders.filter((it) => it !== group.name);
+  const submit = () => change('group/hold', { group: group.name, topic, holds }).then(() => notify(holds ? 'Retention waits for this group' : 'Retention no longer waits'));
+  return html`<${ChangeDialog} title="Hold retention" verb=${holds ? 'Hold' : 'Release'} submit=${submit} incomplete=${!data} confirm=${holds ? null : group.name}
+    command=${command('topic alter', [topic], { set: `retention.hold.groups=${after.join(',')}` })}>
+    <${Field} label="Topic" options=${group.topics.map((it) => [it, it])} value=${topic} set=${setTopic} />
+    <p>${holds
+      ? html`Retention then keeps the records that this group has not read, up to <code>retention.hold.max.bytes</code> in each partition.`
+      : 'Retention waits for this group now. After a release, it may remove unread records at once.'}</p>
+  <//>`;
+}
+
+/** @param {{ group: string }} props */
+const DeleteGroup = ({ group }) => html`<${ChangeDialog} title="Delete group" verb="Delete group" command=${command('group delete', [group])} confirm=${group}
+  submit=${() => change('group/delete', { group }).then(() => go(href('groups')))}>
+  <${Banner} tone="critical">This deletes the committed offsets of ${name(group)} and their history. It cannot be undone.<//>
+<//>`;
+
+/** Marks the rebalances and the resets. @param {{ group: string }} props */
+function LagCharts({ group }) {
+  /** @type {import('../poll.js').Polled<Explanation>} */
+  const { data } = usePoll('group/explain', { group }, 10000);
+  const marks = data?.rounds.map((it) => ({ time_ms: it.time_ms, label: it.triggers.some(({ text }) => /\b(reset|restored)\b/.test(text)) ? 'Reset' : 'Rebalance' }));
+  return html`<${Charts} group=${group} kinds=${[CHARTS.lag, CHARTS.lagRecords]} marks=${marks} />`;
+}
+
+/** @param {Group} group @returns {[string, View][]} */
+function statsOf(group) {
+  /** @type {[string, View][]} */
+  const lag = [
+    ['Lag in time', lagInTime(group.sum)],
+    ['Lag in records', lagInRecords(group.sum, group.compacted_topics.length > 0)],
+    ['Time to loss', timeToLoss(group.sum)],
+  ];
+  const assigner = html`${group.client_assigned ? 'A member' : 'The cluster'}${group.assignor && html`<small>${name(group.assignor)}</small>`}`;
+  return [
+    ...(group.type === 'consumer' ? lag : []),
+    ['Members', count(group.members)],
+    ['Assigned by', assigner],
+    ['Coordinator', known(group.coordinator, (id) => `Node ${id}`)],
+  ];
+}
+
+/** @param {{ subject: string }} props */
+export default function GroupPage({ subject }) {
+  /** @type {import('../poll.js').Polled<Group>} */
+  const { data: group, error } = usePoll('group/describe', { group: subject });
+  const refusal = useRefusal('group', subject);
+  const tab = /** @type {keyof typeof TABS} */ (chosenTab(TABS));
+  const noOffsets = group?.topics.length ? null : 'The group has no offsets';
+  const beside = group && html`${groupState(group.state)}<span class="badge">${name(group.type)}</span>`;
+  const head = html`<${PageHead} title=${name(subject)} above=${['groups', 'Consumer groups']} beside=${beside} command=${command(TAB_COMMANDS[tab], [subject])}>
+    ${group && html`
+      <${Action} kind="danger" refusal=${refusal('delete') ?? (group.members ? 'Stop its members first' : null)} dialog=${html`<${DeleteGroup} group=${subject} />`}>Delete<//>
+      <${Action} refusal=${refusal('describe') ?? noOffsets} dialog=${html`<${HoldRetention} group=${group} />`}>Hold retention<//>
+      <${Action} kind="primary" refusal=${refusal('read') ?? noOffsets} dialog=${html`<${ResetOffsets} group=${group} />`}>Reset offsets<//>`}
+  <//>`;
+  if (!group) return html`${head}<${Pending} error=${error} />`;
+  const Tab = { partitions: Partitions, members: Members, events: Events, history: OffsetHistory }[tab];
+  return html`${head}
+    <${Stats} items=${statsOf(group)} />
+    ${group.type === 'consumer' && html`<${LagCharts} group=${subject} />`}
+    <${Tabs} tabs=${TABS} />
+    <${Tab} group=${group} refusal=${refusal('read')} />`;
+}

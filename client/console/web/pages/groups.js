@@ -1,0 +1,75 @@
+// Consumer groups: who is behind, and who is about to lose records.
+
+import { command } from '../command.js';
+import { Banner, Card, Empty, PageHead, badge, groupLink, known, name, none, state, unknown } from '../components/basics.js';
+import { sparkline } from '../components/chart.js';
+import { Filter, PagedTable, useTable } from '../components/table.js';
+import { count, duration, nodeNames, plural } from '../format.js';
+import { html } from '../html.js';
+
+const HOUR_MS = 3600000;
+
+/** @param {string} word The state as the protocol names it. */
+export function groupState(word) {
+  if (word === 'STABLE') return state('healthy', 'Stable');
+  if (word === 'MOVING') return state('warning', 'Rebalancing');
+  return word === 'EMPTY' ? state('note', 'Empty') : state('unknown', 'Unknown');
+}
+
+/** Compaction makes a lag an upper bound, and a silent leader a lower one. @param {Maybe<LagSum>} sum @param {boolean} isCompacted */
+export function lagInRecords(sum, isCompacted) {
+  if (sum?.partitions === 0) return none('no offsets');
+  if (sum?.unknown_partitions && (isCompacted || !sum.lag)) return unknown();
+  return known(sum?.lag, count, sum?.unknown_partitions ? '≥' : isCompacted ? '≤' : '');
+}
+
+/** @param {Maybe<LagSum>} sum */
+export function lagInTime(sum) {
+  if (sum?.partitions === 0) return none('no offsets');
+  return sum?.unknown_partitions && !sum.lag_ms ? unknown() : known(sum?.lag_ms, duration, sum?.unknown_partitions ? '≥' : '');
+}
+
+/** @param {Maybe<Pick<LagSum, 'loss_in_ms' | 'lost_records' | 'lag_ms' | 'held'> & { unknown_partitions?: number }>} lag */
+export function timeToLoss(lag) {
+  if (lag?.lost_records) return state('critical', `${count(lag.lost_records)} lost`);
+  if (lag?.held) return badge('holds retention');
+  if (lag?.loss_in_ms == null) return !lag || lag.unknown_partitions ? unknown() : none('no risk');
+  const isAtRisk = lag.loss_in_ms < HOUR_MS && lag.loss_in_ms <= (lag.lag_ms ?? 0);
+  return isAtRisk ? state('critical', duration(lag.loss_in_ms)) : duration(lag.loss_in_ms);
+}
+
+/** @type {Record<string, import('../components/table.js').Column<GroupRow>>} */
+export const GROUP_COLUMNS = {
+  name: { label: 'Group', sort: 'name', kind: 'wide', cell: (it) => groupLink(it.name) },
+  state: { label: 'State', cell: (it) => groupState(it.state) },
+  type: { label: 'Type', cell: (it) => (it.type == null ? unknown() : html`${name(it.type)}${it.client_assigned && badge('client-assigned')}`) },
+  members: { label: 'Members', sort: '-members', kind: 'number', cell: (it) => count(it.members) },
+  records: { label: 'Lag in records', sort: '-lag', kind: 'number', cell: (it) => lagInRecords(it.sum, it.compacted) },
+  time: {
+    label: 'Lag in time', sort: '-lag_ms', kind: 'number',
+    cell: (it) => html`<span class="trend">${sparkline(it.sum?.partitions ? it.sparkline : null, 30)}<span>${lagInTime(it.sum)}</span></span>`,
+  },
+  loss: { label: 'Time to loss', sort: 'loss_in_ms', kind: 'number', cell: (it) => timeToLoss(it.sum) },
+};
+
+/** @param {{ nodes?: Maybe<number[]> }} props */
+export const SilentNodes = ({ nodes }) =>
+  nodes?.length ? html`<${Banner} tone="unknown"><b>No answer from ${nodeNames(nodes)}:</b> groups that are coordinated there may be missing.<//>` : null;
+
+/** All groups, or those that read a topic. @param {{ topic?: string }} props */
+export function GroupTable({ topic }) {
+  /** @type {import('../poll.js').Polled<GroupList>} */
+  const polled = useTable('group/list', { topic }, '-lag_ms');
+  const empty = html`<${Empty} title=${topic ? 'No group reads this topic' : 'No consumer groups yet'}>
+    A group begins with its first member, as in <code>waymark consume TOPIC --group NAME</code>.
+  <//>`;
+  return html`<${SilentNodes} nodes=${polled.data?.silent_nodes} />
+    <${Card} title=${polled.data ? plural(polled.data.total, 'group') : 'Groups'} tools=${html`<${Filter} label="Filter by name" />`}>
+      <${PagedTable} label="Consumer groups" polled=${polled} columns=${Object.values(GROUP_COLUMNS)}
+        id=${(/** @type {GroupRow} */ row) => row.name} usualSort="-lag_ms" empty=${empty} />
+    <//>`;
+}
+
+export default function GroupsPage() {
+  return html`<${PageHead} title="Consumer groups" command=${command('group lag')} /><${GroupTable} />`;
+}

@@ -1,0 +1,115 @@
+// One record, exactly: as JSON, text or hex. A large value is shown a part at a time.
+
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import { asApiError, get } from '../api.js';
+import { command } from '../command.js';
+import { Button, CopyCommand, Pending, Switch, badge, copy, marked, name } from '../components/basics.js';
+import { Dialog } from '../components/dialog.js';
+import { bytes, bytesOf, count, hex, plural, timestamp } from '../format.js';
+import { html } from '../html.js';
+import { coloured, indented } from '../json.js';
+import { setParams } from '../router.js';
+import { openDialog } from '../site.js';
+import { ProduceRecord } from './produce.js';
+
+/** Characters of text, or bytes of hex, that a browser shows without a pause. */
+const PART_LENGTH = { json: 65536, text: 65536, hex: 16384 };
+const PREVIEW_LENGTH = 240;
+const MOST_HEADERS = 1000;
+
+/** A key or a value in one line. @param {Part} part @param {string} absent @param {number} [length] */
+export function preview(part, absent, length = PREVIEW_LENGTH) {
+  if (!part || part.hidden || !part.size) return badge(!part ? absent : part.hidden ? 'hidden' : 'empty');
+  const text = part.text ?? hex(bytesOf(part));
+  const start = text.slice(0, length);
+  const shown = /^\s*[{[]/.test(start) ? coloured(start, marked) : marked(start);
+  return html`${part.text == null && badge('binary')}${part.truncated && badge(bytes(part.size))}<bdi>${shown}</bdi>${(part.truncated || start !== text) && '…'}`;
+}
+
+/** @param {Uint8Array} data @param {number} first */
+function hexDump(data, first) {
+  return Array.from({ length: Math.ceil(data.length / 16) }, (_, line) => {
+    const row = data.subarray(line * 16, line * 16 + 16);
+    const letters = Array.from(row, (byte) => (byte >= 32 && byte < 127 ? String.fromCharCode(byte) : '.')).join('');
+    return `${(first + line * 16).toString(16).padStart(8, '0')}  ${hex(row).padEnd(47)}  ${letters}`;
+  }).join('\n');
+}
+
+/** Cuts between characters, and never between the halves of one. @param {string} text @param {number} start @param {number} end */
+function slice(text, start, end) {
+  const whole = (/** @type {number} */ at) => (/[\udc00-\udfff]/.test(text[at] ?? '') ? at + 1 : at);
+  return text.slice(whole(start), whole(end));
+}
+
+/** @param {Uint8Array<ArrayBuffer>} data @param {string} file */
+function download(data, file) {
+  const link = Object.assign(document.createElement('a'), { download: file });
+  link.href = URL.createObjectURL(new Blob([data], { type: 'application/octet-stream' }));
+  link.click();
+  setTimeout(() => URL.revokeObjectURL(link.href), 60000);
+}
+
+/** @param {{ label: string, part: Part, absent: string, file: string }} props */
+function Content({ label, part, absent, file }) {
+  const data = useMemo(() => bytesOf(part), [part]);
+  const json = useMemo(() => (part?.text == null ? null : indented(part.text)), [part]);
+  const options = [json != null && ['json', 'JSON'], part?.text != null && ['text', 'Text'], ['hex', 'Hex']].filter((it) => it !== false);
+  const [{ format, page }, setView] = useState({ format: /** @type {keyof typeof PART_LENGTH} */ (options[0][0]), page: 0 });
+  if (!part?.size) return html`<section><header><h3>${label}</h3>${preview(part, absent)}</header></section>`;
+  const text = (format === 'json' ? json : part.text) ?? '';
+  const [start, end] = [page, page + 1].map((at) => at * PART_LENGTH[format]);
+  const pages = Math.ceil((format === 'hex' ? data : text).length / PART_LENGTH[format]);
+  const show = (/** @type {string} */ some) => marked(some, true);
+  const shown = format === 'hex' ? hexDump(data.subarray(start, end), start) : format === 'json' && pages === 1 ? coloured(text, show) : show(slice(text, start, end));
+  return html`<section>
+    <header>
+      <h3>${label}</h3><span class="muted">${plural(part.size, 'byte')}</span>${part.masked && badge('masked')}
+      <div class="tools">
+        <${Button} kind="quiet" label="Download ${label.toLowerCase()}" onClick=${() => download(data, file)}>Download<//>
+        <${Switch} label="Format of the ${label.toLowerCase()}" options=${options} value=${format}
+          set=${(/** @type {typeof format} */ to) => setView({ format: to, page: 0 })} />
+      </div>
+    </header>
+    <pre tabindex="0" role="group" aria-label=${label} class=${format}>${shown}</pre>
+    ${pages > 1 && html`<div class="tools">
+      <span class="muted">Part ${count(page + 1)} of ${count(pages)}</span>
+      <${Button} onClick=${() => setView({ format, page: (page + pages - 1) % pages })}>Previous<//>
+      <${Button} onClick=${() => setView({ format, page: (page + 1) % pages })}>Next<//>
+    </div>`}
+  </section>`;
+}
+
+/** @param {{ topic: string, at: string, refusal: Maybe<string> }} props `at` is "PARTITION:OFFSET". */
+export function RecordDialog({ topic, at, refusal }) {
+  const [partition, offset] = at.split(':');
+  const [{ record, error }, setState] = useState(/** @type {{ record?: LogRecord, error?: unknown }} */ ({}));
+  useEffect(() => {
+    get('record', { topic, partition, offset }).then((found) => setState({ record: found }), (thrown) => setState({ error: asApiError(thrown) }));
+  }, []);
+  const close = () => setParams({ record: null });
+  const again = () => {
+    close();
+    openDialog(html`<${ProduceRecord} topic=${topic} like=${record} />`);
+  };
+  const parts = record ? [record.key, record.value, ...record.headers.flatMap((it) => [it.key, it.value])] : [];
+  const obstacle = !record ? 'The record has not been read' : parts.some((it) => it?.masked || it?.hidden) ? 'A masked record cannot be produced again' : null;
+  const file = `${topic}-${partition}-${offset}`;
+  return html`<${Dialog} title=${html`${name(`${topic}/${partition}`)}, offset ${count(Number(offset))}`} kind="large" onClose=${close}>
+    <div class="body record">${!record ? html`<${Pending} error=${error} />` : html`
+      <p class="muted">${timestamp(record.timestamp)} · timestamp ${record.timestamp}</p>
+      <${Content} label="Key" part=${record.key} absent="no key" file="${file}.key" />
+      <${Content} label="Value" part=${record.value} absent="tombstone" file="${file}.value" />
+      ${record.header_count > 0 && html`<section>
+        <header><h3>Headers</h3>${record.header_count > MOST_HEADERS && html`<span class="muted">the first ${count(MOST_HEADERS)} of ${count(record.header_count)}</span>`}</header>
+        <dl class="headers">${record.headers.slice(0, MOST_HEADERS).map((it) => html`
+          <dt>${preview(it.key, '', PART_LENGTH.hex)}</dt><dd>${preview(it.value, 'no value', PART_LENGTH.hex)}</dd>`)}
+        </dl>
+      </section>`}`}
+    </div>
+    <footer>
+      <${CopyCommand} text=${command('consume', [topic], { partition, from: `offset:${offset}`, count: 1, output: 'json' })} />
+      <${Button} onClick=${() => copy(location.href, 'Link')}>Copy link<//>
+      <${Button} refusal=${refusal ?? obstacle} onClick=${again}>Produce again<//>
+    </footer>
+  <//>`;
+}

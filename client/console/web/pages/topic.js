@@ -1,0 +1,115 @@
+// One topic: its charts, and the tabs for its messages, partitions, groups, settings and ACLs.
+
+import { command } from '../command.js';
+import {
+  Action, Banner, Card, PageHead, Pending, Stats, Tabs, badge, chosenTab, known, name, prose, state, useRefusal,
+} from '../components/basics.js';
+import { CHARTS, Charts } from '../components/chart.js';
+import { PagedTable, Table } from '../components/table.js';
+import { VerifyReplicas } from '../components/verify.js';
+import { bytes, count, duration, plural } from '../format.js';
+import { html } from '../html.js';
+import { usePoll } from '../poll.js';
+import { href, route } from '../router.js';
+import { AclTable } from './acls.js';
+import { GroupTable } from './groups.js';
+import { Messages } from './messages.js';
+import { ProduceRecord } from './produce.js';
+import { AddPartitions, DeleteRecords, DeleteTopic, EditSetting, EraseKey } from './topic-dialogs.js';
+import { isCompacted, replicaState } from './topics.js';
+
+const TABS = { messages: 'Messages', partitions: 'Partitions', groups: 'Consumer groups', settings: 'Settings', acls: 'ACLs' };
+
+/** @typedef {{ topic: Topic, refusal: (operation: string) => Maybe<string> }} TabProps */
+
+/** @param {PartitionRow} row */
+function replicas({ voters, learners, in_sync: inSync, offline }) {
+  /** @param {number} node */
+  const replica = (node) => {
+    if (offline.includes(node)) return state('critical', `${node} offline`);
+    return inSync.includes(node) ? state('healthy', html`${node}<span class="unseen">in sync</span>`) : state('warning', `${node} behind`);
+  };
+  return html`<span class="spaced">${[...voters, ...learners].toSorted((one, other) => one - other).map(replica)}</span>`;
+}
+
+/** @param {TabProps} props */
+function Partitions({ topic, refusal }) {
+  const clusterRefusal = useRefusal('cluster');
+  /** @type {import('../components/table.js').Column<PartitionRow>[]} */
+  const columns = [
+    { label: 'Partition', cell: (it) => html`<a href=${href('topic', { name: topic.name, partition: it.partition })}>Partition ${it.partition}</a>` },
+    { label: 'Leader', cell: (it) => (it.leader == null || it.log_end == null ? known(null) : `Node ${it.leader}`) },
+    { label: 'Replicas', kind: 'wide', cell: replicas },
+    { label: 'Shard', kind: 'number', cell: (it) => known(it.shard) },
+    { label: 'First offset', kind: 'number', cell: (it) => known(it.log_start) },
+    { label: 'Next offset', kind: 'number', cell: (it) => known(it.log_end) },
+    { label: 'Size', kind: 'number', cell: (it) => known(it.bytes, bytes) },
+  ];
+  const tools = html`<a href=${href('nodes', { topic: topic.name })}>Show on the map</a>
+    <${Action} refusal=${clusterRefusal('alter')} dialog=${html`<${VerifyReplicas} topic=${topic.name} />`}>Verify replicas<//>
+    <${Action} refusal=${refusal('alter')} dialog=${html`<${AddPartitions} topic=${topic} />`}>Add partitions<//>`;
+  return html`<${Card} title=${plural(topic.total, 'partition')} tools=${tools}>
+    <${PagedTable} label="Partitions" polled=${{ data: topic }} columns=${columns} id=${(/** @type {PartitionRow} */ row) => row.partition} />
+  <//>`;
+}
+
+/** @param {Setting} setting */
+function settingValue({ key, value }) {
+  const number = Number(value);
+  const format = key.endsWith('.ms') ? duration : key.endsWith('.bytes') ? bytes : null;
+  const isReadable = format && number >= 1000 && Number.isSafeInteger(number);
+  return html`${value ? html`<code>${name(value)}</code>` : html`<span class="muted">empty</span>`}${isReadable && html` <span class="muted">${format(number)}</span>`}`;
+}
+
+/** @param {TabProps} props */
+function TopicSettings({ topic, refusal }) {
+  /** @type {import('../poll.js').Polled<Settings>} */
+  const { data, error } = usePoll('topic/settings', { topic: topic.name });
+  /** @type {import('../components/table.js').Column<Setting>[]} */
+  const columns = [
+    { label: 'Setting', kind: 'wide', cell: (it) => html`<b>${it.key}</b>${it.is_set && badge('changed')}<small>${prose(it.help)}</small>` },
+    { label: 'Value', cell: settingValue },
+    {
+      label: 'Actions', kind: 'actions',
+      cell: (it) => !it.read_only && html`<${Action} label="Edit ${it.key}" refusal=${refusal('alter-configs')}
+        dialog=${html`<${EditSetting} topic=${topic.name} setting=${it} version=${data?.version} />`}>Edit<//>`,
+    },
+  ];
+  const deletion = { kind: 'danger', refusal: refusal('delete') };
+  const tools = html`${isCompacted(topic.cleanup_policy) && html`<${Action} ...${deletion} dialog=${html`<${EraseKey} topic=${topic.name} />`}>Erase key<//>`}
+    <${Action} ...${deletion} dialog=${html`<${DeleteRecords} topic=${topic} />`}>Delete records<//>
+    <${Action} ...${deletion} dialog=${html`<${DeleteTopic} topic=${topic} />`}>Delete topic<//>`;
+  const rows = data?.settings.toSorted((one, other) => Number(other.is_set) - Number(one.is_set));
+  return html`<${Card} title="Settings" tools=${tools}>
+    ${rows ? html`<${Table} label="Settings" columns=${columns} rows=${rows} id=${(/** @type {Setting} */ row) => row.key} />` : html`<${Pending} error=${error} />`}
+  <//>`;
+}
+
+/** @param {{ subject: string }} props */
+export default function TopicPage({ subject }) {
+  const tab = chosenTab(TABS);
+  /** @type {import('../poll.js').Polled<Topic>} */
+  const { data: topic, error } = usePoll('topic/describe', { topic: subject, skip: tab === 'partitions' ? route().params.skip : null });
+  const refusal = useRefusal('topic', subject);
+  const compacted = isCompacted(topic?.cleanup_policy ?? null);
+  const beside = topic && html`${replicaState(topic.totals)}${compacted && badge('compacted')}`;
+  const head = html`<${PageHead} title=${name(subject)} above=${['topics', 'Topics']} beside=${beside} command=${command('topic describe', [subject])}>
+    ${topic && html`<${Action} kind="primary" refusal=${refusal('write')} dialog=${html`<${ProduceRecord} topic=${subject} />`}>Produce record<//>`}
+  <//>`;
+  if (!topic) return html`${head}<${Pending} error=${error} />`;
+  return html`${head}
+    ${topic.problems.map(([what, message]) => html`<${Banner} tone="warning"><b>${name(what)}:</b> ${prose(message)}<//>`)}
+    <${Tabs} tabs=${TABS} />
+    ${tab === 'messages' && html`<${Messages} topic=${topic} refusal=${refusal} />`}
+    ${tab === 'partitions' && html`<${Stats} items=${[
+      ['Records', known(topic.totals.records, count, compacted ? '≤' : '')],
+      ['Size of one replica', known(topic.totals.bytes, bytes)],
+      ['Partitions', count(topic.total)],
+      ['Replication factor', count(topic.replication)],
+    ]} />`}
+    ${['partitions', 'groups'].includes(tab) && html`<${Charts} topic=${subject} kinds=${[CHARTS.bytes, CHARTS.records, CHARTS.lag]} />`}
+    ${tab === 'partitions' && html`<${Partitions} topic=${topic} refusal=${refusal} />`}
+    ${tab === 'groups' && html`<${GroupTable} topic=${subject} />`}
+    ${tab === 'settings' && html`<${TopicSettings} topic=${topic} refusal=${refusal} />`}
+    ${tab === 'acls' && html`<${AclTable} topic=${subject} />`}`;
+}

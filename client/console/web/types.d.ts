@@ -1,0 +1,116 @@
+// The answers of api/v1, as far as the pages read them. Unknown is null.
+
+type View = import('preact').ComponentChildren;
+type Maybe<T> = T | null;
+type Params = Record<string, string | number | null | undefined>;
+type Tone = 'healthy' | 'warning' | 'critical' | 'unknown' | 'note';
+type Spark = Maybe<Maybe<number>[]>;
+
+interface Failure { code: string; class: string; message: string; advice: string }
+interface Page<Row> { total: number; rows: Row[] }
+
+interface ConsoleInfo {
+  login: 'none' | 'password' | 'token'; logged_in: boolean; label: string; read_only?: boolean;
+  show_records?: boolean; masks?: boolean; bootstrap?: string; version?: string;
+}
+interface Rights { principal: string; mode: string; denied: string[] }
+
+interface Problem { severity: Tone; subject: string; message: string; group?: string; duration_ms?: Maybe<number> }
+interface Overview {
+  unknown: Record<string, Maybe<Failure>>; problems: Problem[]; more_problems: number;
+  nodes: Maybe<number>; nodes_alive: Maybe<number>; topics: Maybe<number>; partitions: Maybe<number>;
+  under_replicated: Maybe<number>; offline: Maybe<number>; has_records: Maybe<boolean>; groups: Maybe<number>;
+  silent_nodes: Maybe<number[]>; busiest_topics: Maybe<TopicList>; slowest_groups: Maybe<GroupList>; map: Maybe<ClusterMap>;
+}
+
+interface Series { name: string; metric: string; values: Maybe<number>[]; partial: [number, number][] }
+interface MetricHistory { start_ms: number; step_ms: number; series: Series[]; silent_nodes: number[] }
+interface ChartMark { time_ms: number; label: string }
+
+interface Totals { bytes: Maybe<number>; records: Maybe<number>; under_replicated: number; offline: number }
+interface TopicRow {
+  name: string; partitions: number; replication: number; totals: Maybe<Totals>; cleanup_policy: Maybe<string>;
+  sparkline: Spark; produced_bytes: Maybe<number>; consumed_bytes: Maybe<number>;
+}
+interface TopicList extends Page<TopicRow> { rates_partial: boolean }
+interface PartitionRow {
+  partition: number; shard: Maybe<number>; leader: Maybe<number>; voters: number[]; in_sync: number[]; offline: number[];
+  learners: number[]; log_start: Maybe<number>; log_end: Maybe<number>; bytes: Maybe<number>;
+}
+interface Topic extends Page<PartitionRow> {
+  name: string; cleanup_policy: Maybe<string>; totals: Totals; replication: number; shards: number[]; problems: [string, string][];
+}
+interface Setting {
+  key: string; value: Maybe<string>; is_set: boolean; default: string; read_only: boolean; legal: string; unit: string; help: string;
+}
+interface Settings { version: number; settings: Setting[] }
+
+/** A key or a value. It is null if the record has none. */
+type Part = Maybe<{ text?: string; base64?: string; size?: number; truncated?: boolean; masked?: boolean; hidden?: boolean }>;
+interface LogRecord {
+  partition: number; offset: number; timestamp: string; key: Part; value: Part;
+  headers: { key: Part; value: Part }[]; header_count: number;
+}
+interface SearchLine {
+  record?: LogRecord; problem?: { partition: number; message: string }; error?: Failure; cursor?: number[][];
+  progress?: { read: number; total: number; bytes: number }; tail?: { read: number; skipped: number; silent_partitions: number };
+}
+
+interface LagSum {
+  lag: Maybe<number>; lag_ms: Maybe<number>; loss_in_ms: Maybe<number>; lost_records: number; partitions: number;
+  unknown_partitions: number; held: boolean;
+}
+interface GroupRow {
+  name: string; state: string; members: number; sum: Maybe<LagSum>; type: Maybe<string>; client_assigned: Maybe<boolean>;
+  compacted: boolean; sparkline: Spark;
+}
+interface GroupList extends Page<GroupRow> { silent_nodes: number[] }
+interface Group {
+  name: string; state: string; generation: number; assignor: string; coordinator: Maybe<number>; members: number;
+  expires_time_ms: Maybe<number>; type: string; client_assigned: boolean; assigning_member: Maybe<string>;
+  sum: Maybe<LagSum>; topics: string[]; compacted_topics: string[];
+}
+interface LagRow {
+  topic: string; partition: number; member: Maybe<string>; client_id: Maybe<string>; committed: Maybe<number>;
+  log_start: Maybe<number>; log_end: Maybe<number>; lag: Maybe<number>; lag_ms: Maybe<number>; loss_in_ms: Maybe<number>;
+  lost_records: number; held: boolean;
+}
+interface MemberRow {
+  member: string; instance: Maybe<string>; client_id: string; address: string; protocol: Maybe<string>; assigns: boolean;
+  away: boolean; silent_ms: Maybe<number>; partitions: number; named_partitions: string[]; revoking: number;
+}
+interface Round { time_ms: number; generation: number; triggers: { text: string }[]; took_ms: Maybe<number>; held_up_by: Maybe<string> }
+interface Explanation {
+  summary: string; rounds: Round[]; moved_counts: number[]; earlier_rounds: number;
+  findings: { gravity: string; text: string; advice: string }[];
+}
+interface OffsetChange {
+  sequence: number; time_ms: number; topic: string; partition: number; before: Maybe<number>; after: Maybe<number>;
+  kind: string; principal: Maybe<string>; client_id: Maybe<string>; note: string; count: number;
+}
+interface OffsetMove {
+  topic: string; partition: number; before: Maybe<number>; after: Maybe<number>; replayed: number; skipped: number;
+  adjusted: Maybe<string>; error: Maybe<string>;
+}
+interface ResetResult { moves: OffsetMove[]; members: number; generation: number; time_ms: Maybe<number> }
+
+interface ClusterNode {
+  node_id: number; address: Maybe<string>; rack: string; phase: string; alive: boolean; may_return: boolean; shards: number;
+  led_shards: number; bytes: Maybe<number>; free_bytes: Maybe<number>; write_rate: Maybe<number>; must_run_because: Maybe<string>;
+}
+interface Shard {
+  shard: number; leader: Maybe<number>; voters: number[]; in_sync: number[]; offline: number[]; partitions: number; bytes: Maybe<number>;
+}
+interface Move {
+  id: Maybe<number>; shard: number; from: number[]; to: number[]; reason: string; step: string; bytes: number;
+  copied_bytes: number; bytes_per_second: Maybe<number>; time_left_ms: number;
+}
+interface ClusterMap {
+  nodes: ClusterNode[]; shards: Maybe<Shard[]>; moves: Move[]; move_count: number; time_left_ms: number; paused: boolean;
+  obstacles: string[]; versions?: Record<number, string>; cluster_id?: Maybe<string>;
+}
+interface RemovalTarget { node_id: number; replicas: number; bytes: number; bytes_after: Maybe<number>; free_after: Maybe<number> }
+
+interface Acl { principal: string; denies: boolean; operation: string; resource: string; name: string; prefixed: boolean }
+interface UserRow { name: string; has_password: boolean; acl_count: number; acls: Acl[] }
+interface AccessChanged { unconfirmed_nodes: number[] }

@@ -1,0 +1,56 @@
+//! `topic delete-records`: raises the start of partitions' logs.
+
+use clap::Args;
+use serde_json::json;
+
+use super::Context;
+use super::exit::{EXIT_CODES, Exit, Failure};
+use crate::admin::{Admin, DeleteRecordsBefore};
+
+#[derive(Debug, Clone, Args)]
+#[command(after_help = EXIT_CODES)]
+pub struct DeleteRecordsArguments {
+    #[arg(value_name = "TOPIC")]
+    topic: String,
+    /// The first offset that stays, or end for none
+    #[arg(long, value_name = "OFFSET", value_parser = offset_or_end)]
+    before: DeleteRecordsBefore,
+    /// Only these partitions [default: all]
+    #[arg(short, long, value_name = "N,…", value_delimiter = ',')]
+    partition: Vec<i32>,
+}
+
+fn offset_or_end(text: &str) -> Result<DeleteRecordsBefore, &'static str> {
+    match text.parse() {
+        Ok(offset @ 0..) => Ok(DeleteRecordsBefore::Offset(offset)),
+        _ if text == "end" => Ok(DeleteRecordsBefore::HighWatermark),
+        _ => Err("expected an offset from 0, or end"),
+    }
+}
+
+pub(super) async fn delete_records(
+    admin: &Admin,
+    arguments: DeleteRecordsArguments,
+    context: &mut Context<'_>,
+) -> Result<Exit, Failure> {
+    let DeleteRecordsArguments { topic, before, partition: mut partitions } = arguments;
+    let failed = |error| Failure::about_topic(&topic, &error);
+    if partitions.is_empty() {
+        let described = admin.describe_topic(&topic).await.map_err(failed)?;
+        partitions.extend(described.partitions.iter().map(|it| it.partition));
+    }
+    let asked = partitions.iter().map(|partition| ((topic.as_str(), *partition), before));
+    let (outcomes, mut failure) = (admin.delete_records(asked).await.map_err(failed)?, None);
+    for (partition, outcome) in partitions.into_iter().zip(outcomes) {
+        match outcome {
+            Ok(start) => {
+                let deleted = json!({ "topic": topic, "partition": partition, "log_start": start });
+                context.out.either(&deleted, |_| {
+                    format!("{topic}/{partition} begins at offset {start}")
+                })?;
+            }
+            Err(error) => failure = failure.or(Some(failed(error))),
+        }
+    }
+    context.finished(failure)
+}

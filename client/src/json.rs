@@ -1,0 +1,143 @@
+//! The JSON of groups that both the commands and the console give. Unknown is null, never zero.
+
+use serde::Serialize;
+
+use crate::admin::words::millis;
+use crate::admin::{GroupLag, OffsetChange, PartitionLag};
+
+/// One partition of a group.
+#[derive(Debug, Serialize)]
+pub struct PartitionRow {
+    pub(crate) topic: String,
+    pub(crate) partition: i32,
+    pub(crate) member: Option<String>,
+    pub(crate) client_id: Option<String>,
+    /// Null if nothing is committed; never omitted, because `--from-file` requires the field.
+    pub(crate) committed: Option<i64>,
+    pub(crate) log_start: Option<i64>,
+    pub(crate) log_end: Option<i64>,
+    /// Absent if unknown, like the optional figures below.
+    pub(crate) lag: Option<i64>,
+    pub(crate) lag_ms: Option<i64>,
+    pub(crate) catching_up_per_second: Option<f64>,
+    pub(crate) loss_in_ms: Option<i64>,
+    pub(crate) lost_records: i64,
+    pub(crate) held: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) error: Option<String>,
+}
+
+/// Describes a partition.
+#[must_use]
+pub fn row(lag: &PartitionLag) -> PartitionRow {
+    PartitionRow {
+        topic: lag.at.topic.to_string(),
+        partition: lag.at.partition,
+        member: lag.member_id.clone(),
+        client_id: lag.client_id.clone(),
+        committed: lag.committed,
+        log_start: lag.log_start,
+        log_end: lag.high_watermark,
+        lag: lag.records,
+        lag_ms: lag.behind.map(millis),
+        catching_up_per_second: lag.catching_up_per_second,
+        loss_in_ms: lag.loss_in.map(millis),
+        lost_records: lag.lost_records,
+        held: lag.held,
+        error: lag.error.as_ref().map(ToString::to_string),
+    }
+}
+
+/// The total lag of a group.
+#[derive(Debug, Serialize)]
+pub struct Totals {
+    /// The sum over the partitions whose lag is known.
+    pub(crate) lag: i64,
+    pub(crate) lag_ms: i64,
+    pub(crate) catching_up_per_second: Option<f64>,
+    pub(crate) loss_in_ms: Option<i64>,
+    pub(crate) lost_records: i64,
+    pub(crate) unknown_partitions: usize,
+    pub(crate) measured_time_ms: i64,
+}
+
+pub(crate) fn totals(lag: &GroupLag) -> Totals {
+    Totals {
+        lag: lag.records,
+        lag_ms: millis(lag.behind),
+        catching_up_per_second: lag.catching_up_per_second(),
+        loss_in_ms: lag.loss_in().map(millis),
+        lost_records: lag.lost_records(),
+        unknown_partitions: lag.unknown(),
+        measured_time_ms: lag.measured_time_ms,
+    }
+}
+
+/// The lag of a group.
+#[derive(Debug, Serialize)]
+pub struct LagOutput {
+    pub(crate) group: String,
+    pub(crate) state: &'static str,
+    #[serde(flatten)]
+    pub(crate) totals: Totals,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) partitions: Vec<PartitionRow>,
+}
+
+/// Describes a group's lag, with or without its partitions.
+#[must_use]
+pub fn lag_output(lag: &GroupLag, partitions: bool) -> LagOutput {
+    let rows = if partitions { lag.partitions.iter().map(row).collect() } else { Vec::new() };
+    LagOutput {
+        group: lag.group.clone(),
+        state: lag.state.as_str(),
+        totals: totals(lag),
+        partitions: rows,
+    }
+}
+
+/// One change of an offset.
+#[derive(Debug, Serialize)]
+pub struct ChangeRow {
+    pub(crate) sequence: i64,
+    pub(crate) time_ms: i64,
+    pub(crate) topic: String,
+    pub(crate) partition: i32,
+    pub(crate) before: Option<i64>,
+    pub(crate) after: Option<i64>,
+    pub(crate) kind: &'static str,
+    pub(crate) cause: Option<&'static str>,
+    pub(crate) member: Option<String>,
+    pub(crate) principal: Option<String>,
+    pub(crate) client_id: Option<String>,
+    pub(crate) address: Option<String>,
+    pub(crate) generation: i32,
+    pub(crate) note: String,
+    pub(crate) count: i32,
+    pub(crate) first_time_ms: i64,
+}
+
+/// Describes a change.
+#[must_use]
+pub fn change_row(change: OffsetChange) -> ChangeRow {
+    let [principal, address] =
+        [change.actor.principal(), change.actor.network_address()].map(|it| it.map(str::to_owned));
+    ChangeRow {
+        sequence: change.sequence,
+        time_ms: change.time_ms,
+        topic: change.at.topic.to_string(),
+        partition: change.at.partition,
+        before: change.before,
+        after: change.after,
+        kind: change.kind.as_str(),
+        cause: change.cause,
+        member: change.actor.member_id,
+        client_id: change.actor.client_id,
+        principal,
+        address,
+        generation: change.generation,
+        note: change.note,
+        count: change.count,
+        first_time_ms: change.first_time_ms,
+    }
+}

@@ -1,0 +1,25 @@
+//! The rights that the history of metrics needs: to describe what it is about.
+
+use waymark_proto::failure::Failure;
+
+use super::Operation::Describe;
+use super::{Guard, Resource};
+use crate::admin::{MetricAdmin, MetricQuery, MetricSubject, NodeHistory};
+
+impl MetricAdmin for Guard {
+    fn metric_history(&self, query: &MetricQuery) -> Result<NodeHistory, Failure> {
+        for subject in &query.subjects {
+            let resource = match subject {
+                MetricSubject::Totals => Resource::CLUSTER,
+                MetricSubject::Topic(name) => Resource::topic(name),
+                MetricSubject::Group(name) => Resource::group(name),
+            };
+            self.check(Describe, resource)?;
+        }
+        let mut history = self.parts().admin.metric_history(query)?;
+        history
+            .topic_rates
+            .retain(|(name, _)| self.may(Describe, Resource::topic(name)) == Ok(true));
+        Ok(history)
+    }
+}

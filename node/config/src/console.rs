@@ -1,0 +1,116 @@
+//! Declares the settings of the web console, and says where it listens.
+
+use super::Config;
+use super::section::{Legal, OFF, any_text, either, is_address, section};
+use super::value::Value;
+
+const AUTO: &str = "auto";
+/// Where `auto` tries to listen.
+const AUTO_ADDRESS: &str = "127.0.0.1:7301";
+
+/// A switch that may be left to a rule.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd)]
+pub struct AutoSwitch(pub Option<bool>);
+
+impl Value for AutoSwitch {
+    const FORM: &'static str = "true, false or \"auto\"";
+
+    fn read(raw: &toml::Value) -> Option<Self> {
+        let is_auto = raw.as_str().is_some_and(|text| text.eq_ignore_ascii_case(AUTO));
+        if is_auto { Some(Self(None)) } else { bool::read(raw).map(|it| Self(Some(it))) }
+    }
+
+    fn show(&self) -> String {
+        self.0.map_or_else(|| AUTO.to_owned(), |it| it.to_string())
+    }
+
+    fn in_file(&self) -> String {
+        self.0.map_or_else(|| format!("{AUTO:?}"), |it| it.to_string())
+    }
+}
+
+fn address_auto_or_off() -> Legal<String> {
+    Legal {
+        words: "host:port, auto or off".to_owned(),
+        holds: Box::new(|text| [AUTO, OFF].contains(&text.as_str()) || is_address(text)),
+    }
+}
+
+fn names(words: &str, forbidden: &'static [char]) -> Legal<Vec<String>> {
+    let is_legal = move |name: &String| !name.is_empty() && !name.contains(forbidden);
+    Legal { words: words.to_owned(), holds: Box::new(move |all| all.iter().all(is_legal)) }
+}
+
+section! {
+    /// The web console, which shows the whole cluster. docs/console.md is the guide.
+    ConsoleSection = "console" {
+        /// HTTP listen address; HTTPS outside loopback, if the node has certificates. With auto,
+        /// the node tries 127.0.0.1:7301 once, and runs without a console if that is taken.
+        address: String = AUTO.to_owned(), address_auto_or_off();
+        /// Refuse every change. With auto, changes need a login, or else loopback and no `hosts`.
+        read_only: AutoSwitch = AutoSwitch(None), super::section::any_word();
+        /// Further host names under which browsers reach the console, such as a proxy's.
+        hosts: Vec<String> = Vec::new(), names("a list of host names without ports", &[':', '/', ' ', ',']);
+        /// Show and search the keys, values and headers of records.
+        show_records: bool = true, either();
+        /// JSON fields to hide from display, search and download, such as "*.iban". With a mask,
+        /// every key, value and header value that is no JSON object or array is hidden whole.
+        mask: Vec<String> = Vec::new(), names("a list of paths, such as [\"*.iban\"]", &[',']);
+        /// A name such as "production", shown in the header and in every confirmation.
+        label: String = String::new(), any_text();
+    }
+}
+
+impl ConsoleSection {
+    /// Returns whether the node runs without a console if it cannot listen.
+    #[must_use]
+    pub fn is_optional(&self) -> bool {
+        self.address == AUTO
+    }
+}
+
+impl Config {
+    /// Returns the address of the console, unless it is off. `auto` yields to every other use of
+    /// its port: those listeners open later, and would then fail.
+    #[must_use]
+    pub fn console_address(&self) -> Option<&str> {
+        if !self.console.is_optional() {
+            return Some(self.console.address.as_str()).filter(|address| *address != OFF);
+        }
+        let port = |address: &str| address.rsplit_once(':')?.1.parse::<u16>().ok();
+        let kafka = self.all_kafka_listeners();
+        let own = [&self.listen.client, &self.listen.peer, &self.metrics.address];
+        let listed = self.nodes.iter().flat_map(|it| [&it.client, &it.peer, &it.kafka]);
+        let mut used = own
+            .into_iter()
+            .chain(listed)
+            .chain(&self.cluster.seeds)
+            .chain(kafka.iter().map(|it| &it.address));
+        used.all(|address| port(address) != port(AUTO_ADDRESS)).then_some(AUTO_ADDRESS)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_automatic_console_yields_its_port_to_any_other_listener() {
+        let address = |text| Config::parse(text, []).unwrap().console_address().map(str::to_owned);
+        assert_eq!(address("").as_deref(), Some(AUTO_ADDRESS));
+        assert_eq!(address("[metrics]\naddress = '0.0.0.0:7301'"), None);
+        assert_eq!(address("[node]\nid = 2\n[cluster]\nseeds = ['127.0.0.1:7301']"), None);
+        assert_eq!(address("[console]\naddress = 'off'"), None);
+        assert_eq!(address("[console]\naddress = 'a:1'").as_deref(), Some("a:1"));
+    }
+
+    #[test]
+    fn read_only_is_a_switch_or_auto_in_a_file_and_in_a_variable() {
+        let of = |text, value: Option<&str>| {
+            let variable = value.map(|it| ("WAYMARK_CONSOLE_READ_ONLY".to_owned(), it.to_owned()));
+            Config::parse(text, variable).unwrap().console.read_only.0
+        };
+        assert_eq!([of("", None), of("[console]\nread_only = true", None)], [None, Some(true)]);
+        assert_eq!([of("", Some("false")), of("", Some("auto"))], [Some(false), None]);
+    }
+}

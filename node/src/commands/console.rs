@@ -1,0 +1,154 @@
+//! Starts the web console: beside a node, or as `waymark console` for any cluster.
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::{ArgMatches, Command};
+use serde_json::json;
+use waymark_client::cli::{Exit, HostCommand, OutputFormat};
+use waymark_console::{Console, ConsoleError, ConsoleOptions, Credentials};
+use waymark_node::config::{AuthMode, Config, TlsUse, reached_from_here};
+
+use super::{CommandFailure, process, run_async};
+
+/// Serve the web console for a cluster, until Ctrl-C.
+///
+/// With a certificate, a password or a token in its settings, the console acts with those, and its
+/// address admits one browser. With TLS and none of them, each user logs in.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ConsoleArguments {
+    /// Address to listen at [default: 127.0.0.1:7301, or a free port].
+    #[arg(long, value_name = "HOST:PORT")]
+    listen: Option<String>,
+    /// Refuse every change. Without a login, that is the default outside loopback or with --host.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    read_only: Option<bool>,
+    /// A further host name under which browsers reach the console, such as a proxy's.
+    #[arg(long = "host", value_name = "NAME")]
+    hosts: Vec<String>,
+    /// Hide keys, values and headers, and allow no search.
+    #[arg(long)]
+    hide_records: bool,
+    /// A JSON field to hide, such as '*.iban'; what is no JSON is then hidden whole.
+    #[arg(long, value_name = "PATH")]
+    mask: Vec<String>,
+    /// A name such as production, shown in the header and in every confirmation.
+    #[arg(long, value_name = "TEXT")]
+    label: Option<String>,
+    /// Directory with tls.crt and tls.key, for HTTPS outside loopback.
+    #[arg(long, value_name = "DIR")]
+    tls_dir: Option<PathBuf>,
+    /// Serve the pages from this directory, to edit them without a build.
+    #[arg(long, value_name = "DIR")]
+    web_dir: Option<PathBuf>,
+}
+
+/// Gives the command the options that all client commands share.
+pub(super) fn added_to(grammar: Command) -> Command {
+    grammar.mut_subcommand("console", |command| HostCommand::with_shared_options(&command))
+}
+
+pub(super) fn run(
+    arguments: ConsoleArguments,
+    matches: &ArgMatches,
+) -> Result<ExitCode, CommandFailure> {
+    let (output, client) = HostCommand::settings(matches);
+    if let Err(error) = waymark_client::ClientConfig::from_map(client.iter().cloned()) {
+        print_note!("error: setting {error}");
+        return Ok(Exit::Unusable.into());
+    }
+    let mut options = ConsoleOptions::default();
+    options.client = client;
+    let has = |key| options.client_setting(key).is_some();
+    let has_tls = options
+        .client_setting("security.protocol")
+        .is_some_and(|it| !it.eq_ignore_ascii_case("PLAINTEXT"));
+    let has_login = options
+        .client_setting("security.protocol")
+        .is_some_and(|it| it.eq_ignore_ascii_case("SASL_SSL"));
+    options.credentials = match has_tls {
+        true if has_login || has("ssl.certificate.location") => Credentials::Own,
+        true => Credentials::Passwords,
+        false => Credentials::None,
+    };
+    options.address = arguments.listen.clone().unwrap_or_else(|| "127.0.0.1:7301".to_owned());
+    (options.read_only, options.hosts, options.mask) =
+        (arguments.read_only, arguments.hosts, arguments.mask);
+    (options.hides_records, options.label) =
+        (arguments.hide_records, arguments.label.unwrap_or_default());
+    (options.certificate_dir, options.web_dir) = (arguments.tls_dir, arguments.web_dir);
+    let started = match Console::start(options.clone()) {
+        Err(ConsoleError::Listen(_)) if arguments.listen.is_none() => {
+            "127.0.0.1:0".clone_into(&mut options.address);
+            Console::start(options.clone())
+        }
+        started => started,
+    };
+    let console = started.map_err(|error| {
+        CommandFailure::because(format!("no console at {}", options.address), error)
+    })?;
+    run_async(1, async {
+        let asked_to_stop = process::asked_to_stop()?;
+        match output {
+            OutputFormat::Json => {
+                print_line!("{}", json!({ "event": "ready", "console": console.url() }))
+            }
+            OutputFormat::Text => print_line!("Console: {}\nCtrl-C stops it.", console.url()),
+        }
+        asked_to_stop.await;
+        Ok(ExitCode::SUCCESS)
+    })
+}
+
+/// Starts a node's console. Only one that the node has asked for by its address can stop it.
+pub(super) fn start_beside(config: &Config) -> Result<(), CommandFailure> {
+    let Some(address) = config.console_address() else { return Ok(()) };
+    match Console::start(options_of(config, address)) {
+        Ok(console) => tracing::info!(url = console.url(), "the console listens"),
+        Err(error) if config.console.is_optional() => {
+            tracing::info!(address, %error, "this node runs without a console; set console.address to give it one");
+        }
+        Err(error) => {
+            return Err(CommandFailure::because(format!("console.address = {address:?}"), error));
+        }
+    }
+    Ok(())
+}
+
+fn options_of(config: &Config, address: &str) -> ConsoleOptions {
+    let (tls, section, nodes) = (&config.tls, &config.console, config.listed_nodes());
+    let bootstrap: Vec<String> = nodes.iter().map(|it| reached_from_here(&it.client)).collect();
+    let mut options = ConsoleOptions::default();
+    options.client.push(("bootstrap.servers".to_owned(), bootstrap.join(",")));
+    let shown_dir =
+        [&tls.public_dir, &tls.dir].into_iter().find(|dir| !dir.is_empty()).map(PathBuf::from);
+    let client_tls = tls.in_effect(tls.client);
+    if client_tls != TlsUse::Off {
+        let takes_anybody = client_tls == TlsUse::Optional || tls.allow_anonymous;
+        let needs_login = config.auth.mode != AuthMode::Open || !takes_anybody;
+        options.credentials = if needs_login { Credentials::Passwords } else { Credentials::None };
+        if needs_login || client_tls == TlsUse::Required {
+            options.client.push(("security.protocol".to_owned(), "SSL".to_owned()));
+            options.client.extend(
+                ca_file(config).map(|it| ("ssl.ca.location".to_owned(), it.display().to_string())),
+            );
+        }
+    }
+    let hosts = nodes.iter().filter_map(|it| Some(it.client.rsplit_once(':')?.0.to_owned()));
+    (options.address, options.node_hosts, options.certificate_dir) =
+        (address.to_owned(), hosts.collect(), shown_dir);
+    (options.read_only, options.hosts, options.mask) =
+        (section.read_only.0, section.hosts.clone(), section.mask.clone());
+    (options.hides_records, options.label) = (!section.show_records, section.label.clone());
+    options
+}
+
+/// Returns the CAs of the certificate that clients see; `None` stands for those of the system.
+fn ca_file(config: &Config) -> Option<PathBuf> {
+    let tls = &config.tls;
+    match (tls.public_dir.as_str(), tls.ca_file.as_str()) {
+        ("", "") => Some(Path::new(&tls.dir).join("ca.crt")),
+        ("", file) => Some(file.into()),
+        (public, _) => Some(Path::new(public).join("ca.crt")).filter(|file| file.exists()),
+    }
+}
