@@ -4,6 +4,7 @@
 #   docker compose --file deploy/compose.secure.yaml run --rm admin user add billing
 # Kafka's clients connect to localhost:9092 with SASL_SSL, and trust this file:
 #   docker compose --file deploy/compose.secure.yaml cp waymark-1:/etc/waymark/tls/ca.crt .
+# The console is at https://localhost:7301, with the same CA. It takes the users who have a password.
 # The metrics stay in plaintext, because Prometheus and the dashboard show them without a login anyway.
 
 # A project of its own, so that compose.yaml never serves these data to everybody.

@@ -1,4 +1,4 @@
-# Three nodes, Prometheus at http://localhost:9090 and a dashboard at http://localhost:3000:
+# Three nodes, the console at http://localhost:7301, Prometheus at http://localhost:9090 and a dashboard at http://localhost:3000:
 #   docker compose --file deploy/compose.yaml up --detach
 # Commands run in a node's container, where every address is known:
 #   docker compose --file deploy/compose.yaml exec waymark-1 waymark cluster health
@@ -47,7 +47,10 @@ services:
       WAYMARK_NODE_ID: "1"
       WAYMARK_LISTEN_CLIENT: 0.0.0.0:7001
       WAYMARK_LISTEN_KAFKA: 0.0.0.0:9092
-    ports: ["127.0.0.1:7001:7001", "127.0.0.1:9092:19092"]
+      WAYMARK_CONSOLE_ADDRESS: 0.0.0.0:7301
+      # The port is published on this machine's loopback only, which the node cannot know.
+      WAYMARK_CONSOLE_READ_ONLY: "false"
+    ports: ["127.0.0.1:7001:7001", "127.0.0.1:7301:7301", "127.0.0.1:9092:19092"]
     volumes: ["waymark-1:/data"]
 
   waymark-2:

@@ -10,8 +10,10 @@ namespaces, and says so where they cannot be had.
 import base64
 import concurrent.futures
 import ctypes
+import http.client
 import io
 import itertools
+import json
 import os
 import pathlib
 import re
@@ -88,6 +90,8 @@ class Host:
         self.is_local = False
         # A further Kafka port, and the name and port at which clients outside reach it.
         self.published = None
+        # The port that its deployment publishes for the console.
+        self.console_port = None
         # The groups that its user has joined.
         self.groups = []
         self.network = network
@@ -223,6 +227,19 @@ def check_kafka_addresses(title, hosts):
     print(f"{title}: Kafka's clients reach every node at its advertised address")
 
 
+def ask_console(connection: http.client.HTTPConnection, route: str, body: dict | None = None, cookie: str = "") -> http.client.HTTPResponse:
+    headers = {"Content-Type": "application/json", "Cookie": cookie}
+    connection.request("GET" if body is None else "POST", f"/api/v1/{route}", body and json.dumps(body), headers)
+    return connection.getresponse()
+
+
+def check_console(title: str, host: Host) -> None:
+    connection = http.client.HTTPConnection(host.address, host.console_port, PATIENCE)
+    assert not json.load(ask_console(connection, "console"))["read_only"]
+    assert b'"name":"t"' in ask_console(connection, "topic/list").read()
+    print(f"{title}: the published console shows the topics, and takes changes")
+
+
 def serve_and_restart(title, network, hosts, command, is_ready, which):
     """A cluster that is formed though names come late, serves, and goes on while each of its nodes restarts."""
     for host in hosts:
@@ -247,6 +264,8 @@ def serve_and_restart(title, network, hosts, command, is_ready, which):
     read = last.said("waymark", "consume", "t", "-e").split()
     assert sorted(read) == ["1", "2", "3"], read
     check_kafka_addresses(title, hosts)
+    if first.console_port:
+        check_console(title, first)
     for host in hosts:
         # The hook would wait minutes for the nodes that have already stopped for good.
         host.before_stop = None
@@ -285,6 +304,7 @@ def compose(program):
         _address, outer, inner = service["ports"][-1].split(":")
         host.published = int(inner), ("localhost", int(outer))
         probes[host] = service["healthcheck"]["test"][1:]
+    [hosts[0].console_port] = [int(it.split(":")[2]) for it in services["waymark-1"]["ports"] if it.startswith(f"{LOOPBACK}:7301:")]
     is_ready = lambda host: host.call(probes[host]).returncode == 0
     serve_and_restart("compose.yaml", network, hosts, of_image["command"], is_ready, of_image["signal"])
 

@@ -79,6 +79,8 @@ if ! from_conda helm kubernetes-helm=3.19.0 && command -v go >/dev/null; then
 fi
 if [ -x "$helm" ]; then
     "$helm" lint --strict --quiet deploy/helm/waymark
+    said=$("$helm" template deploy/helm/waymark --kube-version 1.37 --set console.expose=true 2>&1) && said=
+    [[ $said == *"would open the console to everybody"* ]] || fail "the chart exposes a console without logins"
     deploy/kubernetes/render.sh "$helm" | diff deploy/kubernetes/waymark.yaml - ||
         fail "deploy/kubernetes/waymark.yaml is not what the chart renders: write the output of render.sh into it"
     if has openssl openssl && from_conda kube-apiserver kubernetes-server=1.34.3 etcd=3.4.16; then

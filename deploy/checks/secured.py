@@ -132,6 +132,20 @@ def check_kafka(title: str, admin: Host, listeners: list[list[Address]]) -> None
     print(f"{title}: Kafka's clients need a password, and get the addresses of the listener that they use")
 
 
+def check_console(title: str, host: Host, address: Address) -> None:
+    """The console speaks HTTPS under the name in `address`, and shows the user of check_kafka only its topic."""
+    connection = http.client.HTTPConnection(*address, PATIENCE)
+    context = ssl.create_default_context(cafile=f"{host.root}{CA}")
+    connection.sock = context.wrap_socket(socket.create_connection((host.address, address[1]), PATIENCE), server_hostname=address[0])
+    refused = processes.ask_console(connection, "topic/list")
+    assert (refused.status, b"orders" in refused.read()) == (401, False)
+    login = processes.ask_console(connection, "login", {"user": "billing", "password": PASSWORD})
+    assert (login.status, login.read()) == (200, b"{}")
+    topics = processes.ask_console(connection, "topic/list", cookie=login.headers["Set-Cookie"].split(";")[0]).read()
+    assert b"orders" in topics and b"secret" not in topics, topics
+    print(f"{title}: the console needs a login, and shows what the ACLs allow")
+
+
 def compose(program: Path, docker_compose: Path, _helm: Path) -> None:
     title, network, image = "compose.secure.yaml", Network(), processes.image()
     services = json.loads(output(docker_compose, "--file", DEPLOY / title, "--profile", "*", "config", "--format", "json"))["services"]
@@ -168,6 +182,7 @@ def compose(program: Path, docker_compose: Path, _helm: Path) -> None:
     admin.said("waymark", *services["admin"]["command"], "--wait", f"{PATIENCE}s")
     check_access(title, admin, "waymark-1:7001")
     check_kafka(title, admin, [inside, outside])
+    check_console(title, hosts[0], ("localhost", services["waymark-1"]["ports"][1]["target"]))
     [job] = yaml.safe_load((DEPLOY / "compose/prometheus.yml").read_text())["scrape_configs"]
     for target in job["static_configs"][0]["targets"]:
         assert scrape(http.client.HTTPConnection(target), {}) == 200, target
@@ -213,7 +228,7 @@ def chart(program: Path, _docker_compose: Path, helm: Path) -> None:
     outside = [("k1.example", 9094), ("k2.example", 443), ("127.0.0.3", 9094)]
     resolved = {"k1.example": "127.0.0.1", "k2.example": "127.0.0.2"}
     values = ["tls.issuerRef.name=ca", "tls.caConfigMap=cas", f"kafka.external.addresses={{{','.join(f'{a}:{b}' for a, b in outside)}}}"]
-    values.append("seeds=3")
+    values += ["seeds=3", "console.expose=true"]
     rendered = output(helm, "template", "waymark", CHART, "--kube-version", "1.37", "--values", CHART / title, "--set", ",".join(values))
     objects = processes.by_kind_and_name(yaml.safe_load_all(rendered))
     certificate = objects["Certificate", "waymark"]["spec"]
@@ -230,6 +245,8 @@ def chart(program: Path, _docker_compose: Path, helm: Path) -> None:
     check_access(title, admin, "localhost:7001")
     [port] = [it["port"] for it in objects["Service", "waymark"]["spec"]["ports"] if it["name"] != "client"]
     check_kafka(title, admin, [[(host.names[1], port) for host in hosts], outside])
+    [console] = objects["Service", "waymark-console"]["spec"]["ports"]
+    check_console(title, hosts[2], ("waymark-console.default.svc", console["targetPort"]))
 
     job = yaml.safe_load(block_of_manual("Secure Kubernetes", "yaml"))
     user = job["basic_auth"]["username"]

@@ -72,3 +72,10 @@ kafka:
     protocol: SASL_SSL  # or SSL, SASL_PLAINTEXT, PLAINTEXT
     type: LoadBalancer  # or NodePort, ClusterIP
     annotations: {}
+
+# Every pod has a web console on its loopback: `kubectl port-forward pod/RELEASE-1 7301`.
+console:
+  # Also serve it with HTTPS through the Service RELEASE-console. Needs a certificate, and auth.mode enforce.
+  expose: false
+  # Further host names under which browsers reach that Service, such as an Ingress's.
+  hosts: []

@@ -1,6 +1,6 @@
 {{- /*
-`helm upgrade --reuse-values` leaves out the values that the installed chart does not have, so tls, auth, kafka or any of their keys
-may be missing. That is why these templates write (.Values.tls).key and repeat the defaults.
+`helm upgrade --reuse-values` leaves out the values that the installed chart does not have, so tls, auth, kafka, console or any
+of their keys may be missing. That is why these templates write (.Values.tls).key and repeat the defaults.
 */}}
 
 {{- /* The Secret of the nodes' certificate. Empty if they have none. */}}
@@ -22,7 +22,13 @@ kafka-tls: 9093
 {{- end }}
 {{- end }}
 
-{{- /* The variables that follow from tls, auth and kafka. The defaults give none, so that they restart no pod. */}}
+{{- /* The names under which browsers reach an exposed console, as a JSON array. */}}
+{{- define "waymark.consoleHosts" -}}
+{{- $service := printf "%s-console.%s.svc" .Release.Name .Release.Namespace }}
+{{- concat (list $service (printf "%s.cluster.local" $service)) (.Values.console.hosts | default list) | toJson }}
+{{- end }}
+
+{{- /* The variables that follow from tls, auth, kafka and console. The defaults give none, so that they restart no pod. */}}
 {{- define "waymark.securitySettings" -}}
 {{- $listeners := list }}
 {{- if include "waymark.secretName" . }}
@@ -54,6 +60,10 @@ WAYMARK_AUTH_MODE: {{ .Values.auth.mode }}
 {{- with (.Values.auth).superUsers }}
 WAYMARK_AUTH_SUPER_USERS: {{ toJson . }}
 {{- end }}
+{{- if (.Values.console).expose }}
+WAYMARK_CONSOLE_ADDRESS: 0.0.0.0:7301
+WAYMARK_CONSOLE_HOSTS: {{ include "waymark.consoleHosts" . }}
+{{- end }}
 {{- end }}
 
 {{- /* Fails for values with which the nodes would not start, or would be less secure than the values say. */}}
@@ -69,6 +79,9 @@ WAYMARK_AUTH_SUPER_USERS: {{ toJson . }}
 {{- else if and $external.addresses (hasSuffix "SSL" ($external.protocol | default "SASL_SSL")) }}
 {{- fail (printf "kafka.external %s, or set kafka.external.protocol to one without SSL" $cure) }}
 {{- end }}
+{{- end }}
+{{- if and (.Values.console).expose (ne (toString (.Values.auth).mode) "enforce") }}
+{{- fail "console.expose would open the console to everybody: set a certificate and auth.mode=enforce, or use kubectl port-forward" }}
 {{- end }}
 {{- /* A change of the addresses restarts every pod, so a cluster that can grow may name those of later nodes. */}}
 {{- $spare := sub (len ($external.addresses | default list)) .Values.nodes }}

@@ -45,6 +45,24 @@ spec:
     - name: metrics
       port: 7201
       targetPort: metrics
+{{- if (.Values.console).expose }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-console
+  labels:
+    {{- include "waymark.labels" . | nindent 4 }}
+spec:
+  # A login lives in the memory of one pod.
+  sessionAffinity: ClientIP
+  selector:
+    {{- include "waymark.labels" . | nindent 4 }}
+  ports:
+    - name: https
+      port: 7301
+      targetPort: 7301
+{{- end }}
 {{- $external := (.Values.kafka).external | default dict }}
 {{- range $index, $address := $external.addresses }}
 {{- if lt $index (int $.Values.nodes) }}

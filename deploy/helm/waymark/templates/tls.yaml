@@ -23,6 +23,9 @@ data:
 {{- $names = append $names (printf "node-%d.%s.waymark.internal" $id $cluster) }}
 {{- $names = append $names (printf "%s-%d.%s-nodes.%s.svc" $name $id $name $namespace) }}
 {{- end }}
+{{- if ($.Values.console).expose }}
+{{- $names = concat $names (include "waymark.consoleHosts" $ | fromJsonArray) }}
+{{- end }}
 {{- $addresses := list "127.0.0.1" "::1" }}
 {{- range (($.Values.kafka).external).addresses }}
 {{- $host := regexReplaceAll `^\[|\]?:\d+$` . "" }}
