@@ -2,7 +2,7 @@
 # Measures a three-node cluster on this machine: real processes, real disks, every acknowledgement after a sync on a quorum.
 # bench.sh RESULTS [FOLDER]: appends lines of text and JSON to RESULTS; data goes to FOLDER (up to 25 GB, removed at the end).
 # Run nothing else meanwhile. About ten minutes after the build. ONLY=load runs one part; the others are beside and passes,
-# for compaction, security, and moves.
+# for compaction, security, moves, and console, which needs Chromium and `npm ci` in client/console.
 set -eu
 out=$(realpath "$1"); folder=${2:-$(mktemp -d)}
 cd "$(dirname "$0")/.."
@@ -41,6 +41,8 @@ client = "127.0.0.1:$((port + node - 1))"
 peer = "127.0.0.1:$((port + node + 99))"
 [metrics]
 address = "127.0.0.1:$((port + node + 199))"
+[console]
+address = "$([ "$node" = "${console_node:-}" ] && echo "127.0.0.1:$((port + 300))" || echo off)"
 [compaction]
 interval = "100 ms"
 $listed
@@ -197,7 +199,43 @@ moves() {
         say "MiB/s while a move copies:"
 }
 
-for part in ${ONLY:-load beside passes security moves}; do
+# Prints the processor time that the console's thread has used, in ms.
+console_time() {
+    local thread; thread=$(dirname "$(grep -lx console "/proc/$(cat "$folder/1.pid")"/task/*/comm)")
+    awk '{printf "%d", $1 / 1e6}' "$thread/schedstat"
+}
+
+# Reads a whole topic for a text that it does not have, and prints the last line of the answer with the time.
+search() {
+    curl --silent --json '{"topic":"searched","from":"oldest","filter":{"text":"a needle"}}' --write-out '%{time_total} s' \
+        "$1/api/v1/records/search" | tail -n 2 | tr '\n' ' ' | sed 's/"cursor":\[[^]]*\]//'
+}
+
+# Only node 1 has a console, so that the others show what it costs.
+console() {
+    local url=http://127.0.0.1:$((port + 300))
+    console_node=1 start
+    sleep 30
+    echo "$(usage)console's thread: $(console_time) ms" | say "cpu,rss after 30 s without a page:"
+    bench rate --topic searched --rate 40000 --secs 25 > /dev/null
+    for _ in 1 2 3; do search "$url" | say "search alone:"; done
+    for _ in 1 2 3; do
+        bench rate --rate 10000 --secs 10 | say "10k/s before a search"
+        touch "$folder/searching"
+        while [ -e "$folder/searching" ]; do search "$url" | say "search beside 10k/s:"; done &
+        bench rate --rate 10000 --secs 10 | say "10k/s during a search"
+        rm "$folder/searching"
+        wait $!
+    done
+    seq --format 'topic-%05g' 10000 | xargs -n 500 "$waymark" topic create --partitions 1 > /dev/null
+    seq --format '%05g' 10000 | xargs -P 8 -I N "$waymark" group reset group-N --topic topic-N --to 0 > /dev/null
+    seq 100 | "$waymark" produce topic-05000 > /dev/null
+    sleep 10
+    node client/console/tests/browser/measure.js "$url/" topic-05000 group-05000 | while read -r line; do say "page" <<< "$line"; done
+    usage | say "cpu,rss after the pages:"
+}
+
+for part in ${ONLY:-load beside passes security moves console}; do
     $part
     stop
 done
