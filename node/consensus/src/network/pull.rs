@@ -34,8 +34,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// and retries when it can.
 const PATIENCE: u32 = 3;
 
-/// Pulled data is synced after this many bytes, which bounds the progress lost in a crash.
-const SETTLE_EVERY: u64 = 32 << 20;
+/// Pulled data is synced after this many bytes. That bounds the progress lost in a crash, and the
+/// time for which a sync of the journal waits behind this one.
+const SETTLE_EVERY: u64 = 4 << 20;
 
 /// A call to install a manifest.
 pub(super) struct Job {
