@@ -1,9 +1,9 @@
-//! The JSON of groups that both the commands and the console give. Unknown is null, never zero.
+//! The JSON that both the commands and the console give. Unknown is null, never zero.
 
 use serde::Serialize;
 
 use crate::admin::words::millis;
-use crate::admin::{GroupLag, OffsetChange, PartitionLag};
+use crate::admin::{GroupLag, OffsetChange, PartitionLag, TransactionDescription};
 
 /// One partition of a group.
 #[derive(Debug, Serialize)]
@@ -139,5 +139,47 @@ pub fn change_row(change: OffsetChange) -> ChangeRow {
         note: change.note,
         count: change.count,
         first_time_ms: change.first_time_ms,
+    }
+}
+
+/// A transactional id with its latest transaction.
+#[derive(Debug, Serialize)]
+pub struct TransactionRow {
+    transactional_id: String,
+    state: &'static str,
+    number: i64,
+    aborted_by: Option<String>,
+    producer_id: i64,
+    producer_epoch: i32,
+    client_id: String,
+    address: String,
+    coordinator: i32,
+    timeout_ms: i64,
+    age_ms: Option<i64>,
+    time_left_ms: Option<i64>,
+    partitions: Vec<String>,
+    partition_count: i32,
+    groups: Vec<String>,
+}
+
+/// Describes a transactional id.
+#[must_use]
+pub fn transaction_row(it: &TransactionDescription) -> TransactionRow {
+    TransactionRow {
+        transactional_id: it.transactional_id.clone(),
+        state: it.state.as_str(),
+        number: it.number,
+        aborted_by: it.aborted_by.clone(),
+        producer_id: it.producer_id,
+        producer_epoch: it.producer_epoch,
+        client_id: it.client_id.clone(),
+        address: it.address.clone(),
+        coordinator: it.coordinator,
+        timeout_ms: it.timeout_ms,
+        age_ms: it.age_ms,
+        time_left_ms: it.time_left_ms(),
+        partitions: it.partitions.iter().map(ToString::to_string).collect(),
+        partition_count: it.partition_count,
+        groups: it.groups.clone(),
     }
 }

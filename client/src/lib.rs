@@ -19,12 +19,12 @@
 //! ```
 //!
 //! `produce` and `consume` in the folder `examples` are the shortest programs; others there show
-//! groups, a crash, and a database as the sink.
+//! groups, a crash, a database as the sink, and a copy that is exact although it is killed.
 //!
 //! # Layout
 //!
 //! - [`Client`] finds the cluster and keeps `metadata`; `connections` holds its channels.
-//! - [`Producer`], [`Consumer`] and [`Admin`] are made from it.
+//! - [`Producer`], [`Consumer`], [`AtomicWriter`] and [`Admin`] are made from it.
 //! - `retry` is the only place that decides to try again, by the class that every failure carries.
 //! - `config` has every key, by builder and by Kafka's names.
 //! - `rpc` and `server_error` are the only readers of generated messages.
@@ -43,6 +43,7 @@ pub mod config;
 pub mod json;
 
 mod admin;
+mod atomic_write;
 mod client;
 mod connections;
 mod consumer;
@@ -73,6 +74,9 @@ pub use admin::{
     TopicConfig, TopicDescription, TopicListing, UpgradeDescription,
 };
 pub use admin::{
+    BlockingTransaction, TransactionDescription, TransactionListings, TransactionState,
+};
+pub use admin::{
     ClientProtocol, GroupProtocols, Metric, MetricHistory, MetricSelection, MetricSeries,
     PartitionStatus, RecordsRead, TopicRates, TopicSetting, TopicSettings,
 };
@@ -81,6 +85,7 @@ pub use admin::{
     PoolLayout, ShardLayout,
 };
 pub use async_trait::async_trait;
+pub use atomic_write::{AtomicReceipt, AtomicWrite, AtomicWriter};
 pub use client::Client;
 pub use config::{
     Acks, Assignor, AutoCommit, ClientConfig, CommitAfter, Compression, ConsumerConfig,

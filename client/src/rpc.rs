@@ -177,6 +177,7 @@ pub(crate) async fn list_offsets(
     link: &NodeLink,
     partitions: &[TopicPartition],
     spec: OffsetSpec,
+    isolation: wire::Isolation,
     timeout: Duration,
 ) -> Result<Vec<ListedOffset>> {
     let (spec, time_ms) = match spec {
@@ -184,7 +185,12 @@ pub(crate) async fn list_offsets(
         OffsetSpec::Latest => (wire::OffsetSpec::Latest, None),
         OffsetSpec::AtTime(time_ms) => (wire::OffsetSpec::AtTime, Some(time_ms)),
     };
-    let query = wire::OffsetQuery { spec: spec.into(), time_ms, ..Default::default() };
+    let query = wire::OffsetQuery {
+        spec: spec.into(),
+        time_ms,
+        isolation: isolation.into(),
+        ..Default::default()
+    };
     let found = query_offsets(link, partitions, query, timeout).await?;
     let listed = found.into_iter().map(|(at, answer)| ListedOffset {
         at,
@@ -289,12 +295,13 @@ pub(crate) async fn committed(
     link: &NodeLink,
     group: &str,
     partitions: &[TopicPartition],
+    require_stable: bool,
     timeout: Duration,
 ) -> Result<Vec<GroupOffset>> {
     let request = wire::FetchOffsetsRequest {
         group_id: group.to_owned(),
         partitions: partitions.iter().map(partition_ref).collect(),
-        ..Default::default()
+        require_stable: Some(require_stable),
     };
     let call = link.call(request, timeout);
     let answer = link.answer(offset_service(link).fetch_offsets(call).await)?;

@@ -78,7 +78,8 @@ call_answers! {
     ListOffsetHistoryResponse ListOffsetsResponse ListTopicsResponse RemoveMembersResponse
     ResetOffsetsResponse TransferLeadersResponse VerifyReplicasResponse VerifyStateResponse
     DescribeCompactionResponse EraseFilesResponse EraseKeyResponse ClusterLayout
-    GetMetricHistoryResponse FetchResponse
+    GetMetricHistoryResponse FetchResponse InitWriterResponse ListTransactionsResponse
+    TransactionDescription
 }
 
 /// Reads a node's error from a failed call's trailers. Returns `None` for a transport error.

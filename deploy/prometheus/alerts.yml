@@ -114,6 +114,14 @@ groups:
           summary: "{{ $labels.instance }} cannot compact a partition"
           description: The partition grows until a pass succeeds. waymark cluster health names it, and the cause.
 
+      - alert: WaymarkTransactionOpenTooLong
+        expr: waymark_transaction_oldest_open_seconds > 900
+        labels:
+          severity: warning
+        annotations:
+          summary: "A transaction on {{ $labels.instance }} has been open for {{ $value | humanizeDuration }}"
+          description: Readers of committed records wait for it until its timeout. waymark transaction list names it, and its client.
+
       - alert: WaymarkJournalDamaged
         expr: waymark_journal_damaged_parts_total > 0
         labels:
@@ -155,7 +163,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} closes connections of Kafka's clients"
-          description: Its log says whose and why, mostly because their security.protocol is not the listener's, or they ask for transactions.
+          description: Its log says whose and why, mostly because their security.protocol is not the listener's.
 
       - alert: WaymarkCertificateExpiresSoon
         expr: waymark_tls_certificate_expiry_seconds{certificate!="ca"} - time() < 30 * 86400

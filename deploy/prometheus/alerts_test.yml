@@ -223,6 +223,16 @@ tests:
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="WaymarkCompactionFails"}', value: 1 }]
 
+  - name: a transaction ends after ten minutes, and the next one stays open
+    interval: 1m
+    input_series:
+      - { series: 'waymark_transaction_oldest_open_seconds{instance="a"}', values: '0+60x10 0+60x20' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 20m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{ labels: '{alertname="WaymarkTransactionOpenTooLong"}', value: 1 }]
+
   - name: a move stands still for a moment, and later for good
     interval: 1m
     input_series:

@@ -114,3 +114,9 @@ interface RemovalTarget { node_id: number; replicas: number; bytes: number; byte
 interface Acl { principal: string; denies: boolean; operation: string; resource: string; name: string; prefixed: boolean }
 interface UserRow { name: string; has_password: boolean; acl_count: number; acls: Acl[] }
 interface AccessChanged { unconfirmed_nodes: number[] }
+
+interface TransactionRow {
+  transactional_id: string; state: string; number: number; aborted_by: Maybe<string>; client_id: string; address: string;
+  age_ms: Maybe<number>; time_left_ms: Maybe<number>; partitions: string[]; partition_count: number; groups: string[];
+}
+interface TransactionList extends Page<TransactionRow> { silent_nodes: number[] }

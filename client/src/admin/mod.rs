@@ -8,6 +8,7 @@
 //! - `access`, `acl`: users, quotas, the history of changes, and ACLs.
 //! - `nodes` changes the nodes of the cluster; `layout` has the types that describe them.
 //! - `topic_status`, `records`, `metrics`: logs, their records and their throughput, for consoles.
+//! - `transactions` lists, describes and aborts transactions.
 //! - `backup` reads the files of a shard.
 //! - `compaction` describes compacted topics, and erases a key.
 //! - `leader_transfer` moves all leaderships off a node.
@@ -32,6 +33,7 @@ mod offsets;
 mod records;
 mod topic_status;
 mod topics;
+mod transactions;
 
 use std::time::Duration;
 
@@ -66,6 +68,9 @@ pub use model::{
 pub use nodes::ClusterChange;
 pub use records::RecordsRead;
 pub use topic_status::{PartitionStatus, TopicSetting, TopicSettings};
+pub use transactions::{
+    BlockingTransaction, TransactionDescription, TransactionListings, TransactionState,
+};
 
 use crate::client::Client;
 use crate::connections::NodeLink;

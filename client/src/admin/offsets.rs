@@ -12,7 +12,8 @@ use crate::rpc::{self, offset_service, partition_ref};
 use crate::server_error::check;
 
 impl Admin {
-    /// Looks up an offset of each partition.
+    /// Looks up an offset of each partition. A partition ends where its oldest open transaction
+    /// begins.
     ///
     /// # Errors
     /// When a partition does not exist or no node answers in time.
@@ -24,18 +25,19 @@ impl Admin {
         let partitions: Vec<TopicPartition> = partitions.into_iter().map(Into::into).collect();
         let partitions = &partitions[..];
         self.call("listing offsets", |link, timeout| async move {
-            rpc::list_offsets(&link, partitions, spec, timeout).await
+            rpc::list_offsets(&link, partitions, spec, wire::Isolation::ReadCommitted, timeout)
+                .await
         })
         .await
     }
 
-    /// Returns a group's committed offsets for all partitions.
+    /// Returns a group's committed offsets for all partitions, without waiting for transactions.
     ///
     /// # Errors
     /// When no node answers in time.
     pub async fn list_group_offsets(&self, group: &str) -> Result<Vec<GroupOffset>> {
         self.call("reading committed offsets", |link, timeout| async move {
-            rpc::committed(&link, group, &[], timeout).await
+            rpc::committed(&link, group, &[], false, timeout).await
         })
         .await
     }

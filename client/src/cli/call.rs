@@ -5,6 +5,7 @@ use clap::error::ErrorKind;
 use clap::{ArgMatches, Args, Command as Grammar, Error, FromArgMatches, Subcommand};
 
 use super::access::AccessCommand;
+use super::transaction::TransactionCommand;
 use super::{Command, GlobalOptions, profile};
 
 /// Help lists the client commands after the binary's own.
@@ -24,6 +25,14 @@ pub struct Call {
 #[non_exhaustive]
 pub struct AccessCall {
     pub(super) command: AccessCommand,
+    pub(super) global: GlobalOptions,
+}
+
+/// A command about transactions with its shared options; flatten it like [`Call`].
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct TransactionCall {
+    pub(super) command: TransactionCommand,
     pub(super) global: GlobalOptions,
 }
 
@@ -79,4 +88,5 @@ macro_rules! subcommands {
 }
 
 subcommands!(Call of Command, listed from FIRST);
+subcommands!(TransactionCall of TransactionCommand, listed from 2 * FIRST - 1);
 subcommands!(AccessCall of AccessCommand, listed from 2 * FIRST);

@@ -2,7 +2,7 @@
 //! tests. Built only with the `cli` feature. Reaches a cluster only through the crate's public API.
 //!
 //! - a file (or folder) per family of commands: `topic`, `produce`, `consume`, `offsets`, `group`,
-//!   `cluster`, `nodes`, `bench`, `access`
+//!   `cluster`, `nodes`, `bench`, `access`, `transaction`
 //! - `call` embeds a command and the shared options (`global`, `profile`) in a command line
 //! - `exit` defines exit codes, `input` is the only reader of files, `output` the only writer to
 //!   standard output
@@ -46,6 +46,7 @@ mod topic_delete_records;
 mod topic_describe;
 mod topic_erase;
 mod topic_file;
+mod transaction;
 mod upgrade;
 mod verify;
 
@@ -55,7 +56,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use tokio_util::sync::CancellationToken;
 
-pub use call::{AccessCall, Call};
+pub use call::{AccessCall, Call, TransactionCall};
 pub use exit::{EXIT_CODES, Exit, Failure};
 pub use global::{DEFAULT_BOOTSTRAP, GlobalOptions, OutputFormat};
 #[doc(hidden)]
@@ -133,6 +134,15 @@ pub fn run_access(call: AccessCall) -> ExitCode {
     let AccessCall { command, global } = call;
     run_to_end(&global, false, async |out, interrupt| {
         access::run(command, &mut Context { global: &global, out, interrupt }).await
+    })
+}
+
+/// Like [`run`], for a command about transactions.
+#[must_use]
+pub fn run_transaction(call: TransactionCall) -> ExitCode {
+    let TransactionCall { command, global } = call;
+    run_to_end(&global, false, async |out, interrupt| {
+        transaction::run(command, &mut Context { global: &global, out, interrupt }).await
     })
 }
 

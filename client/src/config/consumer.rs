@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use waymark_proto::v1::Isolation;
+
 use super::capped;
 use super::key::ConfigError;
 
@@ -153,6 +155,10 @@ impl Default for ConsumerConfig {
 }
 
 impl ConsumerConfig {
+    pub(crate) fn isolation(&self) -> Isolation {
+        if self.read_uncommitted { Isolation::ReadUncommitted } else { Isolation::ReadCommitted }
+    }
+
     /// Sets `group.id`.
     #[must_use]
     pub fn group_id(mut self, group: impl Into<String>) -> Self {

@@ -88,7 +88,7 @@ pub const CONSUMER_KEYS: &[Key<ConsumerConfig>] = &[
         name: "isolation.level",
         value_type: ValueType::Word(&["read_committed", "read_uncommitted"]),
         default: "read_committed",
-        doc: "whether records of open transactions are seen; without transactions both see the same",
+        doc: "read_uncommitted also returns the records of open and aborted transactions",
         set: |config, value| config.read_uncommitted = value.text() == "read_uncommitted",
     },
     Key {

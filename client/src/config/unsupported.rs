@@ -34,8 +34,8 @@ pub(super) const UNSUPPORTED: &[Unsupported] = &[
             "transaction.timeout.ms",
             "transaction.two.phase.commit.enable",
         ],
-        why: "transactions are not built",
-        instead: "remove the key; idempotence is on without it",
+        why: "a producer has no transactions",
+        instead: "remove the key, and write transactions with Client::atomic_writer",
     },
     Unsupported {
         names: &["heartbeat.interval.ms"],

@@ -265,7 +265,7 @@ impl Committer {
         }
     }
 
-    fn member(&self) -> Result<wire::MemberRef> {
+    pub(super) fn member(&self) -> Result<wire::MemberRef> {
         if !self.member_status.is_subscribed() {
             let member_id = self.own_id.clone();
             return Ok(wire::MemberRef { member_id, ..wire::MemberRef::default() });

@@ -4,7 +4,8 @@
 //! - `state` is shared by the caller and the tasks: positions, fetched bytes and pauses.
 //! - `driver` keeps a cursor per partition on its leader's `stream`; `decode` turns bytes into
 //!   records when asked for.
-//! - `start_offsets` finds where to begin; `commit` keeps commits in order.
+//! - `start_offsets` finds where to begin; `commit` keeps commits in order; `inputs` are the
+//!   records that an atomic write commits instead.
 //! - `membership` joins a group and assigns what its coordinator says; without it
 //!   [`Consumer::assign`] does.
 //! - `notice` defines events that are reported to the application without stopping it.
@@ -17,6 +18,7 @@ mod decode;
 mod driver;
 #[cfg(test)]
 mod fuzz;
+mod inputs;
 mod membership;
 mod membership_status;
 mod notice;
@@ -40,6 +42,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 pub use commit::CommitFuture;
 pub(crate) use commit::{first_sequence, member_id};
 pub(crate) use decode::Decoder;
+pub(crate) use inputs::Inputs;
 pub use membership::{OwnedPartition, RebalanceContext, RebalanceListener};
 pub use membership_status::GroupMetadata;
 pub use notice::Notice;

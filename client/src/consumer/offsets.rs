@@ -160,7 +160,8 @@ impl Consumer {
         partitions: impl IntoIterator<Item = P>,
     ) -> Result<BTreeMap<TopicPartition, i64>> {
         let partitions: Vec<_> = partitions.into_iter().map(Into::into).collect();
-        start_offsets::list(&self.core.client, &partitions, OffsetSpec::Earliest).await
+        start_offsets::list(&self.core.client, &self.core.config, &partitions, OffsetSpec::Earliest)
+            .await
     }
 
     /// Returns the offset after each partition's last record. The partitions need not be assigned.
@@ -172,6 +173,7 @@ impl Consumer {
         partitions: impl IntoIterator<Item = P>,
     ) -> Result<BTreeMap<TopicPartition, i64>> {
         let partitions: Vec<_> = partitions.into_iter().map(Into::into).collect();
-        start_offsets::list(&self.core.client, &partitions, OffsetSpec::Latest).await
+        start_offsets::list(&self.core.client, &self.core.config, &partitions, OffsetSpec::Latest)
+            .await
     }
 }

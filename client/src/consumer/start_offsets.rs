@@ -52,9 +52,11 @@ pub(super) async fn resolve(
     }
     match start {
         StartAt::Offset(offset) => Ok(partitions.iter().map(|at| (at.clone(), offset)).collect()),
-        StartAt::Beginning => list(client, partitions, OffsetSpec::Earliest).await,
-        StartAt::End => list(client, partitions, OffsetSpec::Latest).await,
-        StartAt::Time(time_ms) => list(client, partitions, OffsetSpec::AtTime(time_ms)).await,
+        StartAt::Beginning => list(client, config, partitions, OffsetSpec::Earliest).await,
+        StartAt::End => list(client, config, partitions, OffsetSpec::Latest).await,
+        StartAt::Time(time_ms) => {
+            list(client, config, partitions, OffsetSpec::AtTime(time_ms)).await
+        }
         StartAt::Committed => from_committed(client, config, partitions).await,
     }
 }
@@ -85,7 +87,7 @@ pub(super) async fn by_policy(
     partitions: &[TopicPartition],
 ) -> Result<BTreeMap<TopicPartition, Result<i64>>> {
     let found = match config.auto_offset_reset {
-        OffsetReset::Earliest => list(client, partitions, OffsetSpec::Earliest).await?,
+        OffsetReset::Earliest => list(client, config, partitions, OffsetSpec::Earliest).await?,
         OffsetReset::Latest => latest(client, config, partitions).await?,
         OffsetReset::None => {
             let reason: Arc<str> = match &config.group_id {
@@ -109,7 +111,7 @@ async fn latest(
     config: &ConsumerConfig,
     partitions: &[TopicPartition],
 ) -> Result<BTreeMap<TopicPartition, i64>> {
-    let mut starts = list(client, partitions, OffsetSpec::Latest).await?;
+    let mut starts = list(client, config, partitions, OffsetSpec::Latest).await?;
     let Some(group) = &config.group_id else { return Ok(starts) };
     let written = |at: &&TopicPartition| starts.get(at).is_some_and(|end| *end > 0);
     let written: Vec<TopicPartition> = partitions.iter().filter(written).cloned().collect();
@@ -142,7 +144,7 @@ async fn latest(
 
 /// Whether a group has committed any offset. Consumers of named partitions do so without a member.
 async fn has_offsets(client: &Client, group: &str) -> Result<bool> {
-    Ok(!committed(client, group, &[]).await?.is_empty())
+    Ok(!client.admin().list_group_offsets(group).await?.is_empty())
 }
 
 /// Looks up each partition's first record, in offset order, at or after a time, if there is one.
@@ -173,15 +175,22 @@ pub(super) async fn at_times(
 /// Looks up offsets. Falls back to the end offset if no record is as recent as the given time.
 pub(super) async fn list(
     client: &Client,
+    config: &ConsumerConfig,
     partitions: &[TopicPartition],
     spec: OffsetSpec,
 ) -> Result<BTreeMap<TopicPartition, i64>> {
+    let look_up = |partitions: Vec<TopicPartition>, spec| {
+        client.call("listing offsets", Repeat::Harmless, move |link, timeout| {
+            let partitions = partitions.clone();
+            async move { rpc::list_offsets(&link, &partitions, spec, config.isolation(), timeout).await }
+        })
+    };
     let mut found = BTreeMap::new();
     if partitions.is_empty() {
         return Ok(found);
     }
     let mut none = Vec::new();
-    for answer in client.admin().list_offsets(partitions.to_vec(), spec).await? {
+    for answer in look_up(partitions.to_vec(), spec).await? {
         match answer.offset {
             Some(offset) => drop(found.insert(answer.at, offset)),
             None => none.push(answer.at),
@@ -190,7 +199,7 @@ pub(super) async fn list(
     if !none.is_empty() {
         none.sort();
         none.dedup();
-        let ends = client.admin().list_offsets(none, OffsetSpec::Latest).await?;
+        let ends = look_up(none, OffsetSpec::Latest).await?;
         found.extend(ends.into_iter().map(|end| (end.at, end.offset.unwrap_or(0))));
     }
     Ok(found)
@@ -204,7 +213,7 @@ pub(super) async fn committed(
 ) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>> {
     let all = client
         .call("reading committed offsets", Repeat::Harmless, |link, timeout| async move {
-            rpc::committed(&link, group, partitions, timeout).await
+            rpc::committed(&link, group, partitions, true, timeout).await
         })
         .await?;
     Ok(all.into_iter().map(|committed| (committed.at, committed.position)).collect())

@@ -31,11 +31,6 @@ pub(super) fn first_control(
     client: &ClientConfig,
     credit: i64,
 ) -> wire::FetchControl {
-    let isolation = if config.read_uncommitted {
-        wire::Isolation::ReadUncommitted
-    } else {
-        wire::Isolation::ReadCommitted
-    };
     let wait = i32::try_from(config.fetch_max_wait.as_millis()).unwrap_or(i32::MAX);
     let hard = waymark_proto::transport::MAX_MESSAGE - (64 << 10);
     wire::FetchControl {
@@ -44,7 +39,7 @@ pub(super) fn first_control(
         min_bytes: i32::try_from(config.fetch_min_bytes).unwrap_or(i32::MAX),
         max_bytes: FRAME_BYTES,
         max_message_bytes: i32::try_from(hard).unwrap_or(i32::MAX),
-        isolation: isolation.into(),
+        isolation: config.isolation().into(),
         rack: client.rack.clone().unwrap_or_default(),
         ..wire::FetchControl::default()
     }

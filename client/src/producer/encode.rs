@@ -24,6 +24,8 @@ pub(crate) struct OpenRecords {
 
 /// The minimum initial buffer capacity. Most batches of a slow partition never need more.
 const FIRST_ALLOCATION: usize = 16 << 10;
+/// Well below the usual `max.message.bytes`.
+const UNNUMBERED_BYTES: usize = 64 << 10;
 
 impl OpenRecords {
     /// Creates an empty batch sized for about `expected` bytes.
@@ -105,6 +107,25 @@ impl OpenRecords {
         header.write(&mut self.buffer);
         Ok(self.buffer.freeze())
     }
+}
+
+/// Encodes the records of one partition for an atomic write, whose coordinator numbers them. Only a
+/// batch of one record is larger than [`UNNUMBERED_BYTES`].
+pub(crate) fn unnumbered_batches(
+    records: &[ProducerRecord],
+    now_ms: i64,
+) -> Result<Vec<Bytes>, String> {
+    let (mut all, mut rest) = (Vec::new(), records.iter().peekable());
+    while rest.peek().is_some() {
+        let mut open = OpenRecords::with_capacity(0);
+        while let Some(record) =
+            rest.next_if(|it| open.count == 0 || open.len() + it.cost() <= UNNUMBERED_BYTES)
+        {
+            open.append(record, record.timestamp_ms.unwrap_or(now_ms));
+        }
+        all.push(open.finish(Compression::None, ProducerIdentity::NONE, -1)?);
+    }
+    Ok(all)
 }
 
 /// Copies a batch with a new identity and sequence. Only the header and its checksum change.

@@ -29,6 +29,7 @@ use tokio_util::sync::DropGuard;
 
 pub use completion::SendFuture;
 pub use delays::Delay;
+pub(crate) use encode::unnumbered_batches;
 pub use send_error::TrySendError;
 
 use crate::client::Client;

@@ -52,6 +52,10 @@ pub const STATES_OF_ELASTICITY: &[&str] = &[
     "replica-deleted",
 ];
 
+/// States that only transactions reach.
+pub const STATES_OF_TRANSACTIONS: &[&str] =
+    &["aborted-page-read", "transaction-timed-out", "late-end-refused"];
+
 /// Records that a state was reached.
 #[macro_export]
 macro_rules! mark {

@@ -5,8 +5,8 @@ use waymark_node_base::mutants;
 use waymark_node_state::PartitionSettings;
 use waymark_node_state::batch::BatchHeader;
 use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::TopicId;
 
-use super::logs::Append;
 use super::time_limits::check_time;
 use super::{BrokerCore, batch_validation};
 
@@ -32,15 +32,16 @@ impl BrokerCore {
     /// Checks a batch's records, and returns the batch with the largest of their timestamps.
     pub(super) fn checked_records(
         &self,
-        append: Append,
+        topic: TopicId,
+        batch: Bytes,
         header: &BatchHeader,
         BatchRules { log_append_time, is_compacted, version, .. }: BatchRules,
     ) -> Result<Bytes, Failure> {
-        let times = batch_validation::check_records(&append.batch, is_compacted)?;
+        let times = batch_validation::check_records(&batch, is_compacted)?;
         if log_append_time {
-            return Ok(append.batch);
+            return Ok(batch);
         }
-        let (topic, now_ms) = (append.at.topic, self.env.clock.now_ms());
+        let now_ms = self.env.clock.now_ms();
         let checked = self.catalog(|catalog| check_time(catalog, topic, version, times, now_ms))?;
         if let Err(failure) = checked {
             if failure.code == FailureCode::InvalidTimestamp {
@@ -49,8 +50,8 @@ impl BrokerCore {
             return Err(failure);
         }
         if header.max_timestamp == times.most || mutants::planted!("header-time-is-trusted") {
-            return Ok(append.batch);
+            return Ok(batch);
         }
-        Ok(batch_validation::with_max_timestamp(&append.batch, times.most))
+        Ok(batch_validation::with_max_timestamp(&batch, times.most))
     }
 }

@@ -4,9 +4,10 @@
 use bytes::{Bytes, BytesMut};
 use waymark_node_base::mutants;
 use waymark_node_state::batch::BatchHeader;
+use waymark_node_state::transactions::ProducerIdAndEpoch;
 use waymark_proto::batch::header::{
-    CODEC_BITS, HEADER_LEN, LENGTH_EXCLUDES, LOG_APPEND_TIME, MAGIC, ReceivedBatch, checksum,
-    field, seal,
+    CODEC_BITS, HEADER_LEN, LENGTH_EXCLUDES, LOG_APPEND_TIME, MAGIC, ReceivedBatch, TRANSACTIONAL,
+    checksum, field, renumber, seal,
 };
 use waymark_proto::batch::{Timestamps, scan, scan_keyed};
 use waymark_proto::failure::{Failure, FailureCode};
@@ -34,7 +35,7 @@ fn invalid(why: &str) -> Failure {
 /// # Errors
 /// `CORRUPT_BATCH` if the bytes are damaged, `INVALID_BATCH` if the batch is intact but violates
 /// the protocol.
-pub(super) fn check(batch: &Bytes) -> Result<BatchHeader, Failure> {
+pub(super) fn check(batch: &Bytes, in_transaction: bool) -> Result<BatchHeader, Failure> {
     let length =
         batch.get(field::LENGTH).and_then(|bytes| bytes.try_into().ok()).map(u32::from_be_bytes);
     let whole = length.is_some_and(|length| length as usize + LENGTH_EXCLUDES == batch.len());
@@ -53,7 +54,7 @@ pub(super) fn check(batch: &Bytes) -> Result<BatchHeader, Failure> {
         let why = "a compression that is not known";
         return Err(failure(FailureCode::UnsupportedCompression, why));
     }
-    if attributes & !CODEC_BITS != 0 {
+    if attributes & !CODEC_BITS != if in_transaction { TRANSACTIONAL } else { 0 } {
         let why =
             "an attribute that is not legal from a producer: control, transactional, append time";
         return Err(invalid(why));
@@ -122,6 +123,14 @@ pub(super) fn with_max_timestamp(batch: &Bytes, time_ms: i64) -> Bytes {
     corrected.freeze()
 }
 
+/// Returns a copy of the batch as part of a producer's transaction.
+pub(super) fn in_transaction(batch: &Bytes, producer: ProducerIdAndEpoch, sequence: i32) -> Bytes {
+    let mut own = BytesMut::from(&batch[..]);
+    own[field::ATTRIBUTES].copy_from_slice(&(attributes(batch) | TRANSACTIONAL).to_be_bytes());
+    renumber(&mut own, producer.id, producer.epoch, sequence);
+    own.freeze()
+}
+
 /// Returns a copy of the batch with the leader's time as the timestamp of all its records.
 pub(super) fn stamp_time(batch: &Bytes, time_ms: i64) -> Bytes {
     let mut stamped = BytesMut::from(&batch[..]);
@@ -140,6 +149,10 @@ mod tests {
     use waymark_proto::batch::{Compression, PlainRecord, decode, encode};
 
     use super::*;
+
+    fn check(batch: &Bytes) -> Result<BatchHeader, Failure> {
+        super::check(batch, false)
+    }
 
     fn batch() -> Bytes {
         let value = Some(Bytes::from_static(b"v"));

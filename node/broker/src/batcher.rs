@@ -223,7 +223,7 @@ impl BrokerCore {
     fn settle(&self, owed: InFlightBatch, outcome: AppendOutcome) {
         self.release(owed.bytes);
         if let Ok(appended) = &outcome {
-            self.count_appended(owed.at.topic, owed.bytes, appended, owed.since.elapsed());
+            self.count_appended(owed.at.topic, owed.bytes, &appended.receipt, owed.since.elapsed());
         }
         // The caller may have dropped the receiver.
         let _ = owed.sender.send(outcome);
@@ -363,6 +363,7 @@ mod tests {
             expected_base_offset: None,
             batch: Bytes::from(vec![0; bytes]),
             sequence_rule: waymark_node_state::SequenceRule::Strict,
+            transaction: None,
         };
         let (sender, _) = oneshot::channel();
         let now = Instant::now();

@@ -20,7 +20,7 @@ const MOVE_PATIENCE: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Builds the failure for a full disk. Nothing has been proposed, so the caller can safely retry.
-fn storage_full(no_room: &DiskFull) -> Failure {
+pub(super) fn storage_full(no_room: &DiskFull) -> Failure {
     mark!("no-room-for-records");
     let mut failure = failure(FailureCode::StorageFull, no_room.to_string());
     failure.retry_after_ms = PAUSE_MS;

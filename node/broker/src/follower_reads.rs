@@ -8,6 +8,7 @@ use waymark_node_state::catalog::{Catalog, NodePhase};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, ReplicaId, ShardId};
 
+use super::committed_reads::nothing_at;
 use super::logs::{Batches, ReadAt};
 use super::refusal::out_of_range;
 use super::{Broker, BrokerCore};
@@ -74,14 +75,9 @@ impl Broker {
         if !(marks.log_start..=marks.high_watermark).contains(&at.offset) {
             return judges.then(|| Err(out_of_range(marks.log_start, marks.high_watermark)));
         }
-        let nothing = Batches { next_offset: at.offset, marks, ..Batches::default() };
-        if at.offset == marks.high_watermark {
-            return Some(Ok(nothing));
+        if at.offset >= marks.end_for(at.view.isolation) {
+            return Some(Ok(nothing_at(at, marks)));
         }
-        let _turn = core.reads.acquire().await;
-        let read = shard.store().read_pieces(at.at, at.offset, marks.high_watermark, at.max_bytes);
-        // The read is empty if compaction has just removed what was the last record.
-        let read = read.await.ok().filter(|read| !read.bytes.is_empty())?;
-        Some(Ok(Batches { bytes: read.bytes, next_offset: read.next_offset, ..nothing }))
+        core.read_stored(&shard, at, marks).await.ok()?.map(Ok)
     }
 }

@@ -12,6 +12,8 @@
 //! | `startup` | why a starting node cannot serve yet |
 //! | `batcher`, `window` | coalescing a shard's batches into entries; how many are in flight |
 //! | `records` | appending and reading |
+//! | `committed_reads` | what a reader gets of open and aborted transactions |
+//! | `transactions` | coordinating transactions, and writing in them |
 //! | `follower_reads`, `follower_leases` | reads in the reader's rack, and how stale they may be |
 //! | `admission` | the limit on bytes that wait for the disks |
 //! | `disk_full` | rejecting or delaying records while disks are full |
@@ -40,6 +42,7 @@ mod batch_validation;
 mod batcher;
 mod change_notifier;
 mod cluster;
+mod committed_reads;
 mod compaction;
 mod disk_full;
 mod follower_leases;
@@ -64,6 +67,7 @@ mod startup;
 mod stats;
 mod time_limits;
 mod topics;
+mod transactions;
 mod window;
 
 #[cfg(test)]
@@ -83,9 +87,11 @@ use parking_lot::Mutex;
 use producer_ids::ProducerIds;
 use read_barrier::Barriers;
 use retention_holds::RetentionHolds;
-pub use stats::{BrokerStats, Failures, QueueUsage, TopicStats};
+pub use stats::{BrokerStats, Failures, QueueUsage, TopicStats, TransactionCounts};
 use topics::Barrier;
-use waymark_node_config::{AuthSection, BrokerSection, ClusterSection, CompactionSection};
+use waymark_node_config::{
+    AuthSection, BrokerSection, ClusterSection, CompactionSection, TransactionSection,
+};
 use waymark_node_consensus::Consensus;
 use waymark_node_consensus::env::Env;
 use waymark_node_state::Feature;
@@ -103,6 +109,8 @@ pub struct BrokerOptions {
     pub auth: AuthSection,
     /// The section `[compaction]`.
     pub compaction: CompactionSection,
+    /// The section `[transaction]`.
+    pub transaction: TransactionSection,
     /// A shard whose entries take longer than this to commit sends fewer of them at a time.
     pub commit_target: Duration,
     /// `network.pull_rate`, from which the duration of a repair is estimated.
@@ -158,6 +166,7 @@ struct BrokerCore {
     follower_leases: follower_leases::FollowerLeases,
     holds: RetentionHolds,
     erasures: compaction::Erasures,
+    transaction_ages: transactions::Ages,
     stats: BrokerStats,
     sampled: Mutex<metric_history::SampledMetrics>,
 }
@@ -200,6 +209,7 @@ impl Broker {
             follower_leases: Mutex::default(),
             holds: RetentionHolds::default(),
             erasures: compaction::Erasures::default(),
+            transaction_ages: transactions::Ages::default(),
             stats: BrokerStats::default(),
             sampled: Mutex::default(),
         };
@@ -225,6 +235,7 @@ impl Broker {
             groups::run(&self.core),
             groups::measure(&self.core),
             retention_holds::run(&self.core),
+            Box::pin(transactions::run(&self.core)),
         );
     }
 }

@@ -15,6 +15,16 @@ pub fn reader_rack(name: &str) -> Option<Arc<str>> {
     (1..=MAX_ID).contains(&name.len()).then(|| name.into())
 }
 
+/// Returns the id if a producer can have it.
+///
+/// # Errors
+/// When the id is empty or too long.
+pub fn transactional_id(id: &str) -> Result<&str, Failure> {
+    let is_legal = (1..=MAX_ID).contains(&id.len());
+    let why = "a transactional id, or the name of a writer, has 1 to 1024 bytes";
+    is_legal.then_some(id).ok_or_else(|| Failure::new(FailureCode::InvalidArgument, why))
+}
+
 /// Returns the id if a group can have it.
 ///
 /// # Errors

@@ -8,6 +8,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use tokio::time::Instant;
+use waymark_node_base::mutants;
+use waymark_node_state::transactions::TransactionalWrite;
 use waymark_node_state::{PartitionView, Receipt, SequenceRule};
 use waymark_node_storage::pieces::Pieces;
 use waymark_proto::failure::Failure;
@@ -28,6 +30,9 @@ pub struct Append {
     pub batch: Bytes,
     /// The sequences that a producer without living state may begin with.
     pub sequence_rule: SequenceRule,
+    /// From [`prepare_writes`](crate::admin::TransactionAdmin::prepare_writes), for a batch of a
+    /// transaction.
+    pub transaction: Option<Arc<TransactionalWrite>>,
 }
 
 /// The acknowledgement of a batch that is durable on a quorum.
@@ -60,6 +65,27 @@ pub struct ReadAt {
     pub max_bytes: usize,
     /// The reader's rack. A follower serves only the readers of its own rack.
     pub rack: Option<Arc<str>>,
+    /// What the reader gets of transactions.
+    pub view: ReadView,
+}
+
+/// Which records of transactions count.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Isolation {
+    /// Only those of committed ones. The log ends at the last stable offset.
+    #[default]
+    Committed,
+    /// All of them.
+    Uncommitted,
+}
+
+/// What a reader gets of transactions.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ReadView {
+    /// Which records count.
+    pub isolation: Isolation,
+    /// The reader gets markers and aborted batches too, and drops them itself.
+    pub is_raw: bool,
 }
 
 /// The freshness that a read requires. Every level returns only committed records.
@@ -80,8 +106,21 @@ pub struct Watermarks {
     pub log_start: i64,
     /// The first offset that is not yet committed and applied.
     pub high_watermark: i64,
+    /// The first offset of the oldest open transaction, or else the high watermark.
+    pub last_stable_offset: i64,
     /// The partition's leader epoch.
     pub leader_epoch: i32,
+}
+
+impl Watermarks {
+    /// Returns the offset at which the log ends for a reader.
+    #[must_use]
+    pub fn end_for(self, isolation: Isolation) -> i64 {
+        match isolation {
+            Isolation::Committed if !mutants::planted!("read-past-lso") => self.last_stable_offset,
+            _ => self.high_watermark,
+        }
+    }
 }
 
 impl From<PartitionView<'_>> for Watermarks {
@@ -89,6 +128,7 @@ impl From<PartitionView<'_>> for Watermarks {
         Self {
             log_start: view.log_start,
             high_watermark: view.next_offset,
+            last_stable_offset: view.last_stable_offset,
             leader_epoch: view.leader_epoch,
         }
     }
@@ -105,6 +145,8 @@ pub struct ProducerInfo {
     pub last_sequence: i32,
     /// The append time of that record, Unix ms.
     pub last_append_ms: i64,
+    /// The first offset of its open transaction in this partition.
+    pub transaction_start: Option<i64>,
 }
 
 /// Batches below the high watermark.
@@ -118,6 +160,19 @@ pub struct Batches {
     pub marks: Watermarks,
     /// A follower in the reader's rack, if the leader served the read from another rack.
     pub preferred_replica: Option<NodeId>,
+    /// For a raw reader of committed records: the producer id of each aborted transaction in
+    /// `bytes`, with the offset of its first batch there.
+    pub aborted: Vec<(i64, i64)>,
+    /// Whether the reader has to wait at `next_offset` until a transaction ends.
+    pub is_blocked: bool,
+}
+
+impl Batches {
+    /// Returns whether the reader has all that it can get now.
+    #[must_use]
+    pub fn is_at_end(&self) -> bool {
+        self.is_blocked || self.next_offset >= self.marks.high_watermark
+    }
 }
 
 /// The pending outcome of an accepted batch.
@@ -148,8 +203,8 @@ pub trait RecordLogs: Send + Sync + Debug + 'static {
     /// no quorum follows this leader.
     async fn read(&self, at: ReadAt) -> Result<Batches, Failure>;
 
-    /// Resolves once the high watermark is above `seen`, the partition's leader has changed, or
-    /// this node may no longer serve it.
+    /// Resolves once the high watermark or the last stable offset is above `seen`, the partition's
+    /// leader has changed, or this node may no longer serve it.
     fn changed(&self, at: TopicPartition, seen: Watermarks) -> BoxFuture<'static, ()>;
 
     /// Allocates a producer id that was never issued before.

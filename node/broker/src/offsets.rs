@@ -1,12 +1,15 @@
 //! Offset operations: partition bounds, lookups by timestamp, and the committed offsets of groups.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
 use async_trait::async_trait;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use waymark_node_base::mutants;
 use waymark_node_consensus::Shard;
 use waymark_node_state::command::{CommitOffsets, LogStartRise};
 use waymark_node_state::groups::Actor;
-use waymark_node_state::{Command, Feature, Reply};
+use waymark_node_state::{Command, CommittedOffset, Feature, Reply, ShardState};
 use waymark_node_storage::shard_store::StoreError;
 use waymark_proto::batch;
 use waymark_proto::batch::header::ReceivedBatch;
@@ -16,6 +19,7 @@ use waymark_proto::ids::TopicPartition;
 use super::admin::{
     Commits, EpochEnd, FoundOffset, GroupCommit, OffsetAdmin, OffsetSpec, WantedOffsets,
 };
+use super::logs::{Isolation, Watermarks};
 use super::read_token::ReadToken;
 use super::refusal::{failure, not_open, refused, unexpected, unproposed, unread};
 use super::routing::moved_coordinator;
@@ -23,6 +27,9 @@ use super::{Broker, BrokerCore};
 
 /// Bytes of one read while scanning a segment.
 const SCAN_BYTES: usize = 1 << 20;
+/// The longest wait for pending offsets.
+const STABLE_WAIT: Duration = Duration::from_secs(1);
+const STABLE_POLL: Duration = Duration::from_millis(10);
 
 #[async_trait]
 impl OffsetAdmin for Broker {
@@ -30,6 +37,7 @@ impl OffsetAdmin for Broker {
         &self,
         at: TopicPartition,
         offset_spec: OffsetSpec,
+        isolation: Isolation,
         leader_epoch: Option<i32>,
     ) -> Result<FoundOffset, Failure> {
         let shard = self.core.serving_known(at).await?;
@@ -41,31 +49,26 @@ impl OffsetAdmin for Broker {
         let view = shard.read(|state| {
             let view = state.partition(at)?;
             let is_whole = view.log_start == 0 && view.compaction.is_none();
-            Some((
-                view.log_start,
-                view.next_offset,
-                view.leader_epoch,
-                view.max_timestamp,
-                is_whole,
-            ))
+            let oldest = view.transactions.and_then(|it| it.open().next());
+            Some((Watermarks::from(view), view.max_timestamp, is_whole, oldest.map(|it| it.1)))
         });
-        let Some((start, end, epoch, newest, is_whole)) = view else {
-            return Err(not_open());
-        };
-        self.core.check_epoch(leader_epoch, epoch)?;
+        let (marks, newest, is_whole, oldest_open) = view.ok_or_else(not_open)?;
+        let (start, end) = (marks.log_start, marks.end_for(isolation));
+        self.core.check_epoch(leader_epoch, marks.leader_epoch)?;
         let found = |offset| FoundOffset {
             offset: Some(offset),
-            timestamp_ms: None,
-            leader_epoch: Some(epoch),
+            leader_epoch: Some(marks.leader_epoch),
+            ..FoundOffset::default()
         };
+        let blocking_producer = oldest_open.filter(|_| end < marks.high_watermark);
         match offset_spec {
             OffsetSpec::Earliest => Ok(found(start)),
-            OffsetSpec::Latest => Ok(found(end)),
+            OffsetSpec::Latest => Ok(FoundOffset { blocking_producer, ..found(end) }),
             OffsetSpec::AtTime(time) => first_at(&shard, at, time, start, end).await,
             OffsetSpec::MaxTimestamp if start == end => Ok(FoundOffset::default()),
             OffsetSpec::MaxTimestamp => {
                 let record = first_at(&shard, at, newest, start, end).await?;
-                if record.offset.is_some() || is_whole {
+                if record.offset.is_some() || (is_whole && blocking_producer.is_none()) {
                     return Ok(record);
                 }
                 // The state's maximum includes deleted records.
@@ -137,29 +140,38 @@ impl OffsetAdmin for Broker {
         &self,
         group: &str,
         wanted: WantedOffsets<'_>,
+        must_be_stable: bool,
         deadline: Instant,
     ) -> Result<Vec<GroupCommit>, Failure> {
         let shard = self.core.coordinating(group)?;
         if !mutants::planted!("stale-offsets-read") {
             self.core.confirm_coordinator(&shard, deadline).await?;
         }
-        Ok(shard.read(|state| {
+        let is_wanted = |at: &TopicPartition| match wanted {
+            WantedOffsets::Of(partitions) => partitions.contains(at),
+            WantedOffsets::All | WantedOffsets::AllWithNegative => true,
+        };
+        let pending = |state: &ShardState| -> BTreeSet<_> {
+            state.pending_offsets(group).filter(|it| must_be_stable && is_wanted(&it.0)).collect()
+        };
+        // What becomes pending later is concurrent with this call, so a busy group ends the wait
+        // too.
+        let (mut waited_for, until) =
+            (shard.read(pending), deadline.min(Instant::now() + STABLE_WAIT));
+        while !waited_for.is_empty() && Instant::now() + STABLE_POLL < until {
+            sleep(STABLE_POLL).await;
+            waited_for = &waited_for & &shard.read(pending);
+        }
+        let with_negative = wanted == WantedOffsets::AllWithNegative;
+        let mut commits: BTreeMap<TopicPartition, GroupCommit> = shard.read(|state| {
             let all = state.group_commits(group);
-            let asked = all.filter(|(at, stored)| match wanted {
-                WantedOffsets::Of(partitions) => stored.is_position() && partitions.contains(at),
-                WantedOffsets::All => stored.is_position(),
-                WantedOffsets::AllWithNegative => true,
-            });
-            let reported = asked.map(|(at, stored)| GroupCommit {
-                at,
-                offset: stored.offset,
-                leader_epoch: stored.leader_epoch,
-                metadata: stored.metadata.clone(),
-                commit_time_ms: stored.commit_time_ms,
-                fencing_epoch: stored.fencing_epoch,
-            });
-            reported.collect()
-        }))
+            let asked = all.filter(|(at, it)| is_wanted(at) && (with_negative || it.is_position()));
+            asked.map(|(at, stored)| (at, group_commit(at, Some(stored)))).collect()
+        });
+        for (at, ..) in waited_for {
+            commits.entry(at).or_insert_with(|| group_commit(at, None)).is_pending = true;
+        }
+        Ok(commits.into_values().collect())
     }
 
     async fn delete_offsets(
@@ -207,6 +219,18 @@ impl BrokerCore {
     }
 }
 
+fn group_commit(at: TopicPartition, stored: Option<&CommittedOffset>) -> GroupCommit {
+    GroupCommit {
+        at,
+        offset: stored.map_or(-1, |it| it.offset),
+        leader_epoch: stored.and_then(|it| it.leader_epoch),
+        metadata: stored.and_then(|it| it.metadata.clone()),
+        commit_time_ms: stored.map_or(0, |it| it.commit_time_ms),
+        fencing_epoch: stored.and_then(|it| it.fencing_epoch),
+        is_pending: false,
+    }
+}
+
 /// Finds the first undeleted record, in offset order, with a timestamp of at least `time_ms`.
 async fn first_at(
     shard: &Shard,
@@ -221,8 +245,8 @@ async fn first_at(
         let batch = shard.store().batch_at_time(at, time_ms, from, end).await;
         let batch = batch.map_err(|error| unread(&error))?;
         let Some(batch) = batch else { return Ok(FoundOffset::default()) };
-        let epoch =
-            batch.get(12..16).and_then(|bytes| bytes.try_into().ok()).map(i32::from_be_bytes);
+        let stored = ReceivedBatch::split_from(&mut batch.clone(), false);
+        let stored = stored.map_err(|_| undecodable())?;
         let records = batch::decode(batch).map_err(|_| undecodable())?;
         let first =
             records.iter().find(|record| record.timestamp_ms >= time_ms && record.offset >= start);
@@ -230,12 +254,13 @@ async fn first_at(
             return Ok(FoundOffset {
                 offset: Some(record.offset),
                 timestamp_ms: Some(record.timestamp_ms),
-                leader_epoch: epoch,
+                leader_epoch: Some(stored.leader_epoch),
+                blocking_producer: None,
             });
         }
-        // The matching records of this batch were deleted, so continue with the next batch.
-        match records.last().filter(|last| last.offset >= from && !ends_below_start) {
-            Some(last) => from = last.offset + 1,
+        // The matching records of this batch were deleted, or it is a marker.
+        match Some(stored.last_offset()).filter(|last| *last >= from && !ends_below_start) {
+            Some(last) => from = last + 1,
             None => return Ok(FoundOffset::default()),
         }
     }

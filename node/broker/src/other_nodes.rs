@@ -31,6 +31,7 @@ pub trait OtherNodes: Debug + Send + Sync {
         &self,
         call: NodeCall<'_>,
         group: &str,
+        must_be_stable: bool,
     ) -> Result<Vec<GroupCommit>, Failure>;
 
     /// Asks a partition's leader to transfer its leadership.

@@ -11,13 +11,14 @@ use waymark_node_consensus::{OutcomeLost, ProposeError, Shard};
 use waymark_node_state::batch::{BatchHeader, stamp};
 use waymark_node_state::command::ProduceItem;
 use waymark_node_state::producer::Producer;
-use waymark_node_state::{EpochEnd, Feature, Receipt, SequenceRule};
+use waymark_node_state::{EpochEnd, Feature, Receipt, SequenceRule, ShardState};
 use waymark_node_storage::shard_store::StoreError;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{ShardId, TopicPartition};
 
 use super::batch_rules::BatchRules;
 use super::batcher::{AppendOutcome, QueueSlot, QueuedBatch, expired};
+use super::committed_reads::nothing_at;
 use super::logs::{
     Append, AppendReceipt, Appending, Batches, Freshness, ProducerInfo, ReadAt, RecordLogs,
     Watermarks,
@@ -88,7 +89,7 @@ fn diverged(epoch: i32, offset: i64, end: Option<EpochEnd>) -> Option<Failure> {
 impl Broker {
     fn accept(&self, batch: Append) -> Result<AcceptedBatch, Failure> {
         let core = &self.core;
-        let header = batch_validation::check(&batch.batch)?;
+        let header = batch_validation::check(&batch.batch, batch.transaction.is_some())?;
         let shard = core.serving_partition(batch.at)?;
         let view = shard.read(|state| {
             let view = state.partition(batch.at)?;
@@ -109,16 +110,17 @@ impl Broker {
         if batch.deadline <= since {
             return Err(expired());
         }
-        let Append { at, deadline, expected_base_offset, sequence_rule, .. } = batch;
+        let Append { at, deadline, expected_base_offset, sequence_rule, transaction, .. } = batch;
         let length = batch.batch.len();
         core.admit(length)?;
         // Only now, so that an overloaded node decompresses nothing in vain.
-        let checked = core.checked_records(batch, &header, rules);
+        let checked = core.checked_records(at.topic, batch.batch, &header, rules);
         let checked = checked.inspect_err(|_| core.release(length))?;
         let resumes = header.sequence.is_some() && core.is_active(Feature::KafkaCompatibility);
         let sequence_rule = if resumes { sequence_rule } else { SequenceRule::Strict };
         let (sender, receiver) = oneshot::channel();
-        let item = ProduceItem { at, expected_base_offset, batch: checked, sequence_rule };
+        let item =
+            ProduceItem { at, expected_base_offset, batch: checked, sequence_rule, transaction };
         let waiting = QueuedBatch { item, log_append_time, since, deadline, sender };
         Ok(AcceptedBatch { slot: core.enqueue(shard.id(), waiting), shard, receiver })
     }
@@ -138,7 +140,7 @@ impl Broker {
             seen?
         } else {
             core.confirm_leader(&shard).await?;
-            core.check_read(&shard, at)?
+            core.check_read_past_hidden(&shard, at).await?
         };
         let from_the_start;
         let mut at = at;
@@ -149,35 +151,29 @@ impl Broker {
         if at.offset < marks.log_start || at.offset > marks.high_watermark {
             return Err(out_of_range(marks.log_start, marks.high_watermark));
         }
-        let is_at_end = at.offset == marks.high_watermark;
+        let is_at_end = at.offset >= marks.end_for(at.view.isolation);
         if !shard.leadership().followed && (is_at_end || may_have_deleted_keys(&shard, at.at)) {
             return Err(unfollowed());
         }
         let preferred_replica = core.preferred_replica(&shard, at);
         if is_at_end {
-            let nothing =
-                Batches { next_offset: at.offset, marks, preferred_replica, ..Batches::default() };
+            let nothing = Batches { preferred_replica, ..nothing_at(at, marks) };
             return Ok(self.with_uncommitted(shard.id(), at.at, nothing));
         }
-        let turn = core.reads.acquire().await;
-        match shard.store().read_pieces(at.at, at.offset, marks.high_watermark, at.max_bytes).await
-        {
+        match core.read_stored(&shard, at, marks).await {
             // Compaction has removed what was the last record when the read began.
-            Ok(read) if read.bytes.is_empty() && self.marks(at.at) != Some(marks) => {
-                drop(turn);
-                Box::pin(self.read_here(at)).await
-            }
+            Ok(None) if self.marks(at.at) != Some(marks) => Box::pin(self.read_here(at)).await,
             Ok(read) => {
-                let mut next_offset = read.next_offset;
-                if mutants::planted!("read-skips-records") && next_offset < marks.high_watermark {
-                    next_offset += 1;
+                let mut read = read.unwrap_or_else(|| nothing_at(at, marks));
+                if mutants::planted!("read-skips-records") && !read.is_at_end() {
+                    read.next_offset += 1;
                 }
-                let read = Batches { bytes: read.bytes, next_offset, marks, preferred_replica };
-                Ok(self.with_uncommitted(shard.id(), at.at, read))
+                Ok(self.with_uncommitted(shard.id(), at.at, Batches { preferred_replica, ..read }))
             }
             Err(error @ (StoreError::OutOfRange { .. } | StoreError::NoPartition(_))) => {
                 // Retention may have overtaken the read, or the topic may be gone.
-                let now = core.check_read(&shard, at)?;
+                let now =
+                    core.check_read(&shard, &ReadAt { last_fetched_epoch: None, ..at.clone() })?;
                 let passed = at.offset < now.log_start;
                 Err(if passed {
                     out_of_range(now.log_start, now.high_watermark)
@@ -239,7 +235,7 @@ impl Broker {
     }
 }
 
-fn too_large(largest: i32) -> Failure {
+pub(super) fn too_large(largest: i32) -> Failure {
     let mut failure = failure(FailureCode::BatchTooLarge, format!("at most {largest} bytes"));
     failure.limit = Some(i64::from(largest));
     failure
@@ -324,6 +320,7 @@ impl RecordLogs for Broker {
                 let same = led.is_none_or(|led| led.followed)
                     && broker.marks(at).is_some_and(|now| {
                         now.high_watermark <= seen.high_watermark
+                            && now.last_stable_offset <= seen.last_stable_offset
                             && now.leader_epoch == seen.leader_epoch
                     });
                 if !same {
@@ -347,14 +344,17 @@ impl RecordLogs for Broker {
 
     async fn producers(&self, at: TopicPartition) -> Result<Vec<ProducerInfo>, Failure> {
         let shard = self.core.serving_known(at).await?;
-        let heard = |(producer_id, producer): (i64, &Producer)| ProducerInfo {
+        let heard = |state: &ShardState, (producer_id, producer): (i64, &Producer)| ProducerInfo {
+            transaction_start: state
+                .open_writes(producer_id)
+                .and_then(|it| it.partitions.get(&at).copied()),
             producer_id,
             epoch: producer.epoch(),
             last_sequence: producer.last_sequence(),
             last_append_ms: producer.last_append_ms(),
         };
         let all: Option<Vec<ProducerInfo>> =
-            shard.read(|state| Some(state.producers(at)?.map(heard).collect()));
+            shard.read(|state| Some(state.producers(at)?.map(|it| heard(state, it)).collect()));
         let mut all = all.ok_or_else(not_open)?;
         all.sort_by_key(|producer| std::cmp::Reverse(producer.last_append_ms));
         all.truncate(MOST_PRODUCERS);

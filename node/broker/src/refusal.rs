@@ -3,6 +3,7 @@
 use waymark_node_base::mutants;
 use waymark_node_consensus::ProposeError;
 use waymark_node_state::Refusal;
+use waymark_node_state::transactions::TransactionRefusal;
 use waymark_node_storage::shard_store::StoreError;
 use waymark_proto::failure::{Failure, FailureCode};
 
@@ -74,6 +75,7 @@ pub(super) fn refused(refusal: &Refusal) -> Failure {
         Refusal::InstanceFenced => FailureCode::InstanceFenced,
         Refusal::TopicInUse => FailureCode::TopicInUse,
         Refusal::OffsetOutOfRange { .. } => FailureCode::OffsetOutOfRange,
+        Refusal::Transaction(refusal) => transaction_code(*refusal),
         Refusal::Misplaced(_) => FailureCode::Internal,
     };
     let mut failure = failure(code, words(refusal));
@@ -95,6 +97,18 @@ pub(super) fn refused(refusal: &Refusal) -> Failure {
         _ => {}
     }
     failure
+}
+
+/// Transactions have no codes of their own: released programs may match the list of codes whole.
+fn transaction_code(refusal: TransactionRefusal) -> FailureCode {
+    use TransactionRefusal as Is;
+    match refusal {
+        Is::UnknownProducerId => FailureCode::UnknownProducer,
+        Is::Fenced => FailureCode::ProducerFenced,
+        Is::NotInTransaction | Is::OtherOutcome => FailureCode::ConditionFailed,
+        Is::StillEnding | Is::TooLate | Is::OffsetPending => FailureCode::CoordinatorLoading,
+        Is::TooMany => FailureCode::Overloaded,
+    }
 }
 
 fn words(refusal: &Refusal) -> String {
@@ -192,6 +206,7 @@ mod tests {
             Refusal::OnlyCompacted,
             Refusal::Outdated,
             Refusal::UserCondition { exists: true },
+            TransactionRefusal::Fenced.into(),
         ];
         all.iter().for_each(stands_here);
         all
@@ -233,6 +248,7 @@ mod tests {
             | Refusal::Rebalancing
             | Refusal::MembersAssign
             | Refusal::OnlyCompacted
+            | Refusal::Transaction(_)
             | Refusal::UserCondition { .. }
             | Refusal::Outdated
             | Refusal::Misplaced(_) => {}

@@ -75,6 +75,12 @@ async fn retain(core: &BrokerCore, shard: &Shard, clock: Option<i64>, reported: 
             date(shard, at, log.start, &mut segments, horizon).await;
         }
         let Some(to) = new_log_start(&segments, log, &settings, clock) else { continue };
+        // The records of an open transaction stay, or its commit would lose them.
+        let stable = shard.read(|state| state.partition(at).map_or(0, |it| it.last_stable_offset));
+        let mut ends = segments.iter().map(|segment| segment.next_offset);
+        let Some(to) = ends.rfind(|end| (log.start + 1..=to.min(stable)).contains(end)) else {
+            continue;
+        };
         if log.floor.is_some_and(|floor| to > floor) && reported.beyond_hold.insert(at) {
             let limit = settings.hold_max_bytes;
             tracing::warn!(%at, limit, "groups hold back more than the topic allows: removing unread records");

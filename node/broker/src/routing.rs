@@ -118,6 +118,14 @@ impl BrokerCore {
         }
     }
 
+    /// Like [`BrokerCore::shard_of`], but reports a missing partition after a read barrier.
+    pub(super) async fn known_shard_of(&self, at: TopicPartition) -> Result<ShardId, Failure> {
+        match self.shard_of(at) {
+            Err(_) if !self.knows(at) => Err(self.missing(at).await),
+            known => known,
+        }
+    }
+
     /// Returns whether the local catalog lists a partition, or `true` if there is no catalog yet.
     pub(super) fn knows(&self, at: TopicPartition) -> bool {
         let listed = |catalog: &Catalog| catalog.topic(at.topic)?.shard_of(at.partition);

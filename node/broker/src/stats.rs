@@ -11,11 +11,12 @@ use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::metrics::{Counter, Histogram};
+use waymark_node_state::Receipt;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicId;
 
 use super::admin::Commits;
-use super::logs::{AppendReceipt, Batches, ReadAt};
+use super::logs::{Batches, ReadAt};
 use super::{Broker, BrokerCore};
 
 /// The broker's counters since the node started.
@@ -47,6 +48,19 @@ pub struct BrokerStats {
     pub failed_passes: Counter,
     /// Records that finished passes have removed.
     pub compacted_records: Counter,
+    /// Transactions that this node has completed as their coordinator.
+    pub transactions: TransactionCounts,
+}
+
+/// Transactions by their outcome.
+#[derive(Debug, Default)]
+pub struct TransactionCounts {
+    /// Committed.
+    pub committed: Counter,
+    /// Aborted at their timeout.
+    pub timed_out: Counter,
+    /// Aborted for any other cause.
+    pub aborted: Counter,
 }
 
 /// This node's append and read counters for one topic.
@@ -149,17 +163,17 @@ impl BrokerCore {
         &self,
         topic: TopicId,
         bytes: usize,
-        appended: &AppendReceipt,
+        receipt: &Receipt,
         took: Duration,
     ) {
         self.stats.produce.observe(took);
-        if appended.receipt.duplicate {
+        if receipt.duplicate {
             mark!("duplicate-refused");
             return;
         }
         let stats = self.topic_stats(topic);
         stats.produced_batches.one();
-        stats.produced_records.add(u64::try_from(appended.receipt.record_count).unwrap_or(0));
+        stats.produced_records.add(u64::try_from(receipt.record_count).unwrap_or(0));
         stats.produced_bytes.add(bytes as u64);
     }
 

@@ -25,6 +25,7 @@ mod section;
 mod sections;
 mod security;
 mod slips;
+mod transaction;
 mod value;
 
 use std::collections::BTreeSet;
@@ -46,6 +47,7 @@ pub use sections::{
     StoreSection,
 };
 pub use security::{AuthMode, AuthSection, CertificateName, TlsSection, TlsUse};
+pub use transaction::TransactionSection;
 pub use value::Size;
 
 /// Former setting names, which remain valid: section, old name, new name.
@@ -141,6 +143,8 @@ pub struct Config {
     pub broker: BrokerSection,
     /// `[compaction]`.
     pub compaction: CompactionSection,
+    /// `[transaction]`.
+    pub transaction: TransactionSection,
     /// `[metrics]`.
     pub metrics: MetricsSection,
     /// `[console]`.
@@ -164,6 +168,7 @@ macro_rules! each_section {
         $do!(network: NetworkSection);
         $do!(broker: BrokerSection);
         $do!(compaction: CompactionSection);
+        $do!(transaction: TransactionSection);
         $do!(metrics: MetricsSection);
         $do!(console: ConsoleSection);
         $do!(log: LogSection);

@@ -24,6 +24,7 @@ use futures::future::{BoxFuture, join_all};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use waymark_node_state::Command;
+use waymark_node_state::transactions::TransactionalId;
 use waymark_proto::ids::{ClusterId, NodeId, ShardId};
 
 mod bootstrap;
@@ -173,6 +174,19 @@ impl Consensus {
         deadline: Instant,
     ) -> Result<u64, ProposeError> {
         self.context.leaders.read_index(shard, deadline).await
+    }
+
+    /// Returns a transactional id, with everything committed to its coordinator before the call.
+    ///
+    /// # Errors
+    /// When no leader with a quorum was found in time.
+    pub async fn read_transaction(
+        &self,
+        coordinator: ShardId,
+        id: &str,
+        deadline: Instant,
+    ) -> Result<Option<TransactionalId>, ProposeError> {
+        self.context.leaders.read_transaction(coordinator, id, deadline).await
     }
 
     /// Returns the shards that this node leads and serves.

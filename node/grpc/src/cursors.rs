@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use waymark_node_base::mutants;
-use waymark_node_broker::logs::ReadAt;
+use waymark_node_broker::logs::{ReadAt, ReadView};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
 
@@ -32,14 +32,16 @@ pub(super) struct Position {
 
 impl Position {
     /// Returns a request to read at most `max_bytes` at this position.
-    pub(super) fn read(&self, max_bytes: usize, rack: Option<&Arc<str>>) -> ReadAt {
+    pub(super) fn read(&self, max_bytes: usize, rack: Option<&Arc<str>>, view: ReadView) -> ReadAt {
         ReadAt {
             at: self.at,
             offset: self.offset,
             leader_epoch: self.leader_epoch,
             last_fetched_epoch: self.last_fetched_epoch,
-            max_bytes,
+            // The list of aborted transactions needs room too: less than half of its batches.
+            max_bytes: if view.is_raw { max_bytes / 3 * 2 } else { max_bytes },
             rack: rack.cloned(),
+            view,
         }
     }
 }

@@ -20,7 +20,7 @@ use super::convert::fetch::{
     FetchLimits, data, failed, freshness, limit_too_small, marks, position, request_limits,
 };
 use super::fetch_stream;
-use super::frame::{FetchFrameBuilder, Fit};
+use super::frame::{FetchFrameBuilder, Fit, size_of_read};
 use super::read_consistency::{RequestedPosition, follower_rack, new_enough};
 use super::status::whole_call;
 use super::throttling::charge_consume;
@@ -79,6 +79,7 @@ async fn poll(
         let enough = pass.frame.bytes >= limits.min_bytes
             || pass.failed
             || pass.lacks_memory
+            || pass.has_skipped
             || pass.idle.is_empty();
         if enough || Instant::now() >= until {
             return pass.frame;
@@ -98,6 +99,7 @@ struct Pass {
     frame: FetchFrameBuilder,
     failed: bool,
     lacks_memory: bool,
+    has_skipped: bool,
     /// Partitions that were read to their end, with their watermarks at that time.
     idle: Vec<(waymark_proto::ids::TopicPartition, Watermarks)>,
 }
@@ -110,7 +112,8 @@ async fn pass(
     limits: FetchLimits,
 ) -> Pass {
     let frame = FetchFrameBuilder::new(limits.max_bytes, limits.max_message_bytes);
-    let mut pass = Pass { frame, failed: false, lacks_memory: false, idle: Vec::new() };
+    let mut pass =
+        Pass { frame, failed: false, lacks_memory: false, has_skipped: false, idle: Vec::new() };
     for (cursor, position) in (0i32..).zip(positions) {
         if !pass.frame.has_entry_room() {
             break;
@@ -119,7 +122,9 @@ async fn pass(
             (Err(failure), _) => Err(failure.clone()),
             (Ok(position), Some(room)) => {
                 let room = position.max_bytes.map_or(room, |own| own.min(room));
-                let read = lease.read(logs, pass.frame.bytes, position.read(room, rack)).await;
+                let read = lease
+                    .read(logs, pass.frame.bytes, position.read(room, rack, limits.view))
+                    .await;
                 pass.lacks_memory = matches!(read, Ok(None));
                 read
             }
@@ -141,11 +146,12 @@ async fn pass(
 
 impl Pass {
     fn add(&mut self, cursor: i32, position: &RequestedPosition, read: Batches) {
-        match self.frame.fits(read.bytes.len()) {
+        match self.frame.fits(size_of_read(&read)) {
             Fit::Yes => {
-                let caught_up = read.next_offset >= read.marks.high_watermark;
-                if let (true, Ok(position)) = (caught_up, position) {
-                    self.idle.push((position.at, read.marks));
+                match position {
+                    Ok(position) if read.is_at_end() => self.idle.push((position.at, read.marks)),
+                    // All was hidden, and the reader must learn where to go on.
+                    _ => self.has_skipped |= read.bytes.is_empty(),
                 }
                 self.frame.push(data(cursor, read));
             }

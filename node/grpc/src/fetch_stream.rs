@@ -25,7 +25,7 @@ use super::convert::fetch::{
     stream_limits,
 };
 use super::cursors::{Cursors, DueCursor};
-use super::frame::{FetchFrameBuilder, Fit};
+use super::frame::{FetchFrameBuilder, Fit, size_of_read};
 use super::read_consistency::{follower_rack, new_enough};
 use super::status::{translated, whole_call};
 use super::throttling::charge_consume;
@@ -214,13 +214,14 @@ impl FetchSession {
         for _ in 0..TURNS {
             let Some(room) = frame.room() else { break };
             let Some(turn) = self.cursors.take() else { break };
-            let wanted = turn.position.read(turn.budget.min(room), self.rack.as_ref());
+            let wanted =
+                turn.position.read(turn.budget.min(room), self.rack.as_ref(), self.limits.view);
             let read = tokio::select! {
                 biased;
                 read = lease.read(&self.logs, frame.bytes, wanted) => read,
                 () = self.out.closed() => return Err(StreamEnded),
             };
-            match read.map(|read| read.map(|read| (frame.fits(read.bytes.len()), read))) {
+            match read.map(|read| read.map(|read| (frame.fits(size_of_read(&read)), read))) {
                 Ok(Some((Fit::Yes, read))) => self.served(&mut frame, &turn, read),
                 Ok(Some((Fit::Later, _)) | None) => {
                     self.cursors.put_back(turn.cursor);
@@ -283,7 +284,7 @@ impl FetchSession {
         read: waymark_node_broker::logs::Batches,
     ) {
         let (bytes, seen) = (read.bytes.len(), read.marks);
-        let caught_up = read.next_offset >= seen.high_watermark;
+        let caught_up = read.is_at_end();
         let moved = read.next_offset != turn.position.offset || bytes > 0 || !turn.reported;
         if !self.cursors.served(turn.cursor, bytes, read.next_offset, caught_up) {
             return;
@@ -328,7 +329,7 @@ impl FetchSession {
             }
             last = cursor;
             let Some(now) = self.logs.marks(position.at) else { continue };
-            let caught_up = position.offset >= now.high_watermark;
+            let caught_up = position.offset >= now.end_for(self.limits.view.isolation);
             let next_offset = Some(position.offset);
             frame.push(v1::CursorData { next_offset, caught_up, ..marks(cursor, now) });
         }

@@ -1,12 +1,21 @@
 //! Size accounting for one message of fetched batches. Owns the soft limit, the hard limit and the
 //! encoding overhead. Never reads.
 
+use waymark_node_broker::logs::Batches;
 use waymark_proto::v1::CursorData;
 
 /// Overhead per message: the notice, numeric fields, and the length of the response envelope.
 const FRAME_COST: usize = 256;
 /// Overhead per entry: seven numbers with their tags, a preferred replica, and two lengths.
 const ENTRY_COST: usize = 96;
+
+/// Bytes of an aborted transaction in an entry: two numbers with their tags, and a length.
+const ABORTED_COST: usize = 24;
+
+/// Returns the bytes that a read takes in a message.
+pub(super) fn size_of_read(read: &Batches) -> usize {
+    read.bytes.len() + read.aborted.len() * ABORTED_COST
+}
 
 /// A message under construction.
 #[derive(Debug)]
@@ -57,7 +66,7 @@ impl FetchFrameBuilder {
 
     /// Adds an entry.
     pub(super) fn push(&mut self, data: CursorData) {
-        self.bytes += data.batches.len();
+        self.bytes += data.batches.len() + data.aborted.len() * ABORTED_COST;
         self.data.push(data);
     }
 

@@ -15,12 +15,14 @@
 //! | `other_nodes` | calls to another node for the Kafka listener |
 //! | `produce`, `produce_stream`, `receipt_order` | appending |
 //! | `fetch`, `fetch_stream`, `cursors`, `frame`, `read_consistency` | reading |
+//! | `atomic_write`, `transactions` | writing in a transaction; listing and aborting them |
 //! | `groups` | group membership and administration |
 //! | `records`, `offsets`, `topics`, `cluster`, `compaction`, `metadata_stream` | everything else |
 //! | `reflection` | gRPC reflection |
 //! | `convert` | wire ⇄ domain |
 
 mod access;
+mod atomic_write;
 mod authentication;
 mod backup;
 mod budget;
@@ -58,6 +60,7 @@ mod tests;
 mod throttling;
 mod topic_refs;
 mod topics;
+mod transactions;
 
 use std::sync::Arc;
 
@@ -76,6 +79,7 @@ use waymark_proto::ids::{ClusterId, NodeId};
 use waymark_proto::transport::MAX_MESSAGE;
 use waymark_proto::v1;
 use waymark_proto::v1::access_service_server::AccessServiceServer;
+use waymark_proto::v1::atomic_write_service_server::AtomicWriteServiceServer;
 use waymark_proto::v1::backup_service_server::BackupServiceServer;
 use waymark_proto::v1::cluster_service_server::ClusterServiceServer;
 use waymark_proto::v1::compaction_service_server::CompactionServiceServer;
@@ -86,6 +90,7 @@ use waymark_proto::v1::offset_service_server::OffsetServiceServer;
 use waymark_proto::v1::produce_service_server::ProduceServiceServer;
 use waymark_proto::v1::record_service_server::RecordServiceServer;
 use waymark_proto::v1::topic_service_server::TopicServiceServer;
+use waymark_proto::v1::transaction_service_server::TransactionServiceServer;
 
 pub use self::authentication::{ClientPolicy, login_over_tls};
 pub use self::budget::{CountRequests, GrpcSocket};
@@ -148,8 +153,9 @@ struct Api {
 }
 
 /// The public services, for health and reflection.
-pub const SERVICES: [&str; 11] = [
+pub const SERVICES: [&str; 13] = [
     "waymark.v1.AccessService",
+    "waymark.v1.AtomicWriteService",
     "waymark.v1.BackupService",
     "waymark.v1.ClusterService",
     "waymark.v1.CompactionService",
@@ -160,6 +166,7 @@ pub const SERVICES: [&str; 11] = [
     "waymark.v1.ProduceService",
     "waymark.v1.RecordService",
     "waymark.v1.TopicService",
+    "waymark.v1.TransactionService",
 ];
 
 /// Adds the public services to the routes of the client listener, and to those of the peer listener
@@ -187,6 +194,7 @@ fn with_services(routes: Routes, shared: &Arc<ApiShared>, entrance: Entrance) ->
     }
     routes
         .add_service(served!(AccessServiceServer))
+        .add_service(served!(AtomicWriteServiceServer))
         .add_service(served!(BackupServiceServer))
         .add_service(served!(ClusterServiceServer))
         .add_service(served!(CompactionServiceServer))
@@ -197,6 +205,7 @@ fn with_services(routes: Routes, shared: &Arc<ApiShared>, entrance: Entrance) ->
         .add_service(served!(ProduceServiceServer))
         .add_service(served!(RecordServiceServer))
         .add_service(served!(TopicServiceServer))
+        .add_service(served!(TransactionServiceServer))
         .add_service(served!(|_| Reflection::<false>))
         .add_service(served!(|_| Reflection::<true>))
 }

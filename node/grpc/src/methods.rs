@@ -73,7 +73,7 @@ const HEALTH: Method = Method { unformed: true, ..read("get_health").on_cluster(
 const REFLECTION: Method = Method { unformed: true, ..here("reflection", false).stream() };
 
 /// Sorted by path.
-const METHODS: [(&str, Method); 62] = [
+const METHODS: [(&str, Method); 67] = [
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
     ("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", REFLECTION),
     ("/waymark.v1.AccessService/AlterAcls", here("alter_acls", true)),
@@ -85,6 +85,8 @@ const METHODS: [(&str, Method); 62] = [
     ("/waymark.v1.AccessService/SetPassword", here("set_password", true)),
     ("/waymark.v1.AccessService/SetQuota", here("set_quota", true)),
     ("/waymark.v1.AccessService/TestAcls", here("test_acls", false)),
+    ("/waymark.v1.AtomicWriteService/Init", change("init_writer")),
+    ("/waymark.v1.AtomicWriteService/Write", change("atomic_write").charged(Rate::Produce)),
     ("/waymark.v1.BackupService/ReadShard", here("read_shard", false).stream()),
     ("/waymark.v1.ClusterService/DescribeCluster", read("describe_cluster").on_cluster(Describe)),
     ("/waymark.v1.ClusterService/DescribeUpgrade", read("describe_upgrade").on_cluster(Describe)),
@@ -136,6 +138,9 @@ const METHODS: [(&str, Method); 62] = [
     ("/waymark.v1.TopicService/DescribeTopics", read("describe_topics")),
     ("/waymark.v1.TopicService/ListPartitions", read("list_partitions")),
     ("/waymark.v1.TopicService/ListTopics", read("list_topics")),
+    ("/waymark.v1.TransactionService/AbortTransaction", change("abort_transaction")),
+    ("/waymark.v1.TransactionService/DescribeTransaction", read("describe_transaction")),
+    ("/waymark.v1.TransactionService/ListTransactions", read("list_transactions")),
 ];
 
 /// Returns the properties of the method at a path. A call without them is refused.

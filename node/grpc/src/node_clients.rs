@@ -8,6 +8,7 @@ use waymark_proto::v1::group_service_client::GroupServiceClient;
 use waymark_proto::v1::offset_service_client::OffsetServiceClient;
 use waymark_proto::v1::record_service_client::RecordServiceClient;
 use waymark_proto::v1::topic_service_client::TopicServiceClient;
+use waymark_proto::v1::transaction_service_client::TransactionServiceClient;
 
 macro_rules! clients {
     ($($name:ident: $client:ident,)*) => {$(
@@ -23,4 +24,5 @@ clients! {
     offsets: OffsetServiceClient,
     records: RecordServiceClient,
     topics: TopicServiceClient,
+    transactions: TransactionServiceClient,
 }

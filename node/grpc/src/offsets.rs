@@ -15,6 +15,7 @@ use waymark_proto::v1::offset_service_server::OffsetService;
 
 use super::Api;
 use super::call::{CallContext, FOR_KAFKA};
+use super::convert::fetch::isolation;
 use super::convert::fields::{count, optional};
 use super::convert::offsets::{commit, commit_head, commit_item, committed, offset_spec};
 use super::convert::topics::topic_ref;
@@ -86,16 +87,18 @@ impl OffsetService for Api {
         let is_for_kafka = request.metadata().contains_key(FOR_KAFKA);
         let (call, request) = CallContext::split(request);
         let group = group_id(&request.group_id).map_err(whole_call)?;
+        let must_be_stable = request.require_stable.unwrap_or(true);
         let offsets = if request.partitions.is_empty() {
             let all =
                 if is_for_kafka { WantedOffsets::AllWithNegative } else { WantedOffsets::All };
-            let stored = self.admin().fetch_offsets(group, all, call.deadline).await;
+            let stored =
+                self.admin().fetch_offsets(group, all, must_be_stable, call.deadline).await;
             let stored = stored.map_err(self.refused(&call))?;
             self.admin().learn_topics_of(&stored).await.map_err(self.refused(&call))?;
             let stored = stored.into_iter();
             stored.map(|stored| committed(self.topic_name_of(stored.at), stored)).collect()
         } else {
-            self.fetched(&call, group, request.partitions).await?
+            self.fetched(&call, group, request.partitions, must_be_stable).await?
         };
         Ok(Response::new(v1::FetchOffsetsResponse { offsets, ..Default::default() }))
     }
@@ -233,11 +236,14 @@ impl Api {
         call: &CallContext,
         group: &str,
         given: Vec<v1::PartitionRef>,
+        must_be_stable: bool,
     ) -> Result<Vec<v1::CommittedOffset>, Status> {
         let checked = self.partitions(&given).await;
         let good: Vec<_> = checked.iter().flatten().map(|(_, at)| *at).collect();
-        let stored =
-            self.admin().fetch_offsets(group, WantedOffsets::Of(&good), call.deadline).await;
+        let stored = self
+            .admin()
+            .fetch_offsets(group, WantedOffsets::Of(&good), must_be_stable, call.deadline)
+            .await;
         let stored = stored.map_err(self.refused(call))?;
         let stored: BTreeMap<_, _> = stored.into_iter().map(|stored| (stored.at, stored)).collect();
         let answers = given.into_iter().zip(checked).map(|(given, outcome)| match outcome {
@@ -264,7 +270,10 @@ impl Api {
             let offset_spec = offset_spec(query)?;
             let epoch = optional("leader_epoch", query.leader_epoch)?;
             let (topic, at) = self.named_partition(query.topic.as_ref(), query.partition).await?;
-            let found = self.admin().find_offset(at, offset_spec, epoch).await?;
+            let found = self
+                .admin()
+                .find_offset(at, offset_spec, isolation(query.isolation)?, epoch)
+                .await?;
             let append_time_ms = match found.offset.filter(|_| query.with_append_time) {
                 Some(offset) => self.admin().append_time(at, offset).await?,
                 None => None,
@@ -276,6 +285,7 @@ impl Api {
                 timestamp_ms: found.timestamp_ms,
                 leader_epoch: found.leader_epoch,
                 append_time_ms,
+                blocking_producer_id: found.blocking_producer,
                 failure: None,
             })
         };

@@ -33,8 +33,13 @@ impl OtherNodes for NodeChannels {
         &self,
         call: NodeCall<'_>,
         group: &str,
+        must_be_stable: bool,
     ) -> Result<Vec<GroupCommit>, Failure> {
-        let request = FetchOffsetsRequest { group_id: group.to_owned(), ..Default::default() };
+        let request = FetchOffsetsRequest {
+            group_id: group.to_owned(),
+            require_stable: Some(must_be_stable),
+            ..Default::default()
+        };
         let mut offsets = node_clients::offsets(self.channel_to(call.node)?);
         let answer = offsets.fetch_offsets(in_one_hop(request, call)).await;
         let answer = answer.map_err(|status| not_reached(call.node, status.message()))?;

@@ -13,7 +13,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 use waymark_node_broker::access::Rate;
 use waymark_node_broker::admin::Topic;
-use waymark_node_broker::logs::{Append, AppendReceipt, Batches, ReadAt};
+use waymark_node_broker::logs::{Append, AppendReceipt, Batches, ReadAt, ReadView};
 use waymark_node_budget::{Account, Pool};
 use waymark_proto::batch;
 use waymark_proto::failure::{Failure, FailureCode};
@@ -111,7 +111,7 @@ impl RecordService for Api {
             let from = match from {
                 Some(from) => from,
                 // If this node is not the leader, the read fails with a leader hint.
-                None => self.logs().marks(at).map_or(0, |marks| marks.high_watermark),
+                None => self.logs().marks(at).map_or(0, |marks| marks.last_stable_offset),
             };
             let page = Page { records: RECORDS, bytes: BYTES };
             let first =
@@ -197,6 +197,7 @@ impl Api {
                 deadline,
                 batch,
                 sequence_rule: SequenceRule::Strict,
+                transaction: None,
             };
             self.logs().append(append)?.await
         };
@@ -231,6 +232,7 @@ impl Api {
                 last_fetched_epoch: None,
                 max_bytes: self.guard.fetch_limit(limits.bytes),
                 rack: None,
+                view: ReadView::default(),
             };
             let mut lease = account.lease(Pool::Responses);
             let read = lease.read(self.logs(), 0, read).await?.unwrap_or_else(|| {
@@ -258,9 +260,9 @@ impl Api {
                 return Ok(answer);
             }
             // These batches had no records for the caller: read past them before waiting.
-            let has_more = next > offset && next < seen.high_watermark;
+            let has_more = next > offset && next < seen.last_stable_offset;
             // A read that found no memory has waited long enough.
-            if next == offset && next < seen.high_watermark {
+            if next == offset && next < seen.last_stable_offset {
                 return Ok(answer);
             }
             offset = next;

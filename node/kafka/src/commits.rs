@@ -28,8 +28,8 @@ use waymark_proto::ids::{PartitionId, TopicPartition};
 
 use super::error_codes::{
     COORDINATOR_NOT_AVAILABLE, Family, GROUP_AUTHORIZATION_FAILED, GROUP_ID_NOT_FOUND,
-    ILLEGAL_GENERATION, NONE, OFFSET_METADATA_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION, code_of,
-    is_retriable_commit,
+    ILLEGAL_GENERATION, NONE, OFFSET_METADATA_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION,
+    UNSTABLE_OFFSET_COMMIT, code_of, is_retriable_commit,
 };
 use super::group_order::GroupTurn;
 use super::members::check_ids;
@@ -137,7 +137,7 @@ impl KafkaService {
         verdicts.iter().map(|verdict| verdict.as_ref().map_or_else(code, |()| NONE)).collect()
     }
 
-    async fn checked(
+    pub(super) async fn checked(
         &self,
         group: &str,
         topic: &OffsetCommitRequestTopic,
@@ -181,11 +181,13 @@ impl KafkaService {
         asked: OffsetFetchRequest,
         version: i16,
     ) -> Result<OffsetFetchResponse, Unanswerable> {
+        let stable = asked.require_stable;
         if version < SEVERAL {
             let topics = asked.topics.map(|topics| {
                 topics.into_iter().map(|topic| (topic.name, topic.partition_indexes)).collect()
             });
-            let (code, found) = self.committed_if_allowed(&asked.group_id, topics, version).await?;
+            let (code, found) =
+                self.committed_if_allowed(&asked.group_id, topics, stable, version).await?;
             let topics = found.into_iter().map(|(name, partitions)| {
                 let partitions = partitions.into_iter().map(|commit| {
                     OffsetFetchResponsePartition::default()
@@ -208,7 +210,8 @@ impl KafkaService {
             let topics = group.topics.map(|topics| {
                 topics.into_iter().map(|topic| (topic.name, topic.partition_indexes)).collect()
             });
-            let (code, found) = self.committed_if_allowed(&group.group_id, topics, version).await?;
+            let (code, found) =
+                self.committed_if_allowed(&group.group_id, topics, stable, version).await?;
             let topics = found.into_iter().map(|(name, partitions)| {
                 let partitions = partitions.into_iter().map(|commit| {
                     OffsetFetchResponsePartitions::default()
@@ -237,10 +240,11 @@ impl KafkaService {
         &self,
         group: &str,
         asked: Option<Asked>,
+        must_be_stable: bool,
         version: i16,
     ) -> Result<(i16, Vec<(TopicName, Vec<Committed>)>), Unanswerable> {
         let code = match self.guard.check(Operation::Describe, Resource::group(group)) {
-            Ok(()) => return Ok((NONE, self.committed(group, asked).await?)),
+            Ok(()) => return Ok((NONE, self.committed(group, asked, must_be_stable).await?)),
             Err(denial) if denial.code == FailureCode::PermissionDenied => {
                 GROUP_AUTHORIZATION_FAILED
             }
@@ -260,8 +264,9 @@ impl KafkaService {
         &self,
         group: &str,
         asked: Option<Asked>,
+        must_be_stable: bool,
     ) -> Result<Vec<(TopicName, Vec<Committed>)>, Unanswerable> {
-        let stored = self.stored(group).await?;
+        let stored = self.stored(group, must_be_stable).await?;
         let learned = self.admin().learn_topics_of(&stored).await;
         learned.map_err(|failure| unreadable(group, &failure))?;
         let Some(asked) = asked else {
@@ -293,27 +298,31 @@ impl KafkaService {
             };
             let found = indexes.into_iter().map(|index| {
                 let at = id.map(|topic| TopicPartition { topic, partition: PartitionId(index) });
-                Committed {
-                    code,
-                    ..committed_or_none(index, at.and_then(|at| stored.get(&at).copied()))
-                }
+                let found = committed_or_none(index, at.and_then(|at| stored.get(&at).copied()));
+                if code == NONE { found } else { Committed { code, ..found } }
             });
             all.push((name, found.collect()));
         }
         Ok(all)
     }
 
-    async fn stored(&self, group: &str) -> Result<Vec<GroupCommit>, Unanswerable> {
+    async fn stored(
+        &self,
+        group: &str,
+        must_be_stable: bool,
+    ) -> Result<Vec<GroupCommit>, Unanswerable> {
         // No group can have such an id. A closed connection would make the client ask for ever.
         if check_ids(group, "", None).is_err() {
             return Ok(Vec::new());
         }
         let deadline = Instant::now() + FOUND_WITHIN;
         loop {
-            let mut stored =
-                self.admin().fetch_offsets(group, WantedOffsets::AllWithNegative, deadline).await;
+            let mut stored = self
+                .admin()
+                .fetch_offsets(group, WantedOffsets::AllWithNegative, must_be_stable, deadline)
+                .await;
             if stored.as_ref().is_err_and(|failure| failure.code == FailureCode::NotCoordinator) {
-                stored = self.stored_elsewhere(group, deadline).await;
+                stored = self.stored_elsewhere(group, must_be_stable, deadline).await;
             }
             match stored {
                 Ok(stored) => return Ok(stored),
@@ -331,10 +340,14 @@ impl KafkaService {
     async fn stored_elsewhere(
         &self,
         group: &str,
+        must_be_stable: bool,
         deadline: Instant,
     ) -> Result<Vec<GroupCommit>, Failure> {
         let node = self.admin().coordinator(group).await?.node;
-        self.parts.other_nodes.fetch_offsets(self.call_to(node, deadline), group).await
+        self.parts
+            .other_nodes
+            .fetch_offsets(self.call_to(node, deadline), group, must_be_stable)
+            .await
     }
 }
 
@@ -367,6 +380,9 @@ fn unreadable(group: &str, failure: &Failure) -> Unanswerable {
 }
 
 fn committed_or_none(index: i32, stored: Option<&GroupCommit>) -> Committed {
+    if stored.is_some_and(|commit| commit.is_pending) {
+        return Committed { code: UNSTABLE_OFFSET_COMMIT, ..committed_or_none(index, None) };
+    }
     let metadata = stored.and_then(|commit| commit.metadata.clone()).unwrap_or_default();
     Committed {
         index,

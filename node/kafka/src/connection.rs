@@ -173,6 +173,7 @@ async fn answer(
     tracing::trace!(?key, version, client_id, "a request of Kafka's protocol");
     if key == ApiKey::ApiVersions {
         *from.software = software(frame, version);
+        service.connection.transactions.note_versions_answered();
         return Ok(ready(Some(encoded(&all(), version)?.framed(correlation))));
     }
     service.stats.asked(key);

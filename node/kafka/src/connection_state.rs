@@ -9,12 +9,14 @@ use waymark_node_broker::access::Login;
 use super::follower_redirects::FollowerRedirects;
 use super::group_order::GroupOrder;
 use super::pipelined_batches::PipelinedBatches;
+use super::transaction_order::TransactionOrder;
 
 /// One connection, as the handlers of its requests see it.
 #[derive(Debug, Default)]
 pub(super) struct ConnectionState {
     pub(super) batches: PipelinedBatches,
     pub(super) group_order: GroupOrder,
+    pub(super) transactions: TransactionOrder,
     pub(super) redirects: FollowerRedirects,
     /// Fires once no more requests are read: the client has closed the connection, the node stops,
     /// or a handler sends the client away.

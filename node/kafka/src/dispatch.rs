@@ -5,9 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use kafka_protocol::messages::{
-    ApiKey, ConsumerGroupHeartbeatRequest, DeleteGroupsRequest, HeartbeatRequest, JoinGroupRequest,
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, ApiKey, ConsumerGroupHeartbeatRequest,
+    DeleteGroupsRequest, EndTxnRequest, HeartbeatRequest, InitProducerIdRequest, JoinGroupRequest,
     LeaveGroupRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
-    SyncGroupRequest,
+    SyncGroupRequest, TxnOffsetCommitRequest,
 };
 use kafka_protocol::protocol::Decodable;
 use tokio::sync::watch;
@@ -29,6 +30,7 @@ fn bytes_per_field(key: ApiKey) -> usize {
         ApiKey::Fetch | ApiKey::ConsumerGroupHeartbeat => 64,
         ApiKey::Produce
         | ApiKey::OffsetCommit
+        | ApiKey::TxnOffsetCommit
         | ApiKey::OffsetFetch
         | ApiKey::JoinGroup
         | ApiKey::SyncGroup => 256,
@@ -80,7 +82,7 @@ impl Request<'_> {
         let has_tags = self.key.request_header_version(self.version) >= HEADER_WITH_TAGS;
         let lengths = if has_tags { Lengths::Variable } else { Lengths::Fixed };
         // The metadata of an offset is the one string that applications fill as they like.
-        let is_lossy = self.key == ApiKey::OffsetCommit;
+        let is_lossy = matches!(self.key, ApiKey::OffsetCommit | ApiKey::TxnOffsetCommit);
         let most_fields = MOST_WORK / bytes_per_field(self.key);
         let rules = Decoding { version: self.version, lengths, is_lossy, most_fields };
         rules.read(&mut self.body.clone()).map_err(|why| {
@@ -117,7 +119,58 @@ impl KafkaService {
                 };
                 Ok(answering.boxed())
             }
+            ApiKey::InitProducerId
+            | ApiKey::AddPartitionsToTxn
+            | ApiKey::AddOffsetsToTxn
+            | ApiKey::TxnOffsetCommit
+            | ApiKey::EndTxn => this.answer_in_transaction(request).await,
             _ => this.answer_in_order(request).await,
+        }
+    }
+
+    /// Handles a request of a producer after its earlier ones for the same transactional id.
+    async fn answer_in_transaction(
+        self,
+        mut request: Request<'_>,
+    ) -> Result<Answering, Unanswerable> {
+        let (version, order) = (request.version, &self.connection.transactions.calls);
+        macro_rules! in_order {
+            ($asked:ty, |$name:ident| $ids:expr, $answer:expr) => {{
+                let $name: $asked = request.read().await?;
+                let mut turn = order.enqueue($ids.into_iter().map(|id| id.as_str()));
+                let answering = async move {
+                    turn.wait().await;
+                    encoded(&$answer, version).map(Some)
+                };
+                Ok(answering.boxed())
+            }};
+        }
+        match request.key {
+            ApiKey::InitProducerId => in_order!(
+                InitProducerIdRequest,
+                |it| it.transactional_id.as_ref(),
+                self.init_producer_id(it, version).await
+            ),
+            ApiKey::AddPartitionsToTxn => in_order!(
+                AddPartitionsToTxnRequest,
+                |it| [&it.v3_and_below_transactional_id],
+                self.add_partitions(it, version).await
+            ),
+            ApiKey::AddOffsetsToTxn => in_order!(
+                AddOffsetsToTxnRequest,
+                |it| [&it.transactional_id],
+                self.add_offsets(it, version).await
+            ),
+            ApiKey::TxnOffsetCommit => in_order!(
+                TxnOffsetCommitRequest,
+                |it| [&it.transactional_id],
+                self.commit_in_transaction(it, version).await?
+            ),
+            _ => in_order!(
+                EndTxnRequest,
+                |it| [&it.transactional_id],
+                self.end_transaction(it, version).await?
+            ),
         }
     }
 
@@ -188,7 +241,8 @@ impl KafkaService {
         match request.key {
             ApiKey::ListOffsets => answered!(list_offsets),
             ApiKey::OffsetForLeaderEpoch => answered!(epoch_ends),
-            ApiKey::InitProducerId => answered!(init_producer_id),
+            ApiKey::ListTransactions => answered!(list_transactions),
+            ApiKey::DescribeTransactions => answered!(describe_transactions),
             ApiKey::DescribeProducers => answered!(describe_producers),
             ApiKey::CreateTopics => answered!(create_topics),
             ApiKey::DeleteTopics => answered!(delete_topics),

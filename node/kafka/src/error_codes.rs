@@ -61,7 +61,14 @@ const INVALID_CONFIG: i16 = 40;
 const POLICY_VIOLATION: i16 = 44;
 const OUT_OF_ORDER_SEQUENCE_NUMBER: i16 = 45;
 const DUPLICATE_SEQUENCE_NUMBER: i16 = 46;
-const INVALID_PRODUCER_EPOCH: i16 = 47;
+pub(super) const INVALID_PRODUCER_EPOCH: i16 = 47;
+const INVALID_TXN_STATE: i16 = 48;
+const INVALID_PRODUCER_ID_MAPPING: i16 = 49;
+const INVALID_TRANSACTION_TIMEOUT: i16 = 50;
+pub(super) const OPERATION_NOT_ATTEMPTED: i16 = 55;
+pub(super) const UNSTABLE_OFFSET_COMMIT: i16 = 88;
+pub(super) const PRODUCER_FENCED: i16 = 90;
+pub(super) const TRANSACTIONAL_ID_NOT_FOUND: i16 = 105;
 pub(super) const TRANSACTIONAL_ID_AUTHORIZATION_FAILED: i16 = 53;
 pub(super) const KAFKA_STORAGE_ERROR: i16 = 56;
 pub(super) const UNKNOWN_PRODUCER_ID: i16 = 59;
@@ -75,7 +82,7 @@ const FENCED_MEMBER_EPOCH: i16 = 110;
 const UNRELEASED_INSTANCE_ID: i16 = 111;
 const UNSUPPORTED_ASSIGNOR: i16 = 112;
 const STALE_MEMBER_EPOCH: i16 = 113;
-const INVALID_REGULAR_EXPRESSION: i16 = 128;
+pub(super) const INVALID_REGULAR_EXPRESSION: i16 = 128;
 
 /// A set of requests that share the same error codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -98,6 +105,12 @@ pub(super) enum Family {
     ConsumerCommit,
     /// Group administration.
     GroupAdmin,
+    /// The calls of a transaction's coordinator.
+    Transactions,
+    /// Batches that are being tied to their transaction.
+    TransactionalProduce,
+    /// Offsets that a transaction commits.
+    TransactionalCommit,
 }
 
 /// The code of a failure for a family of calls.
@@ -121,6 +134,9 @@ pub(super) fn code_of(failure: &Failure, family: Family) -> i16 {
         Family::ConsumerHeartbeat => consumer_heartbeat(failure.code),
         Family::ConsumerCommit => consumer_commit(failure.code),
         Family::GroupAdmin => group_admin(failure.code),
+        Family::Transactions => transactions(failure.code),
+        Family::TransactionalProduce => transactional_produce(failure.code),
+        Family::TransactionalCommit => transactional_commit(failure.code),
     }
 }
 
@@ -178,6 +194,7 @@ fn produce(code: FailureCode) -> i16 {
         Is::NoQuorum | Is::ReplicaBehind | Is::Overloaded | Is::Throttled | Is::ExpiredUnsent => {
             NOT_ENOUGH_REPLICAS
         }
+        Is::CoordinatorLoading => NOT_ENOUGH_REPLICAS,
         // If the batch was appended, the retry is deduplicated by its sequence number.
         Is::OutcomeUnknown => REQUEST_TIMED_OUT,
         Is::StorageFull | Is::RangeDamaged | Is::DataLost => KAFKA_STORAGE_ERROR,
@@ -316,6 +333,38 @@ fn consumer_commit(code: FailureCode) -> i16 {
         FailureCode::NotOwner => UNKNOWN_MEMBER_ID,
         FailureCode::GroupNotFound | FailureCode::GroupKindMismatch => GROUP_ID_NOT_FOUND,
         other => groups(other),
+    }
+}
+
+/// A timeout, a rebalance and concurrent transactions are each fatal to some library.
+fn transactions(code: FailureCode) -> i16 {
+    use FailureCode as Is;
+    match code {
+        Is::CoordinatorLoading | Is::Overloaded | Is::Throttled => COORDINATOR_LOAD_IN_PROGRESS,
+        Is::ProducerFenced => INVALID_PRODUCER_EPOCH,
+        Is::ConditionFailed => INVALID_TXN_STATE,
+        Is::UnknownProducer => INVALID_PRODUCER_ID_MAPPING,
+        Is::InvalidTimeout => INVALID_TRANSACTION_TIMEOUT,
+        // It ends a transactional producer of every library at once. librdkafka retries all others.
+        Is::Unsupported => TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+        other => groups(other),
+    }
+}
+
+fn transactional_produce(code: FailureCode) -> i16 {
+    match code {
+        FailureCode::ConditionFailed | FailureCode::UnknownProducer | FailureCode::Unsupported => {
+            transactions(code)
+        }
+        other => produce(other),
+    }
+}
+
+fn transactional_commit(code: FailureCode) -> i16 {
+    match code {
+        // The producer aborts, and goes on. A rebalance would end Java's.
+        FailureCode::NotOwner => ILLEGAL_GENERATION,
+        other => transactions(other),
     }
 }
 

@@ -11,7 +11,7 @@ use kafka_protocol::messages::fetch_request::FetchPartition;
 use tokio::time::{Duration, Instant, sleep, timeout, timeout_at};
 use waymark_node_broker::access::Rate;
 use waymark_node_broker::limits::reader_rack;
-use waymark_node_broker::logs::{Batches, ReadAt};
+use waymark_node_broker::logs::{Batches, Isolation, ReadAt, ReadView};
 use waymark_node_budget::{Account, Lease, POLL_CHECK, Pool, RECORDS_WAIT};
 use waymark_node_storage::pieces::Pieces;
 use waymark_proto::failure::{Failure, FailureCode};
@@ -23,6 +23,7 @@ use super::error_codes::{
 };
 use super::fetch_response::{FetchResponse, FetchedPartition, PartitionName};
 use super::fetch_session::{ConnectionSession, FetchSession, ReadPartition};
+use super::offsets::isolation;
 use super::response::Response;
 use super::topic_names::from_uuid;
 use super::{KafkaService, after};
@@ -44,6 +45,7 @@ struct FetchLimits {
     most: usize,
     until: Instant,
     version: i16,
+    isolation: Isolation,
 }
 
 /// The results that one request has gathered so far.
@@ -101,6 +103,7 @@ impl KafkaService {
                 .fetch_limit(usize::try_from(asked.max_bytes).unwrap_or(0).min(LARGEST)),
             until: after(asked.max_wait_ms),
             version,
+            isolation: isolation(asked.isolation_level),
         };
         session.rack = reader_rack(&asked.rack_id);
         session.begin(asked.topics, &asked.forgotten_topics_data);
@@ -158,7 +161,12 @@ impl KafkaService {
             for PlannedRead { number, room } in &planned {
                 let max_bytes = round.admits(*room, limits.most).then_some(*room);
                 let rack = session.rack.clone();
-                reads.push(self.read_partition(session.partition(*number), rack, max_bytes));
+                reads.push(self.read_partition(
+                    session.partition(*number),
+                    rack,
+                    max_bytes,
+                    limits.isolation,
+                ));
             }
             let reads = join_all(reads).await;
             for (plan, read) in planned.into_iter().zip(reads) {
@@ -210,13 +218,14 @@ impl KafkaService {
         partition: &ReadPartition,
         rack: Option<Arc<str>>,
         max_bytes: Option<usize>,
+        isolation: Isolation,
     ) -> PartitionRead {
         let at = match self.located(&partition.name).await {
             Ok(at) => at,
             Err(failure) => return PartitionRead::UnknownTopic(failure),
         };
         let Some(max_bytes) = max_bytes else { return PartitionRead::NoRoom(at) };
-        let wanted = read_at(at, &partition.asked, max_bytes, rack);
+        let wanted = read_at(at, &partition.asked, max_bytes, rack, isolation);
         PartitionRead::Done(at, self.logs().read(wanted).await)
     }
 
@@ -257,15 +266,17 @@ impl KafkaService {
             }
             PartitionRead::Done(at, Ok(read)) => {
                 // Like Kafka, serve every codec: some clients read zstd in version 4.
-                let records = read.bytes.join_small();
-                let is_at_end = read.next_offset >= read.marks.high_watermark;
+                let (is_at_end, records) = (read.is_at_end(), read.bytes.join_small());
                 if is_at_end {
                     session.read_after(number, self.logs().changed(at, read.marks));
                 }
                 if !is_at_end || !records.is_empty() {
                     session.read_next_time(number);
                 }
-                FetchedPartition::at(index, read.marks, records)
+                FetchedPartition {
+                    aborted: read.aborted,
+                    ..FetchedPartition::at(index, read.marks, records)
+                }
             }
             PartitionRead::Done(at, Err(failure)) => {
                 let mut refused = failed(index, &failure, version);
@@ -352,6 +363,7 @@ fn read_at(
     asked: &FetchPartition,
     max_bytes: usize,
     rack: Option<Arc<str>>,
+    isolation: Isolation,
 ) -> ReadAt {
     let known = |epoch: i32| (epoch >= 0).then_some(epoch);
     ReadAt {
@@ -361,6 +373,7 @@ fn read_at(
         last_fetched_epoch: known(asked.last_fetched_epoch),
         max_bytes,
         rack,
+        view: ReadView { isolation, is_raw: true },
     }
 }
 

@@ -66,7 +66,10 @@ pub(super) struct FetchedPartition {
     pub(super) index: i32,
     pub(super) error_code: i16,
     pub(super) high_watermark: i64,
+    pub(super) last_stable_offset: i64,
     pub(super) log_start: i64,
+    /// The producer id and the first offset of each aborted transaction in `records`.
+    pub(super) aborted: Vec<(i64, i64)>,
     /// The epoch and end offset at which the client's log diverges from this one.
     pub(super) diverging: Option<(i32, i64)>,
     /// The current leader and its epoch, if this node is not the leader.
@@ -79,12 +82,14 @@ pub(super) struct FetchedPartition {
 
 impl FetchedPartition {
     pub(super) fn at(index: i32, marks: Watermarks, records: Pieces) -> Self {
-        let Watermarks { log_start, high_watermark, .. } = marks;
+        let Watermarks { log_start, high_watermark, last_stable_offset, .. } = marks;
         Self {
             index,
             error_code: 0,
             high_watermark,
+            last_stable_offset,
             log_start,
+            aborted: Vec::new(),
             diverging: None,
             leader: None,
             preferred_replica: None,
@@ -93,7 +98,12 @@ impl FetchedPartition {
     }
 
     pub(super) fn refused(index: i32, error_code: i16) -> Self {
-        let nowhere = Watermarks { log_start: -1, high_watermark: -1, leader_epoch: -1 };
+        let nowhere = Watermarks {
+            log_start: -1,
+            high_watermark: -1,
+            last_stable_offset: -1,
+            leader_epoch: -1,
+        };
         Self { error_code, ..Self::at(index, nowhere, Pieces::default()) }
     }
 
@@ -168,12 +178,11 @@ impl PieceWriter {
         self.open.put_i32(partition.index);
         self.open.put_i16(partition.error_code);
         self.open.put_i64(partition.high_watermark);
-        // Without transactions all that is committed is stable.
-        self.open.put_i64(partition.high_watermark);
+        self.open.put_i64(partition.last_stable_offset);
         if version >= LOG_START {
             self.open.put_i64(partition.log_start);
         }
-        self.no_array();
+        self.aborted(&partition.aborted);
         if version >= PREFERRED_REPLICA {
             self.open.put_i32(partition.preferred_replica.map_or(-1, |node| broker(node).0));
         }
@@ -183,6 +192,18 @@ impl PieceWriter {
         self.pieces.extend(std::mem::take(&mut partition.records).into_vec());
         if self.flexible {
             self.tags(&partition);
+        }
+    }
+
+    fn aborted(&mut self, all: &[(i64, i64)]) {
+        if all.is_empty() {
+            return self.no_array();
+        }
+        self.count(all.len());
+        for (producer_id, first_offset) in all {
+            self.open.put_i64(*producer_id);
+            self.open.put_i64(*first_offset);
+            self.no_tags();
         }
     }
 
@@ -312,6 +333,8 @@ mod tests {
                 leader,
                 preferred_replica: (index % 2 == 0).then_some(NodeId(3)),
                 records,
+                last_stable_offset: high_watermark / 2,
+                aborted: vec![(log_start, high_watermark); index.unsigned_abs() as usize % 3],
             }
         })
     }
@@ -323,6 +346,13 @@ mod tests {
             error_code: data.error_code,
             high_watermark: data.high_watermark,
             log_start: data.log_start_offset,
+            last_stable_offset: data.last_stable_offset,
+            aborted: data
+                .aborted_transactions
+                .iter()
+                .flatten()
+                .map(|it| (it.producer_id.0, it.first_offset))
+                .collect(),
             diverging: Some((data.diverging_epoch.epoch, data.diverging_epoch.end_offset))
                 .filter(|end| *end != (-1, -1)),
             leader: u32::try_from(data.current_leader.leader_id.0)

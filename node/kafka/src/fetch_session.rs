@@ -369,7 +369,12 @@ mod tests {
         let mut session = FetchSession::default();
         begun(&mut session, &[4]);
         let at = |high_watermark, records| {
-            let marks = Watermarks { log_start: 0, high_watermark, leader_epoch: 1 };
+            let marks = Watermarks {
+                log_start: 0,
+                high_watermark,
+                last_stable_offset: high_watermark,
+                leader_epoch: 1,
+            };
             FetchedPartition::at(4, marks, Bytes::from_static(records).into())
         };
         assert!(

@@ -67,7 +67,8 @@ impl KafkaService {
 
     async fn coordinator(&self, key: StrBytes, kind: i8) -> Coordinator {
         let answer = Coordinator::default().with_node_id(BrokerId(-1)).with_port(-1);
-        if kind != OF_GROUPS {
+        let is_of_producer = kind == OF_TRANSACTIONS && self.admin().may_have_transactions().await;
+        if kind != OF_GROUPS && !is_of_producer {
             let (code, why) = if kind == OF_TRANSACTIONS {
                 (self.refuse_transactions("FindCoordinator"), NO_TRANSACTIONS)
             } else {
@@ -78,8 +79,17 @@ impl KafkaService {
             let why = StrBytes::from_static_str(why);
             return answer.with_key(key).with_error_code(code).with_error_message(Some(why));
         }
-        let found = match self.admin().coordinator(&key).await {
-            Err(denial) if denial.code == FailureCode::PermissionDenied => {
+        let found = match is_of_producer {
+            true => self.admin().transaction_coordinator(&key).await,
+            false => self.admin().coordinator(&key).await,
+        };
+        let found = match found {
+            Err(denial)
+                if matches!(
+                    denial.code,
+                    FailureCode::PermissionDenied | FailureCode::InvalidArgument
+                ) =>
+            {
                 let answer = answer.with_key(key).with_error_message(message_of(&denial));
                 return answer.with_error_code(code_of(&denial, Family::Groups));
             }

@@ -30,6 +30,8 @@
 //! | `configs`, `broker_settings`, `cluster`, `log_dirs` | settings, nodes and sizes, for tools and consoles |
 //! | `operations` | the operations that a client is authorized to perform |
 //! | `produce`, `producers` | appending records; producer ids |
+//! | `transactions`, `transactional_offsets`, `transaction_admin` | a producer's transactions and their offsets; listing them |
+//! | `transaction_order` | what tells a late request of a transaction from a current one |
 //! | `pipelined_batches` | a batch that follows a pending or failed one |
 //! | `fetch`, `fetch_session`, `fetch_response` | reading records; fetch sessions |
 //! | `follower_redirects` | when a reader is sent to a follower in its rack |
@@ -88,6 +90,10 @@ mod tests;
 mod throttling;
 mod topic_names;
 mod topics;
+mod transaction_admin;
+mod transaction_order;
+mod transactional_offsets;
+mod transactions;
 mod turns;
 mod versions;
 
@@ -123,6 +129,7 @@ use self::response::Response;
 pub use self::stats::KafkaStats;
 use self::topic_names::TopicNames;
 use self::topics::UnconfirmedTopics;
+use self::transaction_order::NewestCommitters;
 
 /// The dependencies of the listener.
 #[derive(Debug, Clone)]
@@ -200,6 +207,7 @@ struct KafkaService {
     /// Members of the newer protocol.
     consumers: Arc<RememberedMembers<MemberView>>,
     sessions: Arc<FetchSessions>,
+    committers: Arc<NewestCommitters>,
     refusals: Arc<RefusalLog>,
     stats: Arc<KafkaStats>,
     /// The listener and the connection that this clone serves.
@@ -263,6 +271,7 @@ impl KafkaService {
             issued_ids: Arc::default(),
             consumers: Arc::default(),
             sessions: Arc::default(),
+            committers: Arc::default(),
             refusals: Arc::default(),
             stats: Arc::default(),
             connection: Arc::default(),

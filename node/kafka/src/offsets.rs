@@ -16,6 +16,7 @@ use kafka_protocol::messages::{
     OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, TopicName,
 };
 use waymark_node_broker::admin::OffsetSpec;
+use waymark_node_broker::logs::Isolation;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{PartitionId, TopicPartition};
 
@@ -40,9 +41,10 @@ impl KafkaService {
         version: i16,
     ) -> ListOffsetsResponse {
         let sizes = asked.topics.iter().map(|topic| topic.partitions.len()).collect();
+        let isolation = isolation(asked.isolation_level);
         let topics = asked.topics.into_iter().map(async |topic| {
             let partitions = topic.partitions.iter();
-            let found = partitions.map(|partition| self.offset_of(&topic.name, partition, version));
+            let found = partitions.map(|it| self.offset_of(&topic.name, it, isolation, version));
             ListOffsetsTopicResponse::default()
                 .with_partitions(in_turns(found).await)
                 .with_name(topic.name.clone())
@@ -54,6 +56,7 @@ impl KafkaService {
         &self,
         topic: &TopicName,
         asked: &ListOffsetsPartition,
+        isolation: Isolation,
         version: i16,
     ) -> ListOffsetsPartitionResponse {
         let answer =
@@ -68,7 +71,7 @@ impl KafkaService {
         };
         let found = async {
             let at = self.partition_of(topic, asked.partition_index).await?;
-            self.admin().find_offset(at, spec, known(asked.current_leader_epoch)).await
+            self.admin().find_offset(at, spec, isolation, known(asked.current_leader_epoch)).await
         };
         match found.await {
             Ok(found) => {
@@ -161,6 +164,11 @@ impl KafkaService {
         let topic = self.names.id(&self.guard, topic).await?;
         Ok(TopicPartition { topic, partition: PartitionId(partition) })
     }
+}
+
+/// Reads a request's `isolation_level`.
+pub(super) fn isolation(level: i8) -> Isolation {
+    if level == 1 { Isolation::Committed } else { Isolation::Uncommitted }
 }
 
 /// Maps a negative leader epoch, which means "unset", to `None`.

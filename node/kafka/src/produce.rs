@@ -2,24 +2,30 @@
 //! order. Every non-zero `acks` waits for a quorum of disks; 0 means that the client expects no
 //! response.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::join_all;
+use kafka_protocol::messages::produce_request::TopicProduceData;
 use kafka_protocol::messages::produce_response::{
     LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
 };
-use kafka_protocol::messages::{ProduceRequest, ProduceResponse, TopicName};
+use kafka_protocol::messages::{ProduceRequest, ProduceResponse, TopicName, TransactionalId};
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::{Duration, Instant, timeout_at};
 use uuid::Uuid;
 use waymark_node_broker::access::Rate;
 use waymark_node_broker::logs::{Append, AppendReceipt, Appending};
+use waymark_node_state::batch::BatchHeader;
+use waymark_node_state::transactions::TransactionalWrite;
 use waymark_proto::batch::Compression;
 use waymark_proto::batch::header::{
-    CODEC_BITS, LENGTH_EXCLUDES, LOG_APPEND_TIME, MAGIC, checksum, field, seal,
+    CODEC_BITS, LENGTH_EXCLUDES, LOG_APPEND_TIME, MAGIC, TRANSACTIONAL, checksum, field, seal,
 };
 use waymark_proto::failure::{Failure, FailureCode};
-use waymark_proto::ids::{NodeId, PartitionId, TopicPartition};
+use waymark_proto::ids::{NodeId, PartitionId, TopicId, TopicPartition};
 
 use super::error_codes::{
     Family, INVALID_RECORD, INVALID_REQUEST, INVALID_REQUIRED_ACKS, KAFKA_STORAGE_ERROR, NONE,
@@ -29,6 +35,7 @@ use super::metadata::broker;
 use super::pipelined_batches::BatchLink;
 use super::response::{Response, encoded};
 use super::topic_names::from_uuid;
+use super::transactions::{WITHIN, producer};
 use super::{Answering, KafkaService, Unanswerable, deadline};
 
 /// First version whose clients retry after `KAFKA_STORAGE_ERROR`.
@@ -37,6 +44,8 @@ const STORAGE_ERROR: i16 = 4;
 const ZSTD: i16 = 7;
 /// First version with leader hints.
 const HINTS: i16 = 10;
+/// First version that adds its partitions to the transaction by itself.
+const ADDS_PARTITIONS: i16 = 12;
 /// First version that addresses topics by id.
 const BY_ID: i16 = 13;
 
@@ -44,8 +53,8 @@ const BY_ID: i16 = 13;
 /// never frees any.
 const LEADERSHIP_CHECK: Duration = Duration::from_millis(500);
 
-/// The bit of a batch's attributes that says it belongs to a transaction.
-const TRANSACTIONAL: u8 = 1 << 4;
+/// What the transactional batches of a request need, by partition.
+type PreparedWrites = BTreeMap<TopicPartition, Result<Arc<TransactionalWrite>, Failure>>;
 
 /// One partition's batch, either submitted to the broker or refused.
 struct SubmittedBatch {
@@ -81,19 +90,24 @@ impl KafkaService {
         version: i16,
     ) -> Result<Answering, Unanswerable> {
         // As in Kafka, only a batch's own flag makes it transactional, not the request's id.
-        let ProduceRequest { acks, timeout_ms, topic_data, .. } = asked;
+        let ProduceRequest { acks, timeout_ms, topic_data, transactional_id, .. } = asked;
         let whole = (!(-1..=1).contains(&acks)).then_some(INVALID_REQUIRED_ACKS);
         let batches = topic_data.iter().flat_map(|topic| &topic.partition_data);
         let bytes = batches.filter_map(|data| data.records.as_ref().map(Bytes::len)).sum();
         let answer = ProduceResponse::default()
             .with_throttle_time_ms(self.charge_bytes(Rate::Produce, bytes));
         let deadline = deadline(timeout_ms);
-        let mut topics = Vec::with_capacity(topic_data.len());
-        for topic in topic_data {
-            let id = match from_uuid(topic.topic_id).filter(|_| version >= BY_ID) {
+        let mut ids = Vec::with_capacity(topic_data.len());
+        for topic in &topic_data {
+            ids.push(match from_uuid(topic.topic_id).filter(|_| version >= BY_ID) {
                 Some(id) => Ok(id),
                 None => self.names.id(&self.guard, &topic.name).await,
-            };
+            });
+        }
+        let of_request = transactional_id.filter(|_| whole.is_none());
+        let writes = self.prepared_writes(of_request, &topic_data, &ids, version, deadline).await;
+        let mut topics = Vec::with_capacity(topic_data.len());
+        for (topic, id) in topic_data.into_iter().zip(ids) {
             let mut submitted = Vec::with_capacity(topic.partition_data.len());
             for data in topic.partition_data {
                 let (index, batch) = (data.index, data.records.unwrap_or_default());
@@ -113,8 +127,9 @@ impl KafkaService {
                                 .as_ref()
                                 .map(BatchLink::sequence_rule)
                                 .unwrap_or_default(),
+                            transaction: None,
                         };
-                        self.hand_over(append, version).await
+                        self.hand_over(append, &writes, version).await
                     }
                 };
                 submitted.push(SubmittedBatch {
@@ -127,6 +142,37 @@ impl KafkaService {
         }
         let this = self.clone();
         Ok(async move { this.outcomes(answer, topics, acks, version).await }.boxed())
+    }
+
+    /// Ties the transactional batches of a request to their transaction, with one question to its
+    /// coordinator. The connection reads no request meanwhile, so no later batch overtakes them.
+    async fn prepared_writes(
+        &self,
+        id: Option<TransactionalId>,
+        topics: &[TopicProduceData],
+        ids: &[Result<TopicId, Failure>],
+        version: i16,
+        deadline: Instant,
+    ) -> PreparedWrites {
+        let Some(id) = id else { return PreparedWrites::new() };
+        let (mut first, mut partitions) = (None, Vec::new());
+        for (data, topic) in topics.iter().zip(ids) {
+            for it in &data.partition_data {
+                let batch = it.records.as_deref().filter(|it| attributes(it) & TRANSACTIONAL != 0);
+                let sequence = batch.and_then(BatchHeader::read).and_then(|header| header.sequence);
+                let (Some(sequence), Ok(topic)) = (sequence, topic) else { continue };
+                first.get_or_insert(sequence);
+                partitions.push(TopicPartition { topic: *topic, partition: PartitionId(it.index) });
+            }
+        }
+        let Some(first) = first else { return PreparedWrites::new() };
+        let producer = producer(&id, first.producer_id.into(), first.epoch);
+        let deadline = deadline.min(Instant::now() + WITHIN);
+        let writes = self
+            .admin()
+            .prepare_writes(&producer, &partitions, version >= ADDS_PARTITIONS, deadline)
+            .await;
+        partitions.into_iter().zip(writes).collect()
     }
 
     /// Waits for the outcome of every batch, and builds the response if the client expects one.
@@ -165,6 +211,7 @@ impl KafkaService {
     async fn hand_over(
         &self,
         mut append: Append,
+        writes: &PreparedWrites,
         version: i16,
     ) -> Result<Appending, PartitionProduceResponse> {
         append.batch = without_append_time(append.batch);
@@ -172,8 +219,11 @@ impl KafkaService {
         if batch.len() < field::ATTRIBUTES.end || !is_one_batch(batch) {
             return Err(refusal(index, INVALID_RECORD));
         }
-        if batch[field::ATTRIBUTES.end - 1] & TRANSACTIONAL != 0 {
-            return Err(refusal(index, INVALID_REQUEST));
+        if attributes(batch) & TRANSACTIONAL != 0 {
+            let write = writes.get(&append.at).ok_or_else(|| refusal(index, INVALID_REQUEST))?;
+            let refused =
+                |failure| failed_as(Family::TransactionalProduce, index, failure, version);
+            append.transaction = Some(Arc::clone(write.as_ref().map_err(refused)?));
         }
         if version < ZSTD && is_zstd(batch) {
             return Err(refusal(index, UNSUPPORTED_COMPRESSION_TYPE));
@@ -247,9 +297,18 @@ fn refusal(index: i32, code: i16) -> PartitionProduceResponse {
 }
 
 fn failed(index: i32, failure: &Failure, version: i16) -> PartitionProduceResponse {
+    failed_as(Family::Produce, index, failure, version)
+}
+
+fn failed_as(
+    family: Family,
+    index: i32,
+    failure: &Failure,
+    version: i16,
+) -> PartitionProduceResponse {
     let code = match failure.code {
         FailureCode::TopicNotFound if version >= BY_ID => UNKNOWN_TOPIC_ID,
-        _ => code_of(failure, Family::Produce),
+        _ => code_of(failure, family),
     };
     let is_unknown = code == KAFKA_STORAGE_ERROR && version < STORAGE_ERROR;
     let code = if is_unknown { NOT_LEADER_OR_FOLLOWER } else { code };

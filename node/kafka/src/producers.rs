@@ -22,15 +22,18 @@ use super::versions::NO_TRANSACTIONS;
 const ID_WITHIN: Duration = Duration::from_secs(3);
 
 impl KafkaService {
-    /// Allocates a new id on every call, so no per-producer state is needed.
+    /// Without a transactional id, allocates a new id on every call, so that needs no state.
     pub(super) async fn init_producer_id(
         &self,
         asked: InitProducerIdRequest,
-        _: i16,
+        version: i16,
     ) -> InitProducerIdResponse {
         let answer = InitProducerIdResponse::default();
-        let code = match asked.transactional_id {
+        let code = match &asked.transactional_id {
             Some(id) if id.is_empty() => INVALID_REQUEST,
+            Some(id) if self.admin().may_have_transactions().await => {
+                return self.init_transactions(id, &asked, version).await;
+            }
             Some(_) => self.refuse_transactions("InitProducerId"),
             None => match self.logs().new_producer_id(Instant::now() + ID_WITHIN).await {
                 Ok(id) => return answer.with_producer_id(id.into()).with_producer_epoch(0),
@@ -87,7 +90,6 @@ fn producer(heard: &ProducerInfo) -> ProducerState {
         .with_producer_epoch(heard.epoch.into())
         .with_last_sequence(heard.last_sequence)
         .with_last_timestamp(heard.last_append_ms)
-        // There are no transactions.
         .with_coordinator_epoch(-1)
-        .with_current_txn_start_offset(-1)
+        .with_current_txn_start_offset(heard.transaction_start.unwrap_or(-1))
 }

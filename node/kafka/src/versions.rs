@@ -4,7 +4,9 @@
 use std::ops::RangeInclusive;
 
 use bytes::{Buf, Bytes};
-use kafka_protocol::messages::api_versions_response::ApiVersion;
+use kafka_protocol::messages::api_versions_response::{
+    ApiVersion, FinalizedFeatureKey, SupportedFeatureKey,
+};
 use kafka_protocol::messages::{ApiKey, ApiVersionsResponse, RequestHeader};
 use kafka_protocol::protocol::{HeaderVersion, StrBytes};
 
@@ -33,7 +35,7 @@ const fn served(key: ApiKey, least: i16, most: i16) -> Served {
 
 /// Clients infer features from this list. Produce is advertised from version 0, although versions
 /// below 3 are refused, because librdkafka up to 2.11 otherwise disables compression.
-const TABLE: [Served; 43] = [
+const TABLE: [Served; 49] = [
     served(ApiKey::Produce, 0, 13),
     served(ApiKey::Fetch, 4, 16),
     served(ApiKey::ListOffsets, 1, 8),
@@ -54,6 +56,10 @@ const TABLE: [Served; 43] = [
     served(ApiKey::DeleteRecords, 0, 2),
     served(ApiKey::InitProducerId, 0, 5),
     served(ApiKey::OffsetForLeaderEpoch, 2, 4),
+    served(ApiKey::AddPartitionsToTxn, 0, 3),
+    served(ApiKey::AddOffsetsToTxn, 0, 4),
+    served(ApiKey::EndTxn, 0, 5),
+    served(ApiKey::TxnOffsetCommit, 0, 5),
     served(ApiKey::DescribeAcls, 1, 3),
     served(ApiKey::CreateAcls, 1, 3),
     served(ApiKey::DeleteAcls, 1, 3),
@@ -74,6 +80,8 @@ const TABLE: [Served; 43] = [
     served(ApiKey::DescribeCluster, 0, 2),
     served(ApiKey::DescribeLogDirs, 1, 4),
     served(ApiKey::DescribeProducers, 0, 0),
+    served(ApiKey::DescribeTransactions, 0, 0),
+    served(ApiKey::ListTransactions, 0, 2),
     served(ApiKey::DescribeTopicPartitions, 0, 0),
     served(ApiKey::ConsumerGroupHeartbeat, 0, 1),
     served(ApiKey::ConsumerGroupDescribe, 0, 1),
@@ -82,19 +90,9 @@ const TABLE: [Served; 43] = [
 const LEAST_PRODUCE: i16 = 3;
 /// Maximum bytes of a client id in a log line.
 const LONGEST_LOGGED_ID: usize = 256;
-/// The calls that only transactions need.
-const OF_TRANSACTIONS: [ApiKey; 7] = [
-    ApiKey::AddPartitionsToTxn,
-    ApiKey::AddOffsetsToTxn,
-    ApiKey::EndTxn,
-    ApiKey::WriteTxnMarkers,
-    ApiKey::TxnOffsetCommit,
-    ApiKey::DescribeTransactions,
-    ApiKey::ListTransactions,
-];
 /// The cause and the cure for a client that needs transactions.
 pub(super) const NO_TRANSACTIONS: &str =
-    "there are no transactions: remove transactional.id, and use an idempotent producer";
+    "transactions are not active yet: `waymark cluster upgrade --finish` activates them";
 
 /// The header of a request.
 #[derive(Debug)]
@@ -154,7 +152,9 @@ fn not_served(number: i16, version: i16, row: Option<&Served>, client_id: &str) 
             row.versions().start(),
             row.most
         ),
-        (None, Some(key)) if OF_TRANSACTIONS.contains(&key) => NO_TRANSACTIONS.to_owned(),
+        (None, Some(ApiKey::WriteTxnMarkers)) => {
+            "only coordinators write markers: use `waymark transaction abort`".to_owned()
+        }
         (None, _) => "the call is not served: let the client ask for ApiVersions first, and see \
                       docs/kafka.md for what to use instead"
             .to_owned(),
@@ -164,9 +164,24 @@ fn not_served(number: i16, version: i16, row: Option<&Served>, client_id: &str) 
     ))
 }
 
-/// Returns the response that lists all supported APIs.
+/// Returns the response that lists all supported APIs. Those of transactions are always among them:
+/// a node that has just started may not know that they are active, and a client would give up.
 pub(super) fn all() -> ApiVersionsResponse {
-    ApiVersionsResponse::default().with_api_keys(TABLE.iter().map(advertised).collect())
+    // Clients that know KIP-890 use it at this level.
+    let (name, level) = (StrBytes::from_static_str("transaction.version"), 2);
+    let supported = SupportedFeatureKey::default()
+        .with_name(name.clone())
+        .with_min_version(1)
+        .with_max_version(level);
+    let finalized = FinalizedFeatureKey::default()
+        .with_name(name)
+        .with_min_version_level(level)
+        .with_max_version_level(level);
+    ApiVersionsResponse::default()
+        .with_api_keys(TABLE.iter().map(advertised).collect())
+        .with_supported_features(vec![supported])
+        .with_finalized_features_epoch(1)
+        .with_finalized_features(vec![finalized])
 }
 
 /// Returns the response for a client newer than this node, which then retries in a shared version.
@@ -213,7 +228,7 @@ mod tests {
         };
         let old = "client \"app\" sent CreateTopics in version 1, but only versions 2 to 7";
         assert!(why(19, 1).starts_with(old), "{}", why(19, 1));
-        assert!(why(26, 3).contains("EndTxn") && why(26, 3).contains("remove transactional.id"));
+        assert!(why(27, 1).contains("WriteTxnMarkers") && why(27, 1).contains("transaction abort"));
         assert!(why(250, 0).contains("the unknown call 250"));
     }
 }

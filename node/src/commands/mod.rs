@@ -68,6 +68,8 @@ enum NodeCommand {
     Client(Box<cli::Call>),
     #[command(flatten)]
     Access(Box<cli::AccessCall>),
+    #[command(flatten)]
+    Transaction(Box<cli::TransactionCall>),
 }
 
 /// A failed command. The message gives the cause and, where possible, the remedy.
@@ -101,6 +103,7 @@ pub(crate) fn run() -> ExitCode {
         NodeCommand::Recover(arguments) => recover::run(&arguments).map(|()| ExitCode::SUCCESS),
         NodeCommand::Probe(arguments) => probe::run(&arguments),
         NodeCommand::Cert(command) => cert::run(command).map(|()| ExitCode::SUCCESS),
+        NodeCommand::Transaction(call) => return cli::run_transaction(*call),
         NodeCommand::Access(call) => return cli::run_access(*call),
         NodeCommand::Client(call) => return cli::run(*call),
     };

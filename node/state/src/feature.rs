@@ -30,11 +30,13 @@ pub enum Feature {
     AccessControl,
     /// Nodes join and leave, and replicas move between them (S25).
     Elastic,
+    /// Transactions, their markers and their pending offsets (S31).
+    Transactions,
 }
 
 impl Feature {
     /// Every feature that this program knows, in the order of their bits.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::ResetKeepsHandOff,
         Self::JournalReferences,
         Self::KafkaCompatibility,
@@ -43,6 +45,7 @@ impl Feature {
         Self::Compaction,
         Self::AccessControl,
         Self::Elastic,
+        Self::Transactions,
     ];
 
     /// Returns the name that is stored on disks and in catalogs.
@@ -57,6 +60,7 @@ impl Feature {
             Self::Compaction => "compaction",
             Self::AccessControl => "access-control",
             Self::Elastic => "elastic",
+            Self::Transactions => "transactions",
         }
     }
 
@@ -78,6 +82,7 @@ impl Feature {
             Self::Compaction => "a topic may keep only the newest record of each key",
             Self::AccessControl => "the cluster stores users, ACLs, quotas, and who changed what",
             Self::Elastic => "nodes join and leave, and the cluster balances its replicas",
+            Self::Transactions => "records and offsets may be committed together, all or none",
         }
     }
 
@@ -217,6 +222,8 @@ impl Command {
             {
                 return Some(Feature::Compaction);
             }
+            Self::Transaction(_) => return Some(Feature::Transactions),
+            Self::Produce(it) if it.has_transactions() => return Some(Feature::Transactions),
             Self::Produce(produce) => produce.resumes(),
             Self::OpenPartitions { inheritance, .. } => inheritance.is_some(),
             Self::ExpireProducers { keeps_sequences, .. } => *keeps_sequences,

@@ -13,6 +13,7 @@
 //! | `partition_table`, `partition`, `batch`, `producer` | offsets, stamps, segments, idempotence |
 //! | `compaction` | rewrites of segments, and how far a log is clean |
 //! | `groups`, `offsets` | consumer groups: members, hand-off, committed offsets and their history |
+//! | `transactions`, `transactional_writes`, `pending_offsets` | transactions, their records and their offsets |
 //! | `retention_holds` | the floors at which groups hold back retention |
 //! | `deleted` | topics that are gone, so that a late command does not bring them back |
 //! | `majority` | the one definition of a majority |
@@ -36,12 +37,15 @@ pub mod majority;
 pub mod offsets;
 pub mod partition;
 mod partition_table;
+mod pending_offsets;
 pub mod producer;
 pub mod reply;
 mod retention_holds;
 pub mod rows;
 mod shard;
 pub mod topic_config;
+mod transactional_writes;
+pub mod transactions;
 
 #[cfg(test)]
 mod fuzz;

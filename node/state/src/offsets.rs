@@ -11,7 +11,9 @@ use waymark_proto::ids::{TopicId, TopicPartition};
 
 use super::command::{CommitOffsets, Committer, OffsetCommit};
 use super::partition_table::topic_range;
+use super::pending_offsets::PendingOffsets;
 use super::reply::Refusal;
+use super::transactions::TransactionRefusal;
 
 /// A group's progress in one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,6 +52,7 @@ pub struct Offsets {
     pub(crate) groups: BTreeMap<String, BTreeMap<TopicPartition, CommittedOffset>>,
     /// Rows changed since the last drain.
     pub(crate) dirty: BTreeMap<String, BTreeSet<TopicPartition>>,
+    pub(crate) pending: PendingOffsets,
 }
 
 impl Offsets {
@@ -63,12 +66,33 @@ impl Offsets {
         command: CommitOffsets,
         forbidden: &BTreeMap<usize, Refusal>,
     ) -> Vec<Result<(), Refusal>> {
+        let verdicts = self.judge_all(&command, forbidden, None);
+        if verdicts.iter().any(Result::is_ok) {
+            self.write(command, &verdicts);
+        }
+        verdicts
+    }
+
+    /// Returns the verdicts of [`Self::commit`], also for the transaction of a producer.
+    pub(super) fn judge_all(
+        &self,
+        command: &CommitOffsets,
+        forbidden: &BTreeMap<usize, Refusal>,
+        producer_id: Option<i64>,
+    ) -> Vec<Result<(), Refusal>> {
         let stored = self.groups.get(&command.group);
         let judge = |(index, item): (usize, &OffsetCommit)| {
             if let Some(refusal) = forbidden.get(&index) {
                 return Err(refusal.clone());
             }
-            judge(stored.and_then(|group| group.get(&item.at)), item, &command)
+            let mut pending = self.pending.of(&command.group, item.at).iter();
+            if item.expected_offset.is_some()
+                && pending.any(|other| Some(other.producer_id) != producer_id)
+                && !mutants::planted!("condition-ignores-pending")
+            {
+                return Err(TransactionRefusal::OffsetPending.into());
+            }
+            judge(stored.and_then(|group| group.get(&item.at)), item, command)
         };
         let mut verdicts: Vec<Result<(), Refusal>> =
             command.items.iter().enumerate().map(judge).collect();
@@ -78,9 +102,6 @@ impl Offsets {
                 .filter(|verdict| verdict.is_ok())
                 .for_each(|verdict| *verdict = Err(Refusal::NotAttempted));
         }
-        if verdicts.iter().any(Result::is_ok) {
-            self.write(command, &verdicts);
-        }
         verdicts
     }
 
@@ -89,6 +110,9 @@ impl Offsets {
         // Without `in_line`, sequences are local to the committer and do not constrain others.
         let in_line = matches!(command.committer, Committer::Outside { in_line: true, .. });
         let line_seq = if in_line { command.commit_seq } else { 0 };
+        for (item, _) in command.items.iter().zip(verdicts).filter(|(_, it)| it.is_ok()) {
+            self.pending.take(&command.group, item.at);
+        }
         let dirty = self.dirty.entry(command.group.clone()).or_default();
         let group = self.groups.entry(command.group).or_default();
         for (item, _) in
@@ -139,6 +163,7 @@ impl Offsets {
     /// Sets an offset for an operator; `None` deletes it. Setting clears the last committer's
     /// sequence but keeps the fencing epoch.
     pub(super) fn put(&mut self, group: &str, at: TopicPartition, to: Option<i64>, time_ms: i64) {
+        self.pending.take(group, at);
         let Some(offset) = to else {
             self.delete(group, &[at]);
             return;
@@ -160,6 +185,7 @@ impl Offsets {
 
     /// Deletes a group's offsets, or all of them if `partitions` is empty. Returns the count.
     pub(super) fn delete(&mut self, group: &str, partitions: &[TopicPartition]) -> u64 {
+        self.pending.drop_where(group, |at| partitions.is_empty() || partitions.contains(at));
         let Some(stored) = self.groups.get_mut(group) else { return 0 };
         let mut gone: BTreeSet<TopicPartition> = if partitions.is_empty() {
             stored.keys().copied().collect()
@@ -179,6 +205,9 @@ impl Offsets {
 
     /// Forgets a topic in every group.
     pub(super) fn forget_topic(&mut self, topic: TopicId) {
+        for group in self.pending.groups.keys().cloned().collect::<Vec<_>>() {
+            self.pending.drop_where(&group, |at| at.topic == topic);
+        }
         let dirty = &mut self.dirty;
         self.groups.retain(|name, stored| {
             let gone: Vec<TopicPartition> =

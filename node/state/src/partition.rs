@@ -14,6 +14,7 @@ use super::compaction::Compaction;
 use super::producer::{Producer, RememberedBatch, SequenceRule, SequenceVerdict, check, forward};
 use super::reply::{Receipt, Refusal, StampedBatch};
 use super::retention_holds::Floor;
+use super::transactions::PartitionTransactions;
 
 /// The start offset of a leader epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,6 +71,8 @@ pub struct Partition {
     pub(crate) floors: BTreeMap<String, Floor>,
     /// `None` until the topic is first compacted. It stays, so that no revision comes back.
     pub(crate) compaction: Option<Box<Compaction>>,
+    /// `None` until a transaction first writes here.
+    pub(crate) transactions: Option<Box<PartitionTransactions>>,
 }
 
 /// A read-only view of a partition.
@@ -79,6 +82,10 @@ pub struct PartitionView<'a> {
     pub log_start: i64,
     /// The offset after the last record: the high watermark.
     pub next_offset: i64,
+    /// The first offset of the oldest open transaction, or else the high watermark.
+    pub last_stable_offset: i64,
+    /// Its transactions; `None` if it never had one.
+    pub transactions: Option<&'a PartitionTransactions>,
     /// The current leader epoch.
     pub leader_epoch: i32,
     /// The first offset that this epoch appended, or would append.
@@ -127,6 +134,7 @@ impl Partition {
             producers: BTreeMap::new(),
             first_new_producer: 0,
             floors: BTreeMap::new(),
+            transactions: None,
         }
     }
 
@@ -166,24 +174,52 @@ impl Partition {
         {
             return Ok(Appended { receipt, stored: None, producer_id: None });
         }
-        let next_offset = self.check_room(item, header.record_count)?;
-        let receipt = Receipt {
-            base_offset: self.next_offset,
-            record_count: header.record_count,
-            append_time_ms: at.append_time_ms,
-            leader_epoch: self.leader_epoch(at.leaders_seen),
-            log_start_offset: self.log_start,
-            duplicate: false,
-        };
-        self.note_epoch(receipt.leader_epoch);
-        self.note_producer(&header, &receipt, item.sequence_rule);
-        let stored = self.stamp_batch(item.at, &item.batch, &header, &receipt, at);
-        self.next_offset = next_offset;
+        let (receipt, stored) = self.append_next(item, &header, at)?;
         if mutants::planted!("offset-reused") && header.record_count > 1 {
             self.next_offset -= 1;
         }
         let producer_id = header.sequence.map(|sequence| sequence.producer_id);
         Ok(Appended { receipt, stored: Some(stored), producer_id })
+    }
+
+    /// Appends a batch whose sequence is checked.
+    pub(super) fn append_next(
+        &mut self,
+        item: &ProduceItem,
+        header: &BatchHeader,
+        at: &AppendAt,
+    ) -> Result<(Receipt, StampedBatch), Refusal> {
+        self.check_room(item, header.record_count)?;
+        let (receipt, stored) = self.store(item.at, &item.batch, header, at);
+        let is_plain = item.transaction.is_none();
+        let rule = if is_plain { item.sequence_rule } else { SequenceRule::Resume };
+        self.note_producer(header, &receipt, rule);
+        if let Some(transactions) = self.transactions.as_mut().filter(|_| is_plain) {
+            transactions.committed_end = self.next_offset;
+        }
+        Ok((receipt, stored))
+    }
+
+    /// Gives a batch the next offsets.
+    pub(super) fn store(
+        &mut self,
+        at: TopicPartition,
+        batch: &Bytes,
+        header: &BatchHeader,
+        entry: &AppendAt,
+    ) -> (Receipt, StampedBatch) {
+        let receipt = Receipt {
+            base_offset: self.next_offset,
+            record_count: header.record_count,
+            append_time_ms: entry.append_time_ms,
+            leader_epoch: self.leader_epoch(entry.leaders_seen),
+            log_start_offset: self.log_start,
+            duplicate: false,
+        };
+        self.note_epoch(receipt.leader_epoch);
+        let stored = self.stamp_batch(at, batch, header, &receipt, entry);
+        self.next_offset = stored.next_offset;
+        (receipt, stored)
     }
 
     /// Returns the receipt of an earlier attempt to append this batch, with the current log start.
@@ -204,14 +240,7 @@ impl Partition {
         if original.base_offset < self.log_start && mutants::planted!("trimmed-is-forgotten") {
             return Ok(None);
         }
-        Ok(Some(Receipt {
-            base_offset: original.base_offset,
-            record_count: original.record_count(),
-            append_time_ms: original.append_time_ms,
-            leader_epoch: original.leader_epoch,
-            log_start_offset: self.log_start,
-            duplicate: true,
-        }))
+        Ok(Some(original.receipt_again(self.log_start)))
     }
 
     fn check_room(&self, item: &ProduceItem, count: i32) -> Result<i64, Refusal> {
@@ -321,6 +350,7 @@ impl Partition {
             if let Some(compaction) = &mut self.compaction {
                 compaction.rewrite.take_if(|rewrite| rewrite.next <= to);
             }
+            self.transactions.iter_mut().for_each(|it| it.forget_below(to));
         }
         Ok(self.log_start)
     }
@@ -335,6 +365,8 @@ impl Partition {
         PartitionView {
             log_start: self.log_start,
             next_offset: self.next_offset,
+            last_stable_offset: self.last_stable_offset(),
+            transactions: self.transactions.as_deref(),
             leader_epoch,
             epoch_start: last.map_or(self.next_offset, |last| last.start_offset),
             max_timestamp: self.max_timestamp,
@@ -388,6 +420,7 @@ mod tests {
             expected_base_offset: None,
             batch,
             sequence_rule: SequenceRule::Strict,
+            transaction: None,
         }
     }
 

@@ -8,7 +8,7 @@
 use std::collections::VecDeque;
 
 use super::batch::BatchSequence;
-use super::reply::Refusal;
+use super::reply::{Receipt, Refusal};
 
 /// Number of receipts kept per producer and partition, which limits a client's in-flight batches.
 /// Matches Kafka, and is advertised to clients.
@@ -40,6 +40,18 @@ impl RememberedBatch {
     pub fn record_count(&self) -> i32 {
         let count = backward(self.last_sequence, self.first_sequence) + 1;
         i32::try_from(count).unwrap_or(i32::MAX)
+    }
+
+    /// Returns the receipt for a repeat of this batch.
+    pub(crate) fn receipt_again(&self, log_start_offset: i64) -> Receipt {
+        Receipt {
+            base_offset: self.base_offset,
+            record_count: self.record_count(),
+            append_time_ms: self.append_time_ms,
+            leader_epoch: self.leader_epoch,
+            log_start_offset,
+            duplicate: true,
+        }
     }
 }
 

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use waymark_proto::ids::{ShardId, TopicId, TopicPartition};
 
 use super::groups::Changed;
+use super::transactions::{TransactionRefusal, TransactionReply};
 
 /// The answer to one command, on the replica that proposed it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,6 +40,8 @@ pub enum Reply {
     },
     /// The incarnation allocated to replacement replicas.
     Incarnation(u32),
+    /// What a transaction coordinator tells its producer.
+    Transaction(TransactionReply),
     /// The command was refused as a whole.
     Refused(Refusal),
 }
@@ -215,6 +218,9 @@ pub enum Refusal {
     /// The partition has changed since the leader planned this step of compaction.
     #[error("the partition has changed since the pass began")]
     Outdated,
+    /// A rule of transactions is broken.
+    #[error(transparent)]
+    Transaction(#[from] TransactionRefusal),
     /// The cluster is already bootstrapped, or a catalog command reached a shard other than 0.
     #[error("not legal here: {0}")]
     Misplaced(&'static str),

@@ -102,6 +102,7 @@ mod tests {
             expected_base_offset: None,
             batch: batch(None, 20, 100),
             sequence_rule: crate::SequenceRule::Strict,
+            transaction: None,
         };
         partition.append(&item, &at).unwrap();
         partition

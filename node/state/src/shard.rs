@@ -7,7 +7,7 @@ use waymark_proto::ids::{PartitionId, ReplicaId, ShardId, TopicPartition};
 
 use super::catalog::Catalog;
 use super::codec::DecodeError;
-use super::command::{CatalogCommand, Command, Produce};
+use super::command::{CatalogCommand, Command, Produce, ProduceItem};
 use super::compaction::{CompactionEntry, StepAt};
 use super::deleted::Deleted;
 use super::feature::{Features, UnknownFeature};
@@ -18,6 +18,8 @@ use super::partition::{AppendAt, EpochEnd, Partition, PartitionView};
 use super::partition_table::Partitions;
 use super::producer::Producer;
 use super::reply::{Effect, Refusal, Reply};
+use super::transactions::Coordinator;
+use super::transactions::participant::Participant;
 
 /// The position of an entry in the shard's Raft log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,7 +33,7 @@ pub struct EntryAt {
 }
 
 impl EntryAt {
-    fn leader_id(self) -> LeaderId {
+    pub(super) fn leader_id(self) -> LeaderId {
         LeaderId { term: self.term, replica: self.leader }
     }
 }
@@ -64,6 +66,8 @@ pub struct ShardState {
     pub(super) partitions: Partitions,
     pub(super) groups: Groups,
     pub(super) deleted: Deleted,
+    pub(super) coordinator: Coordinator,
+    pub(super) participant: Participant,
     /// Present only on shard 0.
     pub(super) catalog: Option<Catalog>,
 }
@@ -78,6 +82,8 @@ impl ShardState {
             partitions: Partitions::default(),
             groups: Groups::default(),
             deleted: Deleted::default(),
+            coordinator: Coordinator::default(),
+            participant: Participant::default(),
             catalog: (shard == ShardId::CATALOG).then(Catalog::default),
         }
     }
@@ -187,7 +193,7 @@ impl ShardState {
             }
             Command::CommitOffsets(commit) => {
                 let is_gone = |topic| self.deleted.contains(topic);
-                let outcome = self.groups.commit(at.leader_id(), commit, is_gone);
+                let outcome = self.groups.commit(at.leader_id(), commit, None, is_gone);
                 outcome.map_or_else(Reply::Refused, Reply::Committed)
             }
             Command::DeleteOffsets { group, partitions, time_ms, actor } => {
@@ -195,6 +201,7 @@ impl ShardState {
                 outcome.map_or_else(Reply::Refused, Reply::OffsetsDeleted)
             }
             Command::Group(entry) => self.change_group(at, entry, effects),
+            Command::Transaction(entry) => self.change_transactions(at, entry, effects),
             Command::ForgetTopic { topic } => {
                 self.deleted.record(topic, at.index);
                 self.groups.forget_topic(topic);
@@ -204,15 +211,17 @@ impl ShardState {
         }
     }
 
+    pub(super) fn append_at(&self, at: EntryAt, append_time_ms: i64) -> AppendAt {
+        AppendAt { index: at.index, term: at.term, append_time_ms, leaders_seen: self.leaders.seen }
+    }
+
     fn produce(&mut self, at: EntryAt, produce: &Produce, effects: &mut Vec<Effect>) -> Reply {
-        let entry = AppendAt {
-            index: at.index,
-            term: at.term,
-            append_time_ms: produce.append_time_ms,
-            leaders_seen: self.leaders.seen,
-        };
+        let entry = self.append_at(at, produce.append_time_ms);
         effects.reserve(produce.items.len());
-        let append = |item| self.partitions.append(item, &entry, effects);
+        let append = |item: &ProduceItem| match &item.transaction {
+            Some(write) => self.append_in_transaction(item, write, &entry, effects),
+            None => self.partitions.append(item, &entry, effects),
+        };
         Reply::Produced(produce.items.iter().map(append).collect())
     }
 

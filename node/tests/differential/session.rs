@@ -3,8 +3,9 @@
 //!
 //! In a request, `$topic` or any other word after `$` becomes a name that only this case uses.
 //! These words stand for what the server has said instead: `$topic_id`, `$member`,
-//! `$former_member`, `$generation`, `$producer`, `$session` and `$epoch`, the leader's. `$time` is
-//! the timestamp of the first record. A number may be followed by a summand, as in `$epoch+1`.
+//! `$former_member`, `$generation`, `$producer`, `$producer_epoch`, `$session` and `$epoch`, the
+//! leader's. `$time` is the timestamp of the first record. A number may be followed by a summand,
+//! as in `$epoch+1`.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -201,7 +202,10 @@ impl CaseSession {
                 vec![("$topic_id", &first_topic["TopicId"])]
             }
             "ListOffsets" => vec![("$epoch", epoch())],
-            "InitProducerId" => vec![("$producer", &answer["ProducerId"])],
+            "InitProducerId" => vec![
+                ("$producer", &answer["ProducerId"]),
+                ("$producer_epoch", &answer["ProducerEpoch"]),
+            ],
             "Fetch" => vec![("$session", &answer["SessionId"])],
             "JoinGroup" | "ConsumerGroupHeartbeat" => vec![
                 ("$member", if is_new_member { &answer["MemberId"] } else { &Value::Null }),
@@ -228,7 +232,8 @@ fn fields<'a>(value: &'a Value, name: &'a str) -> Box<dyn Iterator<Item = &'a Va
 }
 
 fn codes(answer: &Value) -> impl Iterator<Item = i64> {
-    fields(answer, "ErrorCode").filter_map(Value::as_i64)
+    let all = fields(answer, "ErrorCode").chain(fields(answer, "PartitionErrorCode"));
+    all.filter_map(Value::as_i64)
 }
 
 fn is_in_charge(answer: &Value) -> bool {

@@ -10,8 +10,9 @@ use self::oracle::KafkaNode;
 use crate::cluster::{Cluster, TOPIC, eventually};
 use crate::commands::waymark;
 use crate::compacted_topic::{FREQUENT_PASSES, compact};
+use crate::kafka_clients::exactly_once::copies_exactly_once;
 use crate::kafka_clients::libraries::{
-    ClientProgram, FAUST, JAVA, JAVA_3, LIBRDKAFKA, MIRROR_MAKER, QUIX,
+    ClientProgram, FAUST, FLINK, JAVA, JAVA_3, LIBRDKAFKA, MIRROR_MAKER, QUIX,
 };
 use crate::kafka_clients::member::{ConsumerProcess, Read};
 use crate::kafka_clients::requests::{coordinator, leader};
@@ -58,6 +59,15 @@ async fn quix_streams_restores_its_state_from_a_compacted_changelog() {
     let Some(quix) = ClientProgram::install(QUIX) else { return };
     let changelog = format!("changelog__word-count--{TOPIC}--default");
     restores_its_counts(quix.package, || quix.command([]), "application started", &changelog).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "installs programs of Kafka's ecosystem: see docs/testing.md"]
+async fn flinks_exactly_once_sink_recovers_from_its_checkpoints() {
+    let Some(flink) = ClientProgram::install(FLINK) else { return };
+    // One probes for the transactions that it must abort, and the other lists them.
+    let jobs = ["INCREMENTING", "POOLING"].map(|naming| (flink.clone().with("NAMING", naming), 1));
+    copies_exactly_once(jobs.into()).await;
 }
 
 fn start_mirror(mirror: &ClientProgram, from: &str, to: &str, folder: &Path) -> ConsumerProcess {

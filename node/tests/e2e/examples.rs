@@ -66,3 +66,9 @@ async fn measurements_of_the_last_hour_are_added_up_by_the_minute() {
     let said = run("metrics", &[Path::new("10")]).await;
     assert!(said.contains("each complete and none older than an hour"), "{said}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_order_has_one_invoice_although_the_workers_are_killed() {
+    let said = run("exactly_once", &[Path::new("2000")]).await;
+    assert!(said.contains("2000 orders have exactly one invoice each, after 8 kills"), "{said}");
+}

@@ -63,6 +63,7 @@ mod short_topics;
 mod shutdown;
 mod single_node;
 mod startup;
+mod transactions;
 mod unreachable;
 mod upgrade;
 mod wires;

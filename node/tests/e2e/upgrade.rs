@@ -225,6 +225,21 @@ async fn the_client_of_a_release_reads_a_compacted_topic_from_any_offset() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a released program: tests/upgrade.sh"]
+async fn the_client_of_a_release_reads_committed_records_only() {
+    let (cluster, client) = Cluster::start("").await.with_topic(1).await;
+    let mut writer = client.atomic_writer("billing-1").await.unwrap();
+    for value in ["a", "b"] {
+        writer.write().records([ProducerRecord::new(TOPIC).value(value)]).commit().await.unwrap();
+        crate::transactions::write_and_abort(&cluster, &client, "aborted").await;
+    }
+    let mut consume = Command::new(Program::Released.path());
+    consume.args(["consume", TOPIC, "-e"]).env("WAYMARK_BOOTSTRAP", cluster.addresses().join(","));
+    let ran = timeout(PATIENCE, consume.kill_on_drop(true).output()).await.unwrap().unwrap();
+    assert_eq!(String::from_utf8_lossy(&ran.stdout), "a\nb\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a released program: tests/upgrade.sh"]
 async fn one_node_and_three_nodes_of_a_release_grow_after_the_upgrade() {
     for size in [1, 3] {
         let mut cluster = Cluster::of_size(size, Program::Released, SETTINGS).begin().await;

@@ -15,6 +15,8 @@ pub const MAGIC: u8 = 2;
 pub const CODEC_BITS: i16 = 0b111;
 /// Attributes: all records carry the leader's time.
 pub const LOG_APPEND_TIME: i16 = 0b1000;
+/// Attributes: the batch belongs to a transaction.
+pub const TRANSACTIONAL: i16 = 0b1_0000;
 /// Attributes: a control batch, written by the cluster for its own use.
 pub const CONTROL: i16 = 0b10_0000;
 

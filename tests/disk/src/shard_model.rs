@@ -159,6 +159,7 @@ impl Truth {
                     expected_base_offset: None,
                     batch: any_batch(rng),
                     sequence_rule: waymark_node_state::SequenceRule::Strict,
+                    transaction: None,
                 };
                 Command::Produce(Produce { append_time_ms: 1, items: vec![item] })
             }

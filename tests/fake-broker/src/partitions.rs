@@ -5,6 +5,7 @@ mod admin;
 mod backup;
 mod metrics;
 mod nodes;
+mod transactions;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -245,6 +246,8 @@ impl RecordLogs for Fake {
             next_offset,
             marks: log.marks,
             preferred_replica: None,
+            aborted: Vec::new(),
+            is_blocked: false,
         })
     }
 

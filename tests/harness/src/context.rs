@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::history::Event;
+use crate::transaction_history::TransactionEvent;
 
 /// Events that are shown for one piece of evidence.
 const SHOWN: usize = 12;
@@ -18,6 +19,7 @@ pub(crate) fn around(events: &[(Duration, Event)], evidence: &str) -> Vec<String
     let tells = |(_, event): &&(Duration, Event)| match event {
         // These events would match any evidence.
         Event::Settled { .. } | Event::Compared { .. } => false,
+        Event::Transaction(TransactionEvent::Settled { .. }) => false,
         event => !numbers(&format!("{event:?}")).is_disjoint(&named),
     };
     let line = |(at, event): &(Duration, Event)| format!("{:>8.3} s  {event:?}", at.as_secs_f64());

@@ -59,6 +59,7 @@ pub fn states() -> impl Iterator<Item = &'static str> {
     let of_nodes = coverage_marks::STATES
         .iter()
         .chain(coverage_marks::STATES_OF_COMPACTION)
+        .chain(coverage_marks::STATES_OF_TRANSACTIONS)
         .copied()
         .chain(admin_workload::CHORES);
     let of_storms =

@@ -32,7 +32,7 @@ const fn drawn(of: &'static str, key: &'static str, values: Values) -> Drawn {
 }
 
 /// Node settings, common to all nodes of a run.
-pub const NODE: [Drawn; 53] = [
+pub const NODE: [Drawn; 55] = [
     drawn("node", "broker.entries_in_flight", Within("1 to 8")),
     drawn("node", "broker.entry_bytes", OneOf(&["16 KiB", "64 KiB"])),
     // Longer than any clock skew, so that offsets of active groups never expire.
@@ -87,6 +87,8 @@ pub const NODE: [Drawn; 53] = [
     drawn("node", "store.segment_sync_bytes", OneOf(&["64 KiB", "1 MiB"])),
     drawn("node", "store.segment_write_after", Within("5 to 100 ms")),
     drawn("node", "store.segment_write_bytes", OneOf(&["4 KiB", "64 KiB"])),
+    drawn("node", "transaction.aborted_in_memory", OneOf(&["2", "16"])),
+    drawn("node", "transaction.ended_producers", OneOf(&["1", "10000"])),
 ];
 
 /// Settings of the topic that all clients use.
@@ -137,6 +139,10 @@ pub const NOT_DRAWN: &[(&str, &str)] = &[
     ("node.rack", "the scenario `rack-lost` sets it"),
     ("node.threads", "a simulation has one thread"),
     ("store.portable_io", "a simulated disk makes no system calls"),
+    ("transaction.id_expiry", "a run is shorter than the skew of its clocks"),
+    ("transaction.max_entries", "the tests of the state reach this limit"),
+    ("transaction.max_ids", "a test with real nodes reaches this limit"),
+    ("transaction.max_timeout", "the workers choose their timeouts"),
 ];
 
 /// Returns all randomized settings.

@@ -60,9 +60,10 @@ pub(crate) fn of(plan: &Plan) -> BTreeSet<FaultKind> {
         | Profile::PullInterrupted
         | Profile::KafkaIdleProducer
         | Profile::Upgrade => &[Down],
-        Profile::Chaos | Profile::KafkaClients | Profile::KafkaAssignors => {
-            &[Down, Cut, DiskFails, DiskSlow]
-        }
+        Profile::Chaos
+        | Profile::KafkaClients
+        | Profile::KafkaAssignors
+        | Profile::Transactions => &[Down, Cut, DiskFails, DiskSlow],
         Profile::JournalRot | Profile::JournalDoubt => &[Down, JournalRots],
         Profile::GroupCoordinatorCut | Profile::KafkaCutOff => &[Members, Cut],
         Profile::GroupCoordinatorCrash => &[Members, Down],

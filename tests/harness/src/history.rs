@@ -17,6 +17,7 @@ use crate::compaction_history::CompactionEvent;
 use crate::group_history::GroupEvent;
 use crate::log_client::AppendResult;
 use crate::rebalance_history::RebalanceEvent;
+use crate::transaction_history::TransactionEvent;
 
 /// A client action or observation. Each value is sent at most once, so it identifies its record. A
 /// producer's values increase in send order.
@@ -70,6 +71,14 @@ pub enum Event {
     Rebalance(RebalanceEvent),
     /// An event of the compacted topic.
     Compaction(CompactionEvent),
+    /// An event of the transactional workload.
+    Transaction(TransactionEvent),
+}
+
+impl From<TransactionEvent> for Event {
+    fn from(event: TransactionEvent) -> Self {
+        Self::Transaction(event)
+    }
 }
 
 impl From<CompactionEvent> for Event {

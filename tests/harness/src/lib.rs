@@ -55,6 +55,8 @@ pub mod sim_hosts;
 mod sim_run;
 pub mod swarm;
 pub mod trace_hash;
+pub mod transaction_history;
+mod transactional;
 mod workload;
 
 /// A run makes many small allocations on one thread; mimalloc cuts its time by a tenth. It stands

@@ -22,7 +22,7 @@ impl fmt::Display for Violation {
 }
 
 /// Promises that must hold for every prefix of a history.
-const AT_EVERY_MOMENT: [&str; 3] = ["G2", "G4e", "G6"];
+const AT_EVERY_MOMENT: [&str; 5] = ["G2", "G4e", "G6", "G10", "G10e"];
 
 /// Returns the violations of an unfinished run. Skips promises that need the final state.
 pub(crate) fn judge_unfinished(events: &[Event]) -> Vec<Violation> {

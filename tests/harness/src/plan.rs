@@ -26,6 +26,9 @@ const REFERENCE_FAULTS_AT: u64 = 3;
 /// Two in this many storms have a compacted topic: those whose seeds leave these remainders.
 const COMPACTED_IN: u64 = 7;
 const COMPACTED_AT: [u64; 2] = [2, 5];
+/// Three in this many storms have transactional workers: those whose seeds leave these remainders.
+const TRANSACTIONS_IN: u64 = 13;
+const TRANSACTIONS_AT: [u64; 3] = [6, 10, 11];
 
 /// Cluster size of scenarios and of most storms.
 const FEW: u32 = 3;
@@ -85,6 +88,11 @@ impl Plan {
     /// Returns whether the run is a storm with a compacted topic.
     pub(crate) fn has_compacted_topic(&self) -> bool {
         self.profile == Profile::Swarm && COMPACTED_AT.contains(&(self.seed % COMPACTED_IN))
+    }
+
+    /// Returns whether the run is a storm with transactional workers.
+    pub(crate) fn has_transactions(&self) -> bool {
+        self.profile == Profile::Swarm && TRANSACTIONS_AT.contains(&(self.seed % TRANSACTIONS_IN))
     }
 
     /// Returns whether the run has a client-assigned group.

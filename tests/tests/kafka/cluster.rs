@@ -12,8 +12,8 @@ use kafka_protocol::messages::create_topics_request::CreatableReplicaAssignment;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{
     ApiVersionsRequest, BrokerId, CreateAclsRequest, CreatePartitionsRequest, DeleteAclsRequest,
-    DescribeClusterRequest, DescribeGroupsRequest, DescribeLogDirsRequest, EndTxnRequest,
-    FetchRequest, FindCoordinatorRequest, GroupId, SaslHandshakeRequest,
+    DescribeClusterRequest, DescribeGroupsRequest, DescribeLogDirsRequest, FetchRequest, GroupId,
+    SaslHandshakeRequest, WriteTxnMarkersRequest,
 };
 use tokio::time::timeout;
 
@@ -24,7 +24,7 @@ use crate::requester::{
 use crate::shared_cluster::on_one_node_and_on_three;
 
 #[test]
-fn what_needs_authentication_or_transactions_is_refused() {
+fn what_needs_authentication_is_refused() {
     on_one_node_and_on_three(async |mut client| {
         let handshake = SaslHandshakeRequest::default().with_mechanism(text("PLAIN"));
         assert_eq!(client.ask(1, handshake, 1).await.error_code, 34);
@@ -33,10 +33,6 @@ fn what_needs_authentication_or_transactions_is_refused() {
         assert_eq!(refused.iter().map(|result| result.error_code).collect::<Vec<_>>(), [54, 54]);
         let delete = DeleteAclsRequest::default().with_filters(vec![DeleteAclsFilter::default()]);
         assert_eq!(client.ask(1, delete, 3).await.filter_results[0].error_code, 54);
-        let transactions = FindCoordinatorRequest::default()
-            .with_key_type(1)
-            .with_coordinator_keys(vec![text("t")]);
-        assert_eq!(client.ask(1, transactions, 4).await.coordinators[0].error_code, 53);
         let controllers = DescribeClusterRequest::default().with_endpoint_type(2);
         assert_eq!(client.ask(1, controllers, 1).await.error_code, 114);
     });
@@ -162,7 +158,7 @@ fn a_call_or_version_that_is_not_served_closes_only_its_own_connection() {
         client.create_topic("bystander", 1, &[]).await;
         let (mut first, mut second) = (client.connect(1).await, client.connect(1).await);
         let refusals = async {
-            let call = first.call(&EndTxnRequest::default(), 3).await.unwrap_err();
+            let call = first.call(&WriteTxnMarkersRequest::default(), 1).await.unwrap_err();
             let version = second.call(&FetchRequest::default(), 17).await.unwrap_err();
             [call, version]
         };

@@ -2,13 +2,11 @@
 
 use bytes::Bytes;
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
-use kafka_protocol::messages::{
-    DescribeProducersRequest, InitProducerIdRequest, MetadataRequest, TransactionalId,
-};
+use kafka_protocol::messages::{DescribeProducersRequest, MetadataRequest};
 use waymark_proto::batch::header::{HEADER_LEN, seal};
 
 use crate::requester::{
-    Requester, Sequenced, WITHOUT_SEQUENCE, batch, from_offset, produce, text, topic_name,
+    Requester, Sequenced, WITHOUT_SEQUENCE, batch, from_offset, produce, topic_name,
 };
 use crate::shared_cluster::on_one_node_and_on_three;
 
@@ -36,7 +34,7 @@ fn a_batch_that_is_sent_twice_is_stored_once_and_told_the_same_offset() {
 }
 
 #[test]
-fn a_batch_of_a_transaction_is_refused_as_there_are_none() {
+fn a_batch_of_a_transaction_is_refused_without_a_transactional_id() {
     on_one_node_and_on_three(async |mut client| {
         client.create_topic("transactions", 1, &[]).await;
         let mut sent = batch(client.new_producer().await, &["a"]).to_vec();
@@ -118,13 +116,10 @@ fn answers_carry_the_time_of_the_append_where_records_do() {
 }
 
 #[test]
-fn every_producer_has_an_id_of_its_own_and_no_transactions() {
+fn every_producer_has_an_id_of_its_own() {
     on_one_node_and_on_three(async |mut client| {
         let (first, second) = (client.new_producer().await, client.new_producer().await);
         assert!(first.id != second.id && first.epoch == 0, "{first:?}, {second:?}");
-        let transactional = InitProducerIdRequest::default()
-            .with_transactional_id(Some(TransactionalId(text("billing"))));
-        assert_eq!(client.ask(1, transactional, 4).await.error_code, 53);
     });
 }
 

@@ -80,6 +80,7 @@ fn every_advertised_version_of_every_call_is_answered() {
         cluster(&mut tour).await;
         security(&mut tour).await;
         offsets(&mut tour).await;
+        transactions(&mut tour).await;
         members(&mut tour).await;
         assert!(tour.left.is_empty(), "these calls need a request here: {:?}", tour.left);
     });
@@ -208,6 +209,54 @@ async fn offsets(tour: &mut Tour) {
         }
         _ => message!(OffsetFetchRequest { groups: vec![whole.clone()] }),
     })
+    .await;
+}
+
+async fn transactions(tour: &mut Tour) {
+    let id = || kafka::TransactionalId(text(NAME));
+    let init = message!(InitProducerIdRequest {
+        transactional_id: Some(id()),
+        transaction_timeout_ms: 60_000
+    });
+    let producer_id = tour.client.ask(tour.node, init, 4).await.producer_id;
+    let topic = message!(add_partitions_to_txn_request::AddPartitionsToTxnTopic {
+        name: topic_name(NAME),
+        partitions: vec![0]
+    });
+    let add = message!(AddPartitionsToTxnRequest {
+        v3_and_below_transactional_id: id(),
+        v3_and_below_producer_id: producer_id
+    });
+    tour.same(&[], add.with_v3_and_below_topics(vec![topic])).await;
+    tour.same(
+        &[],
+        message!(AddOffsetsToTxnRequest {
+            transactional_id: id(),
+            producer_id: producer_id,
+            group_id: group()
+        }),
+    )
+    .await;
+    let topic = message!(txn_offset_commit_request::TxnOffsetCommitRequestTopic {
+        name: topic_name(NAME),
+        partitions: vec![Default::default()]
+    });
+    let commit = message!(TxnOffsetCommitRequest {
+        transactional_id: id(),
+        producer_id: producer_id,
+        group_id: group()
+    });
+    tour.same(&[], commit.with_topics(vec![topic])).await;
+    tour.same(&[], kafka::ListTransactionsRequest::default()).await;
+    tour.same(&[], message!(DescribeTransactionsRequest { transactional_ids: vec![id()] })).await;
+    tour.same(
+        &[],
+        message!(EndTxnRequest {
+            transactional_id: id(),
+            producer_id: producer_id,
+            committed: true
+        }),
+    )
     .await;
 }
 

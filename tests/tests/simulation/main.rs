@@ -20,7 +20,9 @@ use waymark_harness::process::{EndedRun, Simulation, for_each};
 use waymark_harness::regressions::scenarios;
 use waymark_harness::scenarios::profile::Profile;
 use waymark_harness::sim_cluster::kafka::{ASSIGNED_BY_A_MEMBER, SERVED_BY_A_FOLLOWER};
-use waymark_node::coverage_marks::{STATES_OF_COMPACTION, STATES_OF_REFERENCES};
+use waymark_node::coverage_marks::{
+    STATES_OF_COMPACTION, STATES_OF_REFERENCES, STATES_OF_TRANSACTIONS,
+};
 
 use self::part::part_of;
 
@@ -56,6 +58,7 @@ fn must_reach(scenario: Profile) -> &'static [&'static str] {
         Profile::KafkaAssignors => &[ASSIGNED_BY_A_MEMBER],
         Profile::References => STATES_OF_REFERENCES,
         Profile::Compaction => STATES_OF_COMPACTION,
+        Profile::Transactions => STATES_OF_TRANSACTIONS,
         Profile::Grow => &["node-joined", "disk-admitted"],
         Profile::Shrink => &["node-returned", "replica-deleted"],
         Profile::InterruptedMoves => &["move-finished", "move-abandoned", "joint-finished"],

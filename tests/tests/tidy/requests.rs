@@ -41,7 +41,7 @@ const HEEDED: &[(&str, &str, &str)] = &[
     (
         "FetchRequest",
         "convert/fetch.rs",
-        "max_wait_ms min_bytes max_bytes max_message_bytes isolation",
+        "max_wait_ms min_bytes max_bytes max_message_bytes isolation raw",
     ),
     (
         "FetchPosition",
@@ -51,7 +51,7 @@ const HEEDED: &[(&str, &str, &str)] = &[
     (
         "FetchControl",
         "convert/fetch.rs",
-        "remove add pause resume credit_bytes control_seq max_wait_ms min_bytes max_bytes max_message_bytes isolation",
+        "remove add pause resume credit_bytes control_seq max_wait_ms min_bytes max_bytes max_message_bytes isolation raw",
     ),
     ("FetchControl", "fetch_stream.rs", "consistency rack"),
     // A cursor of a group's owner is rejected: if it were served unchecked, a fenced owner could
@@ -101,8 +101,16 @@ const HEEDED: &[(&str, &str, &str)] = &[
     ("ReplicationChange", "convert/nodes.rs", "from_factor to_factor"),
     ("BalanceChange", "convert/nodes.rs", "paused bytes_per_second"),
     ("ListOffsetsRequest", "offsets.rs", "queries"),
-    ("OffsetQuery", "offsets.rs", "topic partition leader_epoch with_append_time"),
-    ("OffsetQuery", "convert/offsets.rs", "spec time_ms isolation"),
+    ("OffsetQuery", "offsets.rs", "topic partition leader_epoch with_append_time isolation"),
+    ("OffsetQuery", "convert/offsets.rs", "spec time_ms"),
+    ("FetchOffsetsRequest", "offsets.rs", "require_stable"),
+    ("InitWriterRequest", "atomic_write.rs", "writer known"),
+    ("WriterIdentity", "atomic_write.rs", "producer_id producer_epoch"),
+    ("AtomicWriteRequest", "atomic_write.rs", "writer identity batches group_id member offsets"),
+    ("AtomicBatch", "atomic_write.rs", "topic_id partition batch"),
+    ("ListTransactionsRequest", "transactions.rs", "all producer_ids"),
+    ("DescribeTransactionRequest", "transactions.rs", "transactional_id"),
+    ("AbortTransactionRequest", "transactions.rs", "transactional_id number"),
     ("EpochEndOffsetsRequest", "offsets.rs", "queries"),
     ("EpochQuery", "offsets.rs", "topic partition epoch leader_epoch"),
     (
@@ -149,12 +157,8 @@ const HEEDED: &[(&str, &str, &str)] = &[
 ];
 
 /// Fields that are accepted but ignored, with the reason why that weakens no guarantee.
-const HINTS: &[(&str, &str, &str)] = &[
-    ("FetchRequest", "raw", "there are no control batches and no aborted ones to leave out"),
-    ("FetchControl", "raw", "as in FetchRequest"),
-    ("FetchOffsetsRequest", "require_stable", "no commit is ever pending: every offset is stable"),
-    ("LogRecord", "offset", "of records that were read; the log gives it"),
-];
+const HINTS: &[(&str, &str, &str)] =
+    &[("LogRecord", "offset", "of records that were read; the log gives it")];
 
 type FieldNames = BTreeSet<(String, String)>;
 

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use waymark_node::coverage_marks::{
     STATES, STATES_AFTER_DAMAGE, STATES_OF_COMPACTION, STATES_OF_ELASTICITY, STATES_OF_REFERENCES,
+    STATES_OF_TRANSACTIONS,
 };
 
 use crate::source::{Finding, RustFile, TextFile, closing, whole_words};
@@ -194,6 +195,7 @@ pub(crate) fn check_marks(file: &RustFile) -> Vec<Finding> {
         STATES_OF_COMPACTION,
         STATES_OF_ELASTICITY,
         STATES_OF_REFERENCES,
+        STATES_OF_TRANSACTIONS,
     ]
     .concat();
     let marks = file.strings.iter().filter(|(at, _)| file.code[..*at].ends_with("mark!("));

@@ -208,12 +208,12 @@ pub(super) async fn explain(call: &ApiCall) -> ApiResult {
     );
     let (events, description, lag) =
         (events?, description.ok(), lag.ok().and_then(|it| only(it).ok()));
-    let mut explained = Explanation::of(Facts {
-        group: &group,
-        events: &events,
-        description: description.as_ref(),
-        lag: lag.as_ref(),
-    });
+    let partitions: Vec<_> =
+        lag.iter().flat_map(|it| &it.partitions).map(|it| it.at.clone()).collect();
+    let blocking = admin.blocking_transactions(&group, &partitions).await.unwrap_or_default();
+    let (description, lag) = (description.as_ref(), lag.as_ref());
+    let facts = Facts { group: &group, events: &events, description, lag };
+    let mut explained = Explanation::of(facts).with_transactions(&blocking);
     let earlier =
         explained.rounds.drain(..explained.rounds.len().saturating_sub(MOST_ROUNDS)).count();
     let moved: Vec<usize> = explained.rounds.iter().map(|it| it.moved.len()).collect();

@@ -10,6 +10,7 @@ mod records;
 mod resets;
 mod table;
 mod topics;
+mod transactions;
 
 use std::rc::Rc;
 
@@ -76,6 +77,7 @@ pub(crate) async fn read(path: &str, call: &ApiCall) -> ApiResult {
         "group/members" => groups::members,
         "group/explain" => groups::explain,
         "group/history" => groups::history,
+        "transaction/list" => transactions::list,
         "cluster/describe" => nodes::describe,
         "user/list" => access::users,
         "acl/list" => access::acls,
@@ -97,6 +99,7 @@ pub(crate) async fn change(path: &str, call: &ApiCall) -> ApiResult {
         "group/hold" => groups::hold,
         "group/remove-member" => groups::remove_member,
         "group/delete" => groups::delete,
+        "transaction/abort" => transactions::abort,
         "cluster/change" => nodes::change,
         "cluster/transfer" => nodes::transfer,
         "cluster/verify" => nodes::verify,

@@ -75,6 +75,8 @@ pub enum Cause {
     LagUnknown,
     /// A member of a client-assigned group asked for a rebalance.
     RebalanceAsked,
+    /// The group waits for an open transaction.
+    OpenTransaction,
 }
 
 /// The severity of a finding. The most severe sorts first.
@@ -128,6 +130,7 @@ impl Cause {
             Self::RecordsLost => "records_lost",
             Self::LagUnknown => "lag_unknown",
             Self::RebalanceAsked => "rebalance_asked",
+            Self::OpenTransaction => "open_transaction",
         }
     }
 
@@ -206,6 +209,7 @@ impl Cause {
             | Self::FallingBehind
             | Self::ExpiryAnnounced
             | Self::OffsetsExpired
+            | Self::OpenTransaction
             | Self::LagUnknown => Severity::Warning,
             _ => Severity::Note,
         }
@@ -326,6 +330,9 @@ impl Cause {
             }
             Self::RecordsLost => {
                 "these records are gone; raise retention.ms and retention.bytes of the topics, or hold retention for this group"
+            }
+            Self::OpenTransaction => {
+                "see whether its producer still runs; if it is gone for good, end the wait now with: waymark transaction abort ID"
             }
             Self::LagUnknown => "leaders did not answer; see: waymark cluster health",
             _ => return None,

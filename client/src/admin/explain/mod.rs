@@ -5,6 +5,7 @@
 //! - `rounds` groups the events into changes: trigger, moved partitions, slowest member
 //! - `sentence` describes one event
 //! - `findings` draws conclusions from the rounds, `present` from members and lag
+//! - `transactions` names the transactions that hold the group up
 //! - `text` renders the result, using `words` for durations, times and lists
 
 mod cause;
@@ -13,6 +14,7 @@ mod present;
 mod rounds;
 mod sentence;
 mod text;
+mod transactions;
 pub(crate) mod words;
 
 #[cfg(test)]

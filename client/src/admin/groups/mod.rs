@@ -55,7 +55,7 @@ fn at(topic: Option<&wire::TopicRef>, partition: Option<i32>) -> Result<TopicPar
     Ok(TopicPartition::new(topic.name.as_str(), partition))
 }
 
-fn at_ref(partition: &wire::PartitionRef) -> Result<TopicPartition, Error> {
+pub(super) fn at_ref(partition: &wire::PartitionRef) -> Result<TopicPartition, Error> {
     at(partition.topic.as_ref(), partition.partition)
 }
 

@@ -30,6 +30,11 @@ pub(super) async fn run(
     let lag = admin.group_lag([group]).await.ok().and_then(|lags| lags.into_iter().next()?.ok());
     let facts =
         Facts { group, events: &events, description: description.as_ref(), lag: lag.as_ref() };
-    context.out.either(&Explanation::of(facts), ToString::to_string)?;
+    let partitions: Vec<_> =
+        lag.iter().flat_map(|it| &it.partitions).map(|it| it.at.clone()).collect();
+    let blocking = admin.blocking_transactions(group, &partitions).await.unwrap_or_default();
+    context
+        .out
+        .either(&Explanation::of(facts).with_transactions(&blocking), ToString::to_string)?;
     Ok(Exit::Done)
 }

@@ -26,6 +26,7 @@ use crate::admin::{
     OffsetAdmin, OffsetSpec, PartitionLocation, PartitionStatus, Problem, Programs,
     ReplicaComparison, StateComparison, Topic, TopicAdmin, WantedOffsets,
 };
+use crate::logs::Isolation;
 
 impl Guard {
     /// Returns a handle whose change of the catalog enters the history as `what`.
@@ -171,10 +172,11 @@ impl OffsetAdmin for Guard {
         &self,
         at: TopicPartition,
         offset_spec: OffsetSpec,
+        isolation: Isolation,
         leader_epoch: Option<i32>,
     ) -> Result<FoundOffset, Failure> {
         self.check_id(Describe, at.topic).await?;
-        self.parts().admin.find_offset(at, offset_spec, leader_epoch).await
+        self.parts().admin.find_offset(at, offset_spec, isolation, leader_epoch).await
     }
 
     async fn append_time(&self, at: TopicPartition, offset: i64) -> Result<Option<i64>, Failure> {
@@ -214,10 +216,12 @@ impl OffsetAdmin for Guard {
         &self,
         group: &str,
         wanted: WantedOffsets<'_>,
+        must_be_stable: bool,
         deadline: Instant,
     ) -> Result<Vec<GroupCommit>, Failure> {
         self.check(Describe, Resource::group(group))?;
-        let stored = self.parts().admin.fetch_offsets(group, wanted, deadline).await?;
+        let stored =
+            self.parts().admin.fetch_offsets(group, wanted, must_be_stable, deadline).await?;
         self.describable(stored, |commit| commit.at.topic).await
     }
 

@@ -7,7 +7,7 @@
 //! | `caller` | principals, and how a caller has proved to be one |
 //! | `passwords`, `scram`, `tokens` | authentication |
 //! | `guard` | decisions and denials |
-//! | `guarded_logs`, `guarded_admin`, `guarded_groups`, `guarded_backup`, `guarded_nodes` | the right that each call needs |
+//! | `guarded_logs`, `guarded_admin` and the other `guarded_` files | the right that each call needs |
 //! | `management` | listing and changing users, ACLs and quotas |
 //! | `quotas` | rates, and each principal's share of memory |
 //! | `audit` | the log target `audit`, and its counters |
@@ -22,6 +22,7 @@ mod guarded_groups;
 mod guarded_logs;
 mod guarded_metrics;
 mod guarded_nodes;
+mod guarded_transactions;
 mod management;
 mod passwords;
 mod quotas;

@@ -7,6 +7,7 @@ mod erasure;
 mod metrics;
 mod nodes;
 mod offsets;
+mod transactions;
 
 use std::collections::BTreeMap;
 use std::fmt::{Debug, Display};
@@ -35,6 +36,11 @@ pub use self::nodes::{
 };
 pub use self::offsets::{
     Commits, EpochEnd, FoundOffset, GroupCommit, OffsetAdmin, OffsetSpec, WantedOffsets,
+};
+
+pub use self::transactions::{
+    AtomicOutcome, AtomicRequest, ConnectionAge, EndRequest, InitRequest, TransactionAdmin,
+    TransactionStatus, TransactionalProducer,
 };
 
 /// The timeout of a lookup's catalog barrier.
@@ -361,12 +367,26 @@ pub trait ClusterAdmin: Send + Sync + Debug + 'static {
 
 /// All operations needed by the topic, offset, cluster and compaction services.
 pub trait Admin:
-    TopicAdmin + OffsetAdmin + ClusterAdmin + ErasureAdmin + BackupAdmin + NodeAdmin + MetricAdmin
+    TopicAdmin
+    + OffsetAdmin
+    + ClusterAdmin
+    + ErasureAdmin
+    + BackupAdmin
+    + NodeAdmin
+    + MetricAdmin
+    + TransactionAdmin
 {
 }
 
 impl<
-    T: TopicAdmin + OffsetAdmin + ClusterAdmin + ErasureAdmin + BackupAdmin + NodeAdmin + MetricAdmin,
+    T: TopicAdmin
+        + OffsetAdmin
+        + ClusterAdmin
+        + ErasureAdmin
+        + BackupAdmin
+        + NodeAdmin
+        + MetricAdmin
+        + TransactionAdmin,
 > Admin for T
 {
 }

@@ -10,12 +10,14 @@ use waymark_node_state::groups::Actor;
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::TopicPartition;
 
+use crate::logs::Isolation;
+
 /// The target of an offset lookup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OffsetSpec {
     /// The log start.
     Earliest,
-    /// The high watermark.
+    /// The end of the log.
     Latest,
     /// The first record, in offset order, with at least this timestamp.
     AtTime(i64),
@@ -32,6 +34,8 @@ pub struct FoundOffset {
     pub timestamp_ms: Option<i64>,
     /// The epoch of that record.
     pub leader_epoch: Option<i32>,
+    /// The producer whose open transaction makes the log end here.
+    pub blocking_producer: Option<i64>,
 }
 
 /// A committed offset.
@@ -49,6 +53,8 @@ pub struct GroupCommit {
     pub commit_time_ms: i64,
     /// The fencing epoch of the assignment under which the offset was committed.
     pub fencing_epoch: Option<i64>,
+    /// Whether a transaction may still move it. Then `offset` is -1 if none is committed yet.
+    pub is_pending: bool,
 }
 
 /// The committed offsets of a group that a caller wants.
@@ -97,6 +103,7 @@ pub trait OffsetAdmin: Send + Sync + Debug + 'static {
         &self,
         at: TopicPartition,
         offset_spec: OffsetSpec,
+        isolation: Isolation,
         leader_epoch: Option<i32>,
     ) -> Result<FoundOffset, Failure>;
 
@@ -120,11 +127,13 @@ pub trait OffsetAdmin: Send + Sync + Debug + 'static {
         deadline: Instant,
     ) -> Result<Commits, Failure>;
 
-    /// Returns a group's committed offsets. Linearizable. Coordinator only.
+    /// Returns a group's committed offsets. Linearizable. Coordinator only. If they must be stable,
+    /// it waits a moment for the offsets that are pending now, and marks those that still are.
     async fn fetch_offsets(
         &self,
         group: &str,
         wanted: WantedOffsets<'_>,
+        must_be_stable: bool,
         deadline: Instant,
     ) -> Result<Vec<GroupCommit>, Failure>;
 

@@ -30,6 +30,10 @@ pub(crate) struct Position {
     pub(crate) loss_in_ms: Option<i64>,
     /// Whether a group's floor keeps retention from removing that record.
     pub(crate) held: bool,
+    /// See [`OffsetStatus::hidden`].
+    pub(crate) hidden: i64,
+    /// See [`OffsetStatus::hidden_below_start`].
+    pub(crate) hidden_below_start: i64,
 }
 
 impl BrokerCore {
@@ -120,6 +124,8 @@ fn position(
         append_time_ms: status.append_time_ms,
         loss_in_ms,
         held: status.held,
+        hidden: status.hidden,
+        hidden_below_start: status.hidden_below_start,
     }
 }
 
@@ -215,6 +221,8 @@ mod tests {
             append_time_ms: None,
             outlook,
             held: false,
+            hidden: 0,
+            hidden_below_start: 0,
         }
     }
 

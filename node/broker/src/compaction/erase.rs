@@ -10,6 +10,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
 use waymark_node_state::SequenceRule;
 use waymark_node_state::compaction::CompactionStep;
+use waymark_proto::batch::header::TRANSACTIONAL;
 use waymark_proto::batch::{Compression, PlainRecord, UnpackedBatch, encode};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
@@ -106,15 +107,18 @@ struct Found {
 impl Found {
     fn with(mut self, batches: Vec<DatedBatch>, key: &[u8]) -> Self {
         for (batch, _) in batches.into_iter().filter(|(batch, _)| !batch.is_control()) {
-            let base_offset = batch.base_offset;
+            let (base_offset, may_be_aborted) =
+                (batch.base_offset, batch.header.attributes & TRANSACTIONAL != 0);
             let Ok(batch) = UnpackedBatch::new(batch) else {
                 self.unreadable.get_or_insert(base_offset);
                 continue;
             };
             for record in batch.records().filter(|record| record.key == Some(key)) {
-                let newest =
-                    if record.is_tombstone { &mut self.tombstone } else { &mut self.value };
-                *newest = Some(record.offset);
+                if !record.is_tombstone {
+                    self.value = Some(record.offset);
+                } else if !may_be_aborted {
+                    self.tombstone = Some(record.offset);
+                }
             }
         }
         self
@@ -182,6 +186,10 @@ fn describe(limit: Limit, log: &CompactedLog, below: i64) -> String {
             below - 1,
             log.policy.min_lag_ms
         ),
+        Limit::OpenTransaction => format!(
+            "a transaction is open from offset {}: `waymark transaction list` shows it",
+            log.last_stable_offset
+        ),
         Limit::ActiveSegment => PassError::Interrupted.to_string(),
     }
 }
@@ -197,6 +205,7 @@ async fn write_tombstone(broker: &Broker, at: TopicPartition, key: &Bytes) -> Re
         deadline: Instant::now() + PROPOSAL_TIME,
         batch: batch.map_err(|bad| failure(FailureCode::InvalidBatch, bad.to_string()))?,
         sequence_rule: SequenceRule::Strict,
+        transaction: None,
     };
     Ok(broker.append(append)?.await?.receipt.base_offset)
 }

@@ -22,6 +22,7 @@ pub(super) struct CompactedLog {
     pub(super) next_offset: i64,
     pub(super) sealed_end: i64,
     pub(super) hold_floor: Option<i64>,
+    pub(super) last_stable_offset: i64,
     /// Those that end above the log start, oldest first.
     pub(super) segments: Vec<SegmentInfo>,
 }
@@ -32,6 +33,7 @@ pub(super) enum Limit {
     ActiveSegment,
     MinimumLag,
     Hold,
+    OpenTransaction,
 }
 
 /// The records of a segment, and how many of them a pass removes.
@@ -66,6 +68,7 @@ impl CompactedLog {
             next_offset,
             sealed_end,
             hold_floor,
+            last_stable_offset: view.last_stable_offset,
             segments,
         })
     }
@@ -78,9 +81,14 @@ impl CompactedLog {
         segment.next_offset > self.compaction.clean_to
     }
 
-    /// Drops the active segment, and those that a group holds. Returns what ends the rest.
+    /// Drops the active segment, those that a group holds, and those from the last stable record
+    /// on: that one stays, so that a reader reaches the last stable offset. Returns what ends the
+    /// rest.
     pub(super) fn keep_cleanable(&mut self) -> Limit {
         self.segments.retain(|segment| segment.next_offset <= self.sealed_end);
+        let (sealed, stable) = (self.segments.len(), self.last_stable_offset);
+        self.segments.retain(|segment| segment.next_offset < stable || stable == self.next_offset);
+        let is_blocked = self.segments.len() < sealed;
         let floor = self.hold_floor.filter(|_| !mutants::planted!("cleaner-ignores-hold"));
         let sealed: Vec<&SegmentInfo> = self.segments.iter().collect();
         let free = floor.map(|floor| unheld(&sealed, floor, self.settings.hold_max_bytes));
@@ -89,6 +97,7 @@ impl CompactedLog {
                 self.segments.truncate(free);
                 Limit::Hold
             }
+            None if is_blocked => Limit::OpenTransaction,
             None => Limit::ActiveSegment,
         }
     }
@@ -192,6 +201,7 @@ mod tests {
             log_start: 0,
             next_offset: end,
             sealed_end: end,
+            last_stable_offset: end,
             hold_floor: None,
             segments,
         }

@@ -8,10 +8,11 @@ use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
 use waymark_node_storage::sort::{Scratch, Sorted, Sorter};
 use waymark_proto::batch::UnpackedBatch;
-use waymark_proto::batch::header::ReceivedBatch;
+use waymark_proto::batch::header::{ReceivedBatch, TRANSACTIONAL};
 
 use super::pass::{Pass, PassError};
 use super::plan::{CompactedLog, Tally};
+use crate::committed_reads::AbortedIndex;
 
 /// Records with longer keys stay, so that a merge needs little memory for each run.
 pub(super) const LONGEST_KEY: usize = 1 << 20;
@@ -40,6 +41,10 @@ struct Verdicts {
     tallies: Vec<Tally>,
     log_start: i64,
     expired_below: i64,
+    /// The partition's last offset, whose record always stays.
+    last_offset: i64,
+    /// Of the batches that are being collected.
+    aborted: AbortedIndex,
     first_tombstone: Option<i64>,
     first_unreadable: Option<i64>,
     /// The last item seen, whose record is the newest of its key so far.
@@ -62,6 +67,10 @@ pub(super) async fn find_removals(
         loop {
             if batches.is_empty() {
                 batches.extend(pass.chunk(&mut scan).await?.into_iter().map(|(batch, _)| batch));
+                if let Some((first, last)) = batches.front().zip(batches.back()) {
+                    let offsets = first.base_offset.max(log.log_start)..last.last_offset() + 1;
+                    verdicts.aborted = AbortedIndex::of(pass.shard, log.at, offsets).await?;
+                }
             }
             if batches.is_empty() {
                 break;
@@ -113,6 +122,8 @@ impl Verdicts {
             tallies: vec![Tally::default(); log.segments.len()],
             log_start: log.log_start,
             expired_below: log.expired_below(now_ms),
+            last_offset: log.next_offset - 1,
+            aborted: AbortedIndex::default(),
             first_tombstone: None,
             first_unreadable: None,
             newest: Vec::new(),
@@ -137,7 +148,18 @@ impl Verdicts {
         {
             let base_offset = batch.base_offset;
             self.tally(base_offset).records += u64::from(batch.header.count.unsigned_abs());
+            // Aborted records go in the same pass as their markers, or in an earlier one.
             if batch.is_control() {
+                if base_offset < self.last_offset {
+                    self.remove(base_offset);
+                }
+                continue;
+            }
+            if batch.header.attributes & TRANSACTIONAL != 0
+                && self.aborted.find(batch.header.producer_id, base_offset).is_some()
+                && !mutants::planted!("aborted-record-supersedes")
+            {
+                (base_offset..=batch.last_offset()).for_each(|offset| self.remove(offset));
                 continue;
             }
             let Ok(batch) = UnpackedBatch::new(batch) else {

@@ -223,9 +223,9 @@ fn fill(lag: &mut PartitionLag, position: &Position, now_ms: i64) {
     // Without a committed offset no record counts as lost, because reading would start within the
     // log.
     let from = lag.committed.unwrap_or(position.log_start);
-    let records = (position.high_watermark - from.max(position.log_start)).max(0);
+    let records = (position.high_watermark - from.max(position.log_start) - position.hidden).max(0);
     lag.records = Some(records);
-    lag.lost_records = (position.log_start - from).max(0);
+    lag.lost_records = (position.log_start - from - position.hidden_below_start).max(0);
     lag.behind_ms = if records == 0 {
         Some(0)
     } else {
@@ -255,6 +255,8 @@ mod tests {
             append_time_ms,
             loss_in_ms: Some(500),
             held: false,
+            hidden: 0,
+            hidden_below_start: 0,
         }
     }
 

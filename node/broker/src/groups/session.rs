@@ -305,7 +305,8 @@ pub(super) fn assigned(
     member: &str,
 ) -> Vec<Assigned> {
     let limit = group.members.get(member).map_or(0, |owner| owner.limits.drain_ms);
-    let held = group.held_by(member).map(|(at, holding)| {
+    let held = group.held_by(member).filter(|(at, _)| !state.is_withheld(name, *at));
+    let held = held.map(|(at, holding)| {
         let fencing_epoch = group.fencing_epoch(holding);
         let committed =
             state.committed(name, at).map(|commit| (commit.offset, commit.leader_epoch));
@@ -337,7 +338,9 @@ fn release(state: &ShardState, id: &MemberId, update: &MemberUpdate) -> Release 
     let member_epoch = update.member_epoch.unwrap_or_default();
     let mut partitions = Vec::new();
     if let (Some(owned), Some(group)) = (&update.owned, state.group(&update.group)) {
-        let heard_of = group.held_by(id).filter(|(_, held)| held.since <= member_epoch);
+        let heard_of = group.held_by(id).filter(|(at, held)| {
+            held.since <= member_epoch && !state.is_withheld(&update.group, *at)
+        });
         let gone = heard_of.filter(|(at, held)| given_up(owned, *at, group.fencing_epoch(held)));
         partitions = gone.map(|(at, held)| (at, group.fencing_epoch(held))).collect();
     }

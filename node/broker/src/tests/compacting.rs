@@ -57,8 +57,13 @@ impl BrokerFixture {
     /// Appends a batch that the broker would refuse, as an earlier release did.
     async fn write_unchecked(&self, batch: Bytes) {
         let sequence_rule = SequenceRule::Strict;
-        let items =
-            vec![ProduceItem { at: at(0), expected_base_offset: None, batch, sequence_rule }];
+        let items = vec![ProduceItem {
+            at: at(0),
+            expected_base_offset: None,
+            batch,
+            sequence_rule,
+            transaction: None,
+        }];
         let produce = Command::Produce(Produce { append_time_ms: NOON, items });
         self.shard().propose(produce, Instant::now() + INTERVAL).await.unwrap();
     }
@@ -100,7 +105,10 @@ async fn each_key_keeps_its_newest_record_and_a_tombstone_goes_a_pass_later() {
         let expected: Vec<i64> = [2, 5, 6].into_iter().filter(|it| *it >= offset).collect();
         assert_eq!(fixture.offsets_from(0, offset).await, expected, "the last record stays");
     }
-    let latest = fixture.broker.find_offset(at(0), OffsetSpec::MaxTimestamp, None).await;
+    let latest = fixture
+        .broker
+        .find_offset(at(0), OffsetSpec::MaxTimestamp, crate::logs::Isolation::Committed, None)
+        .await;
     assert_eq!(latest.unwrap().offset, Some(5), "those with later timestamps are gone");
 }
 
@@ -118,7 +126,10 @@ async fn segments_that_end_without_records_keep_their_age_and_stop_no_lookup() {
     assert_eq!(fixture.offsets_from(0, 0).await, [3, 6, 7, 8]);
     fixture.write(0, "b=1 z=2 b=2").await;
     fixture.pass_at(3).await;
-    let latest = fixture.broker.find_offset(at(0), OffsetSpec::MaxTimestamp, None).await;
+    let latest = fixture
+        .broker
+        .find_offset(at(0), OffsetSpec::MaxTimestamp, crate::logs::Isolation::Committed, None)
+        .await;
     assert_eq!(latest.unwrap().offset, Some(3));
 }
 

@@ -95,6 +95,7 @@ pub(crate) fn limits_with(settings: BrokerSection) -> BrokerOptions {
         auth: waymark_node_config::AuthSection::default(),
         repair_rate: 1 << 20,
         commit_target: Duration::from_millis(250),
+        transaction: Default::default(),
     }
 }
 
@@ -143,6 +144,7 @@ pub(crate) fn to(partition: i32, batch: Bytes) -> Append {
         expected_base_offset: None,
         deadline: Instant::now() + PATIENCE,
         batch,
+        transaction: None,
     }
 }
 
@@ -154,6 +156,7 @@ pub(crate) fn from(partition: i32, offset: i64) -> ReadAt {
         leader_epoch: None,
         last_fetched_epoch: None,
         max_bytes: 1 << 20,
+        view: Default::default(),
     }
 }
 

@@ -522,7 +522,7 @@ async fn where_a_retention_is_set_an_expiry_is_announced_before_it_comes() {
     assert!(kinds(&fixture).await.contains(&EventKind::Expired));
     let stored = fixture
         .broker
-        .fetch_offsets(GROUP, crate::admin::WantedOffsets::All, deadline())
+        .fetch_offsets(GROUP, crate::admin::WantedOffsets::All, false, deadline())
         .await
         .expect("a coordinator");
     assert!(stored.is_empty());

@@ -79,7 +79,10 @@ async fn ends_are_found_by_name_and_by_time() {
     let fixture = BrokerFixture::start().await;
     fixture.append(to(0, batch(4, None))).await.expect("appended");
     let find = async |offset_spec| {
-        let found = fixture.broker.find_offset(at(0), offset_spec, None).await;
+        let found = fixture
+            .broker
+            .find_offset(at(0), offset_spec, crate::logs::Isolation::Committed, None)
+            .await;
         found.expect("found").offset
     };
     assert_eq!(find(OffsetSpec::Earliest).await, Some(0));
@@ -110,7 +113,10 @@ async fn after_a_deletion() -> BrokerFixture {
 #[tokio::test(start_paused = true)]
 async fn the_largest_timestamp_is_found_among_the_records_that_remain() {
     let fixture = after_a_deletion().await;
-    let found = fixture.broker.find_offset(at(0), OffsetSpec::MaxTimestamp, None).await;
+    let found = fixture
+        .broker
+        .find_offset(at(0), OffsetSpec::MaxTimestamp, crate::logs::Isolation::Committed, None)
+        .await;
     assert_eq!(found.expect("found").offset, Some(5));
 }
 
@@ -120,7 +126,14 @@ async fn found_after_a_deletion(minutes: &[i64]) -> Vec<Option<i64>> {
     let mut found = Vec::new();
     for minute in minutes {
         let time = OffsetSpec::AtTime(NOON + minute * MINUTE);
-        found.push(fixture.broker.find_offset(at(0), time, None).await.expect("told").offset);
+        found.push(
+            fixture
+                .broker
+                .find_offset(at(0), time, crate::logs::Isolation::Committed, None)
+                .await
+                .expect("told")
+                .offset,
+        );
     }
     found
 }

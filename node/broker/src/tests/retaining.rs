@@ -47,7 +47,10 @@ async fn found_by_its_own_time() -> Option<i64> {
     batch[field::MAX_TIMESTAMP].copy_from_slice(&NO_TIME.to_be_bytes());
     seal(&mut batch);
     fixture.append(to(0, batch.into())).await.expect("appended");
-    let found = fixture.broker.find_offset(at(0), OffsetSpec::AtTime(NOON), None).await;
+    let found = fixture
+        .broker
+        .find_offset(at(0), OffsetSpec::AtTime(NOON), crate::logs::Isolation::Committed, None)
+        .await;
     found.expect("led here").offset
 }
 

@@ -29,6 +29,7 @@ use tokio::time::Instant;
 use waymark_node_base::metrics::Counter;
 use waymark_node_state::Features;
 use waymark_node_state::catalog::NodeList;
+use waymark_node_state::transactions::TransactionalId;
 use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ShardId, TopicPartition};
 use waymark_proto::peer;
 use waymark_proto::peer::peer_server::PeerServer;
@@ -64,6 +65,7 @@ mod report_types;
 mod service;
 mod stream;
 mod throttle;
+mod transactions;
 pub mod wire;
 
 pub use client::{ShardNetwork, ShardNetworkFactory};
@@ -216,6 +218,15 @@ pub trait PeerHandler: Send + Sync + 'static {
     }
     /// Returns the read index, if the local replica leads with a quorum.
     async fn read_index(&self, shard: ShardId, _deadline: Instant) -> Result<u64, ProposeError> {
+        Err(ProposeError::NotHere(shard))
+    }
+    /// Returns a transactional id, if the local replica leads with a quorum.
+    async fn read_transaction(
+        &self,
+        shard: ShardId,
+        _id: &str,
+        _deadline: Instant,
+    ) -> Result<Option<TransactionalId>, ProposeError> {
         Err(ProposeError::NotHere(shard))
     }
     /// Waits until everything that this node's replicas have received so far is durable.

@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use waymark_node_state::groups::Changed;
+use waymark_node_state::transactions::{ProducerIdAndEpoch, TransactionRefusal, TransactionReply};
 use waymark_node_state::{Receipt, Refusal, Reply};
 use waymark_proto::ids::{NodeId, ShardId, TopicId};
 use waymark_proto::peer;
@@ -100,6 +101,12 @@ fn reply_to(reply: Reply) -> peer::Reply {
             Kind::ProducerIds(peer::ProducerIdsReply { first, count })
         }
         Reply::Incarnation(incarnation) => Kind::Incarnation(incarnation),
+        Reply::Transaction(it) => Kind::Transaction(peer::TransactionReply {
+            producer_id: it.producer.id,
+            producer_epoch: it.producer.epoch.into(),
+            number: it.number,
+            is_first_of_epoch: it.is_first_of_epoch,
+        }),
         Reply::Refused(refusal) => Kind::Refused(refusal_to(refusal)),
     };
     peer::Reply { kind: Some(kind) }
@@ -122,6 +129,14 @@ fn reply_from(reply: peer::Reply) -> Result<Reply, Malformed> {
         Kind::Pool(pool) => Reply::Pool(pool.shards.into_iter().map(ShardId).collect()),
         Kind::ProducerIds(ids) => Reply::ProducerIds { first: ids.first, count: ids.count },
         Kind::Incarnation(incarnation) => Reply::Incarnation(incarnation),
+        Kind::Transaction(it) => {
+            let epoch = it.producer_epoch.try_into().map_err(|_| Malformed("a bad epoch"))?;
+            Reply::Transaction(TransactionReply {
+                producer: ProducerIdAndEpoch { id: it.producer_id, epoch },
+                number: it.number,
+                is_first_of_epoch: it.is_first_of_epoch,
+            })
+        }
         Kind::Refused(refusal) => Reply::Refused(refusal_from(refusal)?),
     })
 }
@@ -245,11 +260,12 @@ fn refusal_to(refusal: Refusal) -> peer::Refusal {
             Kind::OffsetOutOfRange(peer::OffsetRange { log_start, next_offset })
         }
         Refusal::Misplaced(why) => Kind::Misplaced(why.to_owned()),
+        Refusal::Transaction(refusal) => Kind::Transaction(refusal as u32),
+        Refusal::IllegalGeneration { actual } => Kind::IllegalGeneration(actual),
+        Refusal::Rebalancing => Kind::Rebalancing(none),
         // Only a group's coordinator proposes what is refused like this, so no peer waits for it.
         local @ (Refusal::GroupTooLarge { .. }
         | Refusal::InconsistentProtocol(_)
-        | Refusal::IllegalGeneration { .. }
-        | Refusal::Rebalancing
         | Refusal::OnlyCompacted
         | Refusal::Outdated
         | Refusal::MembersAssign) => Kind::Invalid(local.to_string()),
@@ -293,6 +309,12 @@ fn refusal_from(refusal: peer::Refusal) -> Result<Refusal, Malformed> {
         Kind::InstanceFenced(_) => Refusal::InstanceFenced,
         Kind::TopicInUse(_) => Refusal::TopicInUse,
         Kind::NoMajorityWithout(_) => Refusal::NoMajorityWithout,
+        Kind::IllegalGeneration(actual) => Refusal::IllegalGeneration { actual },
+        Kind::Rebalancing(_) => Refusal::Rebalancing,
+        Kind::Transaction(number) => {
+            let known = TransactionRefusal::ALL.into_iter().find(|it| *it as u32 == number);
+            known.ok_or(Malformed("an unknown refusal"))?.into()
+        }
         // The text is only informational. The variant needs a static string, so it is replaced.
         Kind::Misplaced(_) => Refusal::Misplaced("refused by the shard's leader"),
     })

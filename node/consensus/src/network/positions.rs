@@ -34,6 +34,11 @@ pub struct OffsetStatus {
     pub outlook: Option<RemovalForecast>,
     /// A group's floor keeps retention from removing that record.
     pub held: bool,
+    /// The offsets from there to the high watermark that are no unread records: markers, and what
+    /// follows the last committed record.
+    pub hidden: i64,
+    /// The offsets from the requested one to the log start that follow the last committed record.
+    pub hidden_below_start: i64,
 }
 
 /// The leader's inputs for predicting when retention removes a record. The topic's settings and the
@@ -113,6 +118,8 @@ pub(super) fn response_to(statuses: Vec<OffsetStatus>) -> peer::PositionsRespons
         append_time_ms: status.append_time_ms,
         outlook: status.outlook.map(outlook),
         held: status.held,
+        hidden: status.hidden,
+        hidden_below_start: status.hidden_below_start,
     };
     peer::PositionsResponse { items: statuses.into_iter().map(item).collect() }
 }
@@ -137,6 +144,8 @@ pub(super) fn response_from(
             append_time_ms: status.append_time_ms,
             outlook: status.outlook.map(outlook),
             held: status.held,
+            hidden: status.hidden,
+            hidden_below_start: status.hidden_below_start,
         })
     };
     answer.items.into_iter().map(item).collect()
@@ -175,6 +184,8 @@ mod tests {
             append_time_ms: Some(0),
             outlook: Some(outlook),
             held: true,
+            hidden: 0,
+            hidden_below_start: 0,
         };
         let growing = RemovalForecast { newest_segment: false, growth: None, ..outlook };
         let known = OffsetStatus { outlook: Some(growing), held: false, ..unread };

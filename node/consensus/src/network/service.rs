@@ -348,6 +348,16 @@ impl Peer for PeerService {
         Ok(Response::new(peer::ReadIndexResponse { index: asked.ok(), leader }))
     }
 
+    async fn read_transaction(
+        &self,
+        request: Request<peer::ReadTransactionRequest>,
+    ) -> Rpc<peer::ReadTransactionResponse> {
+        let (_, request) = self.admit_member(request)?;
+        let (shard, deadline) = (ShardId(request.shard), after(request.timeout_ms));
+        let read = self.host.read_transaction(shard, &request.transactional_id, deadline).await;
+        Ok(Response::new(super::transactions::response_to(read)))
+    }
+
     async fn positions(
         &self,
         request: Request<peer::PositionsRequest>,

@@ -57,7 +57,10 @@ impl LeaderClient {
                 hint = *leader;
             }
             round += 1;
-            sleep_until(deadline.min(Instant::now() + RETRY_PAUSE)).await;
+            // A node without a replica begins with a guess, which the first hint corrects.
+            if round > 1 || hint.is_none() {
+                sleep_until(deadline.min(Instant::now() + RETRY_PAUSE)).await;
+            }
         }
     }
 

@@ -50,6 +50,18 @@ impl Consensus {
         gate(self.context.node, &shard.voters(), full)
     }
 
+    /// Checks that a majority of these nodes has space for records, for a shard that another node
+    /// may lead.
+    ///
+    /// # Errors
+    /// With the disks that lack it.
+    pub fn check_room_on(&self, voters: Vec<NodeId>) -> Result<(), DiskFull> {
+        let mut full = self.context.free_space.full_disks();
+        full.retain(|node, _| voters.contains(node));
+        let has_room = majority::in_each(&[voters], |node| !full.contains_key(node));
+        if has_room { Ok(()) } else { Err(DiskFull(full.into_iter().collect())) }
+    }
+
     /// Checks that this node and a majority of the shard's replicas have room for a rewritten
     /// segment above the critical threshold. Compaction frees space, so it may use the reserve.
     ///

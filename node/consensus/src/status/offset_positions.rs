@@ -78,9 +78,15 @@ async fn offset_status(
     segments: &[SegmentInfo],
     growth: Option<u64>,
 ) -> Option<OffsetStatus> {
-    let status = shard.read(|state| {
+    let (status, first) = shard.read(|state| {
         let view = state.partition(at)?;
-        Some(OffsetStatus {
+        let from = offset.max(view.log_start);
+        let (first, hidden, hidden_below_start) = view.transactions.map_or((from, 0, 0), |it| {
+            let hidden = (view.next_offset - from).max(0) - it.records_from(from);
+            let below_start = view.log_start - offset.max(it.committed_end());
+            (it.after_markers(from), hidden, below_start.max(0))
+        });
+        let status = OffsetStatus {
             at,
             offset,
             leader_epoch: view.leader_epoch,
@@ -88,13 +94,15 @@ async fn offset_status(
             high_watermark: view.next_offset,
             append_time_ms: None,
             outlook: None,
-            held: view.hold_floor.is_some_and(|floor| floor <= offset.max(view.log_start)),
-        })
+            held: view.hold_floor.is_some_and(|floor| floor <= from),
+            hidden,
+            hidden_below_start,
+        };
+        Some((status, first))
     })?;
     if offset >= status.high_watermark {
         return Some(status);
     }
-    let first = offset.max(status.log_start);
     match shard.store().append_time(at, first).await {
         Ok(append_time_ms) => {
             // Segments below the log start await removal, and do not affect the forecast.

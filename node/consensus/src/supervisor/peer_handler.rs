@@ -11,6 +11,7 @@ use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
 use waymark_node_state::Features;
 use waymark_node_state::command::MoveReason;
+use waymark_node_state::transactions::TransactionalId;
 use waymark_node_storage::shard_store::StoreError;
 use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ShardId, TopicPartition};
 
@@ -168,6 +169,15 @@ impl PeerHandler for NodePeerHandler {
 
     async fn read_index(&self, shard: ShardId, deadline: Instant) -> Result<u64, ProposeError> {
         read_index::local(&self.0.replicas, shard, deadline).await
+    }
+
+    async fn read_transaction(
+        &self,
+        shard: ShardId,
+        id: &str,
+        deadline: Instant,
+    ) -> Result<Option<TransactionalId>, ProposeError> {
+        read_index::local_transaction(&self.0.replicas, shard, id, deadline).await
     }
 
     async fn on_disk(&self) -> Result<(), RequestRefused> {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use waymark_node_broker::logs::{Batches, Freshness, Watermarks};
+use waymark_node_broker::logs::{Batches, Freshness, Isolation, ReadView, Watermarks};
 use waymark_proto::failure::{Failure, FailureCode, LeaderHint};
 use waymark_proto::v1;
 
@@ -33,26 +33,32 @@ pub(crate) struct FetchLimits {
     pub(crate) max_bytes: usize,
     /// Hard limit of a message.
     pub(crate) max_message_bytes: usize,
+    /// What the reader gets of transactions.
+    pub(crate) view: ReadView,
 }
 
 /// Parses the limits of a request.
 pub(crate) fn request_limits(request: &v1::FetchRequest) -> Result<FetchLimits, Failure> {
-    isolation(request.isolation)?;
+    let view = ReadView { isolation: isolation(request.isolation)?, is_raw: request.raw };
     if request.positions.len() > MAX_CURSORS {
         return Err(too_large("positions of a request", MAX_CURSORS));
     }
     let sizes = [request.min_bytes, request.max_bytes, request.max_message_bytes];
-    limits(request.max_wait_ms, sizes)
+    limits(request.max_wait_ms, sizes, view)
 }
 
 /// Parses the limits of a stream from its first message.
 pub(crate) fn stream_limits(first: &v1::FetchControl) -> Result<FetchLimits, Failure> {
-    isolation(first.isolation)?;
+    let view = ReadView { isolation: isolation(first.isolation)?, is_raw: first.raw };
     let sizes = [first.min_bytes, first.max_bytes, first.max_message_bytes];
-    limits(first.max_wait_ms, sizes)
+    limits(first.max_wait_ms, sizes, view)
 }
 
-fn limits(wait: Option<i32>, [min, max, message]: [i32; 3]) -> Result<FetchLimits, Failure> {
+fn limits(
+    wait: Option<i32>,
+    [min, max, message]: [i32; 3],
+    view: ReadView,
+) -> Result<FetchLimits, Failure> {
     let wait = optional("max_wait_ms", wait)?;
     let max_wait =
         wait.map_or(DEFAULT_WAIT, |ms| Duration::from_millis(u64::from(ms.unsigned_abs())));
@@ -69,12 +75,16 @@ fn limits(wait: Option<i32>, [min, max, message]: [i32; 3]) -> Result<FetchLimit
         min_bytes: or_default("min_bytes", min, 1)?,
         max_bytes: or_default("max_bytes", max, message)?.min(message),
         max_message_bytes: message,
+        view,
     })
 }
 
-/// Validates the isolation level. Without transactions, both levels read the same data.
-fn isolation(asked: i32) -> Result<(), Failure> {
-    known("isolation", asked).map(|_: v1::Isolation| ())
+/// Parses an isolation level.
+pub(crate) fn isolation(asked: i32) -> Result<Isolation, Failure> {
+    Ok(match known("isolation", asked)? {
+        v1::Isolation::Unspecified | v1::Isolation::ReadCommitted => Isolation::Committed,
+        v1::Isolation::ReadUncommitted => Isolation::Uncommitted,
+    })
 }
 
 /// Parses the freshness that a fetch requires. Data from any leader is final, which is all the
@@ -148,7 +158,11 @@ fn added(add: &v1::CursorAdd) -> Result<Position, Failure> {
 
 /// Builds a cursor's entry from the batches read.
 pub(crate) fn data(cursor: i32, read: Batches) -> v1::CursorData {
-    let caught_up = read.next_offset >= read.marks.high_watermark;
+    let caught_up = read.is_at_end();
+    let aborted = |(producer_id, first_offset)| v1::AbortedRange {
+        producer_id: Some(producer_id),
+        first_offset: Some(first_offset),
+    };
     // The hint has no address, so that an entry keeps its bounded size.
     let leader_epoch = read.marks.leader_epoch;
     let hint = |node| LeaderHint { node, leader_epoch, address: String::new() }.into();
@@ -157,6 +171,7 @@ pub(crate) fn data(cursor: i32, read: Batches) -> v1::CursorData {
         next_offset: Some(read.next_offset),
         caught_up,
         batches: read.bytes.join(),
+        aborted: read.aborted.into_iter().map(aborted).collect(),
         ..marks(cursor, read.marks)
     }
 }
@@ -166,7 +181,7 @@ pub(crate) fn marks(cursor: i32, marks: Watermarks) -> v1::CursorData {
     v1::CursorData {
         cursor,
         high_watermark: marks.high_watermark,
-        last_stable_offset: marks.high_watermark,
+        last_stable_offset: marks.last_stable_offset,
         log_start_offset: marks.log_start,
         leader_epoch: marks.leader_epoch,
         ..v1::CursorData::default()
@@ -256,7 +271,7 @@ mod tests {
         #[test]
         fn no_numbers_panic(numbers in prop::array::uniform4(any::<i32>()), wait in any::<Option<i32>>()) {
             let [min, max, message, _] = numbers;
-            if let Ok(limits) = limits(wait, [min, max, message]) {
+            if let Ok(limits) = limits(wait, [min, max, message], ReadView::default()) {
                 prop_assert!(limits.max_bytes <= limits.max_message_bytes);
             }
         }

@@ -25,7 +25,6 @@ pub(crate) const MAX_NOTE: usize = 1_024;
 
 /// Parses the kind of offset that a query asks for.
 pub(crate) fn offset_spec(query: &v1::OffsetQuery) -> Result<OffsetSpec, Failure> {
-    let _: v1::Isolation = known("isolation", query.isolation)?;
     match known("spec", query.spec)? {
         // Nothing is tiered, so everything is local.
         v1::OffsetSpec::Earliest | v1::OffsetSpec::EarliestLocal => Ok(OffsetSpec::Earliest),
@@ -114,22 +113,23 @@ pub(crate) fn commit(
 
 /// Converts a committed offset to its wire form.
 pub(crate) fn committed(name: String, stored: GroupCommit) -> v1::CommittedOffset {
+    let why = "an open transaction may still move this offset: `waymark transaction list` shows it";
     v1::CommittedOffset {
         topic: Some(v1::TopicRef { name, topic_id: id_bytes(stored.at.topic) }),
         partition: Some(stored.at.partition.0),
-        offset: Some(stored.offset),
+        offset: Some(stored.offset).filter(|offset| *offset >= 0 || !stored.is_pending),
         leader_epoch: stored.leader_epoch,
         metadata: stored.metadata,
         commit_time_ms: stored.commit_time_ms,
         fencing_epoch: stored.fencing_epoch,
-        unstable: false,
-        failure: None,
+        unstable: stored.is_pending,
+        failure: stored.is_pending.then(|| refuse(FailureCode::CoordinatorLoading, why).into()),
     }
 }
 
 /// Parses a committed offset from another node's response.
 pub(crate) fn group_commit(committed: v1::CommittedOffset) -> Result<GroupCommit, Failure> {
-    if let Some(failure) = committed.failure {
+    if let Some(failure) = committed.failure.filter(|_| !committed.unstable) {
         return Err(refuse(failure.code(), failure.message));
     }
     let topic = committed.topic.ok_or_else(|| missing("topic"))?;
@@ -138,7 +138,11 @@ pub(crate) fn group_commit(committed: v1::CommittedOffset) -> Result<GroupCommit
             topic: topic_id("topic", &topic.topic_id)?,
             partition: partition("partition", committed.partition)?,
         },
-        offset: committed.offset.ok_or_else(|| missing("offset"))?,
+        offset: committed
+            .offset
+            .or(committed.unstable.then_some(-1))
+            .ok_or_else(|| missing("offset"))?,
+        is_pending: committed.unstable,
         leader_epoch: committed.leader_epoch,
         metadata: committed.metadata,
         commit_time_ms: committed.commit_time_ms,

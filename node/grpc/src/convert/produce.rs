@@ -60,6 +60,7 @@ pub(crate) fn append(batch: v1::ProduceBatch, deadline: Instant) -> Result<Appen
         expected_base_offset: optional("expected_base_offset", batch.expected_base_offset)?,
         deadline,
         batch: batch.batch,
+        transaction: None,
     })
 }
 

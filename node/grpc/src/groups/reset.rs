@@ -122,7 +122,8 @@ impl Api {
     ) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
         // A dry run fails where the reset would.
         self.guard.check(Operation::Read, Resource::group(group))?;
-        let stored = self.admin().fetch_offsets(group, WantedOffsets::All, call.deadline).await?;
+        let stored =
+            self.admin().fetch_offsets(group, WantedOffsets::All, false, call.deadline).await?;
         Ok(stored.into_iter().map(|commit| (commit.at, commit.offset)).collect())
     }
 

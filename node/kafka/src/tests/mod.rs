@@ -97,6 +97,7 @@ impl Client {
                     ..ClusterSection::default()
                 },
                 compaction: CompactionSection::default(),
+                transaction: Default::default(),
                 auth: AuthSection::default(),
                 repair_rate: 1 << 20,
                 commit_target: Duration::MAX,

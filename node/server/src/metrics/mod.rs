@@ -12,6 +12,7 @@
 //! | `kafka` | the listener for clients of Kafka's protocol |
 //! | `security` | certificates, logins, denials, quotas |
 //! | `groups` | consumer groups coordinated here: lag, members |
+//! | `transactions` | transactions coordinated here |
 //! | `storage` | journal, segments, checkpoints |
 //! | `raft` | replicas and their followers |
 //!
@@ -34,6 +35,7 @@ mod security;
 mod storage;
 #[cfg(test)]
 mod tests;
+mod transactions;
 
 use std::fmt;
 use std::sync::Arc;
@@ -81,13 +83,14 @@ pub(super) struct Sources {
 type FamilyGroup = fn(&Scrape, &mut MetricsPage<'_>) -> fmt::Result;
 
 /// The family groups, in output order.
-const GROUPS: [FamilyGroup; 8] = [
+const GROUPS: [FamilyGroup; 9] = [
     process::write,
     partitions::write,
     requests::write,
     kafka::write,
     security::write,
     groups::write,
+    transactions::write,
     storage::write,
     raft::write,
 ];

@@ -67,6 +67,12 @@ impl<'a> Resource<'a> {
     pub const fn group(name: &'a str) -> Self {
         Self { kind: ResourceType::Group, name }
     }
+
+    /// Returns the transactional id of this name.
+    #[must_use]
+    pub const fn transactional_id(name: &'a str) -> Self {
+        Self { kind: ResourceType::TransactionalId, name }
+    }
 }
 
 impl fmt::Display for Resource<'_> {

@@ -18,6 +18,7 @@ use crate::majority;
 use crate::reply::Refusal;
 use crate::shard::ShardState;
 use crate::topic_config::TopicConfig;
+use crate::transactions::Coordinator;
 
 /// What a group's history says about the changes of a restore.
 const NOTE: &str = "the cluster was restored from a backup";
@@ -83,7 +84,12 @@ impl RestoreTarget {
         for topic in catalog.topics.values_mut() {
             self.adapt(topic, nodes, &mut changes.topics)?;
         }
-        states.values_mut().for_each(|state| state.follow(&catalog));
+        for state in states.values_mut() {
+            state.follow(&catalog);
+            // The shards were copied at different moments, so their numbers of transactions differ.
+            // Producers get new ids, and the leaders abort what is open.
+            state.coordinator = Coordinator::default();
+        }
         let partitions = states.values().flat_map(ShardState::partitions);
         let ends = partitions.map(|(at, view)| (at, view.next_offset)).collect();
         for state in states.values_mut() {

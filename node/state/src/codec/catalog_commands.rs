@@ -160,6 +160,24 @@ pub(super) fn create_pool(it: stored::CreatePool) -> CatalogCommand {
     CatalogCommand::CreatePool { replication: it.replication, shards }
 }
 
+pub(super) fn topic_step(it: &stored::TopicStep) -> Result<CatalogCommand, DecodeError> {
+    Ok(CatalogCommand::TopicStep { topic: topic(&it.topic_id)?, version: it.version })
+}
+
+pub(super) fn add_partitions(
+    it: &stored::AddPartitionsEntry,
+) -> Result<CatalogCommand, DecodeError> {
+    Ok(CatalogCommand::AddPartitions { topic: topic(&it.topic_id)?, total: it.total })
+}
+
+pub(super) fn prefer_leader(it: stored::PreferLeader) -> CatalogCommand {
+    CatalogCommand::PreferLeader { shard: ShardId(it.shard), node: NodeId(it.node) }
+}
+
+pub(super) fn admit_disk(it: stored::AdmitDisk) -> CatalogCommand {
+    CatalogCommand::AdmitDisk { node: NodeId(it.node), journal: it.journal }
+}
+
 pub(super) fn replace_replica(it: stored::ReplaceReplica) -> Result<CatalogCommand, DecodeError> {
     let old = it.old.map(replica).ok_or(DecodeError::Missing("replica"))?;
     Ok(CatalogCommand::ReplaceReplica { shard: ShardId(it.shard), old, votes: it.votes })

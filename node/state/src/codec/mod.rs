@@ -13,6 +13,7 @@ pub(crate) mod group_commands;
 pub(crate) mod group_values;
 mod shard_commands;
 pub(crate) mod topology;
+pub(crate) mod transactions;
 pub(crate) mod values;
 
 use std::fmt;
@@ -25,6 +26,7 @@ use waymark_proto::stored::stored_command::Kind;
 use waymark_proto::stored::{AuditedEntry, StoredCommand};
 
 use self::catalog_commands::{alter, create, delete};
+use self::shard_commands::ProduceKind;
 use self::values::{compacted_settings, plain_settings};
 use super::command::{CatalogCommand, Command};
 use super::feature::{Features, InactiveFeature, UnknownFeature};
@@ -142,8 +144,9 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
     use CatalogCommand as Catalog;
     let catalog = |command| Ok(Command::Catalog(command));
     match kind {
-        Kind::Produce(it) => shard_commands::produce(it, false),
-        Kind::ProduceResuming(it) => shard_commands::produce(it, true),
+        Kind::Produce(it) => shard_commands::produce(it, ProduceKind::Original),
+        Kind::ProduceResuming(it) => shard_commands::produce(it, ProduceKind::Resuming),
+        Kind::ProduceInTransactions(it) => shard_commands::produce(it, ProduceKind::InTransactions),
         Kind::OpenPartitions(it) => shard_commands::open_partitions(it, false),
         Kind::OpenSuccessors(it) => shard_commands::open_partitions(it, true),
         Kind::OpenCompacted(it) => shard_commands::open_compacted(it),
@@ -155,13 +158,21 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::ExpireProducers(it) => Ok(shard_commands::expire_producers(it, false)),
         Kind::ExpireKeepingSequences(it) => Ok(shard_commands::expire_producers(it, true)),
         Kind::SetHolds(it) => shard_commands::set_holds(it),
-        Kind::CommitOffsets(it) => shard_commands::commit_offsets(it, false),
-        Kind::CommitNegativeOffsets(it) => shard_commands::commit_offsets(it, true),
+        Kind::CommitOffsets(it) => {
+            shard_commands::commit_offsets(it, false).map(Command::CommitOffsets)
+        }
+        Kind::CommitNegativeOffsets(it) => {
+            shard_commands::commit_offsets(it, true).map(Command::CommitOffsets)
+        }
         Kind::DeleteOffsets(it) => shard_commands::delete_offsets(it),
         Kind::Group(it) => group_commands::group(it, false).map(Command::Group),
         Kind::GroupWithProtocol(it) => group_commands::group(it, true).map(Command::Group),
         Kind::ResetInPlace(it) => group_commands::reset_in_place(it).map(Command::Group),
         Kind::Rebalance(it) => client_assigned::entry(it).map(Command::Group),
+        Kind::Coordinator(it) => transactions::coordinator(it),
+        Kind::ExpireTransactionalIds(it) => Ok(transactions::expire_ids(it)),
+        Kind::CommitInTransaction(it) => shard_commands::commit_in_transaction(it),
+        Kind::Marker(it) => transactions::marker(it),
         Kind::ForgetTopic(it) => Ok(Command::ForgetTopic { topic: values::topic(&it.topic_id)? }),
         Kind::FoundCluster(it) => catalog(catalog_commands::bootstrap(it)?),
         Kind::CreatePool(it) => catalog(catalog_commands::create_pool(it)),
@@ -169,23 +180,15 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::CreateTopic(it) => catalog(create(it, KeySet::Original)?),
         Kind::CreateTopicWithKafkaKeys(it) => catalog(create(it, KeySet::Kafka)?),
         Kind::CreateTopicWithCompaction(it) => catalog(create(it, KeySet::Compaction)?),
-        Kind::TopicStep(it) => {
-            catalog(Catalog::TopicStep { topic: values::topic(&it.topic_id)?, version: it.version })
-        }
+        Kind::TopicStep(it) => catalog(catalog_commands::topic_step(&it)?),
         Kind::AlterTopic(it) => catalog(alter(it, KeySet::Original)?),
         Kind::AlterTopicWithKafkaKeys(it) => catalog(alter(it, KeySet::Kafka)?),
         Kind::AlterTopicWithCompaction(it) => catalog(alter(it, KeySet::Compaction)?),
-        Kind::AddPartitions(it) => {
-            catalog(Catalog::AddPartitions { topic: values::topic(&it.topic_id)?, total: it.total })
-        }
+        Kind::AddPartitions(it) => catalog(catalog_commands::add_partitions(&it)?),
         Kind::DeleteTopic(it) => catalog(delete(&it, None)?),
         Kind::DeleteTopicKeepingEpoch(it) => catalog(delete(&it, Some(it.successor_epoch))?),
-        Kind::PreferLeader(it) => {
-            catalog(Catalog::PreferLeader { shard: ShardId(it.shard), node: NodeId(it.node) })
-        }
-        Kind::AdmitDisk(it) => {
-            catalog(Catalog::AdmitDisk { node: NodeId(it.node), journal: it.journal })
-        }
+        Kind::PreferLeader(it) => catalog(catalog_commands::prefer_leader(it)),
+        Kind::AdmitDisk(it) => catalog(catalog_commands::admit_disk(it)),
         Kind::ReplaceReplica(it) => catalog(catalog_commands::replace_replica(it)?),
         Kind::ReplicaReplaced(it) => catalog(catalog_commands::replica_replaced(it)?),
         Kind::AllocateProducerIds(it) => {
@@ -246,6 +249,7 @@ impl fmt::Display for Command {
             Self::DeleteOffsets { group, partitions, .. } => {
                 write!(f, "delete {} offsets of group {group:?}", partitions.len())
             }
+            Self::Transaction(_) => f.write_str("take a step of a transaction"),
             Self::ForgetTopic { topic } => write!(f, "forget the offsets of {topic}"),
             Self::Catalog(command) => command.fmt(f),
         }

@@ -1,5 +1,7 @@
 //! The stored form of the commands that every shard knows.
 
+use std::sync::Arc;
+
 use waymark_proto::ids::TopicPartition;
 use waymark_proto::stored::{self, stored_command::Kind};
 
@@ -8,16 +10,28 @@ use super::values::{
     actor, compacted_settings, plain_settings, stored_actor, stored_settings, topic, topic_bytes,
     topic_partition,
 };
-use super::{catalog_commands, compaction, group_commands};
+use super::{catalog_commands, compaction, group_commands, transactions};
 use crate::command::{
     Command, CommitOffsets, Committer, Inheritance, LogStartRise, OffsetCommit, PartitionSettings,
     Produce, ProduceItem,
 };
 use crate::producer::SequenceRule;
 use crate::retention_holds::Hold;
+use crate::transactions::TransactionEntry;
+
+/// The kinds of entries with batches. Each reads the fields of those before it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd)]
+pub(super) enum ProduceKind {
+    Original,
+    Resuming,
+    InTransactions,
+}
 
 pub(super) fn to_stored(command: &Command) -> Option<Kind> {
     Some(match command {
+        Command::Produce(it) if it.has_transactions() => {
+            Kind::ProduceInTransactions(stored_produce(it))
+        }
         Command::Produce(it) if it.resumes() => Kind::ProduceResuming(stored_produce(it)),
         Command::Produce(it) => Kind::Produce(stored_produce(it)),
         Command::OpenPartitions { topic, settings, partitions, inheritance } => {
@@ -64,12 +78,30 @@ pub(super) fn to_stored(command: &Command) -> Option<Kind> {
             let actor = Some(stored_actor(actor));
             Kind::DeleteOffsets(stored::DeleteOffsetsEntry { time_ms: *time_ms, actor, ..entry })
         }
+        Command::Transaction(entry) => stored_transaction(entry),
         Command::Group(entry) => group_commands::to_stored(entry),
         Command::ForgetTopic { topic } => {
             Kind::ForgetTopic(stored::ForgetTopic { topic_id: topic_bytes(*topic) })
         }
         Command::Catalog(command) => catalog_commands::to_stored(command)?,
     })
+}
+
+fn stored_transaction(entry: &TransactionEntry) -> Kind {
+    match *entry {
+        TransactionEntry::Coordinator(ref it) => transactions::stored_coordinator(it),
+        TransactionEntry::ExpireIds { last_used_before_ms } => {
+            Kind::ExpireTransactionalIds(stored::ExpireTransactionalIds { last_used_before_ms })
+        }
+        TransactionEntry::CommitOffsets(ref write, ref commit) => {
+            let transaction = Some(transactions::stored_write(write));
+            Kind::CommitInTransaction(stored::CommitOffsetsEntry {
+                transaction,
+                ..stored_commit(commit)
+            })
+        }
+        TransactionEntry::Marker(ref it) => transactions::stored_marker(it),
+    }
 }
 
 fn stored_produce(command: &Produce) -> stored::ProduceEntry {
@@ -83,6 +115,7 @@ fn stored_produce(command: &Produce) -> stored::ProduceEntry {
             SequenceRule::Resume => 1,
             SequenceRule::ResumeOrStart => 2,
         },
+        transaction: item.transaction.as_deref().map(transactions::stored_write),
     };
     let items = command.items.iter().map(item).collect();
     stored::ProduceEntry { append_time_ms: command.append_time_ms, items }
@@ -128,6 +161,7 @@ fn stored_commit(command: &CommitOffsets) -> stored::CommitOffsetsEntry {
         actor: Some(stored_actor(&command.actor)),
         instance_id,
         in_line,
+        transaction: None,
     }
 }
 
@@ -153,8 +187,13 @@ fn stored_delete(group: &str, partitions: &[TopicPartition]) -> stored::DeleteOf
     stored::DeleteOffsetsEntry { group_id, items, ..stored::DeleteOffsetsEntry::default() }
 }
 
-pub(super) fn produce(entry: stored::ProduceEntry, resumes: bool) -> Result<Command, DecodeError> {
+pub(super) fn produce(
+    entry: stored::ProduceEntry,
+    kind: ProduceKind,
+) -> Result<Command, DecodeError> {
+    let resumes = kind >= ProduceKind::Resuming;
     let item = |item: stored::ProduceItem| {
+        let transaction = item.transaction.filter(|_| kind == ProduceKind::InTransactions);
         Ok(ProduceItem {
             at: topic_partition(&item.topic_id, item.partition)?,
             expected_base_offset: item.expected_base_offset,
@@ -164,6 +203,7 @@ pub(super) fn produce(entry: stored::ProduceEntry, resumes: bool) -> Result<Comm
                 2 if resumes => SequenceRule::ResumeOrStart,
                 _ => SequenceRule::Strict,
             },
+            transaction: transaction.map(transactions::write).transpose()?.map(Arc::new),
         })
     };
     let items = entry.items.into_iter().map(item).collect::<Result<_, DecodeError>>()?;
@@ -240,13 +280,13 @@ pub(super) fn set_holds(entry: stored::SetHolds) -> Result<Command, DecodeError>
 pub(super) fn commit_offsets(
     entry: stored::CommitOffsetsEntry,
     allows_negative: bool,
-) -> Result<Command, DecodeError> {
+) -> Result<CommitOffsets, DecodeError> {
     let name = entry.member_id.unwrap_or_default();
     let committer = match entry.member_epoch {
         None => Committer::Outside { name, in_line: entry.in_line },
         Some(epoch) => Committer::Member { id: name, epoch, instance: entry.instance_id },
     };
-    Ok(Command::CommitOffsets(CommitOffsets {
+    Ok(CommitOffsets {
         group: entry.group_id,
         committer,
         items: entry.items.into_iter().map(position).collect::<Result<_, DecodeError>>()?,
@@ -257,7 +297,15 @@ pub(super) fn commit_offsets(
         note: entry.note,
         actor: actor(entry.actor),
         allows_negative,
-    }))
+    })
+}
+
+pub(super) fn commit_in_transaction(
+    mut entry: stored::CommitOffsetsEntry,
+) -> Result<Command, DecodeError> {
+    let write = entry.transaction.take().ok_or(DecodeError::Missing("transaction"))?;
+    let (write, commit) = (transactions::write(write)?, commit_offsets(entry, true)?);
+    Ok(Command::Transaction(TransactionEntry::CommitOffsets(write, commit)))
 }
 
 pub(super) fn position(

@@ -53,6 +53,7 @@ fn produce(sent: &Bytes) -> Command {
         expected_base_offset: None,
         batch: sent.clone(),
         sequence_rule: SequenceRule::Strict,
+        transaction: None,
     };
     Command::Produce(Produce { append_time_ms: 1, items: vec![item] })
 }

@@ -4,6 +4,8 @@
 mod catalog;
 mod topology;
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 pub use catalog::{CatalogCommand, NodeEntry, ShardEntry};
 pub use topology::{MoveReason, NodeInfo, PlannedMove, TopologyChange};
@@ -13,6 +15,7 @@ use super::compaction::{CompactionEntry, CompactionSettings};
 use super::groups::{Actor, GroupEntry};
 use super::producer::SequenceRule;
 use super::retention_holds::Hold;
+use super::transactions::{TransactionEntry, TransactionalWrite};
 
 /// A change to a shard's state, carried by a Raft entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,6 +84,8 @@ pub enum Command {
     },
     /// Change the members, assignment or offsets of a group.
     Group(GroupEntry),
+    /// Take a step of a transaction, as its coordinator or as a participant.
+    Transaction(TransactionEntry),
     /// A topic was deleted: forget every group's committed offsets of it.
     ForgetTopic {
         /// The topic.
@@ -126,6 +131,10 @@ impl Produce {
     pub(super) fn resumes(&self) -> bool {
         self.items.iter().any(|item| item.sequence_rule != SequenceRule::Strict)
     }
+
+    pub(super) fn has_transactions(&self) -> bool {
+        self.items.iter().any(|item| item.transaction.is_some())
+    }
 }
 
 /// One batch to append.
@@ -140,6 +149,8 @@ pub struct ProduceItem {
     pub batch: Bytes,
     /// The sequences that a producer without living state may begin with.
     pub sequence_rule: SequenceRule,
+    /// The transaction that the batch belongs to.
+    pub transaction: Option<Arc<TransactionalWrite>>,
 }
 
 /// The part of a topic's configuration that a partition needs.

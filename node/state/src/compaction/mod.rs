@@ -223,7 +223,11 @@ impl Partition {
                 return Ok(effects);
             }
             CompactionStep::SwapSegments { generation } => {
-                return Ok(vec![compaction.swap(generation, entry)?]);
+                let next = compaction.rewrite_of(generation)?.next;
+                let swap = compaction.swap(generation, entry)?;
+                // A pass goes upward, and leaves no aborted record behind it.
+                self.transactions.iter_mut().for_each(|it| it.forget_below(next));
+                return Ok(vec![swap]);
             }
             CompactionStep::MarkClean { revision, pass } => {
                 compaction.check_revision(revision)?;

@@ -28,6 +28,7 @@ fn append(partition: &mut Partition) -> bool {
         expected_base_offset: None,
         batch: batch(None, 1000, 100),
         sequence_rule: SequenceRule::Strict,
+        transaction: None,
     };
     let at = AppendAt { index: 1, term: 1, append_time_ms: 0, leaders_seen: 0 };
     partition.append(&item, &at).unwrap().stored.unwrap().starts_segment

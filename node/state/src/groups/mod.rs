@@ -12,6 +12,7 @@
 //! | `assign` | the target assignment |
 //! | `client_assigned` | groups in which a member computes the assignment |
 //! | `offset_changes` | commits, resets, undo, expiry, and their facts |
+//! | `pending` | the offsets of open transactions, and the hand-offs that wait for them |
 //! | `ledger` | every change of a committed offset |
 //! | `events` | the group's recent events |
 //! | `repeated_requests` | detection of retries that were already applied |
@@ -26,6 +27,7 @@ pub mod holdings;
 pub mod ledger;
 mod membership;
 mod offset_changes;
+mod pending;
 mod repeated_requests;
 
 use std::collections::{BTreeMap, BTreeSet};

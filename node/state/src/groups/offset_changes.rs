@@ -17,6 +17,7 @@ use crate::command::{CommitOffsets, Committer, OffsetCommit};
 use crate::leader::LeaderId;
 use crate::offsets::Offsets;
 use crate::reply::Refusal;
+use crate::transactions::TransactionalWrite;
 
 /// The wire value of the commit cause for a hand-off.
 const CAUSE_REVOKE: i32 = 4;
@@ -31,11 +32,12 @@ struct OffsetChange<'a> {
 
 impl Groups {
     /// Commits offsets and returns a verdict per item. Refuses the whole commit if the committer is
-    /// not authorized at all.
+    /// not authorized at all. The offsets of a transaction become pending instead.
     pub(crate) fn commit(
         &mut self,
         leader: LeaderId,
         commit: CommitOffsets,
+        transaction: Option<&TransactionalWrite>,
         is_gone: impl Fn(TopicId) -> bool,
     ) -> Result<Vec<Result<(), Refusal>>, Refusal> {
         let name = commit.group.clone();
@@ -49,7 +51,7 @@ impl Groups {
         group.note_leader(leader, &change, made);
         let revived = group.expires_ms.take().is_some();
         group.events.stamp(from, group.generation);
-        let outcome = group.commit(commit, &is_gone, &change, &mut self.offsets);
+        let outcome = group.commit(commit, transaction, &is_gone, &change, &mut self.offsets);
         let stored = outcome.iter().flatten().any(Result::is_ok);
         let header = made || revived || before != Some(leader);
         if made && !stored {
@@ -83,6 +85,8 @@ impl Groups {
             return Err(Refusal::TopicInUse);
         }
         let Some(mut group) = self.by_name.remove(name) else { return Ok(0) };
+        let goes = |at: &TopicPartition| named.is_empty() || named.contains(at);
+        self.offsets.pending.drop_where(name, |at| goes(at) && !group.holdings.contains_key(at));
         let change = ChangeContext { time_ms, actor: Arc::new(actor) };
         let offset_change =
             OffsetChange { kind: ChangeKind::Delete, cause: 0, note: "", change: &change };
@@ -101,11 +105,16 @@ impl Group {
     fn commit(
         &mut self,
         commit: CommitOffsets,
+        transaction: Option<&TransactionalWrite>,
         is_gone: &dyn Fn(TopicId) -> bool,
         change: &ChangeContext,
         offsets: &mut Offsets,
     ) -> Result<Vec<Result<(), Refusal>>, Refusal> {
-        let mut forbidden = self.forbidden(&commit)?;
+        let mut forbidden = match (&commit.committer, transaction) {
+            // As in Kafka: some clients never name the member of a transaction.
+            (Committer::Outside { .. }, Some(_)) => self.ahead_of_group(&commit),
+            _ => self.forbidden(&commit, offsets)?,
+        };
         // Refuse items that raced with a topic's deletion: nothing would remove their offsets.
         let gone = commit.items.iter().enumerate().filter(|(_, item)| is_gone(item.at.topic));
         forbidden.extend(gone.map(|(n, item)| (n, Refusal::NoTopic(item.at.topic))));
@@ -113,28 +122,47 @@ impl Group {
             Committer::Member { id, .. } => self.actor_of(id, &change.actor),
             _ => Arc::clone(&change.actor),
         };
+        if let Some(write) = transaction {
+            return Ok(self.add_pending(commit, write, (&forbidden, &actor), offsets));
+        }
         let change = ChangeContext { time_ms: change.time_ms, actor };
-        let cause = commit.cause;
-        let note = commit.note.clone();
-        let offset_change =
-            OffsetChange { kind: ChangeKind::Commit, cause, note: &note, change: &change };
-        Ok(self.record(commit, &forbidden, &offset_change, offsets))
+        Ok(self.record_commit(commit, &forbidden, &change, offsets))
+    }
+
+    pub(super) fn record_commit(
+        &mut self,
+        commit: CommitOffsets,
+        forbidden: &BTreeMap<usize, Refusal>,
+        change: &ChangeContext,
+        offsets: &mut Offsets,
+    ) -> Vec<Result<(), Refusal>> {
+        let (cause, note) = (commit.cause, commit.note.clone());
+        let offset_change = OffsetChange { kind: ChangeKind::Commit, cause, note: &note, change };
+        self.record(commit, forbidden, &offset_change, offsets)
+    }
+
+    /// Returns the items with an epoch that this group has not reached: it would fence future
+    /// owners.
+    fn ahead_of_group(&self, commit: &CommitOffsets) -> BTreeMap<usize, Refusal> {
+        let reached = (self.incarnation << 32) + i64::from(self.generation);
+        let ahead = |item: &OffsetCommit| item.fencing_epoch.is_some_and(|epoch| epoch > reached);
+        let items = commit.items.iter().enumerate().filter(|(_, item)| ahead(item));
+        items.map(|(n, item)| (n, Refusal::NotOwner(item.at))).collect()
     }
 
     /// Returns the items that the committer may not commit, keyed by their index.
-    fn forbidden(&self, commit: &CommitOffsets) -> Result<BTreeMap<usize, Refusal>, Refusal> {
+    fn forbidden(
+        &self,
+        commit: &CommitOffsets,
+        offsets: &Offsets,
+    ) -> Result<BTreeMap<usize, Refusal>, Refusal> {
         let not_owner = |(n, item): (usize, &OffsetCommit)| (n, Refusal::NotOwner(item.at));
         let Committer::Member { id, epoch, instance } = &commit.committer else {
             // A non-member is unaware of the members and would overwrite their progress.
             if !self.members.is_empty() {
                 return Err(Refusal::GroupNotEmpty);
             }
-            // An epoch that this group has not reached would fence future owners.
-            let reached = (self.incarnation << 32) + i64::from(self.generation);
-            let ahead =
-                |item: &OffsetCommit| item.fencing_epoch.is_some_and(|epoch| epoch > reached);
-            let items = commit.items.iter().enumerate();
-            return Ok(items.filter(|(_, item)| ahead(item)).map(not_owner).collect());
+            return Ok(self.ahead_of_group(commit));
         };
         self.check_member(id, instance.as_deref())?;
         let items = commit.items.iter().enumerate();
@@ -145,7 +173,10 @@ impl Group {
                 .map(not_owner)
                 .collect());
         }
-        Ok(items.filter(|(_, item)| !self.may_commit(item, id, *epoch)).map(not_owner).collect())
+        let owns = |item: &OffsetCommit| {
+            self.may_commit(item, id, *epoch) && !self.withholds(&commit.group, item.at, offsets)
+        };
+        Ok(items.filter(|(_, item)| !owns(item)).map(not_owner).collect())
     }
 
     /// Stores the accepted offsets and records a fact for each offset that changed.
@@ -233,7 +264,7 @@ impl Group {
             actor: Actor::default(),
             allows_negative: false,
         };
-        let forbidden = self.forbidden(&commit)?;
+        let forbidden = self.forbidden(&commit, offsets)?;
         let actor = self.actor_of(&release.member, &change.actor);
         let change = ChangeContext { time_ms: change.time_ms, actor };
         let (kind, cause) = (ChangeKind::Handoff, CAUSE_REVOKE);
@@ -301,6 +332,7 @@ impl Group {
             return;
         }
         self.expires_ms = None;
+        offsets.pending.drop_where(name, |_| true);
         let gone = offsets.partitions_of(name);
         let offset_change = OffsetChange { kind: ChangeKind::Expiry, cause: 0, note: "", change };
         self.remove_offsets(name, &gone, &offset_change, offsets);

@@ -30,6 +30,10 @@ enum About {
     Successor(String),
     Access(AccessRow),
     Topology,
+    TransactionalId(String),
+    Participant(i64),
+    ForgottenMarkers,
+    PendingOffsets(String, TopicPartition),
 }
 
 impl ShardState {
@@ -54,6 +58,7 @@ impl ShardState {
         }
         all.extend(self.deleted.topics.keys().map(|topic| About::Deleted(*topic)));
         self.all_of_groups(&mut all);
+        self.all_of_transactions(&mut all);
         if let Some(catalog) = &self.catalog {
             all.extend(catalog.bootstrap.map(|_| About::Catalog));
             all.extend((!catalog.features.is_empty()).then_some(About::Features));
@@ -80,6 +85,17 @@ impl ShardState {
         }
     }
 
+    fn all_of_transactions(&self, all: &mut Vec<About>) {
+        let participant = &self.participant;
+        all.extend(self.coordinator.ids.keys().cloned().map(About::TransactionalId));
+        let producers = participant.open.keys().chain(participant.ended.keys());
+        all.extend(producers.copied().map(About::Participant));
+        all.extend((participant.forgotten > 0).then_some(About::ForgottenMarkers));
+        for (name, partitions) in &self.groups.offsets.pending.groups {
+            all.extend(partitions.keys().map(|at| About::PendingOffsets(name.clone(), *at)));
+        }
+    }
+
     /// Marks a row dirty, so that the next drain writes it.
     fn mark(&mut self, row: About) {
         let groups = &mut self.groups;
@@ -98,6 +114,12 @@ impl ShardState {
             }
             (About::Fact(name, at, number), _) => {
                 groups.dirty.facts.entry(name).or_default().extend([(at, number)]);
+            }
+            (About::TransactionalId(id), _) => self.coordinator.dirty.extend([id]),
+            (About::Participant(producer), _) => self.participant.dirty.extend([producer]),
+            (About::ForgottenMarkers, _) => self.participant.is_forgotten_dirty = true,
+            (About::PendingOffsets(name, at), _) => {
+                groups.offsets.pending.dirty.extend([(name, at)])
             }
             (About::Catalog, Some(catalog)) => catalog.dirty.root = true,
             (About::Features, Some(catalog)) => catalog.dirty.features = true,

@@ -24,6 +24,10 @@ pub(super) const USER: u8 = 17;
 pub(super) const QUOTA: u8 = 18;
 pub(super) const AUDIT_RECORD: u8 = 19;
 pub(super) const TOPOLOGY: u8 = 20;
+pub(super) const TRANSACTIONAL_ID: u8 = 21;
+pub(super) const PARTICIPANT: u8 = 22;
+pub(super) const FORGOTTEN_MARKERS: u8 = 23;
+pub(super) const PENDING_OFFSETS: u8 = 24;
 
 /// A key being written.
 pub(super) struct KeyWriter(Vec<u8>);

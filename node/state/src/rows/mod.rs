@@ -24,6 +24,10 @@
 //! | 18 | entity | its quotas | shard 0, until it is removed |
 //! | 19 | number | a record of the history | shard 0, until newer records evict it |
 //! | 20 | – | the phases of nodes, and the moves of replicas | shard 0, from their first change on |
+//! | 21 | transactional id | its producer and latest transaction | until it expires |
+//! | 22 | producer | its latest transaction in this shard | until newer markers evict it |
+//! | 23 | – | the highest index of an evicted marker | from the first eviction |
+//! | 24 | group, topic, partition | the pending offsets | until their markers |
 //!
 //! Tags from 64 upward are reserved for other layers.
 
@@ -40,11 +44,13 @@ mod key;
 mod leaders;
 mod offset;
 mod partition;
+mod partition_transactions;
 mod producer;
 mod shard_entry;
 mod successor;
 mod topic;
 mod topology;
+mod transactions;
 
 pub use partition::PartitionExtent;
 use waymark_proto::ids::ShardId;
@@ -111,6 +117,7 @@ impl ShardState {
             access::drain(&mut state.access, &mut rows);
             topology::drain(state, &mut rows);
         }
+        transactions::drain(self, &mut rows);
         rows
     }
 
@@ -145,6 +152,9 @@ impl ShardState {
             (key::GROUP, _) => group::load(&mut self.groups, key, value),
             (key::GROUP_EVENT, _) => group_history::load_event(&mut self.groups, key, value),
             (key::FACT, _) => group_history::load_fact(&mut self.groups, key, value),
+            (key::TRANSACTIONAL_ID..=key::PENDING_OFFSETS, _) => {
+                transactions::load(self, *tag, key, value)
+            }
             (key::CATALOG, Some(state)) => catalog::load(state, key, value),
             (key::TOPIC, Some(state)) => topic::load(state, key, value),
             (key::SHARD_ENTRY, Some(state)) => shard_entry::load(state, key, value),

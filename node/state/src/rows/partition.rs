@@ -6,7 +6,7 @@ use waymark_proto::ids::TopicPartition;
 use waymark_proto::stored::{self, PartitionRow};
 
 use super::key::{KeyReader, KeyWriter, PARTITION, read_key};
-use super::{RowError, compaction, read, row};
+use super::{RowError, compaction, partition_transactions, read, row};
 use crate::codec::values::{settings, stored_settings};
 use crate::compaction::Rewrite;
 use crate::partition::{EpochStart, OpenSegment, Partition};
@@ -84,6 +84,7 @@ fn to_stored(partition: &Partition) -> PartitionRow {
         floors: partition.floors.iter().map(floor).collect(),
         first_new_producer: partition.first_new_producer,
         compaction: partition.compaction.as_deref().map(compaction::to_stored),
+        transactions: partition.transactions.as_deref().map(partition_transactions::to_stored),
     }
 }
 
@@ -124,6 +125,7 @@ pub(super) fn load(partitions: &mut Partitions, key: &[u8], value: &[u8]) -> Res
         first_new_producer: message.first_new_producer,
         floors: message.floors.into_iter().map(floor).collect(),
         compaction: message.compaction.map(compaction::from_stored).map(Box::new),
+        transactions: message.transactions.map(partition_transactions::from_stored).map(Box::new),
     };
     partitions.by_id.insert(at, partition);
     Ok(())

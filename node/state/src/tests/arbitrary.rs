@@ -53,7 +53,7 @@ fn any_topic() -> impl Strategy<Value = TopicId> {
     (1_u8..4).prop_map(topic)
 }
 
-fn partition() -> impl Strategy<Value = TopicPartition> {
+pub(super) fn partition() -> impl Strategy<Value = TopicPartition> {
     (any_topic(), 0..3)
         .prop_map(|(topic, partition)| TopicPartition { topic, partition: PartitionId(partition) })
 }
@@ -110,13 +110,14 @@ pub(crate) fn produce() -> impl Strategy<Value = Command> {
             expected_base_offset,
             batch,
             sequence_rule,
+            transaction: None,
         },
     );
     (0_i64..200, vec(item, 0..6))
         .prop_map(|(append_time_ms, items)| Command::Produce(Produce { append_time_ms, items }))
 }
 
-fn group() -> impl Strategy<Value = String> {
+pub(super) fn group() -> impl Strategy<Value = String> {
     prop_oneof![Just("a"), Just("ab"), Just("b"), Just("")].prop_map(str::to_owned)
 }
 
@@ -124,7 +125,7 @@ fn word() -> impl Strategy<Value = String> {
     prop_oneof![Just(""), Just("m"), Just("n")].prop_map(str::to_owned)
 }
 
-fn commit() -> impl Strategy<Value = Command> {
+pub(super) fn commit() -> impl Strategy<Value = CommitOffsets> {
     let conditions = (option::of(0_i64..4), option::of(0_i64..4));
     let item = (partition(), -1_i64..6, option::of(0..3), option::of(word()), conditions).prop_map(
         |(at, offset, leader_epoch, metadata, (expected_offset, fencing_epoch))| OffsetCommit {
@@ -143,7 +144,7 @@ fn commit() -> impl Strategy<Value = Command> {
                 Some(epoch) => Committer::Member { instance: Some(name.clone()), id: name, epoch },
                 None => Committer::Outside { in_line: commit_seq % 2 == 1, name },
             };
-            Command::CommitOffsets(CommitOffsets {
+            CommitOffsets {
                 group,
                 committer,
                 items,
@@ -154,7 +155,7 @@ fn commit() -> impl Strategy<Value = Command> {
                 note: String::new(),
                 actor: Actor::default(),
                 allows_negative: cause == 0,
-            })
+            }
         },
     )
 }
@@ -347,7 +348,8 @@ fn of_shard() -> impl Strategy<Value = Command> {
         1 => (0_i64..200, any::<bool>()).prop_map(|(last_append_before_ms, keeps_sequences)| {
             Command::ExpireProducers { last_append_before_ms, keeps_sequences }
         }),
-        4 => commit(),
+        4 => commit().prop_map(Command::CommitOffsets),
+        12 => super::arbitrary_transactions::of_transactions(),
         8 => of_group(),
         1 => (group(), vec(partition(), 0..3)).prop_map(|(group, partitions)| {
             Command::DeleteOffsets { group, partitions, time_ms: 5, actor: Actor::default() }

@@ -46,7 +46,7 @@ fn with_partition() -> ShardState {
 
 fn item(producer: i64, first: i32, sequence_rule: SequenceRule) -> ProduceItem {
     let batch = batch(Some(SequenceStart { producer, epoch: 0, first }), 1, 61);
-    ProduceItem { at: at(), expected_base_offset: None, batch, sequence_rule }
+    ProduceItem { at: at(), expected_base_offset: None, batch, sequence_rule, transaction: None }
 }
 
 /// Sends one record, and returns its offset.

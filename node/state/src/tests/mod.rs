@@ -9,8 +9,10 @@ use waymark_proto::ids::{ShardId, TopicPartition};
 
 pub(crate) mod arbitrary;
 mod arbitrary_topology;
+mod arbitrary_transactions;
 mod effects;
 mod kafka_compatibility;
+mod transactions;
 
 use waymark_node_base::mutants;
 
@@ -167,9 +169,10 @@ proptest! {
             let encoded = command.encode(Features::all()).unwrap();
             let [first, second] = &mut states;
             let mut read = second.apply_encoded(at, encoded, Features::all()).unwrap();
+            let has_batches = matches!(command, Command::Produce(_));
             for effect in &mut read.effects {
                 if let Effect::Append(batch) = effect {
-                    prop_assert!(batch.payload_at.take().is_some(), "it is a part of its entry");
+                    prop_assert_eq!(batch.payload_at.take().is_some(), has_batches, "a marker is no part of its entry");
                 }
             }
             prop_assert_eq!(first.apply(at, command), read);

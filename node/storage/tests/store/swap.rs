@@ -20,8 +20,13 @@ fn commands() -> [Command; 9] {
     let at = TopicPartition::default();
     let batch = encode(&[PlainRecord::default()], Compression::None, None).unwrap();
     let survivor: Bytes = [&1_i64.to_be_bytes(), &batch[8..]].concat().into();
-    let item =
-        ProduceItem { at, expected_base_offset: None, batch, sequence_rule: SequenceRule::Strict };
+    let item = ProduceItem {
+        at,
+        expected_base_offset: None,
+        batch,
+        sequence_rule: SequenceRule::Strict,
+        transaction: None,
+    };
     let produce = || Command::Produce(Produce { append_time_ms: 1, items: vec![item.clone()] });
     let step = |step| Command::Compaction(CompactionEntry { at, step });
     let rewrite = |batch| {

@@ -6,6 +6,7 @@ mod offsets;
 mod produce;
 pub(crate) mod records;
 mod topics;
+mod transactions;
 mod users;
 
 use crate::cases::Situation;
@@ -21,6 +22,7 @@ pub(crate) fn all() -> Vec<Situation> {
         records::all,
         groups::all,
         offsets::all,
+        transactions::all,
         users::all,
     ];
     all.into_iter().flat_map(|situations| situations()).collect()

@@ -38,6 +38,11 @@ fn consumer_groups() {
 }
 
 #[test]
+fn transactions() {
+    run("transactions.test.js");
+}
+
+#[test]
 fn nodes_that_leave_and_die() {
     run("nodes.test.js");
 }

@@ -1,10 +1,12 @@
 // A program on Kafka's Java library: Client produce ADDRESS TOPIC COUNT, consume ADDRESS TOPIC GROUP [PROTOCOL [ASSIGNOR]],
 // or steps ADDRESS. The consumer leaves its group at SIGTERM. steps.rs describes the steps.
-// compaction.rs describes the command read. The variable CLIENT_SETTINGS may name a file of further settings.
+// compaction.rs describes the command read, and exactly_once.rs the command copy.
+// The variable CLIENT_SETTINGS may name a file of further settings.
 
 import java.io.FileReader;
 import java.io.IOException;
 import java.time.Duration;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
@@ -35,6 +37,8 @@ public class Client {
             produce(settings, args[2], Integer.parseInt(args[3]));
         } else if (args[0].equals("steps")) {
             steps(settings);
+        } else if (args[0].equals("copy")) {
+            copy(settings, args[2], args[3], args[4]);
         } else if (args[0].equals("read")) {
             read(settings, args[2], Long.parseLong(args[3]), args[4].split(","));
         } else {
@@ -95,6 +99,32 @@ public class Client {
                         System.out.println(record.offset() + " " + record.key() + " " + record.value());
                     }
                 }
+            }
+        }
+    }
+
+    static void copy(Properties settings, String from, String to, String name) {
+        Properties reading = (Properties) settings.clone();
+        reading.putAll(Map.of("group.id", to, "isolation.level", "read_committed", "auto.offset.reset", "earliest"));
+        reading.putAll(Map.of("enable.auto.commit", "false", "session.timeout.ms", "6000", "heartbeat.interval.ms", "500"));
+        settings.put("transactional.id", name);
+        try (var consumer = new KafkaConsumer<>(reading, new StringDeserializer(), new StringDeserializer());
+                var producer = producer(settings)) {
+            producer.initTransactions();
+            consumer.subscribe(List.of(from));
+            while (true) {
+                var inputs = consumer.poll(Duration.ofSeconds(1));
+                if (inputs.isEmpty()) {
+                    continue;
+                }
+                producer.beginTransaction();
+                Map<TopicPartition, OffsetAndMetadata> offsets = new HashMap<>();
+                for (ConsumerRecord<String, String> input : inputs) {
+                    producer.send(new ProducerRecord<>(to, input.key(), input.value()));
+                    offsets.put(new TopicPartition(from, input.partition()), new OffsetAndMetadata(input.offset() + 1));
+                }
+                producer.sendOffsetsToTransaction(offsets, consumer.groupMetadata());
+                producer.commitTransaction();
             }
         }
     }

@@ -128,10 +128,6 @@ async fn clients_and_the_log_say_what_waymark_lacks() {
     let mut librdkafka = Steps::start(&program, &cluster.kafka_addresses());
     the_topic_of_offsets_is_not_created(&cluster, &mut librdkafka).await;
 
-    let refusal = librdkafka.ask("init-transactions payments").await;
-    assert!(!["done", "_TIMED_OUT"].contains(&&*refusal), "{refusal}");
-    logged(&cluster, &["transactions", "payments"]).await;
-
     // No topics, a timeout of 0, not only validated.
     let answer = exchange::<CreateTopicsRequest>(&cluster.kafka_address(1), 1, &[0; 9]).await;
     assert_eq!(answer, None);

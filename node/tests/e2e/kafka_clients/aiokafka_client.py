@@ -1,7 +1,7 @@
 """A program on aiokafka: produce ADDRESS TOPIC COUNT, consume ADDRESS TOPIC GROUP, or steps ADDRESS.
 
 The consumer leaves its group at SIGTERM. steps.rs describes the steps.
-compaction.rs describes the command read.
+compaction.rs describes the command read, and exactly_once.rs the command copy.
 """
 
 import asyncio
@@ -94,6 +94,26 @@ async def steps(address: str) -> None:
                 print(repr(error), flush=True)
 
 
+async def copy(address: str, source: str, target: str, name: str) -> None:
+    consumer = AIOKafkaConsumer(
+        source,
+        bootstrap_servers=address,
+        group_id=target,
+        isolation_level="read_committed",
+        auto_offset_reset="earliest",
+        enable_auto_commit=False,
+        session_timeout_ms=6000,
+        heartbeat_interval_ms=500,
+    )
+    async with AIOKafkaProducer(bootstrap_servers=address, transactional_id=name) as producer, consumer:
+        while True:
+            for partition, records in (await consumer.getmany(timeout_ms=1000)).items():
+                async with producer.transaction():
+                    sent = [await producer.send(target, key=it.key, value=it.value) for it in records]
+                    await asyncio.gather(*sent)
+                    await producer.send_offsets_to_transaction({partition: records[-1].offset + 1}, target)
+
+
 Command = Callable[..., Coroutine[None, None, None]]
-COMMANDS: dict[str, Command] = {"produce": produce, "consume": consume, "read": read, "steps": steps}
+COMMANDS: dict[str, Command] = {"produce": produce, "consume": consume, "read": read, "steps": steps, "copy": copy}
 asyncio.run(COMMANDS[sys.argv[1]](*sys.argv[2:]))

@@ -1,6 +1,7 @@
 // A program on KafkaJS: client.mjs produce ADDRESS TOPIC COUNT, consume ADDRESS TOPIC GROUP, or steps ADDRESS.
 // The consumer leaves its group at SIGTERM. steps.rs describes the steps.
-// compaction.rs describes the command read. secured/cluster.rs describes the variables of a login.
+// compaction.rs describes the command read, and exactly_once.rs the command copy.
+// secured/cluster.rs describes the variables of a login.
 
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
@@ -90,6 +91,32 @@ async function read(topic, last, starts) {
   seekNext();
 }
 
+/**
+ * @param {string} from
+ * @param {string} to
+ * @param {string} transactionalId
+ */
+async function copy(from, to, transactionalId) {
+  const producer = kafka.producer({ createPartitioner, transactionalId, idempotent: true, maxInFlightRequests: 1 });
+  await producer.connect();
+  const consumer = kafka.consumer({ groupId: to, sessionTimeout: 6000, heartbeatInterval: 500, maxWaitTimeInMs: 500 });
+  await consumer.subscribe({ topic: from, fromBeginning: true });
+  /** @param {kafkajs.Batch} batch */
+  const copyBatch = async ({ partition, messages }) => {
+    const transaction = await producer.transaction();
+    await transaction.send({ topic: to, messages: messages.map(({ key, value }) => ({ key, value })) });
+    const offset = String(Number(messages.at(-1)?.offset) + 1);
+    await transaction.sendOffsets({ consumerGroupId: to, topics: [{ topic: from, partitions: [{ partition, offset }] }] });
+    await transaction.commit();
+  };
+  /** The library would repeat a batch whose commit has an unknown outcome. @param {unknown} error */
+  const end = (error) => {
+    console.error(error);
+    process.exit(1);
+  };
+  await consumer.run({ autoCommit: false, eachBatch: ({ batch }) => copyBatch(batch).catch(end) });
+}
+
 async function steps() {
   const producer = kafka.producer({ createPartitioner, idempotent: true, maxInFlightRequests: 1 });
   const admin = kafka.admin();
@@ -117,6 +144,8 @@ if (what === "produce") {
   await produce(rest[0], Number(rest[1]));
 } else if (what === "consume") {
   await consume(rest[0], rest[1]);
+} else if (what === "copy") {
+  await copy(rest[0], rest[1], rest[2]);
 } else if (what === "read") {
   await read(rest[0], rest[1], rest[2].split(","));
 } else {

@@ -1,7 +1,7 @@
 """A program on librdkafka: produce ADDRESS TOPIC COUNT, consume ADDRESS TOPIC GROUP [PROTOCOL], or steps ADDRESS.
 
 The consumer leaves its group at SIGTERM. steps.rs describes the steps.
-compaction.rs describes the command read.
+compaction.rs describes the command read, and exactly_once.rs the command copy.
 """
 
 import os
@@ -83,5 +83,23 @@ def read(address: str, topic: str, last: str, starts: str) -> None:
     consumer.close()
 
 
-COMMANDS: dict[str, Callable[..., None]] = {"produce": produce, "consume": consume, "read": read, "steps": steps}
+def copy(address: str, source: str, target: str, name: str) -> None:
+    settings = reaching(address) | {"group.id": target, "auto.offset.reset": "earliest", "enable.auto.commit": False}
+    consumer = Consumer(settings | {"session.timeout.ms": 6000, "heartbeat.interval.ms": 500})
+    producer = Producer(reaching(address) | {"transactional.id": name})
+    producer.init_transactions()
+    consumer.subscribe([source])
+    while True:
+        # A call for many messages could return those of partitions that it has revoked meanwhile.
+        message = consumer.poll(1)
+        if message is None or message.error():
+            continue
+        producer.begin_transaction()
+        producer.produce(target, key=message.key(), value=message.value())
+        positions = consumer.position(consumer.assignment())
+        producer.send_offsets_to_transaction(positions, consumer.consumer_group_metadata())
+        producer.commit_transaction()
+
+
+COMMANDS: dict[str, Callable[..., None]] = {it.__name__: it for it in (produce, consume, read, steps, copy)}
 COMMANDS[sys.argv[1]](*sys.argv[2:])

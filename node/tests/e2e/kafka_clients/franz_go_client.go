@@ -1,5 +1,5 @@
 // A program on franz-go: client produce ADDRESS TOPIC COUNT, or client consume ADDRESS TOPIC GROUP.
-// The consumer leaves its group at SIGTERM. compaction.rs describes the command read.
+// The consumer leaves its group at SIGTERM. compaction.rs describes the command read, and exactly_once.rs the command copy.
 // secured/cluster.rs describes the variables of a login.
 package main
 
@@ -31,6 +31,8 @@ func main() {
 		produce(addresses, topic, count)
 	case "read":
 		read(addresses, topic, number(os.Args[4]), strings.Split(os.Args[5], ","))
+	case "copy":
+		copyOnce(addresses, topic, os.Args[4], os.Args[5])
 	case "consume":
 		consume(addresses, topic, os.Args[4])
 	}
@@ -123,5 +125,33 @@ func consume(addresses []string, topic, group string) {
 			log.Print(err)
 		}
 		client.AllowRebalance()
+	}
+}
+
+func copyOnce(addresses []string, from, to, name string) {
+	session, err := kgo.NewGroupTransactSession(
+		kgo.SeedBrokers(addresses...), kgo.ConsumeTopics(from), kgo.ConsumerGroup(to), kgo.TransactionalID(name),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.SessionTimeout(6*time.Second), kgo.HeartbeatInterval(500*time.Millisecond),
+	)
+	if err != nil {
+		log.Fatal(err)
+	}
+	ctx := context.Background()
+	// This fences the predecessor, whose pending offsets would keep the first poll waiting.
+	if _, _, err := session.Client().ProducerID(ctx); err != nil {
+		log.Fatal(err)
+	}
+	for {
+		inputs := session.PollFetches(ctx).Records()
+		if err := session.Begin(); err != nil {
+			log.Fatal(err)
+		}
+		sent := kgo.AbortingFirstErrPromise(session.Client())
+		for _, input := range inputs {
+			session.Produce(ctx, &kgo.Record{Topic: to, Key: input.Key, Value: input.Value}, sent.Promise())
+		}
+		if _, err := session.End(ctx, sent.Err() == nil); err != nil {
+			log.Fatal(err)
+		}
 	}
 }

@@ -1,7 +1,8 @@
 """A program on kafka-python: produce ADDRESS TOPIC COUNT, consume ADDRESS TOPIC GROUP, or steps ADDRESS.
 
 The consumer leaves its group at SIGTERM. steps.rs describes the steps.
-compaction.rs describes the command read. secured/cluster.rs describes the variables of a login.
+compaction.rs describes the command read, and exactly_once.rs the command copy.
+secured/cluster.rs describes the variables of a login.
 """
 
 import os
@@ -10,7 +11,7 @@ import sys
 import threading
 from collections.abc import Callable
 
-from kafka import KafkaConsumer, KafkaProducer, TopicPartition
+from kafka import KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition
 from kafka.errors import KafkaError
 
 LEAVING = threading.Event()
@@ -83,5 +84,27 @@ def steps(address: str) -> None:
             print(repr(error), flush=True)
 
 
-COMMANDS: dict[str, Callable[..., None]] = {"produce": produce, "consume": consume, "read": read, "steps": steps}
+def copy(address: str, source: str, target: str, name: str) -> None:
+    producer = KafkaProducer(bootstrap_servers=address, transactional_id=name)
+    producer.init_transactions()
+    consumer = KafkaConsumer(
+        source,
+        bootstrap_servers=address,
+        group_id=target,
+        isolation_level="read_committed",
+        auto_offset_reset="earliest",
+        enable_auto_commit=False,
+        session_timeout_ms=6000,
+        heartbeat_interval_ms=500,
+    )
+    while True:
+        for partition, records in consumer.poll(1000).items():
+            producer.begin_transaction()
+            for record in records:
+                producer.send(target, key=record.key, value=record.value)
+            producer.send_offsets_to_transaction({partition: OffsetAndMetadata(records[-1].offset + 1, "", -1)}, target)
+            producer.commit_transaction()
+
+
+COMMANDS: dict[str, Callable[..., None]] = {it.__name__: it for it in (produce, consume, read, steps, copy)}
 COMMANDS[sys.argv[1]](*sys.argv[2:])

@@ -18,6 +18,8 @@ const KAFKA_JS_CODECS: [&str; 3] = ["kafkajs-snappy@1.1.0", "lz4js@0.2.0", "fzst
 /// What Java's client needs besides, to get tokens from an OIDC issuer.
 const JAVA_OIDC: [&str; 2] =
     ["org.bitbucket.b_c:jose4j:0.9.6", "com.fasterxml.jackson.core:jackson-databind:2.21.7"];
+const FLINK_RUNTIME: [&str; 2] =
+    ["org.apache.flink:flink-clients:2.2.1", "org.apache.flink:flink-connector-base:2.2.1"];
 
 /// A client library available from a package manager.
 #[derive(Debug, Clone, Copy)]
@@ -61,6 +63,10 @@ pub(crate) const MIRROR_MAKER: Library =
     Library { package: "connect-mirror 4.3.1", install: connect };
 pub(crate) const FAUST: Library = Library { package: "faust-streaming==0.15.3", install: faust };
 pub(crate) const QUIX: Library = Library { package: "quixstreams==3.28.1", install: quix };
+pub(super) const EXACTLY_ONCE_STREAMS: Library =
+    Library { package: "kafka-streams 4.3.1", install: exactly_once_streams };
+pub(crate) const FLINK: Library =
+    Library { package: "org.apache.flink:flink-connector-kafka 5.0.0-2.2", install: flink };
 /// No client of Kafka: it issues OIDC tokens.
 pub(super) const ISSUER: Library = Library { package: "pyjwt==2.15.1", install: issuer };
 
@@ -99,7 +105,7 @@ impl ClientProgram {
     }
 
     fn install_anew(library: Library) -> Option<Self> {
-        let name = library.package.replace(['/', ' '], "-");
+        let name = library.package.replace(['/', ' ', ':'], "-");
         let own = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
         // The first run finds nothing to remove.
         let _ = fs::remove_dir_all(&own);
@@ -114,7 +120,7 @@ impl ClientProgram {
     }
 
     /// Adds a variable to the environment of [`Self::command`].
-    pub(super) fn with(mut self, name: &'static str, value: impl Into<OsString>) -> Self {
+    pub(crate) fn with(mut self, name: &'static str, value: impl Into<OsString>) -> Self {
         self.variables.push((name, value.into()));
         self
     }
@@ -145,6 +151,18 @@ fn java(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
 fn streams(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
     fetch_jars(folder, package, &[])?;
     compile(folder, &[("Uppercase", include_str!("Uppercase.java"))])
+}
+
+fn exactly_once_streams(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
+    fetch_jars(folder, package, &[])?;
+    compile(folder, &[("ExactlyOnce", include_str!("ExactlyOnce.java"))])
+}
+
+fn flink(folder: &Path, package: &str) -> Result<Vec<OsString>, String> {
+    fetch_jars(folder, package, &FLINK_RUNTIME)?;
+    let mut words = compile(folder, &[("FlinkCopy", include_str!("FlinkCopy.java"))])?;
+    words.insert(words.len() - 1, "-Xmx1g".into());
+    Ok(words)
 }
 
 /// Compiles classes from their names and sources. The first one is the program.
@@ -187,7 +205,8 @@ fn jvm(class_path: &str) -> Vec<OsString> {
 
 /// Fetches a library of Kafka with its dependencies into `lib`, and `more`, as Maven names them.
 fn fetch_jars(folder: &Path, package: &str, more: &[&str]) -> Result<(), String> {
-    let own = format!("org.apache.kafka:{}", package.replace(' ', ":"));
+    let group = if package.contains(':') { "" } else { "org.apache.kafka:" };
+    let own = format!("{group}{}", package.replace(' ', ":"));
     let dependency = |artifact: &str| {
         let [group, name, version] = Vec::from_iter(artifact.split(':')).try_into().unwrap();
         format!(

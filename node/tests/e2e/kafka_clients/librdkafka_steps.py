@@ -54,10 +54,6 @@ class Steps:
         [(error, message)] = reports
         return error.name() if error else message.offset()
 
-    def init_transactions(self, transactional_id: str) -> None:
-        settings = self._settings(f"transactional.id={transactional_id}", f"client.id={transactional_id}")
-        Producer(settings).init_transactions(TIMEOUT)
-
     def consumer(self, group: str, *settings: str) -> None:
         def committed(error: KafkaError | None, _: list[TopicPartition]) -> None:
             self._commits.append(error.name() if error else "stored")

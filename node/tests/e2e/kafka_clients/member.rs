@@ -92,6 +92,10 @@ impl ConsumerProcess {
         assert!(matches!(ended, Ok(Ok(it)) if it.success()), "{}: {ended:?}", self.notes.name);
     }
 
+    pub(super) fn has_ended(&mut self) -> bool {
+        self.process.try_wait().unwrap().is_some()
+    }
+
     /// Kills the consumer with SIGKILL, so its group is not notified.
     pub(super) async fn die(mut self) {
         self.process.kill().await.unwrap();

@@ -15,6 +15,7 @@ mod batches;
 mod compaction;
 mod connect;
 mod cut_off;
+pub(crate) mod exactly_once;
 pub(crate) mod libraries;
 pub(crate) mod member;
 mod moves;

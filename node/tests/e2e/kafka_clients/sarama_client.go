@@ -1,6 +1,6 @@
 // A program on sarama: client produce ADDRESS TOPIC COUNT, client consume ADDRESS TOPIC GROUP, or client steps ADDRESS.
 // The consumer leaves its group at SIGTERM. steps.rs describes the steps.
-// compaction.rs describes the command read.
+// compaction.rs describes the command read, and exactly_once.rs the command copy.
 package main
 
 import (
@@ -13,6 +13,7 @@ import (
 	"os/signal"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -31,6 +32,8 @@ func main() {
 		consume(addresses, os.Args[3], os.Args[4])
 	case "read":
 		read(addresses, os.Args[3], number(os.Args[4]), strings.Split(os.Args[5], ","))
+	case "copy":
+		copyOnce(addresses, os.Args[3], os.Args[4], os.Args[5])
 	case "steps":
 		steps(addresses)
 	}
@@ -48,9 +51,10 @@ func number(text string) int64 {
 	return parsed
 }
 
-func idempotentProducer(addresses []string) sarama.SyncProducer {
+func idempotentProducer(addresses []string, transactionalID string) sarama.SyncProducer {
 	config := sarama.NewConfig()
 	config.Producer.Idempotent = true
+	config.Producer.Transaction.ID = transactionalID
 	config.Producer.RequiredAcks = sarama.WaitForAll
 	config.Net.MaxOpenRequests = 1
 	config.Producer.Return.Successes = true
@@ -65,7 +69,7 @@ func idempotentProducer(addresses []string) sarama.SyncProducer {
 }
 
 func produce(addresses []string, topic string, count int) {
-	producer := idempotentProducer(addresses)
+	producer := idempotentProducer(addresses, "")
 	messages := make([]*sarama.ProducerMessage, count)
 	for number := range messages {
 		key, value := fmt.Sprintf("k%d", number), fmt.Sprintf("v%d", number)
@@ -77,7 +81,7 @@ func produce(addresses []string, topic string, count int) {
 
 // Besides "send", it knows "send-at TOPIC TIMESTAMP…", which sends one batch with a record for each timestamp.
 func steps(addresses []string) {
-	producer := idempotentProducer(addresses)
+	producer := idempotentProducer(addresses, "")
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		words := strings.Fields(lines.Text())
 		var messages []*sarama.ProducerMessage
@@ -149,4 +153,40 @@ func consume(addresses []string, topic, group string) {
 		}
 	}
 	check(member.Close())
+}
+
+type copier struct {
+	printer
+	// The partitions take turns with the one producer.
+	turn     *sync.Mutex
+	producer sarama.SyncProducer
+	to       string
+}
+
+func (c copier) ConsumeClaim(_ sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
+	for input := range claim.Messages() {
+		c.turn.Lock()
+		check(c.producer.BeginTxn())
+		_, _, err := c.producer.SendMessage(&sarama.ProducerMessage{Topic: c.to, Key: sarama.ByteEncoder(input.Key), Value: sarama.ByteEncoder(input.Value)})
+		check(err)
+		check(c.producer.AddMessageToTxn(input, c.to, nil))
+		check(c.producer.CommitTxn())
+		c.turn.Unlock()
+	}
+	return nil
+}
+
+func copyOnce(addresses []string, from, to, name string) {
+	handler := copier{turn: new(sync.Mutex), producer: idempotentProducer(addresses, name), to: to}
+	config := sarama.NewConfig()
+	config.Consumer.IsolationLevel = sarama.ReadCommitted
+	config.Consumer.Offsets.Initial = sarama.OffsetOldest
+	config.Consumer.Offsets.AutoCommit.Enable = false
+	config.Consumer.Group.Session.Timeout = 6 * time.Second
+	config.Consumer.Group.Heartbeat.Interval = 500 * time.Millisecond
+	member, err := sarama.NewConsumerGroup(addresses, to, config)
+	check(err)
+	for {
+		check(member.Consume(context.Background(), []string{from}, handler))
+	}
 }

@@ -73,6 +73,17 @@ pub(super) fn scripts_work(scripts: &ClientProgram, address: &str) {
     let ends = run("GetOffsetShell", &format!("--topic {TOPIC}"), "");
     let ends = ends.lines().filter_map(|line| line.rsplit(':').next()?.parse::<i64>().ok());
     assert_eq!(ends.sum::<i64>(), 3);
+    run(
+        "ProducerPerformance",
+        &format!(
+            "--topic {TOPIC} --num-records 1 --record-size 1 --throughput -1 --transactional-id daily-1"
+        ),
+        "",
+    );
+    let listed = run("TransactionsCommand", "list", "");
+    assert!(listed.contains("daily-1") && listed.contains("CompleteCommit"), "{listed}");
+    let described = run("TransactionsCommand", "describe --transactional-id daily-1", "");
+    assert!(described.contains("CompleteCommit"), "{described}");
     let election = format!("--election-type preferred --topic {TOPIC} --partition 0");
     let elected = run("LeaderElectionCommand", &election, "");
     assert!(elected.contains("already elected"), "{elected}");

@@ -14,7 +14,7 @@ use waymark_proto::v1::{ConfigOp, OffsetSpec, ResetTo};
 
 use super::calls::{GrpcCall, wire};
 use super::nodes::{ALL, Nodes};
-use super::rights::{GROUP, RECORD, Row, Users, commit, named};
+use super::rights::{GROUP, RECORD, Row, Users, WRITER, commit, named};
 use crate::cluster::TOPIC;
 
 /// Writes a row: the rights, the method, and its request.
@@ -146,6 +146,21 @@ fn of_groups() -> GrpcRows {
     ]
 }
 
+#[rustfmt::skip]
+fn of_transactions(id: &Bytes) -> GrpcRows {
+    let identity = Some(wire!(WriterIdentity, producer_id: Some(1), producer_epoch: Some(0)));
+    let batches = vec![wire!(AtomicBatch, topic_id: id.clone(), partition: Some(0), batch: batch())];
+    let offsets = vec![wire!(OffsetCommit, topic: named(TOPIC), partition: Some(0), offset: Some(1))];
+    vec![
+        row!("write transactional-id", "AtomicWriteService/Init", InitWriterRequest, writer: WRITER.into()),
+        row!("write transactional-id, write topic, read group, read topic", "AtomicWriteService/Write", AtomicWriteRequest,
+            writer: WRITER.into(), identity: identity, batches: batches, group_id: GROUP.into(), offsets: offsets),
+        row!("describe transactional-id", "TransactionService/ListTransactions", ListTransactionsRequest, all: true).showing(WRITER),
+        row!("describe transactional-id", "TransactionService/DescribeTransaction", DescribeTransactionRequest, transactional_id: WRITER.into()),
+        row!("write transactional-id", "TransactionService/AbortTransaction", AbortTransactionRequest, transactional_id: WRITER.into()),
+    ]
+}
+
 async fn check(row: &Row<GrpcCall>, nodes: &Nodes, users: &mut Users<'_>) -> Result<(), String> {
     let ask = async |call: &GrpcCall, user: PathBuf| {
         join_all(ALL.map(|node| call.answer(nodes.channel_of(node, &user))))
@@ -163,7 +178,10 @@ async fn every_grpc_call_needs_exactly_its_rights_at_every_node() {
     let mut users = Users::new(&nodes, &admin).await;
     let id = Bytes::from(admin.describe_topic(TOPIC).await.unwrap().id.0.to_vec());
     let rows: GrpcRows =
-        [of_cluster(), of_records(&id), of_topics(), of_groups()].into_iter().flatten().collect();
+        [of_cluster(), of_records(&id), of_topics(), of_transactions(&id), of_groups()]
+            .into_iter()
+            .flatten()
+            .collect();
     let listed = rows.iter().map(|row| row.call.path.replace("/waymark.v1.", ""));
     assert_eq!(listed.collect::<BTreeSet<_>>(), methods(), "every call needs a row");
     let mut wrong = Vec::new();

@@ -15,12 +15,13 @@ use waymark_proto::transport::BoxedIo;
 
 use super::grpc_permissions::batch;
 use super::nodes::{ALL, Nodes, Port};
-use super::rights::{GROUP, RECORD, Row, Users};
+use super::rights::{GROUP, RECORD, Row, Users, WRITER};
 use crate::cluster::TOPIC;
 use crate::raw_clients::kafka_call_on;
 
 /// Kafka's codes for a denial, by the type of the resource.
-const DENIALS: [(&str, i16); 3] = [("topic", 29), ("group", 30), ("cluster", 31)];
+const DENIALS: [(&str, i16); 4] =
+    [("topic", 29), ("group", 30), ("cluster", 31), ("transactional-id", 53)];
 
 /// A request, which is sent on a connection and answered as text.
 struct KafkaCall {
@@ -125,6 +126,24 @@ fn of_topics(id: Uuid) -> KafkaRows {
 }
 
 #[rustfmt::skip]
+fn of_transactions() -> KafkaRows {
+    let id = || kafka::TransactionalId(WRITER.into());
+    let added = message!(add_partitions_to_txn_request::AddPartitionsToTxnTopic, name: topic(), partitions: vec![0]);
+    let offset = message!(txn_offset_commit_request::TxnOffsetCommitRequestPartition, committed_offset: 1);
+    let offset = message!(txn_offset_commit_request::TxnOffsetCommitRequestTopic, name: topic(), partitions: vec![offset]);
+    vec![
+        row("describe transactional-id", 4, message!(FindCoordinatorRequest, key_type: 1, coordinator_keys: vec![WRITER.into()])),
+        row("write transactional-id", 4, message!(InitProducerIdRequest, transactional_id: Some(id()), transaction_timeout_ms: 1_000)),
+        row("write transactional-id, write topic", 3, message!(AddPartitionsToTxnRequest, v3_and_below_transactional_id: id(), v3_and_below_topics: vec![added])),
+        row("write transactional-id, read group", 3, message!(AddOffsetsToTxnRequest, transactional_id: id(), group_id: group())),
+        row("write transactional-id, read group, read topic", 3, message!(TxnOffsetCommitRequest, transactional_id: id(), group_id: group(), topics: vec![offset])),
+        row("write transactional-id", 4, message!(EndTxnRequest, transactional_id: id())),
+        row("describe transactional-id", 0, message!(DescribeTransactionsRequest, transactional_ids: vec![id()])),
+        row("describe transactional-id", 0, message!(ListTransactionsRequest)).showing(WRITER),
+    ]
+}
+
+#[rustfmt::skip]
 fn of_groups() -> KafkaRows {
     let offset = message!(offset_commit_request::OffsetCommitRequestPartition, committed_offset: 1);
     let offset = message!(offset_commit_request::OffsetCommitRequestTopic, name: topic(), partitions: vec![offset]);
@@ -208,7 +227,10 @@ async fn every_kafka_call_needs_exactly_its_rights_at_every_node() {
     let mut users = Users::new(&nodes, &admin).await;
     let id = Uuid::from_bytes(admin.describe_topic(TOPIC).await.unwrap().id.0);
     let rows: KafkaRows =
-        [of_records(id), of_topics(id), of_groups(), of_cluster()].into_iter().flatten().collect();
+        [of_records(id), of_topics(id), of_transactions(), of_groups(), of_cluster()]
+            .into_iter()
+            .flatten()
+            .collect();
     let mut stream = nodes.tls(1, Port::SaslSsl, None).await.unwrap();
     let served =
         kafka_call_on(&mut stream, &message!(ApiVersionsRequest), 0).await.unwrap().api_keys;

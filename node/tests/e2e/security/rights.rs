@@ -16,6 +16,8 @@ pub(super) const RECORD: &str = "a secret order";
 
 /// How an answer in Kafka's protocol names another node as the coordinator.
 const NOT_COORDINATOR: &str = "error_code: 16,";
+/// The transactional id, which [`Users::new`] takes.
+pub(super) const WRITER: &str = "payroll";
 
 /// One call and what it needs.
 pub(super) struct Row<C> {
@@ -58,7 +60,9 @@ impl<C> Row<C> {
         }
         for rights in self.needs.split('|') {
             let answers = ask(&self.call, users.with_only(rights).await).await;
-            let is_denied = answers.iter().any(|answer| is_denial(answer, "topic group cluster"));
+            let is_denied = answers
+                .iter()
+                .any(|answer| is_denial(answer, "topic group transactional-id cluster"));
             if is_denied || !answers.iter().any(|answer| answer.contains(self.shows)) {
                 return Err(format!("a user with only {rights:?} got {answers:?}"));
             }
@@ -82,6 +86,7 @@ pub(super) fn acl(user: &str, right: &str, every_name: bool) -> Acl {
     let resource = match kind {
         "topic" => AclResource::Topic(name(TOPIC)),
         "group" => AclResource::Group(name(GROUP)),
+        "transactional-id" => AclResource::TransactionalId(name(WRITER)),
         _ => AclResource::Cluster,
     };
     Acl::allow(format!("User:{user}"), AclOperation::from_str_name(&operation).unwrap(), resource)
@@ -93,6 +98,7 @@ impl<'a> Users<'a> {
         let client = nodes.client_of(&nodes.certificates.admin()).await;
         let producer = client.producer(ProducerConfig::default()).await.unwrap();
         producer.send(ProducerRecord::new(TOPIC).value(RECORD)).await.unwrap().await.unwrap();
+        client.atomic_writer(WRITER).await.unwrap();
         commit(&[TOPIC]).answer(nodes.channel_of(1, &nodes.certificates.admin())).await;
         Self { nodes, admin, folders: BTreeMap::new() }
     }
@@ -119,7 +125,8 @@ impl<'a> Users<'a> {
 
     pub(super) async fn lacking(&mut self, right: &str) -> PathBuf {
         let name = format!("all but {right}");
-        let allowed = ["all topic", "all group", "all cluster"].map(|it| acl(&name, it, true));
+        let allowed = ["all topic", "all group", "all transactional-id", "all cluster"]
+            .map(|it| acl(&name, it, true));
         let denied = right.split('|').map(|it| acl(&name, it, true));
         let denied = denied.map(|it| Acl::deny(it.principal, it.operation, it.resource));
         let acls = denied.chain(allowed).collect();

@@ -13,6 +13,7 @@ use waymark_node_broker::admin::{
     StateComparison, Topic, TopicAdmin, WantedOffsets,
 };
 use waymark_node_broker::groups::coordinator::Actor;
+use waymark_node_broker::logs::Isolation;
 use waymark_node_broker::logs::RecordLogs as _;
 use waymark_node_broker::other_nodes::{NodeCall, OtherNodes};
 use waymark_node_state::Features;
@@ -102,6 +103,7 @@ impl OffsetAdmin for Fake {
         &self,
         at: TopicPartition,
         _: OffsetSpec,
+        _: Isolation,
         _: Option<i32>,
     ) -> Result<FoundOffset, Failure> {
         match self.marks(at) {
@@ -141,6 +143,7 @@ impl OffsetAdmin for Fake {
             metadata: item.metadata,
             commit_time_ms: 1,
             fencing_epoch: None,
+            is_pending: false,
         });
         self.contents.lock().committed.extend(stored);
         Ok(Commits { verdicts, read_token: Bytes::from_static(b"token") })
@@ -150,6 +153,7 @@ impl OffsetAdmin for Fake {
         &self,
         _: &str,
         wanted: WantedOffsets<'_>,
+        _: bool,
         _: Instant,
     ) -> Result<Vec<GroupCommit>, Failure> {
         let all = self.contents.lock().committed.clone().into_iter();
@@ -277,7 +281,12 @@ impl ClusterAdmin for Fake {
 /// No other node answers.
 #[async_trait]
 impl OtherNodes for Fake {
-    async fn fetch_offsets(&self, _: NodeCall<'_>, _: &str) -> Result<Vec<GroupCommit>, Failure> {
+    async fn fetch_offsets(
+        &self,
+        _: NodeCall<'_>,
+        _: &str,
+        _: bool,
+    ) -> Result<Vec<GroupCommit>, Failure> {
         Err(Failure::new(FailureCode::NoLeader, "the node does not answer"))
     }
 

@@ -30,6 +30,7 @@ mod read_token;
 mod reading;
 mod rebalances;
 mod repeated;
+mod transactions;
 
 /// A guarantee to clients.
 #[derive(Debug)]
@@ -43,7 +44,7 @@ pub struct Invariant {
 }
 
 /// All guarantees that can be checked against a history.
-pub const TABLE: [Invariant; 33] = [
+pub const TABLE: [Invariant; 38] = [
     promise("G1", "an acknowledged record is readable at its offset", lost_ack::check),
     promise(
         "G1b",
@@ -168,6 +169,23 @@ pub const TABLE: [Invariant; 33] = [
         compaction::check_deletions,
     ),
     promise("G9c", "a group that holds a compacted topic misses nothing", compaction::check_hold),
+    promise(
+        "G10",
+        "no reader of committed records sees an open or aborted one",
+        transactions::check_reads,
+    ),
+    promise(
+        "G10b",
+        "a transaction's records and offsets appear all or none",
+        transactions::check_wholeness,
+    ),
+    promise(
+        "G10c",
+        "an acknowledged commit is visible at once, and stays",
+        transactions::check_commits,
+    ),
+    promise("G10d", "each input has one committed output", transactions::check_repeats),
+    promise("G10e", "every transaction ends, and readers go on", transactions::check_endings),
     promise("S14", "a look at the catalog that asks for it is as of now", catalog::check),
 ];
 

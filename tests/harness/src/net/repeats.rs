@@ -16,7 +16,7 @@ use crate::checkers::repeated_calls::{RepeatableRequest, RepeatedAnswer};
 const HEAD: usize = 5;
 
 /// Idempotent calls. Their responses vary over time, so they are checked through the history.
-const HARMLESS: [&str; 34] = [
+const HARMLESS: [&str; 36] = [
     "AccessService/ListUsers",
     "AccessService/ListAcls",
     "AccessService/TestAcls",
@@ -51,6 +51,8 @@ const HARMLESS: [&str; 34] = [
     "TopicService/DescribeTopics",
     "TopicService/ListPartitions",
     "TopicService/DescribeConfigs",
+    "TransactionService/ListTransactions",
+    "TransactionService/DescribeTransaction",
 ];
 
 /// A call that may be repeated.
@@ -320,7 +322,7 @@ mod tests {
     }
 
     /// Calls that must not be repeated on a client's behalf, and why.
-    const NEVER: [(&str, &str); 22] = [
+    const NEVER: [(&str, &str); 25] = [
         ("AccessService/AlterAcls", "the second may undo a later change"),
         ("AccessService/DeleteUser", "the second finds no user, or another one"),
         ("AccessService/SetPassword", "the second may undo a later change"),
@@ -342,6 +344,9 @@ mod tests {
         ("TopicService/AlterConfigs", "the second may be of an older version"),
         ("TopicService/DeleteRecords", "the second may find more that is to go"),
         ("TopicService/DeleteTopics", "the second finds no topic, or another one"),
+        ("AtomicWriteService/Init", "the second fences who got the answer to the first"),
+        ("AtomicWriteService/Write", "a writer repeats it until it knows the outcome"),
+        ("TransactionService/AbortTransaction", "the second may find a later transaction"),
         ("GroupService/Session", "its messages are said twice, not the stream"),
     ];
 

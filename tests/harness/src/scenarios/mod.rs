@@ -21,6 +21,7 @@ mod revocation;
 pub(crate) mod stale_catalog;
 mod storm;
 pub(crate) mod topic_churn;
+mod transactions;
 
 use faults::{Fault, FaultSeries};
 use profile::Profile;
@@ -69,6 +70,7 @@ pub(crate) fn pace(profile: Profile) -> Pace {
         | Profile::KafkaIdleProducer
         | Profile::FileDamage
         | Profile::Compaction
+        | Profile::Transactions
         | Profile::Revocation
         | Profile::Grow
         | Profile::Shrink
@@ -102,9 +104,7 @@ pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Bro
             FaultSeries { count: 6, faults, longest_pause_ms: 2_000 }.strike(sim)
         }
         Profile::Chaos | Profile::KafkaAssignors => any_faults(sim),
-        Profile::KafkaClients => {
-            any_faults(sim).and_then(|()| sim.wait_until_served("after the faults"))
-        }
+        Profile::KafkaClients => any_faults_and_service(sim),
         Profile::KafkaCommits => kafka::paused_followers::run(sim),
         Profile::KafkaCutOff => return kafka::cut_off::run(sim),
         Profile::KafkaTopicAnew => kafka::returning_producers::after_a_new_topic(sim),
@@ -116,6 +116,7 @@ pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Bro
         Profile::FileDamage => file_damage::run(sim, plan.seed),
         Profile::References => journal_references::run(sim),
         Profile::Compaction => compaction::run(sim),
+        Profile::Transactions => transactions::run(sim, plan.seed),
         Profile::Revocation => revocation::run(sim),
         Profile::PullInterrupted => interrupted_catch_up::run(sim),
         Profile::CatalogCut => stale_catalog::run(sim),
@@ -143,6 +144,11 @@ pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Bro
         Profile::Swarm => return storm::run(plan, sim),
     };
     ended.map(|()| None)
+}
+
+fn any_faults_and_service(sim: &mut SimRun) -> Result<(), Broken> {
+    any_faults(sim)?;
+    sim.wait_until_served("after the faults")
 }
 
 fn any_faults(sim: &mut SimRun) -> Result<(), Broken> {

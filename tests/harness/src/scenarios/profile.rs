@@ -97,6 +97,9 @@ named_enum! {
         /// A compacted topic is written and read while nodes are away for longer than its
         /// tombstones stay. Then a key is erased.
         Compaction = "compaction",
+        /// Workers of both protocols copy inputs in transactions, during any faults and with
+        /// requests that arrive transactions late.
+        Transactions = "transactions",
         /// A user's right or password is revoked during any fault, and then all nodes restart.
         Revocation = "revocation",
         /// One node grows into three, with power losses. Then the seed loses its disk.

@@ -11,6 +11,7 @@ use crate::plan::Plan;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::swarm::{FaultClass, FaultInjector};
+use crate::transactional::TransactionalWorkers;
 use crate::workload::SETTLE;
 
 /// Longest pause between two actions on group members.
@@ -23,6 +24,10 @@ pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Bro
     let clocks = if jumps { Clocks::Jumping } else { Clocks::Skewed };
     let compacted = plan.has_compacted_topic().then(|| CompactedTopic::begin(sim, clocks));
     let compacted = compacted.transpose()?;
+    let workers = plan
+        .has_transactions()
+        .then(|| TransactionalWorkers::begin(sim, plan.seed.is_multiple_of(3)));
+    let workers = workers.transpose()?;
     let stop_admin = admin_workload::start(sim);
     let mut faults = FaultInjector::new(plan, sim);
     let end = sim.hosts.elapsed() + Duration::from_secs(plan.seconds);
@@ -38,6 +43,8 @@ pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Bro
         faults.run_for(sim, Duration::from_secs(plan.seconds))?;
     }
     faults.end_all(sim);
+    // They write to so many shards that all replicas would never be level at once.
+    workers.iter().for_each(TransactionalWorkers::kill);
     // With one node frozen, a stalled sync on another would block all commits.
     let nodes = sim.hosts.nodes();
     let why = format!("{SETTLE:?} after the storm a sync hangs");
@@ -55,6 +62,7 @@ pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Bro
         group_run.wait_until_moved(sim)?;
     }
     stop_admin.store(true, Ordering::SeqCst);
+    workers.map_or(Ok(()), |workers| workers.settle(sim))?;
     compacted.map_or(Ok(()), |mut topic| topic.settle(sim, false))?;
     Ok(group_run)
 }

@@ -16,6 +16,8 @@ pub(super) fn all_at_epoch(node: u32, asked: &[(TopicPartition, i64)]) -> Vec<Of
         append_time_ms: Some(1),
         outlook: None,
         held: false,
+        hidden: 1,
+        hidden_below_start: 2,
     };
     asked.iter().map(status).collect()
 }

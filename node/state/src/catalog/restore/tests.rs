@@ -53,7 +53,13 @@ fn cluster() -> States {
         change(&mut states, command);
     }
     let (batch, sequence_rule) = (batch(None, 5, 0), SequenceRule::Strict);
-    let item = ProduceItem { at: at(1, 0), expected_base_offset: None, batch, sequence_rule };
+    let item = ProduceItem {
+        at: at(1, 0),
+        expected_base_offset: None,
+        batch,
+        sequence_rule,
+        transaction: None,
+    };
     let produce = Produce { append_time_ms: 1, items: vec![item] };
     apply(&mut states, ShardId(1), Command::Produce(produce));
     states

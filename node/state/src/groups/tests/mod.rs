@@ -483,6 +483,7 @@ fn random_lives_of_a_group_keep_every_promise() {
     runner().run(&lives(), a_life_keeps_every_promise).unwrap();
 }
 
+mod pending;
 mod rules;
 mod settled;
 

@@ -82,6 +82,19 @@ impl FieldCaller {
         self.call(type_name_of(request), request.encode_to_vec(), Some(code)).await.map(drop)
     }
 
+    /// Sends a request that cannot be repeated, and returns its failures if they are final.
+    pub(super) async fn once(&mut self, request: &impl Message) -> Checked<Vec<FailureCode>> {
+        let (name, body) = (type_name_of(request), request.encode_to_vec());
+        let (path, response) = call_taking(name).expect("a request of the public API");
+        within(name, &body).iter().for_each(|(field, _)| self.counters.count(field));
+        let answer =
+            timeout(PATIENCE + SILENCE, self.exchange(&path, body)).await.ok().and_then(Result::ok);
+        let is_passing =
+            |code: &FailureCode| matches!(code.retry(), RetryClass::Retry | RetryClass::Reroute);
+        let codes = answer.map(|answer| failures(response, &answer));
+        codes.filter(|codes| !codes.iter().any(is_passing)).ok_or(RoundEnd::Unknown)
+    }
+
     /// Compares a whole list with its pages. Pages are not one snapshot, so a difference is wrong
     /// only if it lasts.
     pub(super) async fn pages_add_up<R: Message, A: Message + Default, K: PartialEq + Debug>(

@@ -34,6 +34,7 @@ mod metrics;
 mod nodes;
 mod records;
 mod topics;
+mod transactions;
 
 use std::sync::Arc;
 
@@ -89,6 +90,7 @@ async fn round(caller: &mut FieldCaller, name: &str) -> Checked {
     groups::join_and_leave(caller, &topic).await?;
     groups::list_and_delete(caller, &topic).await?;
     topics::inspect(caller, &topic).await?;
+    transactions::write_and_abort(caller, &topic).await?;
     topics::compact(caller, &topic).await?;
     backup::read_shard(caller).await?;
     nodes::plan(caller).await?;

@@ -41,6 +41,12 @@ impl KafkaConnection {
         self.stream.write_all(&framed(request, version, self.sent)?).await
     }
 
+    /// Sends a request of a connection that its client has given up, and ignores the response.
+    pub(super) async fn deliver_late(mut self, request: Bytes) -> io::Result<()> {
+        self.stream.write_all(&request).await?;
+        read_frame(&mut self.stream).await.map(drop)
+    }
+
     /// Reads the response to the oldest request in flight.
     pub(super) async fn answer<R: Request>(&mut self, version: i16) -> io::Result<R::Response> {
         let frame = read_frame(&mut self.stream).await?;

@@ -3,6 +3,7 @@
 //! own client.
 
 mod assigning_member;
+mod committed_reader;
 mod committer;
 mod connection;
 mod coordinator;
@@ -15,6 +16,7 @@ mod producer;
 mod reader;
 mod reader_session;
 mod single_node;
+mod transactional_producer;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -24,6 +26,7 @@ use async_trait::async_trait;
 
 pub use self::assigning_member::ASSIGNED_BY_A_MEMBER;
 pub(crate) use self::assigning_member::AssigningMember;
+pub(crate) use self::committed_reader::{fetch_committed, group_offset};
 pub(crate) use self::committer::PipeliningCommitter;
 pub use self::connection::KafkaConnection;
 use self::coordinator::GroupCoordinator;
@@ -34,6 +37,7 @@ use self::producer::KafkaProducer;
 use self::reader::{END, Positions, START, follow, list_offset, read_from};
 pub use self::single_node::SERVED_BY_A_FOLLOWER;
 pub(crate) use self::single_node::{probe_ends, probe_leaders};
+pub(crate) use self::transactional_producer::{Dialect, TransactionalProducer};
 use super::client::{WaymarkClient, group_name};
 use super::translation::failed;
 use crate::log_client::{AppendResult, LogClient, Read};

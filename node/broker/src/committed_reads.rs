@@ -1,0 +1,200 @@
+//! Reads stored batches as a reader's isolation demands: up to the last stable offset, and with the
+//! aborted ones dropped or named (G10). A partition without transactions pays nothing for it.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use bytes::{Buf as _, Bytes};
+use waymark_node_base::coverage_marks::mark;
+use waymark_node_base::mutants;
+use waymark_node_consensus::Shard;
+use waymark_node_state::transactions::{AbortedTransaction, marker};
+use waymark_node_storage::pieces::Pieces;
+use waymark_node_storage::shard_store::StoreError;
+use waymark_proto::batch::header::{CONTROL, HEADER_LEN, LENGTH_EXCLUDES, TRANSACTIONAL, field};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::TopicPartition;
+
+use super::BrokerCore;
+use super::logs::{Batches, Isolation, ReadAt, Watermarks};
+use super::refusal::unread;
+
+/// Bytes of one step through hidden batches.
+const SCAN_BYTES: usize = 1 << 20;
+
+/// Returns the result of a read at which the reader has to wait.
+pub(super) fn nothing_at(at: &ReadAt, marks: Watermarks) -> Batches {
+    let is_blocked = at.offset >= marks.end_for(at.view.isolation);
+    Batches { next_offset: at.offset, marks, is_blocked, ..Batches::default() }
+}
+
+/// The aborted transactions of a range of offsets, sorted by producer and offset.
+#[derive(Debug, Default)]
+pub(super) struct AbortedIndex(Vec<AbortedTransaction>);
+
+impl AbortedIndex {
+    /// Collects them from the state and from pages. The range must lie below the last stable
+    /// offset.
+    pub(super) async fn of(
+        shard: &Shard,
+        at: TopicPartition,
+        range: Range<i64>,
+    ) -> Result<Self, StoreError> {
+        let known = shard.read(|state| {
+            let view = state.partition(at)?;
+            let aborted = view.transactions.map(|it| it.aborted_in(&range));
+            Some((view.log_start, view.next_offset, aborted.unwrap_or_default()))
+        });
+        let (start, end, (mut all, pages)) = known.ok_or(StoreError::NoPartition(at))?;
+        // The state has forgotten what lies below the log start.
+        if range.start < start {
+            return Err(StoreError::OutOfRange { offset: range.start, start, end });
+        }
+        for page in pages.into_iter().filter(|_| !mutants::planted!("page-ignored")) {
+            mark!("aborted-page-read");
+            let offset = page.marker_offset;
+            let read = shard.store().read(at, offset, offset + 1, 1).await?;
+            let listed = marker::page_of(&read.bytes).ok_or_else(|| StoreError::Damaged {
+                path: format!("partition {at}"),
+                offset: offset.unsigned_abs(),
+                what: "the marker at this offset lacks its list of aborted transactions".to_owned(),
+            })?;
+            all.extend(listed.into_iter().filter(|it| it.overlaps(&range)));
+        }
+        all.sort_unstable_by_key(|it| (it.producer_id, it.first_offset));
+        Ok(Self(all))
+    }
+
+    /// Returns the first offset of the aborted transaction that a transactional batch belongs to.
+    pub(super) fn find(&self, producer_id: i64, offset: i64) -> Option<i64> {
+        let after =
+            self.0.partition_point(|it| (it.producer_id, it.first_offset) <= (producer_id, offset));
+        let last = self.0[..after].last()?;
+        (last.producer_id == producer_id && offset < last.marker_offset)
+            .then_some(last.first_offset)
+    }
+}
+
+/// What decides whether a stored batch is hidden.
+struct StoredBatch {
+    base_offset: i64,
+    attributes: i16,
+    producer_id: i64,
+    /// Its pieces: the store never puts two batches into one.
+    pieces: Range<usize>,
+}
+
+fn batches_of(pieces: &[Bytes]) -> impl Iterator<Item = StoredBatch> {
+    let mut next = 0;
+    std::iter::from_fn(move || {
+        let (first, mut header) = (next, [0; HEADER_LEN]);
+        let rest = pieces.get(first + 1).map_or(&[][..], |piece| piece);
+        pieces.get(first)?[..].chain(rest).try_copy_to_slice(&mut header).ok()?;
+        let mut left = (&header[field::LENGTH]).get_u32() as usize + LENGTH_EXCLUDES;
+        while left > 0 {
+            left = left.saturating_sub(pieces.get(next)?.len());
+            next += 1;
+        }
+        Some(StoredBatch {
+            base_offset: (&header[field::BASE_OFFSET]).get_i64(),
+            attributes: (&header[field::ATTRIBUTES]).get_i16(),
+            producer_id: (&header[field::PRODUCER_ID]).get_i64(),
+            pieces: first..next,
+        })
+    })
+}
+
+/// Drops the markers and the aborted batches. For a raw reader, it lists each aborted transaction
+/// by its first batch in this read instead: `KafkaJS` takes one entry of the list for each record.
+fn apply_view(read: &mut Batches, aborted: &AbortedIndex, is_raw: bool) {
+    let pieces = std::mem::take(&mut read.bytes).into_vec();
+    let (mut kept, mut listed) = (Pieces::default(), BTreeSet::new());
+    for StoredBatch { base_offset, attributes, producer_id, pieces: own } in batches_of(&pieces) {
+        let is_data = attributes & (TRANSACTIONAL | CONTROL) == TRANSACTIONAL;
+        let transaction = aborted.find(producer_id, base_offset).filter(|_| is_data);
+        if is_raw && transaction.is_some_and(|first_offset| listed.insert(first_offset)) {
+            read.aborted.push((producer_id, base_offset));
+        }
+        if is_raw || (attributes & CONTROL == 0 && transaction.is_none()) {
+            pieces[own].iter().for_each(|piece| kept.push(piece.clone()));
+        }
+    }
+    read.bytes = kept;
+}
+
+impl BrokerCore {
+    /// Reads from an offset below the reader's end of the log. Returns `None` if no record is left
+    /// up to there.
+    pub(super) async fn read_stored(
+        &self,
+        shard: &Shard,
+        at: &ReadAt,
+        marks: Watermarks,
+    ) -> Result<Option<Batches>, StoreError> {
+        let end = marks.end_for(at.view.isolation);
+        // `None` if the partition has no transactions.
+        let revision = || {
+            shard.read(|state| {
+                let view = state.partition(at.at).filter(|it| it.transactions.is_some())?;
+                Some(view.compaction.map_or(0, |it| it.revision))
+            })
+        };
+        let _turn = self.reads.acquire().await;
+        loop {
+            let before = revision();
+            let stored = shard.store().read_pieces(at.at, at.offset, end, at.max_bytes).await?;
+            if stored.bytes.is_empty() {
+                return Ok(None);
+            }
+            let (bytes, next_offset) = (stored.bytes, stored.next_offset);
+            let is_blocked = next_offset >= end;
+            let mut read = Batches { bytes, next_offset, marks, is_blocked, ..Batches::default() };
+            let aborted = match at.view.isolation {
+                _ if before.is_none() => return Ok(Some(read)),
+                Isolation::Uncommitted => Ok(AbortedIndex::default()),
+                Isolation::Committed => {
+                    AbortedIndex::of(shard, at.at, at.offset..next_offset).await
+                }
+            };
+            // Compaction removes aborted batches together with their markers and their entries in
+            // the index. A read across a swap could have the first without the others.
+            if revision() == before {
+                apply_view(&mut read, &aborted?, at.view.is_raw);
+                return Ok(Some(read));
+            }
+        }
+    }
+
+    /// Like [`Self::check_read`]. But a reader goes on past hidden batches with the leader epoch of
+    /// the last record that it has seen. So its log has diverged only if a visible record lies
+    /// between the end of that epoch and its position.
+    pub(super) async fn check_read_past_hidden(
+        &self,
+        shard: &Shard,
+        at: &ReadAt,
+    ) -> Result<Watermarks, Failure> {
+        let diverged = match self.check_read(shard, at) {
+            Err(failure) if failure.code == FailureCode::LogDiverged && !at.view.is_raw => failure,
+            checked => return checked,
+        };
+        let mut scan = ReadAt { last_fetched_epoch: None, max_bytes: SCAN_BYTES, ..at.clone() };
+        let marks = self.check_read(shard, &scan)?;
+        let has_transactions =
+            shard.read(|state| state.partition(at.at).is_some_and(|it| it.transactions.is_some()));
+        let is_same_epoch = diverged.actual == at.last_fetched_epoch.map(i64::from);
+        if !has_transactions || !is_same_epoch || at.offset > marks.end_for(at.view.isolation) {
+            return Err(diverged);
+        }
+        scan.offset = diverged.expected.unwrap_or(at.offset).max(marks.log_start);
+        let up_to =
+            Watermarks { high_watermark: at.offset, last_stable_offset: at.offset, ..marks };
+        while scan.offset < at.offset {
+            match self.read_stored(shard, &scan, up_to).await.map_err(|error| unread(&error))? {
+                Some(read) if read.bytes.is_empty() => scan.offset = read.next_offset,
+                Some(_) => return Err(diverged),
+                None => break,
+            }
+        }
+        Ok(marks)
+    }
+}

@@ -1,0 +1,266 @@
+//! Runs a whole transaction for a caller: registers its shards, writes to them at once, and commits
+//! only if every part has succeeded. Each write has an epoch of its own, so a retry is known by it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use tokio::time::Instant;
+use waymark_node_consensus::{ProposeError, Shard};
+use waymark_node_state::command::{Produce, ProduceItem};
+use waymark_node_state::transactions::{
+    AtomicWrite, CoordinatorStep, Decision, Scope, ScopeAddition, TransactionReply,
+    TransactionalWrite,
+};
+use waymark_node_state::{Command, Receipt, Refusal, Reply, SequenceRule};
+use waymark_proto::batch::header::field;
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::{ShardId, TopicPartition};
+
+use super::coordinator::{known, when_free};
+use super::writes::write_of;
+use crate::BrokerCore;
+use crate::admin::{AtomicOutcome, AtomicRequest};
+use crate::batch_rules::BatchRules;
+use crate::batch_validation::{check, in_transaction, stamp_time};
+use crate::disk_full::storage_full;
+use crate::records::too_large;
+use crate::refusal::{failure, not_open, refused, unexpected, unproposed};
+
+/// The longest time for which an atomic write stays undecided.
+pub(super) const LONGEST: Duration = Duration::from_secs(30);
+
+/// The checked batches of each shard, with their positions in the request.
+type ShardBatches = BTreeMap<ShardId, Vec<(usize, ProduceItem)>>;
+
+fn checksum(AtomicRequest { batches, offsets, .. }: &AtomicRequest) -> u32 {
+    let add = |crc, at: TopicPartition, content: &[u8]| {
+        [&at.topic.0[..], &at.partition.0.to_be_bytes(), content]
+            .into_iter()
+            .fold(crc, crc32c::crc32c_append)
+    };
+    let of_batches = batches
+        .iter()
+        .fold(0, |crc, (at, batch)| add(crc, *at, batch.get(field::CRC).unwrap_or_default()));
+    let items = offsets.iter().flat_map(|commit| &commit.items);
+    items.fold(of_batches, |crc, item| add(crc, item.at, &item.offset.to_be_bytes()))
+}
+
+impl BrokerCore {
+    pub(super) async fn write_atomically(
+        &self,
+        request: AtomicRequest,
+        deadline: Instant,
+    ) -> Result<AtomicOutcome, Failure> {
+        let shard = self.coordinating_transactions(&request.producer.id)?;
+        let deadline = deadline.min(Instant::now() + LONGEST);
+        let bytes = request.batches.iter().map(|(_, batch)| batch.len()).sum();
+        let attempt = || async {
+            if let Some(outcome) = self.earlier_outcome(&shard, &request, deadline).await? {
+                return Ok(outcome);
+            }
+            self.admit(bytes)?;
+            let outcome = Box::pin(self.write_anew(&shard, &request, deadline)).await;
+            self.release(bytes);
+            match outcome {
+                // An earlier attempt may have got there first, and ended.
+                Err(it) if it.code == FailureCode::ProducerFenced => {
+                    self.earlier_outcome(&shard, &request, deadline).await?.ok_or(it)
+                }
+                outcome => outcome,
+            }
+        };
+        when_free(deadline, attempt).await
+    }
+
+    /// Returns the outcome of the write that the request's identity has made, if it has.
+    async fn earlier_outcome(
+        &self,
+        shard: &Shard,
+        request: &AtomicRequest,
+        deadline: Instant,
+    ) -> Result<Option<AtomicOutcome>, Failure> {
+        let (id, identity) = (&request.producer.id, request.producer.identity);
+        let Some(known) = known(shard, id) else { return Ok(None) };
+        let Some(last) = known.last.as_ref().filter(|it| it.producer == identity) else {
+            return Ok(None);
+        };
+        if last.atomic.map(|it| it.checksum) != Some(checksum(request)) {
+            let why = "this identity has made another write: go on with the identity of its answer";
+            return Err(failure(FailureCode::ConditionFailed, why));
+        }
+        let unknown =
+            || failure(FailureCode::OutcomeUnknown, "an earlier attempt is still undecided");
+        let receipts = match last.phase.outcome().ok_or_else(unknown)? {
+            Decision::Committed => Ok(Vec::new()),
+            _ => Err(failure(FailureCode::CoordinatorLoading, "an earlier attempt was aborted")),
+        };
+        self.finish(shard, id, deadline).await?;
+        Ok(Some(AtomicOutcome { receipts, next: known.reply_to(identity).producer }))
+    }
+
+    async fn write_anew(
+        &self,
+        shard: &Shard,
+        request: &AtomicRequest,
+        deadline: Instant,
+    ) -> Result<AtomicOutcome, Failure> {
+        let (producer, batches) = (&request.producer, self.checked_batches(request).await?);
+        let partitions = request.batches.iter().map(|(at, _)| *at).collect();
+        let mut scope =
+            Scope { shards: batches.keys().copied().collect(), partitions, ..Scope::default() };
+        if let Some(commit) = &request.offsets {
+            let of_group = self.group_shard(&commit.group)?;
+            self.consensus
+                .shard(of_group)
+                .map_or(Ok(()), |it| self.check_pending_room(&it, commit))?;
+            scope.shards.insert(of_group);
+            scope.groups.insert(commit.group.clone());
+        }
+        let applied = scope.shards.iter().map(|it| self.applied_index(*it, deadline));
+        let applied: BTreeMap<ShardId, u64> = try_join_all(applied).await?.into_iter().collect();
+        let left = deadline.saturating_duration_since(Instant::now());
+        let timeout_ms = left.as_millis().try_into().unwrap_or(i32::MAX);
+        let atomic =
+            AtomicWrite { checksum: checksum(request), timeout_ms, term: shard.leadership().term };
+        let registration =
+            ScopeAddition { atomic: Some(atomic), ..self.registration(producer, scope) };
+        let step = CoordinatorStep::Register(registration);
+        let open: TransactionReply = self.take_step(shard, &producer.id, step, deadline).await?;
+        // The rest of the time is for the decision, so that the caller learns why a part has
+        // failed.
+        let write_for = |to| write_of(producer, open, applied.get(&to).copied().unwrap_or(0));
+        let receipts = self.write_parts(request, batches, write_for, deadline - left / 4).await;
+        let (open_number, commits) = (Some(open.number), receipts.is_ok());
+        let end = CoordinatorStep::End {
+            producer: producer.identity,
+            open_number,
+            commits,
+            raises_epoch: true,
+        };
+        match self.decide(shard, &producer.id, end, deadline).await {
+            Ok(ended) => Ok(AtomicOutcome { receipts, next: ended.producer }),
+            Err(cause) if cause.code == FailureCode::ProducerFenced => Err(cause),
+            // The transaction is open or decided, so this attempt has changed something.
+            Err(cause) => Err(failure(FailureCode::OutcomeUnknown, cause.message.clone())),
+        }
+    }
+
+    /// Returns an index that a shard has applied. A follower's is lower, which is safe.
+    async fn applied_index(
+        &self,
+        shard: ShardId,
+        deadline: Instant,
+    ) -> Result<(ShardId, u64), Failure> {
+        let index = match self.voting_replica(shard).and_then(|it| it.applied_index()) {
+            Some(index) => Ok(index),
+            None => self.consensus.read_index_anywhere(shard, deadline).await,
+        };
+        Ok((shard, index.map_err(|error| unproposed(&error))?))
+    }
+
+    /// Checks the batches as their leaders would, and gives them their producer and sequences.
+    async fn checked_batches(&self, request: &AtomicRequest) -> Result<ShardBatches, Failure> {
+        let (mut by_shard, mut sequences) = (ShardBatches::new(), BTreeMap::new());
+        for (position, (at, batch)) in request.batches.iter().cloned().enumerate() {
+            let (header, shard) = (check(&batch, false)?, Box::pin(self.known_shard_of(at)).await?);
+            let known = self.catalog(|catalog| {
+                let (topic, replicas) = (catalog.topic(at.topic)?, &catalog.shard(shard)?.replicas);
+                let rules = BatchRules::of(&topic.config.settings(topic.version));
+                Some((rules, replicas.iter().map(|it| it.node).collect()))
+            });
+            let (rules, voters) = known?.ok_or_else(not_open)?;
+            self.consensus.check_room_on(voters).map_err(|full| storage_full(&full))?;
+            if i32::try_from(batch.len()).map_or(true, |len| len > rules.largest) {
+                return Err(too_large(rules.largest));
+            }
+            let mut batch = self.checked_records(at.topic, batch, &header, rules)?;
+            if rules.log_append_time {
+                batch = stamp_time(&batch, self.env.clock.now_ms());
+            }
+            let sequence: &mut i32 = sequences.entry(at).or_default();
+            let batch = in_transaction(&batch, request.producer.identity, *sequence);
+            *sequence = sequence.saturating_add(header.record_count);
+            let (expected_base_offset, sequence_rule) = (None, SequenceRule::Resume);
+            let item =
+                ProduceItem { at, expected_base_offset, batch, sequence_rule, transaction: None };
+            by_shard.entry(shard).or_default().push((position, item));
+        }
+        Ok(by_shard)
+    }
+
+    /// Writes all parts at once, and returns the receipts or the first failure. A part that is
+    /// still on its way then comes before the marker, or is refused.
+    async fn write_parts(
+        &self,
+        request: &AtomicRequest,
+        batches: ShardBatches,
+        write_for: impl Fn(ShardId) -> TransactionalWrite,
+        deadline: Instant,
+    ) -> Result<Vec<Receipt>, Failure> {
+        let offsets = async {
+            let Some(commit) = &request.offsets else { return Ok(()) };
+            let shard = self.group_shard(&commit.group)?;
+            let entry = self.pending_entry(write_for(shard), commit.clone());
+            let Reply::Committed(verdicts) = self.write_part(shard, entry, deadline).await? else {
+                return Err(unexpected());
+            };
+            let mut refusals = verdicts.into_iter().filter_map(Result::err);
+            refusals.find(|it| *it != Refusal::NotAttempted).map_or(Ok(()), |it| Err(refused(&it)))
+        };
+        let records = batches
+            .into_iter()
+            .map(|(to, items)| self.append_part(to, items, write_for(to), deadline));
+        let (receipts, ()) = futures::try_join!(try_join_all(records), offsets)?;
+        let in_order: BTreeMap<usize, Receipt> = receipts.into_iter().flatten().collect();
+        Ok(in_order.into_values().collect())
+    }
+
+    async fn append_part(
+        &self,
+        shard: ShardId,
+        items: Vec<(usize, ProduceItem)>,
+        write: TransactionalWrite,
+        deadline: Instant,
+    ) -> Result<Vec<(usize, Receipt)>, Failure> {
+        let sent: Vec<_> = items.iter().map(|(n, it)| (*n, it.at.topic, it.batch.len())).collect();
+        let write = Arc::new(write);
+        let tied = |(_, item)| ProduceItem { transaction: Some(Arc::clone(&write)), ..item };
+        let (append_time_ms, items) =
+            (self.env.clock.now_ms(), items.into_iter().map(tied).collect());
+        let (entry, began) = (Command::Produce(Produce { append_time_ms, items }), Instant::now());
+        let Reply::Produced(verdicts) = self.write_part(shard, entry, deadline).await? else {
+            return Err(unexpected());
+        };
+        let each = sent.into_iter().zip(verdicts).map(|((position, topic, bytes), verdict)| {
+            let receipt = verdict.map_err(|refusal| match refusal {
+                Refusal::NoPartition(_) => not_open(),
+                refusal => refused(&refusal),
+            })?;
+            self.count_appended(topic, bytes, &receipt, began.elapsed());
+            Ok((position, receipt))
+        });
+        each.collect()
+    }
+
+    async fn write_part(
+        &self,
+        shard: ShardId,
+        entry: Command,
+        deadline: Instant,
+    ) -> Result<Reply, Failure> {
+        match Box::pin(self.consensus.propose_anywhere(shard, entry, deadline)).await {
+            Ok(done) => match done.reply {
+                Reply::Refused(refusal) => Err(refused(&refusal)),
+                reply => Ok(reply),
+            },
+            // Whether it was written no longer matters: the transaction is aborted.
+            Err(ProposeError::OutcomeUnknown(why)) => Err(failure(
+                FailureCode::CoordinatorLoading,
+                format!("shard {shard} has not answered: {why}"),
+            )),
+            Err(error) => Err(unproposed(&error)),
+        }
+    }
+}

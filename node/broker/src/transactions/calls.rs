@@ -1,0 +1,250 @@
+//! The broker's calls for transactions.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::future::try_join_all;
+use tokio::time::Instant;
+use waymark_node_base::coverage_marks::mark;
+use waymark_node_base::mutants;
+use waymark_node_consensus::Shard;
+use waymark_node_state::Feature;
+use waymark_node_state::command::CommitOffsets;
+use waymark_node_state::feature::InactiveFeature;
+use waymark_node_state::transactions::{
+    CoordinatorStep, Decision, ProducerIdAndEpoch, Scope, Transaction, TransactionalId,
+    TransactionalWrite,
+};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::TopicPartition;
+
+use super::atomic_write::LONGEST;
+use super::coordinator::{known, when_free};
+use crate::admin::{
+    AtomicOutcome, AtomicRequest, ConnectionAge, EndRequest, InitRequest, LOOKUP_TIME, NodeView,
+    TransactionAdmin, TransactionStatus, TransactionalProducer,
+};
+use crate::admission::overloaded;
+use crate::refusal::{failure, unexpected, unproposed};
+use crate::{Broker, BrokerCore};
+
+impl Broker {
+    /// Returns the age of each unfinished transaction that this node coordinates.
+    #[must_use]
+    pub fn transaction_ages(&self) -> Vec<Duration> {
+        let statuses =
+            self.core.led_shards().flat_map(|shard| self.core.statuses_of(&shard, false));
+        statuses.filter_map(|status| status.age).collect()
+    }
+}
+
+impl BrokerCore {
+    fn status_of(&self, shard: &Shard, id: &str, known: TransactionalId) -> TransactionStatus {
+        let age = known.unfinished().map(|it| self.transaction_ages.of(shard.id(), it).age());
+        TransactionStatus { id: id.to_owned(), known, age }
+    }
+
+    fn statuses_of(&self, shard: &Shard, all: bool) -> Vec<TransactionStatus> {
+        let status =
+            |(id, known): (&str, &TransactionalId)| self.status_of(shard, id, known.clone());
+        shard.read(|state| match all {
+            true => state.transactional_ids().map(status).collect(),
+            false => state.unfinished_transactions().map(status).collect(),
+        })
+    }
+
+    /// Returns whether a decision may be a late copy of one for an earlier transaction of the same
+    /// epoch. A client sends every attempt at that before it opens the next transaction.
+    fn may_be_late(&self, shard: &Shard, open: &Transaction, from: ConnectionAge) -> bool {
+        !open.is_first_of_epoch
+            && from.added_to != Some(open.number)
+            && from.began <= self.transaction_ages.of(shard.id(), open).at
+            && !mutants::planted!("late-end-accepted")
+    }
+
+    fn check_timeout(&self, timeout_ms: i32) -> Result<i32, Failure> {
+        let most = self.options.transaction.max_timeout.as_millis();
+        if timeout_ms > 0 && u128::from(timeout_ms.unsigned_abs()) <= most {
+            return Ok(timeout_ms);
+        }
+        let why = format!(
+            "transaction.timeout.ms must be 1 to {most}, the node's transaction.max_timeout"
+        );
+        Err(failure(FailureCode::InvalidTimeout, why))
+    }
+}
+
+#[async_trait]
+impl TransactionAdmin for Broker {
+    async fn may_have_transactions(&self) -> bool {
+        let is_active = || self.core.is_active(Feature::Transactions);
+        is_active()
+            || self.core.catalog_barrier(Instant::now() + LOOKUP_TIME).await.is_err()
+            || is_active()
+    }
+
+    async fn transaction_coordinator(&self, id: &str) -> Result<NodeView, Failure> {
+        self.core.coordinator_shard(id)?;
+        self.core.coordinator(id)
+    }
+
+    async fn init_transactions(
+        &self,
+        InitRequest { id, known, timeout_ms, client }: InitRequest,
+        deadline: Instant,
+    ) -> Result<ProducerIdAndEpoch, Failure> {
+        if !self.may_have_transactions().await {
+            return Err(unproposed(&InactiveFeature(Feature::Transactions).into()));
+        }
+        let core = &self.core;
+        let of_writer = LONGEST.as_millis().try_into().unwrap_or(i32::MAX);
+        let timeout_ms = timeout_ms.map_or(Ok(of_writer), |it| core.check_timeout(it))?;
+        let shard = core.coordinating_transactions(&id)?;
+        let most = core.options.transaction.max_ids as usize;
+        if shard
+            .read(|it| it.transactional_id(&id).is_none() && it.transactional_ids().len() >= most)
+        {
+            return Err(overloaded("the coordinator has transaction.max_ids transactional ids"));
+        }
+        let step = CoordinatorStep::Init { known, timeout_ms, client };
+        Ok(when_free(deadline, || core.decide(&shard, &id, step.clone(), deadline)).await?.producer)
+    }
+
+    async fn add_to_transaction(
+        &self,
+        producer: &TransactionalProducer,
+        partitions: &[TopicPartition],
+        group: Option<&str>,
+        deadline: Instant,
+    ) -> Result<u64, Failure> {
+        let (core, id) = (&self.core, &*producer.id);
+        let (shard, mut scope) = (core.coordinating_transactions(id)?, Scope::default());
+        for at in partitions {
+            scope.shards.insert(Box::pin(core.known_shard_of(*at)).await?);
+            scope.partitions.insert(*at);
+        }
+        if let Some(group) = group {
+            scope.shards.insert(core.group_shard(group)?);
+            scope.groups.insert(group.to_owned());
+        }
+        let step = CoordinatorStep::Register(core.registration(producer, scope));
+        let added =
+            when_free(deadline, || core.take_step(&shard, id, step.clone(), deadline)).await?;
+        // From now on, a new connection may end it.
+        shard.read(|state| {
+            let open = state.transactional_id(id).and_then(TransactionalId::open);
+            open.map(|open| core.transaction_ages.of(shard.id(), open))
+        });
+        Ok(added.number)
+    }
+
+    async fn end_transaction(
+        &self,
+        EndRequest { producer, commits, raises_epoch, connection }: EndRequest,
+        deadline: Instant,
+    ) -> Result<Option<ProducerIdAndEpoch>, Failure> {
+        let (core, id, identity) = (&self.core, &*producer.id, producer.identity);
+        let shard = core.coordinating_transactions(id)?;
+        let end = || async {
+            let open = shard.read(|state| {
+                let open =
+                    state.transactional_id(id)?.open().filter(|it| it.producer == identity)?;
+                Some((open.number, core.may_be_late(&shard, open, connection)))
+            });
+            if let Some((_, true)) = open {
+                mark!("late-end-refused");
+                return Ok(None);
+            }
+            let open_number = open.map(|(number, _)| number);
+            let step =
+                CoordinatorStep::End { producer: identity, open_number, commits, raises_epoch };
+            Ok(Some(core.decide(&shard, id, step, deadline).await?.producer))
+        };
+        when_free(deadline, end).await
+    }
+
+    async fn prepare_writes(
+        &self,
+        producer: &TransactionalProducer,
+        partitions: &[TopicPartition],
+        is_implicit: bool,
+        deadline: Instant,
+    ) -> Vec<Result<Arc<TransactionalWrite>, Failure>> {
+        self.core.prepare_writes(producer, partitions, is_implicit, deadline).await
+    }
+
+    async fn commit_in_transaction(
+        &self,
+        producer: &TransactionalProducer,
+        commit: CommitOffsets,
+        is_implicit: bool,
+        deadline: Instant,
+    ) -> Result<Vec<Result<(), Failure>>, Failure> {
+        self.core.commit_in_transaction(producer, commit, is_implicit, deadline).await
+    }
+
+    async fn write_atomically(
+        &self,
+        request: AtomicRequest,
+        deadline: Instant,
+    ) -> Result<AtomicOutcome, Failure> {
+        let core = Arc::clone(&self.core);
+        let running = tokio::spawn(async move { core.write_atomically(request, deadline).await });
+        running.await.map_err(|_| unexpected())?
+    }
+
+    async fn list_transactions(
+        &self,
+        all: bool,
+        deadline: Instant,
+    ) -> Result<Vec<TransactionStatus>, Failure> {
+        let has_ids = |shard: &Shard| shard.read(|state| state.transactional_ids().len() > 0);
+        let shards: Vec<Shard> = self.core.led_shards().filter(has_ids).collect();
+        try_join_all(shards.iter().map(|it| self.core.confirm_coordinator(it, deadline))).await?;
+        Ok(shards.iter().flat_map(|shard| self.core.statuses_of(shard, all)).collect())
+    }
+
+    async fn describe_transaction(
+        &self,
+        id: &str,
+        deadline: Instant,
+    ) -> Result<TransactionStatus, Failure> {
+        let missing =
+            || failure(FailureCode::UnknownProducer, "no producer has this transactional id");
+        if !self.may_have_transactions().await {
+            return Err(missing());
+        }
+        let shard = self.core.coordinating_transactions(id)?;
+        self.core.confirm_coordinator(&shard, deadline).await?;
+        Ok(self.core.status_of(&shard, id, known(&shard, id).ok_or_else(missing)?))
+    }
+
+    async fn abort_transaction(
+        &self,
+        id: &str,
+        number: Option<u64>,
+        deadline: Instant,
+    ) -> Result<TransactionStatus, Failure> {
+        let last = self.describe_transaction(id, deadline).await?.known.last;
+        let last = last.filter(|last| number.is_none_or(|asked| asked == last.number));
+        let (shard, outcome) =
+            (self.core.coordinating_transactions(id)?, Decision::AbortedByOperator);
+        let not_open = |why| Err(failure(FailureCode::ConditionFailed, why));
+        match last.map(|last| (last.number, last.phase.outcome())) {
+            Some((number, None)) => {
+                let abort = CoordinatorStep::Abort { number, outcome };
+                self.core.decide(&shard, id, abort, deadline).await?;
+            }
+            // A retry.
+            Some((_, Some(Decision::AbortedByOperator))) if number.is_some() => {
+                self.core.finish(&shard, id, deadline).await?;
+            }
+            Some((_, Some(Decision::Committed))) => {
+                return not_open("the transaction is committed, and cannot be aborted any more");
+            }
+            _ => return not_open("the transaction is not open any more"),
+        }
+        self.describe_transaction(id, deadline).await
+    }
+}

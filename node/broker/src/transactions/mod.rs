@@ -1,0 +1,21 @@
+//! Runs transactions: proposes the coordinator's entries, delivers markers, and gets each write its
+//! number. Never decides what an entry does: the state does.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `calls` | the interface for the listeners |
+//! | `atomic_write` | a whole transaction in one call |
+//! | `writes` | the number under which a shard may write |
+//! | `background` | timeouts, markers that nobody waits for, expiry, and writes without a coordinator |
+//! | `coordinator` | the coordinator's entries, and the markers |
+//! | `ages` | how long transactions have been open |
+
+mod ages;
+mod atomic_write;
+mod background;
+mod calls;
+mod coordinator;
+mod writes;
+
+pub(super) use self::ages::Ages;
+pub(super) use self::background::run;

@@ -1,0 +1,197 @@
+//! Gets the number under which a shard may write for a producer. The first write of a transaction
+//! to a partition or a group asks the coordinator, which then owes that shard a marker.
+
+use std::sync::Arc;
+
+use tokio::time::Instant;
+use waymark_node_consensus::{ProposeError, Shard};
+use waymark_node_state::command::CommitOffsets;
+use waymark_node_state::transactions::{
+    CoordinatorStep, OpenWrites, Scope, ScopeAddition, TransactionEntry, TransactionRefusal,
+    TransactionReply, TransactionalWrite,
+};
+use waymark_node_state::{Command, Reply};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::{ShardId, TopicPartition};
+
+use super::coordinator::{reply_of, when_free};
+use crate::BrokerCore;
+use crate::admin::TransactionalProducer;
+use crate::refusal::{failure, refused, unexpected};
+use crate::routing::moved_coordinator;
+
+/// The write's own shard is fine, so its client must not look for another leader.
+fn unanswered(error: &ProposeError) -> Failure {
+    let why = format!("the transaction's coordinator does not answer: {error}");
+    failure(FailureCode::CoordinatorLoading, why)
+}
+
+pub(super) fn write_of(
+    producer: &TransactionalProducer,
+    TransactionReply { number, is_first_of_epoch, .. }: TransactionReply,
+    as_of: u64,
+) -> TransactionalWrite {
+    let (id, producer) = (Arc::clone(&producer.id), producer.identity);
+    TransactionalWrite { id, producer, number, is_first_of_epoch, as_of }
+}
+
+/// What a shard knows before its coordinator is asked.
+struct Before {
+    shard: ShardId,
+    applied: u64,
+    /// The open transaction, if that has written to the same partition or group.
+    number: Option<u64>,
+}
+
+impl Before {
+    fn of(
+        shard: &Shard,
+        producer: &TransactionalProducer,
+        has: impl Fn(&OpenWrites) -> bool,
+    ) -> Self {
+        let applied = shard.applied_index().unwrap_or(0);
+        let number = shard.read(|state| {
+            let open = state.open_writes(producer.identity.id)?;
+            (open.producer == producer.identity && open.id == producer.id && has(open))
+                .then_some(open.number)
+        });
+        Self { shard: shard.id(), applied, number }
+    }
+
+    fn write(
+        &self,
+        producer: &TransactionalProducer,
+        asked: &Result<TransactionReply, Failure>,
+    ) -> Result<TransactionalWrite, Failure> {
+        let reply = match self.number {
+            // The producer has state here, so its sequence is checked in any case.
+            Some(number) => {
+                TransactionReply { number, is_first_of_epoch: true, ..Default::default() }
+            }
+            None => asked.clone()?,
+        };
+        Ok(write_of(producer, reply, self.applied))
+    }
+}
+
+impl BrokerCore {
+    pub(super) fn registration(
+        &self,
+        producer: &TransactionalProducer,
+        scope: Scope,
+    ) -> ScopeAddition {
+        let max_entries = self.options.transaction.max_entries.into();
+        ScopeAddition {
+            producer: producer.identity,
+            scope,
+            is_implicit: false,
+            atomic: None,
+            max_entries,
+        }
+    }
+
+    /// Asks the coordinator for the open transaction that has all of `scope`.
+    async fn ask_coordinator(
+        &self,
+        producer: &TransactionalProducer,
+        scope: Scope,
+        is_implicit: bool,
+        deadline: Instant,
+    ) -> Result<TransactionReply, Failure> {
+        if scope.shards.is_empty() {
+            return Ok(TransactionReply::default());
+        }
+        let coordinator = self.coordinator_shard(&producer.id)?;
+        if !is_implicit {
+            let known = self.consensus.read_transaction(coordinator, &producer.id, deadline).await;
+            let known = known.map_err(|error| unanswered(&error))?;
+            let known = known.ok_or(TransactionRefusal::UnknownProducerId);
+            let added = known.and_then(|it| it.check_added(producer.identity, &scope));
+            return added.map_err(|refusal| refused(&refusal.into()));
+        }
+        let step = CoordinatorStep::Register(ScopeAddition {
+            is_implicit,
+            ..self.registration(producer, scope)
+        });
+        let register = || async {
+            let entry = self.coordinator_entry(&producer.id, step.clone(), None);
+            let done =
+                Box::pin(self.consensus.propose_anywhere(coordinator, entry, deadline)).await;
+            reply_of(done.map_err(|error| unanswered(&error))?)
+        };
+        when_free(deadline, register).await
+    }
+
+    /// See [`TransactionAdmin::prepare_writes`](crate::admin::TransactionAdmin::prepare_writes).
+    pub(super) async fn prepare_writes(
+        &self,
+        producer: &TransactionalProducer,
+        partitions: &[TopicPartition],
+        is_implicit: bool,
+        deadline: Instant,
+    ) -> Vec<Result<Arc<TransactionalWrite>, Failure>> {
+        let (mut all, mut scope) = (Vec::with_capacity(partitions.len()), Scope::default());
+        for at in partitions {
+            let before = Box::pin(self.serving_known(*at)).await;
+            let before =
+                before.map(|it| Before::of(&it, producer, |open| open.partitions.contains_key(at)));
+            if let Ok(Before { shard, number: None, .. }) = before {
+                scope.shards.insert(shard);
+                scope.partitions.insert(*at);
+            }
+            all.push(before);
+        }
+        let asked = self.ask_coordinator(producer, scope, is_implicit, deadline).await;
+        all.into_iter().map(|before| before?.write(producer, &asked).map(Arc::new)).collect()
+    }
+
+    pub(super) async fn commit_in_transaction(
+        &self,
+        producer: &TransactionalProducer,
+        commit: CommitOffsets,
+        is_implicit: bool,
+        deadline: Instant,
+    ) -> Result<Vec<Result<(), Failure>>, Failure> {
+        let shard = self.coordinating(&commit.group)?;
+        self.check_pending_room(&shard, &commit)?;
+        let before = Before::of(&shard, producer, |open| open.groups.contains(&commit.group));
+        let mut scope = Scope::default();
+        if before.number.is_none() {
+            scope.shards.insert(shard.id());
+            scope.groups.insert(commit.group.clone());
+        }
+        let asked = self.ask_coordinator(producer, scope, is_implicit, deadline).await;
+        let entry = self.pending_entry(before.write(producer, &asked)?, commit);
+        let done = shard.propose(entry, deadline).await;
+        match done.map_err(|error| moved_coordinator(self.unwritten(&error)))?.reply {
+            Reply::Committed(verdicts) => {
+                Ok(verdicts.into_iter().map(|it| it.map_err(|refusal| refused(&refusal))).collect())
+            }
+            Reply::Refused(refusal) => Err(refused(&refusal)),
+            _ => Err(unexpected()),
+        }
+    }
+
+    pub(super) fn check_pending_room(
+        &self,
+        shard: &Shard,
+        commit: &CommitOffsets,
+    ) -> Result<(), Failure> {
+        let pending = shard.read(|state| state.pending_offset_count()) + commit.items.len();
+        match pending <= self.options.transaction.max_entries as usize {
+            true => Ok(()),
+            false => Err(refused(&TransactionRefusal::TooMany.into())),
+        }
+    }
+
+    pub(super) fn pending_entry(
+        &self,
+        write: TransactionalWrite,
+        commit: CommitOffsets,
+    ) -> Command {
+        let commit_time_ms = self.env.clock.now_ms();
+        let commit =
+            CommitOffsets { commit_time_ms, all_or_nothing: true, allows_negative: true, ..commit };
+        Command::Transaction(TransactionEntry::CommitOffsets(write, commit))
+    }
+}

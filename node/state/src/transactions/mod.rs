@@ -1,0 +1,29 @@
+//! Transactions: two-phase commit between shards, in which every transaction has a number. A shard
+//! accepts a write only under a number that the coordinator has registered for it, and never after
+//! that number's marker. So no transaction can hang (S31).
+//!
+//! | file | owns |
+//! |---|---|
+//! | `command` | the entries, and the values in them |
+//! | `coordinator` | the transactional ids of this shard: epochs and decisions |
+//! | `participant` | the latest transaction of each producer that has written to this shard |
+//! | `partition_index` | a partition's open and aborted transactions |
+//! | `marker_counts` | how many markers lie between two offsets |
+//! | `marker` | the bytes of a control batch |
+
+mod command;
+mod coordinator;
+pub mod marker;
+pub(crate) mod marker_counts;
+pub(crate) mod participant;
+pub(crate) mod partition_index;
+
+pub use self::command::{
+    AtomicWrite, CoordinatorEntry, CoordinatorStep, Decision, Marker, MarkerLimits,
+    ProducerIdAndEpoch, Scope, ScopeAddition, TransactionEntry, TransactionRefusal,
+    TransactionReply, TransactionalWrite,
+};
+pub(crate) use self::coordinator::Coordinator;
+pub use self::coordinator::{LAST_EPOCH, Transaction, TransactionPhase, TransactionalId};
+pub use self::participant::OpenWrites;
+pub use self::partition_index::{AbortedPage, AbortedTransaction, PartitionTransactions};
