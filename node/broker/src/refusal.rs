@@ -264,8 +264,8 @@ mod tests {
         // or not, and a concurrent group reset share a code, because the caller rereads and decides
         // again in each case. A partition that another member owns shares a code with one that
         // another member has written to since, and with a rebalance: the member joins again. Two
-        // say that the group is of another kind.
-        assert_eq!(different.len(), codes.len() - 7, "{codes:?}");
+        // say that the group is of another kind, and two that a producer is fenced.
+        assert_eq!(different.len(), codes.len() - 8, "{codes:?}");
         assert!(refusals().iter().all(|refusal| !refused(refusal).message.is_empty()));
     }
 

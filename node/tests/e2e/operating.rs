@@ -38,8 +38,14 @@ const NOT_RUN: [(&str, &str); 5] = [
 ];
 
 /// The commands in the text that are run: those that only call the test's cluster.
-const RUN_IN_TEXT: [&str; 5] =
-    ["waymark cluster ", "waymark group ", "waymark offsets ", "waymark probe ", "waymark topic "];
+const RUN_IN_TEXT: [&str; 6] = [
+    "waymark cluster ",
+    "waymark group ",
+    "waymark offsets ",
+    "waymark probe ",
+    "waymark topic ",
+    "waymark transaction ",
+];
 
 /// Returns each fenced block of a text with its language.
 pub(crate) fn blocks(text: &str) -> impl Iterator<Item = (&str, &str)> {

@@ -18,8 +18,9 @@ pub(crate) fn around(events: &[(Duration, Event)], evidence: &str) -> Vec<String
     let named = numbers(evidence);
     let tells = |(_, event): &&(Duration, Event)| match event {
         // These events would match any evidence.
-        Event::Settled { .. } | Event::Compared { .. } => false,
-        Event::Transaction(TransactionEvent::Settled { .. }) => false,
+        Event::Settled { .. }
+        | Event::Compared { .. }
+        | Event::Transaction(TransactionEvent::Settled { .. }) => false,
         event => !numbers(&format!("{event:?}")).is_disjoint(&named),
     };
     let line = |(at, event): &(Duration, Event)| format!("{:>8.3} s  {event:?}", at.as_secs_f64());

@@ -63,6 +63,7 @@ pub(crate) fn of(plan: &Plan) -> BTreeSet<FaultKind> {
         Profile::Chaos
         | Profile::KafkaClients
         | Profile::KafkaAssignors
+        | Profile::Revocation
         | Profile::Transactions => &[Down, Cut, DiskFails, DiskSlow],
         Profile::JournalRot | Profile::JournalDoubt => &[Down, JournalRots],
         Profile::GroupCoordinatorCut | Profile::KafkaCutOff => &[Members, Cut],
@@ -76,7 +77,6 @@ pub(crate) fn of(plan: &Plan) -> BTreeSet<FaultKind> {
         Profile::GroupMoved => &[Down, Retention],
         Profile::GroupChaos => &[Members, Down, Cut, DiskFails, DiskSlow],
         Profile::Compaction => &[Down, Cut, DiskSlow],
-        Profile::Revocation => &[Down, Cut, DiskFails, DiskSlow],
         Profile::DiskFull => &[DiskFull],
         Profile::Rot => &[Down, RecordsRot, CheckpointRots],
         Profile::References => &[Down, RecordsRot, Retention],
