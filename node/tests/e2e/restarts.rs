@@ -71,7 +71,7 @@ pub(crate) fn free_base_port() -> u16 {
     let fits = |base: &u16| {
         (0..4).all(|at| [0, 100, 200, 300, 400].iter().all(|gap| is_free(base + at + gap)))
     };
-    std::iter::repeat_with(|| NEXT.fetch_add(400, Ordering::Relaxed)).find(fits).unwrap()
+    std::iter::repeat_with(|| NEXT.fetch_add(410, Ordering::Relaxed)).find(fits).unwrap()
 }
 
 /// The process that a development cluster has started for a node.

@@ -24,7 +24,7 @@ pub(crate) const PASSWORD: &str = "correct-horse-battery";
 pub(crate) enum SecuredPort {
     Grpc = 0,
     Metrics = 200,
-    SaslSsl = 300,
+    SaslSsl = 400,
 }
 
 /// Killed when dropped.
