@@ -101,6 +101,8 @@ pub struct Ledger {
     next: u64,
     /// Rows to write or to remove.
     pub(crate) dirty: BTreeSet<(TopicPartition, u64)>,
+    /// The numbers of the new facts among them.
+    pub(super) added: BTreeSet<u64>,
 }
 
 impl Ledger {
@@ -117,6 +119,7 @@ impl Ledger {
             fact.actor = Arc::clone(&last.actor);
         }
         self.dirty.insert((at, fact.sequence));
+        self.added.insert(fact.sequence);
         facts.push_back(fact);
         let mut shorter = false;
         for (from_newest, width) in [(EXACT, MINUTE_MS), (BY_MINUTE, HOUR_MS)] {
@@ -376,6 +379,7 @@ mod tests {
             loaded.restore(at, fact.clone(), ledger.is_cut_before(at, fact));
         }
         ledger.dirty.clear();
+        ledger.added.clear();
         assert_eq!(loaded, ledger);
         ledger.forget(|partition| partition == at(0));
         assert_eq!(ledger.exact_since_ms(), exact_since(&ledger));

@@ -30,6 +30,7 @@ mod offset_changes;
 mod pending;
 mod repeated_requests;
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -74,19 +75,32 @@ pub(crate) struct Dirty {
     pub(crate) groups: BTreeSet<String>,
     /// Events, by group.
     pub(crate) events: BTreeMap<String, BTreeSet<u64>>,
-    /// Facts of the ledger, by group.
-    pub(crate) facts: BTreeMap<String, BTreeSet<(TopicPartition, u64)>>,
+    /// Facts of the ledger, by group, each with whether it has never had a row.
+    pub(crate) facts: BTreeMap<String, BTreeMap<(TopicPartition, u64), bool>>,
 }
 
 impl Dirty {
     fn history_of(&mut self, name: &str, group: &mut Group) {
-        let mut events = std::mem::take(&mut group.events.dirty);
+        let events = std::mem::take(&mut group.events.dirty);
         if !events.is_empty() {
-            self.events.entry(name.to_owned()).or_default().append(&mut events);
+            self.events.entry(name.to_owned()).or_default().extend(events);
         }
-        let mut facts = std::mem::take(&mut group.ledger.dirty);
-        if !facts.is_empty() {
-            self.facts.entry(name.to_owned()).or_default().append(&mut facts);
+        let facts = std::mem::take(&mut group.ledger.dirty);
+        let added = std::mem::take(&mut group.ledger.added);
+        if facts.is_empty() {
+            return;
+        }
+        let known = self.facts.entry(name.to_owned()).or_default();
+        for key in facts {
+            match known.entry(key) {
+                // Most commits of a busy group are folded before a drain, and need no row at all.
+                Entry::Occupied(it) if *it.get() && group.ledger.get(key.0, key.1).is_none() => {
+                    it.remove();
+                }
+                entry => {
+                    entry.or_insert(added.contains(&key.1));
+                }
+            }
         }
     }
 }

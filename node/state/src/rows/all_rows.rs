@@ -113,7 +113,7 @@ impl ShardState {
                 groups.dirty.events.entry(name).or_default().extend([number]);
             }
             (About::Fact(name, at, number), _) => {
-                groups.dirty.facts.entry(name).or_default().extend([(at, number)]);
+                groups.dirty.facts.entry(name).or_default().extend([((at, number), false)]);
             }
             (About::TransactionalId(id), _) => self.coordinator.dirty.extend([id]),
             (About::Participant(producer), _) => self.participant.dirty.extend([producer]),

@@ -55,7 +55,7 @@ pub(super) fn drain(groups: &mut Groups, rows: &mut Vec<Row>) {
     }
     for (name, keys) in std::mem::take(&mut groups.dirty.facts) {
         let group = groups.by_name.get(&name);
-        for (at, number) in keys {
+        for (at, number) in keys.into_keys() {
             let key = KeyWriter::new(FACT).text(&name).partition(at).uint64(number).finish();
             let fact = group.and_then(|group| Some((group, group.ledger.get(at, number)?)));
             let stored =

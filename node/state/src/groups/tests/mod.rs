@@ -479,6 +479,20 @@ fn runner() -> TestRunner {
 }
 
 #[test]
+fn commits_that_are_folded_before_a_drain_cost_no_row() {
+    let (mut life, mut table) = (GroupModel::with_members(&[0]), BTreeMap::new());
+    for _ in 0..3 {
+        (0..1_000).for_each(|_| life.commit(0, 1, false).unwrap());
+        let rows = life.state.drain_rows();
+        assert!(rows.len() < 500, "{} rows for 3,000 offsets", rows.len());
+        table.extend(rows.into_iter().map(|row| (row.key, row.value)));
+        let kept = table.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?)));
+        let restored = ShardState::from_rows(ShardId(1), &kept.collect::<Vec<_>>()).unwrap();
+        assert_eq!(restored.groups, life.state.groups);
+    }
+}
+
+#[test]
 fn random_lives_of_a_group_keep_every_promise() {
     runner().run(&lives(), a_life_keeps_every_promise).unwrap();
 }
