@@ -56,7 +56,9 @@ pub(crate) struct ReplicaState {
     /// Payload bytes applied since this replica was opened; only rises.
     pub(crate) applied_bytes: AtomicU64,
     /// Wakes the checkpointer when `applied_bytes` has passed this.
-    pub(crate) checkpoint_at: AtomicU64,
+    checkpoint_at: AtomicU64,
+    passed_checkpoint_at: Notify,
+    /// Asks the checkpointer for a checkpoint now.
     pub(crate) checkpoint_due: Notify,
     /// Serializes checkpoint writes and snapshot installs. Holds the rows of failed cuts, which the
     /// next cut must include.
@@ -118,6 +120,7 @@ impl ReplicaState {
             awaited_state: AwaitedState::default(),
             applied_bytes: AtomicU64::new(0),
             checkpoint_at: AtomicU64::new(u64::MAX),
+            passed_checkpoint_at: Notify::new(),
             checkpoint_due: Notify::new(),
             writing: Mutex::default(),
             unannounced: AtomicBool::new(false),
@@ -190,7 +193,17 @@ impl ReplicaState {
     fn count(&self, bytes: u64) {
         let total = self.applied_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
         if total >= self.checkpoint_at.load(Ordering::Relaxed) {
-            self.checkpoint_due.notify_one();
+            self.passed_checkpoint_at.notify_one();
+        }
+    }
+
+    /// Waits for an entry that takes `applied_bytes` to `bytes`. Only the checkpointer calls this.
+    pub(crate) async fn until_applied_bytes(&self, bytes: u64) {
+        self.checkpoint_at.store(bytes, Ordering::Relaxed);
+        self.passed_checkpoint_at.notified().await;
+        // Entries that were applied during the last checkpoint have left a notification.
+        while self.applied_bytes.load(Ordering::Relaxed) < bytes {
+            self.passed_checkpoint_at.notified().await;
         }
     }
 

@@ -105,8 +105,8 @@ impl Checkpointer {
         let mut due = Instant::now() + self.interval;
         loop {
             let applied = &self.shard.core.applied;
-            applied.checkpoint_at.store(self.last_bytes + self.bytes, Ordering::Relaxed);
             let give_all_up = tokio::select! {
+                () = applied.until_applied_bytes(self.last_bytes + self.bytes) => false,
                 () = applied.checkpoint_due.notified() => false,
                 () = sleep_until(due) => false,
                 () = urged.notified() => true,
