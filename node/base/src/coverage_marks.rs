@@ -28,6 +28,9 @@ pub const STATES: &[&str] = &[
     "stale-leader-refused",
     "window-shrunk",
     "idle-log-purged",
+    "leader-elected",
+    "dead-leader-noticed",
+    "short-runs-written",
 ];
 
 /// States reached only through journal damage or a disk that loses synced writes. Scripted

@@ -57,11 +57,48 @@ pub struct Space {
     pub free: u64,
 }
 
+/// One write of [`Disk::write_files`].
+#[derive(Debug)]
+pub struct FileWrite {
+    /// The file.
+    pub path: String,
+    /// The position. A write at 0 creates the file and its folder; any other needs the file.
+    pub offset: u64,
+    /// The buffers, written consecutively.
+    pub data: Vec<Bytes>,
+}
+
+impl FileWrite {
+    /// Returns the folder to create first, if any, and how to open the file.
+    pub(crate) fn opening(&self) -> (Option<&str>, OpenMode) {
+        match self.offset {
+            0 => (self.path.rsplit_once('/').map(|(folder, _)| folder), OpenMode::Write),
+            _ => (None, OpenMode::Existing),
+        }
+    }
+}
+
 /// A folder of files.
 #[async_trait]
 pub trait Disk: Send + Sync + Debug + 'static {
     /// Opens a file; its folder must exist.
     async fn open(&self, path: &str, mode: OpenMode) -> io::Result<Arc<dyn DiskFile>>;
+    /// Opens, writes and closes one file after the other, and returns the outcome of each. Only
+    /// [`Self::sync_all`] is sure to report a write-back error of a file that was closed.
+    async fn write_files(&self, writes: Vec<FileWrite>) -> Vec<io::Result<()>> {
+        let mut outcomes = Vec::with_capacity(writes.len());
+        for write in writes {
+            let outcome = async {
+                let (folder, mode) = write.opening();
+                if let Some(folder) = folder {
+                    self.create_dir(folder).await?;
+                }
+                self.open(&write.path, mode).await?.write_at(write.offset, write.data).await
+            };
+            outcomes.push(outcome.await);
+        }
+        outcomes
+    }
     /// Returns the sorted names of a folder's files and subfolders; empty if the folder is missing.
     async fn list(&self, dir: &str) -> io::Result<Vec<String>>;
     /// Creates a folder and its missing parents.
@@ -80,7 +117,7 @@ pub trait Disk: Send + Sync + Debug + 'static {
     async fn remove_dir(&self, dir: &str) -> io::Result<()>;
     /// Makes the names in a folder durable.
     async fn sync_dir(&self, dir: &str) -> io::Result<()>;
-    /// Makes everything written so far durable, in all files: cheaper than many single syncs.
+    /// Makes all bytes and names written so far durable: cheaper than many single syncs.
     async fn sync_all(&self) -> io::Result<()>;
     /// Whether [`Self::sync_all`] is known to reach the storage and to report write-back errors.
     fn tells_of_every_failure(&self) -> bool {

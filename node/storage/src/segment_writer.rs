@@ -5,6 +5,7 @@
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
+use futures::future::join_all;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::{Duration, Instant, sleep_until, timeout};
@@ -16,6 +17,9 @@ use super::segment::{Reclaimer, ReplicaStore, StoreContext, WritePass};
 
 /// Interval between checks of free space, and between reclaim passes while it is low.
 const LOW_DISK_PAUSE: Duration = Duration::from_secs(10);
+/// A sweep waits for one `segment_write_after` for each so many segments that it has to write, so
+/// that the writes of a second do not grow with the partitions.
+const SEGMENTS_PER_INTERVAL: usize = 250;
 
 /// Replicas that are open. A clone is the same list.
 #[derive(Debug, Clone, Default)]
@@ -70,15 +74,23 @@ impl OpenReplicas {
         }
     }
 
-    /// Syncs long runs, one at a time, so that the journal's syncs get their turn.
+    /// Syncs long runs, one at a time, so that the journal's syncs get their turn. The short runs
+    /// of all replicas share a sync.
     async fn sync_all(&self) {
-        for replica in self.alive() {
-            if let Err(error) = replica.sync_long_runs().await {
-                // Nothing is lost: the journal has it all. If it was a sync that failed, the
-                // checkpointers stop the node (S4).
-                tracing::error!(%error, "segments cannot be synced");
-            }
+        let replicas = self.alive();
+        let mut outcomes = join_all(replicas.iter().map(|it| it.sync_short_runs())).await;
+        for replica in replicas {
+            outcomes.push(replica.sync_long_runs().await);
         }
+        for error in outcomes.into_iter().filter_map(Result::err) {
+            // Nothing is lost: the journal has it all. If it was a sync that failed, the
+            // checkpointers stop the node (S4).
+            tracing::error!(%error, "segments cannot be synced");
+        }
+    }
+
+    fn waiting_segments(&self) -> usize {
+        self.alive().iter().map(|replica| replica.waiting_segments()).sum()
     }
 }
 
@@ -138,28 +150,38 @@ pub(super) fn behind_apply(
     }
 }
 
-/// Writes pending frames: long runs immediately, the rest periodically.
+/// Writes pending frames: long runs immediately, the rest in a periodic sweep.
 async fn write(
     context: &Weak<StoreContext>,
     enough: &Notify,
     replicas: &OpenReplicas,
     stopping: &CancellationToken,
 ) {
-    // The time when short runs were last written. Long runs do not postpone the sweep, because a
-    // short run keeps the whole message that it arrived in alive.
-    let mut swept = Instant::now();
+    // Since the last sweep: the intervals that have passed, and `released` as it was then.
+    let (mut ticked, mut intervals, mut released) = (Instant::now(), 0, 0);
     while let Some(settings) = context.upgrade().map(|context| context.settings.clone()) {
-        let sweep = tokio::select! {
+        let is_tick = tokio::select! {
             () = stopping.cancelled() => return,
             () = enough.notified() => false,
-            () = sleep_until(swept + settings.segment_write_after) => true,
+            () = sleep_until(ticked + settings.segment_write_after) => true,
         };
+        let Some(context) = context.upgrade() else { return };
         // Many short runs can also reach the limit of pending bytes.
-        let is_full = context.upgrade().is_some_and(|context| context.is_full());
-        if sweep || is_full {
-            swept = Instant::now();
+        let is_full = context.is_full();
+        if is_tick || is_full {
+            (ticked, intervals) = (Instant::now(), intervals + 1);
+        }
+        // A short run keeps the whole message that it arrived in alive, with the long runs in it.
+        let kept_alive = context.released.load(Ordering::Relaxed) - released;
+        let is_due = || {
+            kept_alive >= settings.pending_bytes.0
+                || replicas.waiting_segments() <= intervals * SEGMENTS_PER_INTERVAL
+        };
+        if is_full || (is_tick && is_due()) {
             // While apply is blocked, do not wait for the journal's sync.
             replicas.write_all(WritePass { least: 1, unsynced_too: is_full }).await;
+            (intervals, released) = (0, context.released.load(Ordering::Relaxed));
+            context.unsynced.notify_one();
         } else {
             let least = settings.segment_write_bytes.0;
             replicas.write_all(WritePass { least, unsynced_too: false }).await;

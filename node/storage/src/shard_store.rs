@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use waymark_node_base::metrics::{Counter, Histogram};
 use waymark_node_base::mutants;
@@ -180,6 +181,13 @@ impl Store {
         let replica = Arc::new(ReplicaStore::open(Arc::clone(&self.context), key, purged).await?);
         self.replicas.add(&replica);
         Ok(replica)
+    }
+    /// Frees the segments of a replica that has stopped for good, so slowly that the journal does
+    /// not wait for it. Returns `false` if it must be called again after `until`.
+    /// [`Self::remove_shard`] removes the rest, and meets any lasting error again.
+    pub async fn shrink_shard(&self, key: ReplicaKey, until: Instant) -> bool {
+        self.replicas.end(key).await;
+        self.context.shrink_replica(key, until).await.unwrap_or(true)
     }
     /// Removes all data of a replica that has stopped for good. Remaining handles can no longer
     /// write.

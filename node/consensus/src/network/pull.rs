@@ -36,7 +36,7 @@ const PATIENCE: u32 = 3;
 
 /// Pulled data is synced after this many bytes. That bounds the progress lost in a crash, and the
 /// time for which a sync of the journal waits behind this one.
-const SETTLE_EVERY: u64 = 4 << 20;
+const SETTLE_EVERY: u64 = 1 << 20;
 
 /// A call to install a manifest.
 pub(super) struct Job {

@@ -2,11 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use tokio::time::{Duration, Instant};
 use waymark_node_base::coverage_marks::mark;
 use waymark_proto::ids::{ReplicaId, ReplicaKey, ShardId};
 
+use crate::network::SpaceLevel;
 use crate::node::context::NodeContext;
 use crate::raft::types::BoxError;
+
+/// The time for which a deletion may keep the supervisor from its other work.
+const TURN: Duration = Duration::from_millis(200);
 
 /// The replicas whose deletion has begun. The journal does not list one that never got an entry.
 #[derive(Debug, Default)]
@@ -51,6 +56,13 @@ async fn delete(context: &NodeContext, key: ReplicaKey) -> Result<bool, BoxError
         replicas.started(shard).filter(|it| it.replica.incarnation == key.incarnation)
     {
         started.stop.cancel();
+        return Ok(false);
+    }
+    // A node that is short of space, or has been removed, has no records to be careful of.
+    let takes_records =
+        context.free_space.own_level() == SpaceLevel::Records && !context.identity.is_removed();
+    if takes_records && !context.parts.store.shrink_shard(key, Instant::now() + TURN).await {
+        replicas.catalog_changed.notify_one();
         return Ok(false);
     }
     // The journal forgets the replica last, so that the deletion is retried after a crash.

@@ -51,12 +51,17 @@ pub(super) struct Volume {
     pub(super) flushes: FlushThread,
 }
 
-pub(super) fn open_file(path: &Path, mode: OpenMode, volume: Volume) -> io::Result<RealFile> {
+pub(super) fn open_options(mode: OpenMode) -> OpenOptions {
     let mut options = OpenOptions::new();
     options.read(true);
     if mode != OpenMode::Read {
         options.write(true).create(mode != OpenMode::Existing).truncate(false);
     }
+    options
+}
+
+pub(super) fn open_file(path: &Path, mode: OpenMode, volume: Volume) -> io::Result<RealFile> {
+    let mut options = open_options(mode);
     if let Some(flag) = volume.system.direct_flag().filter(|_| mode == OpenMode::Direct) {
         match options.custom_flags(flag).open(path) {
             // The file system (tmpfs, for example) has no direct I/O: use the page cache.
@@ -245,7 +250,7 @@ impl DiskFile for RealFile {
 }
 
 /// Writes all buffers one after the other.
-fn write_vectored(file: &File, mut offset: u64, data: &[Bytes]) -> io::Result<()> {
+pub(super) fn write_vectored(file: &File, mut offset: u64, data: &[Bytes]) -> io::Result<()> {
     let mut next = 0;
     let mut done_of_next = 0;
     while next < data.len() {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use super::disk::{Disk, DiskFile, OpenMode, Space};
+use super::disk::{Disk, DiskFile, FileWrite, OpenMode, Space};
 
 mod file;
 mod flush_thread;
@@ -18,7 +18,7 @@ mod linux;
 mod system;
 mod zero_ahead;
 
-use file::{Volume, blocking, open_file};
+use file::{Volume, blocking, open_file, open_options, write_vectored};
 use flush_thread::FlushThread;
 use system::{Portable, System};
 
@@ -102,6 +102,15 @@ impl RealDisk {
         }
     }
 
+    fn write_file(&self, write: &FileWrite) -> io::Result<()> {
+        let (folder, mode) = write.opening();
+        if let Some(folder) = folder {
+            std::fs::create_dir_all(self.root.join(folder))?;
+        }
+        let file = open_options(mode).open(self.root.join(&write.path))?;
+        write_vectored(&file, write.offset, &write.data)
+    }
+
     async fn at<T: Send + 'static>(
         &self,
         path: &str,
@@ -119,6 +128,13 @@ impl Disk for RealDisk {
         let open = move |path: &Path| open_file(path, mode, volume);
         let file = self.at(path, open).await?;
         Ok(Arc::new(file))
+    }
+
+    /// One task does all writes: the way to the blocking pool and back costs more than one of them.
+    async fn write_files(&self, writes: Vec<FileWrite>) -> Vec<io::Result<()>> {
+        let (disk, count) = (self.clone(), writes.len());
+        let written = blocking(move || Ok(writes.iter().map(|it| disk.write_file(it)).collect()));
+        written.await.unwrap_or_else(|error| (0..count).map(|_| Err(error.kind().into())).collect())
     }
 
     async fn list(&self, dir: &str) -> io::Result<Vec<String>> {
@@ -249,6 +265,19 @@ mod tests {
             file.grow_to(asked).await.unwrap();
             assert_eq!(file.len().await.unwrap(), len);
         }
+    }
+
+    #[tokio::test]
+    async fn each_of_many_writes_has_its_own_outcome_and_only_a_first_one_creates_a_file() {
+        let root = tempfile::tempdir().unwrap();
+        let writes = [("a/new", 0), ("a/lost", 2), ("a/new", 2)].map(|(path, offset)| FileWrite {
+            path: path.into(),
+            offset,
+            data: vec!["xy".into()],
+        });
+        let outcomes = RealDisk::open(root.path()).unwrap().write_files(writes.into()).await;
+        assert!(matches!(outcomes[..], [Ok(()), Err(_), Ok(())]), "{outcomes:?}");
+        assert_eq!(std::fs::read(root.path().join("a/new")).unwrap(), b"xyxy");
     }
 
     async fn reads_back(system: &'static dyn System) {

@@ -14,7 +14,7 @@ use crate::disk::{DiskFile, OpenMode};
 use crate::shard_store::StoreError;
 
 /// Bytes per read.
-const READ_BYTES: usize = 1 << 20;
+pub(super) const READ_BYTES: usize = 1 << 20;
 
 impl FrameRun {
     /// Verifies the whole run, which must end at offset `next`. `Ok(Err(…))` is the first flaw.

@@ -8,13 +8,12 @@ use std::sync::atomic::Ordering;
 use waymark_proto::ids::TopicPartition;
 
 use super::damage::ASIDE;
-use super::folders::SHARDS;
+use super::folders::{SHARDS, partition_of};
 use super::key::SegmentKey;
 use super::references::{Companion, companion};
 use super::removal::PendingRemoval;
 use super::repair::FRESH;
 use super::replica::{ReplicaStore, io_error};
-use super::staged::partition_of;
 use super::store_context::StoreContext;
 use crate::shard_store::StoreError;
 

@@ -3,17 +3,23 @@
 
 use std::io::{self, ErrorKind};
 
+use tokio::time::{Instant, sleep};
 use waymark_node_base::mutants;
-use waymark_proto::ids::{ReplicaKey, TopicPartition};
+use waymark_proto::ids::{PartitionId, ReplicaKey, TopicPartition};
 
 use super::key::SegmentKey;
 use super::replica::{ReplicaStore, io_error};
 use super::rows::refused;
 use super::store_context::StoreContext;
+use crate::disk::OpenMode;
 use crate::shard_store::StoreError;
 
 /// The folder of all replicas' folders.
 pub(super) const SHARDS: &str = "shards";
+/// A file system holds up the journal's syncs while it frees blocks: 150 ms for 200 MB on ext4.
+const FREED_PER_STEP: u64 = 2 << 20;
+/// The pause after a step, as a multiple of its time.
+const PAUSE_PER_STEP: u32 = 4;
 
 fn folder_of(key: ReplicaKey) -> String {
     format!("{SHARDS}/{}-{}", key.shard.0, key.incarnation)
@@ -26,6 +32,42 @@ impl StoreContext {
         let folder = folder_of(key);
         self.disk.remove_dir(&folder).await.map_err(io_error(&folder))?;
         self.sync_names_in(SHARDS).await.map(drop).map_err(io_error(SHARDS))
+    }
+
+    /// Frees the segments of a replica that is not open, in small steps. Returns whether it got to
+    /// the end before `until`.
+    pub(crate) async fn shrink_replica(&self, key: ReplicaKey, until: Instant) -> io::Result<bool> {
+        let folder = folder_of(key);
+        let names = self.disk.list(&folder).await?;
+        for name in names.iter().filter(|name| partition_of(name).is_some()) {
+            let partition = format!("{folder}/{name}");
+            for file in self.disk.list(&partition).await? {
+                let mut is_gone = false;
+                while !is_gone {
+                    let began = Instant::now();
+                    is_gone = self.shrink_file(&format!("{partition}/{file}")).await?;
+                    sleep(began.elapsed() * PAUSE_PER_STEP).await;
+                    if Instant::now() >= until {
+                        return Ok(false);
+                    }
+                }
+            }
+            self.disk.remove_dir(&partition).await?;
+        }
+        Ok(true)
+    }
+
+    /// Cuts a file's end off, or removes a file that is short or has another name. Returns whether
+    /// the name is gone.
+    async fn shrink_file(&self, path: &str) -> io::Result<bool> {
+        let file = self.disk.open(path, OpenMode::Existing).await?;
+        let rest = file.len().await?.saturating_sub(FREED_PER_STEP);
+        if rest > 0 && (file.names().await? == 1 || mutants::planted!("shared-file-shrunk")) {
+            return file.set_len(rest).await.map(|()| false);
+        }
+        // The last handle would free the blocks, on the runtime's thread.
+        drop(file);
+        self.disk.remove(path).await.map(|()| true)
     }
 
     /// Syncs a folder. Returns `false` if it does not exist. That is not a failed sync (S4): there
@@ -98,4 +140,11 @@ impl ReplicaStore {
         }
         Ok(())
     }
+}
+
+/// The partition whose folder has this name.
+pub(super) fn partition_of(folder: &str) -> Option<TopicPartition> {
+    let (topic, number) = folder.rsplit_once('.')?;
+    let partition = PartitionId(number.parse().ok()?);
+    Some(TopicPartition { topic: topic.parse().ok()?, partition })
 }

@@ -8,12 +8,13 @@ use std::io::ErrorKind;
 use bytes::{Buf, Bytes};
 use waymark_node_base::mutants;
 
+use super::check::READ_BYTES;
 use super::checkpoint::segments_of;
 use super::key::SegmentKey;
 use super::manifest::{self, FileExtent, Files, Manifest};
 use super::removal::PendingRemoval;
 use super::replica::{ReplicaStore, io_error};
-use super::walk::FrameRun;
+use super::walk::{FrameReader, FrameRun, FrameStep};
 use super::write::WritePass;
 use crate::disk::{DiskFile as _, OpenMode};
 use crate::shard_store::{Checkpoint, MissingRange, StoreError};
@@ -24,12 +25,25 @@ pub(super) struct Pulled {
     /// Start of the range, at a frame boundary.
     pub(super) from: u64,
     pub(super) to: u64,
-    /// End of the verified bytes.
+    /// End of the bytes that were verified against a manifest.
     pub(super) checked: u64,
+    /// End of the frames that were verified as they arrived, and the offset there.
+    pub(super) intact: Option<(u64, i64)>,
     /// The highest position that pulls have written, including bytes discarded since.
     pub(super) reached: u64,
     /// End of the durable bytes.
     pub(super) settled: u64,
+}
+
+impl Pulled {
+    /// Returns the frames before `to` that have yet to be verified.
+    pub(super) fn unverified(&self, key: SegmentKey, to: u64) -> FrameRun {
+        let (from, first) = match self.intact.filter(|(position, _)| *position <= to) {
+            Some((position, offset)) => (position, Some(offset)),
+            None => (self.from, (self.from == 0).then_some(key.base)),
+        };
+        FrameRun { from, to, first, generation: key.generation }
+    }
 }
 
 impl ReplicaStore {
@@ -95,9 +109,7 @@ impl ReplicaStore {
         let Some(pulled) = pulled.filter(|pulled| pulled.checked < extent.bytes) else {
             return Ok(true);
         };
-        let first = (pulled.from == 0).then_some(extent.base);
-        let run =
-            FrameRun { from: pulled.from, to: extent.bytes, first, generation: key.generation };
+        let run = pulled.unverified(key, extent.bytes);
         let flaw = match self.flaw_in(key, run, extent.next).await {
             Err(error) if error.is_missing_file() => {
                 self.pull_again(key);
@@ -116,10 +128,25 @@ impl ReplicaStore {
                 Some(_) => entry.from,
             };
             if flaw.is_some() {
+                entry.intact = None;
                 (entry.to, entry.settled) = (entry.checked, entry.settled.min(entry.checked));
             }
         }
         Ok(flaw.is_none())
+    }
+
+    /// Verifies the whole frames that have arrived, so that the end of a pull is no burst of reads.
+    /// It stops at a flaw or an error, which [`Self::check_pulled`] then meets again.
+    pub(super) async fn verify_ahead(&self, key: SegmentKey) {
+        let _turn = self.io.lock().await;
+        let Some(pulled) = self.known().pulled.get(&key).copied() else { return };
+        let Ok(file) = self.open_segment(key, OpenMode::Read).await else { return };
+        let mut walk = FrameReader::new(file, pulled.unverified(key, pulled.to), READ_BYTES);
+        while let Ok(FrameStep::Frame(_)) = walk.step().await {}
+        if let Some(entry) = self.known().pulled.get_mut(&key) {
+            let (position, offset) = walk.location();
+            entry.intact = offset.map(|offset| (position, offset));
+        }
     }
 
     /// Writes pulled bytes after the trusted part of a segment. They are verified before the
@@ -150,22 +177,39 @@ impl ReplicaStore {
         let to = from + data.len() as u64;
         // Pulled bytes go into the segment's own file, and no reference may shadow them.
         self.cut_references(key, from).await?;
-        self.make_folder(&folder).await?;
-        let file = self.context.disk.open(&path, OpenMode::Write).await.map_err(io_error(&path))?;
+        let goes_on = self.known().pulled.contains_key(&key);
+        if !goes_on {
+            self.make_folder(&folder).await?;
+        }
+        let mode = if goes_on { OpenMode::Existing } else { OpenMode::Write };
+        let file = match self.context.disk.open(&path, mode).await {
+            Err(error) if goes_on && error.kind() == ErrorKind::NotFound => {
+                self.pull_again(key);
+                return Ok(());
+            }
+            file => file.map_err(io_error(&path))?,
+        };
         file.write_at(from, vec![data]).await.map_err(io_error(&path))?;
-        self.mark_folder_unsynced(key.at);
+        if !goes_on {
+            self.mark_folder_unsynced(key.at);
+        }
+        self.note_pulled(key, from, to);
+        Ok(())
+    }
+
+    fn note_pulled(&self, key: SegmentKey, from: u64, to: u64) {
         let mut known = self.known();
-        let fresh = Pulled { from, to, checked: from, reached: to, settled: from };
+        let fresh = Pulled { from, to, checked: from, intact: None, reached: to, settled: from };
         let entry = known.pulled.entry(key).or_insert(fresh);
         if (entry.from..=entry.to).contains(&from) {
             entry.to = entry.to.max(to);
             entry.checked = entry.checked.min(from);
+            entry.intact.take_if(|(position, _)| *position > from);
             entry.settled = entry.settled.min(from);
         } else {
             *entry = Pulled { reached: entry.reached, ..fresh };
         }
         entry.reached = entry.reached.max(to);
-        Ok(())
     }
 
     /// Makes a fully pulled manifest this replica's checkpoint: sync, verify, switch (S9). Rows and

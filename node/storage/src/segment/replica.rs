@@ -39,6 +39,10 @@ pub(super) struct ReplicaFiles {
     pub(super) given: BTreeMap<SegmentKey, Begin>,
     /// Folders with new entries since the last checkpoint.
     pub(super) new_names: BTreeSet<String>,
+    /// Counts the writes whose files were closed without a sync, and those that a sync of the whole
+    /// disk has covered since. No other sync is sure to report their errors.
+    pub(super) closed_writes: u64,
+    pub(super) closed_writes_synced: u64,
     /// Obsolete files, kept while a pull holds them (S7).
     pub(super) obsolete: Vec<PendingRemoval>,
     pub(super) checkpoint: Option<Checkpoint>,
@@ -51,6 +55,10 @@ impl ReplicaFiles {
 
     pub(super) fn segment_mut(&mut self, key: SegmentKey) -> Option<&mut Segment> {
         self.partitions.get_mut(&key.at)?.segment_mut(key)
+    }
+
+    pub(super) fn has_closed_unsynced(&self) -> bool {
+        self.closed_writes > self.closed_writes_synced
     }
 
     /// Returns every segment of every partition.

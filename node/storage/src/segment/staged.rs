@@ -7,8 +7,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use waymark_node_base::mutants;
-use waymark_proto::ids::{PartitionId, ReplicaKey, TopicPartition};
+use waymark_proto::ids::ReplicaKey;
 
+use super::folders::partition_of;
 use super::key::SegmentKey;
 use super::manifest::{self, Files, Manifest, ManifestRows};
 use super::pull::Pulled;
@@ -40,7 +41,7 @@ impl ReplicaStore {
         Ok(())
     }
 
-    /// Makes all data pulled so far durable.
+    /// Makes all data pulled so far durable, and verifies it.
     ///
     /// # Errors
     /// On an I/O error.
@@ -64,6 +65,7 @@ impl ReplicaStore {
             if let Some(pulled) = self.known().pulled.get_mut(&key) {
                 pulled.settled = to.min(pulled.to);
             }
+            self.verify_ahead(key).await;
         }
         self.sync_names().await
     }
@@ -133,7 +135,7 @@ impl ReplicaStore {
         };
         if reached > from {
             let to = reached.min(most).max(from);
-            let pulled = Pulled { from, to, checked: from, reached, settled: from };
+            let pulled = Pulled { from, to, checked: from, intact: None, reached, settled: from };
             self.known().pulled.insert(key, pulled);
             if !mutants::planted!("pulled-name-not-synced") {
                 // The previous process may have died before the directory entry was durable.
@@ -168,11 +170,4 @@ impl ReplicaStore {
         }
         Ok(replica)
     }
-}
-
-/// The partition whose folder has this name.
-pub(super) fn partition_of(folder: &str) -> Option<TopicPartition> {
-    let (topic, number) = folder.rsplit_once('.')?;
-    let partition = PartitionId(number.parse().ok()?);
-    Some(TopicPartition { topic: topic.parse().ok()?, partition })
 }

@@ -54,7 +54,11 @@ pub(crate) struct StoreContext {
     /// sync proves anything, and no checkpoint is written until a restart has reread the disk (S4).
     pub(super) sync_failed: CancellationToken,
     /// Like `ReplicaStore::syncing`, for whole-disk syncs, for which all replicas share one handle.
-    pub(super) syncing_all: tokio::sync::Mutex<()>,
+    syncing_all: tokio::sync::Mutex<()>,
+    /// Number of whole-disk syncs that have begun.
+    syncs_of_all: AtomicU64,
+    /// Bytes of all replicas that have stopped being pending.
+    pub(crate) released: AtomicU64,
     /// Journal files to which segments refer, opened to be read.
     pub(super) linked: LinkedFiles,
     /// Has a permit for each of [`LINKED_READS`].
@@ -95,6 +99,8 @@ impl StoreContext {
             check_at_start: AtomicU64::new(CHECK_AT_START),
             sync_failed: CancellationToken::new(),
             syncing_all: tokio::sync::Mutex::new(()),
+            syncs_of_all: AtomicU64::new(0),
+            released: AtomicU64::new(0),
             stats: StoreStats::default(),
         }
     }
@@ -111,6 +117,27 @@ impl StoreContext {
     /// Number of all handles that count towards `open_files`.
     pub(super) fn handles(&self) -> usize {
         self.segment_handles() + self.linked.handles()
+    }
+
+    /// Whether one sync of the whole disk may stand for those of its files (S6).
+    pub(super) fn may_sync_all(&self) -> bool {
+        self.disk.tells_of_every_failure() || mutants::planted!("silent-syncfs-trusted")
+    }
+
+    /// Syncs the whole disk. Callers that wait for their turn together share one sync, so none may
+    /// be cancelled.
+    pub(super) async fn sync_all(&self) -> io::Result<()> {
+        let begun_before = self.syncs_of_all.load(Ordering::SeqCst);
+        let is_under_way = || self.syncing_all.try_lock().is_err();
+        let joins_late = mutants::planted!("earlier-syncfs-shared") && is_under_way();
+        // All replicas share one handle, and only one of them would see an error.
+        let _turn = self.syncing_all.lock().await;
+        self.trusted().map_err(io::Error::other)?;
+        if self.syncs_of_all.load(Ordering::SeqCst) > begun_before || joins_late {
+            return Ok(());
+        }
+        self.syncs_of_all.fetch_add(1, Ordering::SeqCst);
+        self.synced(self.disk.sync_all().await)
     }
 
     /// Remembers a sync that failed.
@@ -136,6 +163,7 @@ impl StoreContext {
     }
 
     pub(super) fn release(&self, bytes: u64) {
+        self.released.fetch_add(bytes, Ordering::Relaxed);
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
         self.pending.fetch_sub(bytes, Ordering::Relaxed);
         self.room.notify_waiters();

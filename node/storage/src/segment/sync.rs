@@ -19,7 +19,10 @@ use crate::shard_store::StoreError;
 
 /// Above this many files, one whole-disk sync is cheaper (S6). It is used only if it reports
 /// errors.
-const SINGLE_SYNCS: usize = 64;
+pub(super) const SINGLE_SYNCS: usize = 64;
+/// Short runs are synced ahead once they have this mean length. Each file costs the disk a request,
+/// however few bytes it has.
+const MEAN_RUN: u64 = 48 << 10;
 
 /// A segment with unsynced bytes.
 #[derive(Debug, Clone, Copy)]
@@ -105,15 +108,17 @@ impl ReplicaStore {
         Ok(())
     }
 
+    /// Makes all files and folders of the disk durable with one sync.
     async fn sync_everything(&self) -> Result<(), StoreError> {
+        let _turn = self.naming.lock().await;
+        let mut owed = OwedNames::take(self);
+        let closed_writes = self.known().closed_writes;
         let context = Arc::clone(&self.context);
-        let sync = async move {
-            // All replicas share this handle, and only one of them would see an error.
-            let _turn_of_all = context.syncing_all.lock().await;
-            context.trusted().map_err(io::Error::other)?;
-            context.disk.sync_all().await
-        };
-        self.alone("data directory", sync).await
+        let sync = async move { context.sync_all().await };
+        self.alone("data directory", sync).await?;
+        owed.folders.clear();
+        self.known().closed_writes_synced = closed_writes;
+        Ok(())
     }
 
     /// Syncs the segments that have long runs of unsynced bytes, one after the other.
@@ -124,20 +129,35 @@ impl ReplicaStore {
         Ok(())
     }
 
+    /// Syncs the whole disk once many short runs add up, so that they never all wait for the
+    /// checkpoint.
+    pub(crate) async fn sync_short_runs(&self) -> Result<(), StoreError> {
+        if !self.known().has_closed_unsynced() {
+            return Ok(());
+        }
+        let due = self.unsynced(1);
+        let bytes: u64 = self.known().all_segments().map(|(_, it)| it.unsynced()).sum();
+        if due.len() > SINGLE_SYNCS && bytes >= due.len() as u64 * MEAN_RUN {
+            self.sync_everything().await?;
+            self.mark_synced(&due);
+        }
+        Ok(())
+    }
+
     /// Makes all written bytes and all new directory entries durable.
     pub(super) async fn sync(&self) -> Result<(), StoreError> {
         let due = self.unsynced(1);
-        let is_trusted = self.context.disk.tells_of_every_failure()
-            || mutants::planted!("silent-syncfs-trusted");
-        if due.len() > SINGLE_SYNCS && is_trusted {
+        let has_closed =
+            self.known().has_closed_unsynced() && !mutants::planted!("closed-file-synced-alone");
+        if has_closed || (due.len() > SINGLE_SYNCS && self.context.may_sync_all()) {
             self.sync_everything().await?;
             self.mark_synced(&due);
         } else {
             for due in due {
                 self.sync_segment(due).await?;
             }
+            self.sync_names().await?;
         }
-        self.sync_names().await?;
         // Only one replica sees a sync error, but the files of any replica may be affected.
         self.context.trusted()
     }

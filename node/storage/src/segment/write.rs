@@ -1,21 +1,26 @@
 //! Writes pending frames to their segments, in long runs, one task at a time. [`sync`](super::sync)
 //! makes them durable.
 
+use std::iter::zip;
 use std::sync::Arc;
 
 use tokio::sync::OnceCell;
+use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
 
-use super::frame::pieces;
+use super::frame::{SegmentFrame, pieces};
 use super::journal_bodies::{PendingRun, Referred};
 use super::key::SegmentKey;
 use super::replica::{ReplicaStore, io_error};
 use super::segment_file::SegmentFile;
-use crate::disk::{DiskFile, OpenMode};
+use super::sync::SINGLE_SYNCS;
+use crate::disk::{DiskFile, FileWrite, OpenMode};
 use crate::shard_store::StoreError;
 
 /// Approximate maximum size of one write.
 const WRITE: u64 = 4 << 20;
+/// Files in one call to the disk. Apply gets their room back when the call returns.
+const FILES_AT_ONCE: usize = 256;
 
 /// Selects the pending bytes to write.
 #[derive(Debug, Clone, Copy)]
@@ -47,6 +52,11 @@ impl ReplicaStore {
         self.write_in_turn(pass).await
     }
 
+    /// Returns the number of segments with pending frames.
+    pub(crate) fn waiting_segments(&self) -> usize {
+        self.known().all_segments().filter(|(_, it)| it.waiting() > 0).count()
+    }
+
     /// Like `write_waiting`, but the caller must hold `io`.
     pub(super) async fn write_in_turn(&self, pass: WritePass) -> Result<(), StoreError> {
         let due: Vec<Unwritten> = {
@@ -54,6 +64,7 @@ impl ReplicaStore {
             let due = known.all_segments().filter(|(_, it)| it.waiting() >= pass.least.max(1));
             due.map(|(key, segment)| Unwritten { key, end: segment.bytes }).collect()
         };
+        self.write_short_runs(&due).await;
         for unwritten in due {
             self.write_segment(unwritten, pass).await?;
         }
@@ -61,6 +72,57 @@ impl ReplicaStore {
             self.remove_obsolete().await;
         }
         Ok(())
+    }
+
+    /// Writes short runs in groups and keeps no handle, if there are many of them or no handle is
+    /// left. Whatever fails stays pending, and [`Self::write_segment`] deals with the cause.
+    async fn write_short_runs(&self, due: &[Unwritten]) {
+        let context = &self.context;
+        let are_many = due.len() > SINGLE_SYNCS;
+        let has_handles = context.handles() < context.settings.open_files as usize;
+        if (!are_many && has_handles) || !context.may_sync_all() {
+            return;
+        }
+        for group in due.chunks(FILES_AT_ONCE) {
+            let (runs, writes): (Vec<_>, Vec<_>) =
+                group.iter().filter_map(|it| self.short_run(it.key, are_many)).unzip();
+            // The replica cannot end during the write, because the caller holds `io`.
+            if writes.is_empty() || *self.ended.lock().await {
+                continue;
+            }
+            let outcomes = context.disk.write_files(writes).await;
+            self.known().closed_writes += 1;
+            mark!("short-runs-written");
+            for ((key, run, position), _) in zip(runs, outcomes).filter(|(_, it)| it.is_ok()) {
+                if position == 0 {
+                    self.mark_folder_unsynced(key.at);
+                }
+                self.note_written(key, run);
+            }
+        }
+    }
+
+    /// Returns the next write of a segment with its position, if it is short and has to be copied.
+    fn short_run(
+        &self,
+        key: SegmentKey,
+        open_too: bool,
+    ) -> Option<((SegmentKey, PendingRun, u64), FileWrite)> {
+        if !open_too && self.known().segment(key)?.file.is_some() {
+            return None;
+        }
+        let (run, frames, offset) = self.next_run(key)?;
+        let write = || FileWrite { path: self.path(key), offset, data: pieces(&frames) };
+        (!self.may_stay(run)).then(|| ((key, run, offset), write()))
+    }
+
+    /// Returns the first pending frames that are stored in the same way, and their position.
+    fn next_run(&self, key: SegmentKey) -> Option<(PendingRun, Vec<SegmentFrame>, u64)> {
+        let (mut frames, position) =
+            self.known().segment(key).map(|it| (it.next_write(WRITE), it.written))?;
+        let run = PendingRun::first(&frames, self.context.settings.refer_bytes.in_memory());
+        frames.truncate(run.frames());
+        (!frames.is_empty()).then_some((run, frames, position))
     }
 
     /// Writes the pending frames of one segment.
@@ -102,16 +164,7 @@ impl ReplicaStore {
         handle: &OnceCell<Arc<SegmentFile>>,
         pass: WritePass,
     ) -> Result<Option<u64>, StoreError> {
-        let (mut frames, position) = {
-            let known = self.known();
-            let Some(segment) = known.segment(key) else { return Ok(None) };
-            (segment.next_write(WRITE), segment.written)
-        };
-        if frames.is_empty() {
-            return Ok(None);
-        }
-        let run = PendingRun::first(&frames, self.context.settings.refer_bytes.in_memory());
-        frames.truncate(run.frames());
+        let Some((run, frames, position)) = self.next_run(key) else { return Ok(None) };
         let referred = match self.may_stay(run) {
             true => self.refer(key, handle, &frames, position).await?,
             false => Referred::No,
@@ -125,16 +178,17 @@ impl ReplicaStore {
                 written.map_err(io_error(&self.path(key)))?;
             }
         }
-        let written = self.note_written(key, frames.len());
-        Ok(written.inspect(|to| self.context.written_lately.count(run, to - position)))
+        Ok(self.note_written(key, run))
     }
 
     /// Releases written frames, and returns the segment's written length.
-    fn note_written(&self, key: SegmentKey, frames: usize) -> Option<u64> {
+    fn note_written(&self, key: SegmentKey, run: PendingRun) -> Option<u64> {
         let mut known = self.known();
         let segment = known.segment_mut(key)?;
-        self.context
-            .release(segment.wrote(frames, self.context.settings.index_interval_bytes.in_memory()));
+        let interval = self.context.settings.index_interval_bytes.in_memory();
+        let bytes = segment.wrote(run.frames(), interval);
+        self.context.release(bytes);
+        self.context.written_lately.count(run, bytes);
         if segment.unsynced() >= self.context.settings.segment_sync_bytes.0 {
             self.context.unsynced.notify_one();
         }

@@ -17,8 +17,12 @@ fn ends_during_a_backlog(other: impl AsyncFnOnce(&ShardStore, &Logs)) -> bool {
     simulated(async {
         let disk = SimDisk::new(1);
         let latency = Duration::from_millis(1)..Duration::from_millis(2);
-        disk.set_faults(Faults { sync_latency: latency, ..Faults::default() });
-        // Without cached handles, every write waits for a sync.
+        disk.set_faults(Faults {
+            sync_latency: latency,
+            silent_sync_all: true,
+            ..Faults::default()
+        });
+        // Without cached handles and a trusted `syncfs`, every write waits for a sync.
         let options = StoreSection { pending_bytes: Size(2000), open_files: 0, ..options() };
         let (_store, shard) = open_with(&disk, options).await.unwrap();
         let mut logs = Logs::default();

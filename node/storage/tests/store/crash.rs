@@ -29,6 +29,8 @@ struct Run {
     first_index: u64,
     acknowledged: u64,
     sync_errors: f64,
+    /// Whether the store has to sync each file by itself.
+    silent_sync_all: bool,
 }
 
 impl Run {
@@ -40,6 +42,7 @@ impl Run {
             first_index: 0,
             acknowledged: 0,
             sync_errors,
+            silent_sync_all: seed.is_multiple_of(2),
         }
     }
 
@@ -48,7 +51,8 @@ impl Run {
         let power = self.disk.attach();
         self.disk.power_off_after(self.rng.random_range(5..160));
         let sync_errors = self.sync_errors;
-        self.disk.set_faults(Faults { sync_errors, ..Faults::default() });
+        let silent_sync_all = self.silent_sync_all;
+        self.disk.set_faults(Faults { sync_errors, silent_sync_all, ..Faults::default() });
         for _ in 0..self.rng.random_range(1..150) {
             match self.rng.random_range(0..20) {
                 0..2 => {
@@ -112,7 +116,8 @@ fn search(seeds: u64, sync_errors: f64) -> Result<(), String> {
             let mut run = Run::new(seed, sync_errors);
             for life in 0..5 {
                 let reported = |error: String| format!("seed {seed}, life {life}: {error}");
-                run.disk.set_faults(Faults::default());
+                let silent_sync_all = run.silent_sync_all;
+                run.disk.set_faults(Faults { silent_sync_all, ..Faults::default() });
                 let (store, shard) =
                     open(&run.disk).await.map_err(|error| reported(error.to_string()))?;
                 let now = run.restart(&shard).await.map_err(reported)?;
@@ -242,12 +247,16 @@ fn many_segments_are_synced_one_by_one_where_a_sync_of_all_hides_failures() {
 }
 
 #[test]
-fn a_segment_whose_handle_is_not_kept_is_synced_before_it_is_closed() {
+fn a_segment_whose_handle_is_not_kept_is_synced_at_once_where_a_sync_of_all_hides_failures() {
     for (open_files, is_synced) in [(0, true), (1, false)] {
         simulated(async {
             let disk = SimDisk::new(1);
             let (_store, shard) = open_with(&disk, syncing_late(open_files)).await.unwrap();
-            disk.set_faults(Faults { sync_errors: 1.0, ..Faults::default() });
+            disk.set_faults(Faults {
+                sync_errors: 1.0,
+                silent_sync_all: true,
+                ..Faults::default()
+            });
             Logs::default().apply(&shard, Op::Append { number: 0, fill: 7, body: 700 });
             sleep(Duration::from_secs(1)).await;
             assert_eq!(shard.sync_failed(), is_synced, "with {open_files} open files");

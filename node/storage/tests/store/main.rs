@@ -2,7 +2,8 @@
 //! cuts, `pull` a lagging follower that installs a manifest, `damage` corruption, `brittle_tables`
 //! a failing table engine, `removal` files removed while in use, `references` large batches that
 //! stay in the journal, and `reclaim` the space around them. `backlog` covers a replica that
-//! applies faster than it writes, `sort` the external sort, and `swap` rewritten segments.
+//! applies faster than it writes, `many_files` hundreds of segments at once, `sort` the external
+//! sort, and `swap` rewritten segments.
 //!
 //! Each planted bug must be found by the same search that finds nothing without it.
 
@@ -13,6 +14,7 @@ mod backup;
 mod brittle_tables;
 mod crash;
 mod damage;
+mod many_files;
 mod pull;
 mod reclaim;
 mod references;

@@ -201,7 +201,8 @@ fn search(seeds: u64) -> Result<(), String> {
             };
             for life in 0..5 {
                 let reported = |error: String| format!("seed {seed}, life {life}: {error}");
-                run.disk.set_faults(Faults::default());
+                // A sync of the whole disk would make up for any that is forgotten.
+                run.disk.set_faults(Faults { silent_sync_all: seed % 4 != 0, ..Faults::default() });
                 let (store, follower) =
                     open(&run.disk).await.map_err(|error| reported(error.to_string()))?;
                 run.live(&follower, life == 4).await.map_err(reported)?;
@@ -231,7 +232,7 @@ fn a_manifest_that_is_installed_unverified_is_caught() {
 #[test]
 fn what_an_earlier_life_pulled_without_a_durable_name_is_caught() {
     let _bug = mutants::plant("pulled-name-not-synced");
-    search(1000).unwrap_err();
+    search(3000).unwrap_err();
 }
 
 #[test]

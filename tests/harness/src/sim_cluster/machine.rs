@@ -120,7 +120,9 @@ impl SimMachine {
 
     pub(super) fn set_disk(&self, condition: DiskCondition) {
         let sync_latency = self.sync_latency.clone();
-        let healthy = Faults { sync_latency, ..Faults::default() };
+        // On half of the machines, the node cannot trust `syncfs` and syncs each file (S6).
+        let silent_sync_all = sync_latency.end.subsec_micros() % 2 == 1;
+        let healthy = Faults { sync_latency, silent_sync_all, ..Faults::default() };
         self.set_lies(condition == DiskCondition::Lies);
         let fails = condition.may_end_a_node();
         self.fails.store(fails, Ordering::SeqCst);
