@@ -77,7 +77,7 @@ impl Queue {
         if self.waiting.is_empty() || self.window.is_full(options) {
             return false;
         }
-        let large = self.bytes >= options.settings.entry_bytes.in_memory() / LARGE;
+        let large = is_large(self.bytes, options);
         self.window.is_empty() || large || self.sent.is_some_and(|sent| sent.elapsed() >= STALE)
     }
 
@@ -90,9 +90,17 @@ impl Queue {
         };
         let count = self.waiting.iter().take_while(fits).count().max(1).min(self.waiting.len());
         let taken: Vec<QueuedBatch> = self.waiting.drain(..count).map(|(_, next)| next).collect();
-        self.bytes -= taken.iter().map(|queued| queued.item.batch.len()).sum::<usize>();
+        self.bytes -= bytes_of(&taken);
         by_partition(taken)
     }
+}
+
+fn bytes_of(batches: &[QueuedBatch]) -> usize {
+    batches.iter().map(|queued| queued.item.batch.len()).sum()
+}
+
+fn is_large(bytes: usize, options: &BrokerOptions) -> bool {
+    bytes >= options.settings.entry_bytes.in_memory() / LARGE
 }
 
 /// Groups batches by partition, keeping arrival order, so that they reach each segment in one run.
@@ -144,18 +152,16 @@ impl ShardBatcher {
         if !queue.is_due(options) {
             return None;
         }
-        queue.window.sent();
+        let taken = queue.take(options.settings.entry_bytes.in_memory());
+        queue.window.sent(is_large(bytes_of(&taken), options));
         queue.sent = Some(Instant::now());
-        Some(queue.take(options.settings.entry_bytes.in_memory()))
+        Some(taken)
     }
 
     /// Records that an in-flight entry has completed. `took` is `None` if it was never proposed.
-    fn landed(&self, took: Option<Duration>, options: &BrokerOptions) {
+    fn landed(&self, bytes: usize, took: Option<Duration>, options: &BrokerOptions) {
         let mut queue = self.queue();
-        match took {
-            Some(took) => queue.window.completed(took, options),
-            None => queue.window.refused(),
-        }
+        queue.window.landed(is_large(bytes, options), took, options);
         if queue.is_due(options) {
             self.due.notify_one();
         }
@@ -255,12 +261,12 @@ async fn send(
     batcher: &Arc<ShardBatcher>,
     taken: Vec<QueuedBatch>,
 ) {
-    let now_ms = core.env.clock.now_ms();
+    let (now_ms, bytes) = (core.env.clock.now_ms(), bytes_of(&taken));
     let (items, owed) = split(core, taken, now_ms);
     let replica = match replica {
         Ok(replica) if !items.is_empty() => replica,
         refused => {
-            batcher.landed(None, &core.options);
+            batcher.landed(bytes, None, &core.options);
             if let Err(failure) = refused {
                 refuse_all(core, shard, owed, &failure);
             }
@@ -272,7 +278,7 @@ async fn send(
     let sent = Instant::now();
     let done = Box::new(move |outcome| {
         // Free the slot first, so that the next entry can be built while callers are notified.
-        batcher.landed(Some(sent.elapsed()), &owner.options);
+        batcher.landed(bytes, Some(sent.elapsed()), &owner.options);
         complete_batches(&owner, shard, owed, outcome);
     });
     replica.submit(command, done).await;
@@ -374,6 +380,13 @@ mod tests {
         limits_with(BrokerSection { entry_bytes: Size(400), entries_in_flight: 3, ..settings() })
     }
 
+    fn with_open_window() -> ShardBatcher {
+        let batcher = ShardBatcher::default();
+        (0..3).for_each(|_| batcher.queue().window.sent(true));
+        (0..3).for_each(|_| batcher.landed(400, Some(Duration::ZERO), &options()));
+        batcher
+    }
+
     fn sizes(taken: Option<Vec<QueuedBatch>>) -> Option<Vec<usize>> {
         taken.map(|taken| taken.iter().map(|queued| queued.item.batch.len()).collect())
     }
@@ -386,7 +399,7 @@ mod tests {
         batcher.push(waiting(20), &options);
         batcher.push(waiting(30), &options);
         assert_eq!(sizes(batcher.take(&options)), None);
-        batcher.landed(None, &options);
+        batcher.landed(10, None, &options);
         assert_eq!(sizes(batcher.take(&options)), Some(vec![20, 30]));
     }
 
@@ -430,7 +443,7 @@ mod tests {
 
     #[tokio::test]
     async fn entries_of_many_bytes_follow_each_other_up_to_the_limit() {
-        let (batcher, options) = (ShardBatcher::default(), options());
+        let (batcher, options) = (with_open_window(), options());
         for size in [300, 100, 300, 900, 1] {
             batcher.push(waiting(size), &options);
         }
@@ -439,7 +452,7 @@ mod tests {
         assert_eq!(sizes(batcher.take(&options)), Some(vec![900]), "one that is larger goes alone");
         batcher.push(waiting(400), &options);
         assert_eq!(sizes(batcher.take(&options)), None, "three are on their way");
-        batcher.landed(None, &options);
+        batcher.landed(400, None, &options);
         assert_eq!(sizes(batcher.take(&options)), Some(vec![1]), "order is kept");
     }
 }

@@ -16,8 +16,10 @@ use super::BrokerOptions;
 #[derive(Debug, Default)]
 pub(super) struct Window {
     in_flight: usize,
-    /// The limit is lower than `entries_in_flight` by this many entries, but at least 1.
-    withheld: usize,
+    /// The large ones among them. Only they show what the disks can take.
+    large: usize,
+    /// The limit of large entries, less 1. It begins low, because nothing is known of the disks.
+    earned: usize,
 }
 
 impl Window {
@@ -26,29 +28,30 @@ impl Window {
     }
 
     pub(super) fn is_full(&self, options: &BrokerOptions) -> bool {
-        self.in_flight + self.withheld >= options.settings.entries_in_flight as usize
+        self.large > self.earned || self.in_flight >= options.settings.entries_in_flight as usize
     }
 
-    pub(super) fn sent(&mut self) {
+    pub(super) fn sent(&mut self, is_large: bool) {
         self.in_flight += 1;
+        self.large += usize::from(is_large);
     }
 
-    /// Frees the slot of an entry that was never proposed.
-    pub(super) fn refused(&mut self) {
-        self.in_flight -= 1;
-    }
-
-    /// Frees the slot of an entry whose outcome arrived after `took`. A fast entry raises the limit
-    /// only if the window was full: light load does not show what the disks can take.
-    pub(super) fn completed(&mut self, took: Duration, options: &BrokerOptions) {
-        if took > options.commit_target && !mutants::planted!("window-never-shrinks") {
+    /// Frees the slot of an entry whose outcome arrived after `took`, or that was never proposed. A
+    /// fast entry raises the limit only if it was reached: light load shows nothing.
+    pub(super) fn landed(
+        &mut self,
+        is_large: bool,
+        took: Option<Duration>,
+        options: &BrokerOptions,
+    ) {
+        if took > Some(options.commit_target) && !mutants::planted!("window-never-shrinks") {
             mark!("window-shrunk");
-            self.withheld = (self.withheld + 1)
-                .min(options.settings.entries_in_flight.saturating_sub(1) as usize);
-        } else if self.is_full(options) {
-            self.withheld = self.withheld.saturating_sub(1);
+            self.earned = self.earned.saturating_sub(1);
+        } else if took.is_some() && is_large && self.large > self.earned {
+            self.earned += 1;
         }
         self.in_flight -= 1;
+        self.large -= usize::from(is_large);
     }
 }
 
@@ -63,18 +66,26 @@ mod tests {
     /// Fills the window, completes every entry after `took`, and returns how many there were.
     fn round(window: &mut Window, took: Duration) -> usize {
         while !window.is_full(&limits()) {
-            window.sent();
+            window.sent(true);
         }
         let sent = window.in_flight;
-        (0..sent).for_each(|_| window.completed(took, &limits()));
+        (0..sent).for_each(|_| window.landed(true, Some(took), &limits()));
         sent
     }
 
     #[test]
-    fn slow_commits_shrink_the_window_to_one_entry_and_fast_ones_open_it_again() {
+    fn fast_commits_open_the_window_from_one_entry_and_slow_ones_shrink_it_again() {
         let mut window = Window::default();
-        let times = [SLOW, SLOW, FAST, FAST, FAST, FAST, FAST];
-        assert_eq!(times.map(|took| round(&mut window, took)), [4, 1, 1, 2, 3, 4, 4]);
+        let times = [FAST, FAST, FAST, FAST, SLOW, SLOW, FAST, FAST];
+        assert_eq!(times.map(|took| round(&mut window, took)), [1, 2, 3, 4, 4, 1, 1, 2]);
+    }
+
+    #[test]
+    fn small_entries_do_not_open_the_window_for_a_burst() {
+        let mut window = Window::default();
+        (0..4).for_each(|_| window.sent(false));
+        (0..4).for_each(|_| window.landed(false, Some(FAST), &limits()));
+        assert_eq!(round(&mut window, FAST), 1);
     }
 
     #[test]
@@ -82,8 +93,8 @@ mod tests {
         let mut window = Window::default();
         round(&mut window, SLOW);
         for _ in 0..10 {
-            window.sent();
-            window.completed(FAST, &limits());
+            window.sent(true);
+            window.landed(true, Some(FAST), &limits());
         }
         assert_eq!(round(&mut window, FAST), 2);
     }

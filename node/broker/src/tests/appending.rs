@@ -42,19 +42,23 @@ async fn the_stalled_disk_catches_an_ack_before_the_commit() {
     assert!(is_acknowledged_before_the_disk_has_it().await);
 }
 
-/// Saturates a disk of 256 KiB/s. Returns the longest time that a vote would wait for the journal
-/// after the first entries have shown how slow the disk is.
-async fn journal_delay_on_a_saturated_disk() -> Duration {
+/// Saturates a disk of 256 KiB/s, and returns the longest time that a vote would wait for the
+/// journal. If the disk `was_fast`, the first entries do not count: they show that it has changed.
+async fn journal_delay_on_a_saturated_disk(was_fast: bool) -> Duration {
     let options = limits_with(BrokerSection {
         entry_bytes: Size::kib(16),
         entries_in_flight: 32,
         ..settings()
     });
     let fixture = BrokerFixture::with(options, &[]).await;
-    fixture.disk.throttle(256 << 10);
     let append = |_| fixture.broker.append(to(0, sized(1, 10_000, None))).expect("taken");
+    let window = if was_fast { 32 } else { 0 };
+    for _ in 0..window {
+        join_all((0..64).map(append)).await;
+    }
+    fixture.disk.throttle(256 << 10);
     let mut outcomes: Vec<_> = (0..90).map(append).collect();
-    let later = outcomes.split_off(32);
+    let later = outcomes.split_off(window);
     assert!(join_all(outcomes).await.iter().all(Result::is_ok));
     let mut longest = Duration::ZERO;
     for outcome in later {
@@ -69,14 +73,16 @@ async fn journal_delay_on_a_saturated_disk() -> Duration {
 
 #[tokio::test(start_paused = true)]
 async fn a_saturated_disk_delays_a_vote_by_less_than_an_election_timeout() {
-    let delay = journal_delay_on_a_saturated_disk().await;
-    assert!(delay < ConsensusOptions::default().settings.election_max, "{delay:?}");
+    for was_fast in [false, true] {
+        let delay = journal_delay_on_a_saturated_disk(was_fast).await;
+        assert!(delay < ConsensusOptions::default().settings.election_max, "{was_fast}: {delay:?}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_window_that_ignores_a_saturated_disk_is_caught() {
     let _planted = mutants::plant("window-never-shrinks");
-    let delay = journal_delay_on_a_saturated_disk().await;
+    let delay = journal_delay_on_a_saturated_disk(true).await;
     assert!(delay > ConsensusOptions::default().settings.election_max, "{delay:?}");
 }
 
