@@ -164,6 +164,9 @@ impl BrokerCore {
 
     /// See [`ClusterAdmin::until_followed`](super::admin::ClusterAdmin::until_followed).
     pub(super) async fn until_followed(&self, deadline: Instant) -> bool {
+        for shard in self.consensus.shards() {
+            shard.until_failed_over(deadline).await;
+        }
         let alone = |shard: Shard| {
             let now = shard.leadership();
             now.ready && !now.followed

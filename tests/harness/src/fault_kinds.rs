@@ -76,7 +76,7 @@ pub(crate) fn of(plan: &Plan) -> BTreeSet<FaultKind> {
         Profile::KafkaTopicAnew => &[Cut, Moves],
         Profile::GroupMoved => &[Down, Retention],
         Profile::GroupChaos => &[Members, Down, Cut, DiskFails, DiskSlow],
-        Profile::Compaction => &[Down, Cut, DiskSlow],
+        Profile::Compaction | Profile::Failover => &[Down, Cut, DiskSlow],
         Profile::DiskFull => &[DiskFull],
         Profile::Rot => &[Down, RecordsRot, CheckpointRots],
         Profile::References => &[Down, RecordsRot, Retention],

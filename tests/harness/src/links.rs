@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use turmoil::Sim;
 
+use crate::net::refusals::Refusals;
+
 /// Identifies an active fault.
 pub(crate) type Cause = u64;
 
@@ -27,6 +29,7 @@ pub(crate) struct Links {
     wrongs: BTreeMap<(String, String), BTreeMap<Cause, Wrong>>,
     /// The maximum latency of a healthy link.
     longest_latency: Duration,
+    refusals: Refusals,
 }
 
 /// The effective network rules for one link.
@@ -39,8 +42,8 @@ struct LinkRules {
 }
 
 impl Links {
-    pub(crate) fn new(longest_latency: Duration) -> Self {
-        Self { wrongs: BTreeMap::new(), longest_latency }
+    pub(crate) fn new(longest_latency: Duration, refusals: Refusals) -> Self {
+        Self { wrongs: BTreeMap::new(), longest_latency, refusals }
     }
 
     /// Starts a fault on the direction `from` one host `to` another.
@@ -95,6 +98,7 @@ impl Links {
 
     fn apply(&self, sim: &Sim<'static>, from: &str, to: &str, before: LinkRules) {
         let now = self.rules(from, to);
+        self.refusals.set_silent(from, to, now.lost || now.lost_back || now.held);
         if before.held && !now.held {
             sim.release(from, to);
         }
@@ -132,7 +136,7 @@ mod tests {
     #[test]
     fn a_link_is_whole_only_when_no_fault_breaks_it_any_more() {
         let sim = two_hosts();
-        let mut links = Links::new(Duration::from_millis(5));
+        let mut links = Links::new(Duration::from_millis(5), Refusals::default());
         links.begin(&sim, "a", "b", 1, Wrong::Lost);
         links.begin(&sim, "a", "b", 2, Wrong::Lost);
         links.begin(&sim, "b", "a", 2, Wrong::Held);
@@ -146,7 +150,7 @@ mod tests {
     #[test]
     fn what_is_held_waits_on_when_a_cut_is_over() {
         let sim = two_hosts();
-        let mut links = Links::new(Duration::from_millis(5));
+        let mut links = Links::new(Duration::from_millis(5), Refusals::default());
         links.begin(&sim, "a", "b", 1, Wrong::Held);
         links.begin(&sim, "b", "a", 2, Wrong::Lost);
         assert!(!links.rules("a", "b").held);

@@ -53,6 +53,7 @@ fn run(plan: &Plan) -> Result<Outcome, String> {
 fn must_reach(scenario: Profile) -> &'static [&'static str] {
     match scenario {
         Profile::JournalRot => &["entries-fetched"],
+        Profile::Failover => &["dead-leader-noticed"],
         Profile::Rot => &["repair-from-peer"],
         Profile::GroupAskedAgain => &["call-asked-again"],
         Profile::KafkaAssignors => &[ASSIGNED_BY_A_MEMBER],

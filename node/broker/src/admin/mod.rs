@@ -311,6 +311,7 @@ pub trait ClusterAdmin: Send + Sync + Debug + 'static {
 
     /// Waits until a quorum follows every shard that this node leads; until then, its view of the
     /// leaders may be stale. Returns `false` if the deadline passes first.
+    /// Also waits a moment for the successors of leaders that have just disconnected.
     async fn until_followed(&self, deadline: Instant) -> bool;
 
     /// Returns whether a majority of the nodes, this one included, has been in contact recently.

@@ -56,16 +56,17 @@ impl AppendServer {
             tokio::select! {
                 frame = inbound.message() => match frame {
                     Ok(Some(frame)) => self.handle(frame, &mut streams, &mut tasks),
-                    Ok(None) | Err(_) => return,
+                    Ok(None) | Err(_) => break,
                 },
                 Some(finished) = tasks.join_next(), if !tasks.is_empty() => {
                     if let Ok(stream) = finished {
                         streams.remove(&stream);
                     }
                 }
-                () = self.answers.closed() => return,
+                () = self.answers.closed() => break,
             }
         }
+        self.host.disconnected(self.from);
     }
 
     fn handle(

@@ -204,7 +204,7 @@ pub(super) fn unreachable(node: NodeId, reason: impl Display) -> PeerError {
 pub(super) struct Link {
     pub(super) node: NodeId,
     pub(super) address: String,
-    dial: Arc<dyn Dial>,
+    pub(super) dial: Arc<dyn Dial>,
     pub(super) shared: Arc<Shared>,
     bulk: OnceLock<Result<Channel, PeerError>>,
     control: OnceLock<Result<Channel, PeerError>>,

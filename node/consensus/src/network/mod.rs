@@ -49,6 +49,7 @@ mod error;
 mod fuzz;
 mod heartbeat;
 mod joining;
+mod leader_probe;
 mod link;
 mod links;
 mod mux;
@@ -71,6 +72,7 @@ pub mod wire;
 pub use client::{ShardNetwork, ShardNetworkFactory};
 pub use disk_space::{DiskSpace, DiskSpaceOptions, SpaceLevel};
 pub use error::{PeerError, PullError, RequestRefused};
+pub use leader_probe::RefusedFollower;
 pub use link::FROM as FROM_HEADER;
 use link::Shared;
 use links::Links;
@@ -172,6 +174,12 @@ pub trait PeerHandler: Send + Sync + 'static {
     /// Reports that a follower lacks the entry at index `lacks`, although it had acknowledged all
     /// entries up to `acked` under the same leadership.
     fn log_reverted(&self, _shard: ShardId, _follower: ReplicaId, _acked: u64, _lacks: u64) {}
+    /// Reports that the connection on which a node sent its entries has ended. Must not block.
+    fn disconnected(&self, _node: NodeId) {}
+    /// Connects to a node. Returns the local followers of its leaders if that is refused (S32).
+    async fn probe_leader(&self, _node: NodeId) -> Vec<RefusedFollower> {
+        Vec::new()
+    }
     /// Returns this node's response to a hello request from `caller`.
     fn identity(&self, caller: NodeId) -> HelloAnswer;
     /// Accepts the cluster id and initial features that the bootstrap node offers, and persists

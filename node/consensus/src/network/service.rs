@@ -27,8 +27,8 @@ use super::raft_rpc::RaftRpc;
 use super::throttle::{PullPace, Throttle};
 use super::wire::{self, Malformed, Route};
 use super::{
-    PeerHandler, entries, heartbeat, joining, node_report, outcome, positions, pull_source,
-    replica_status,
+    PeerHandler, entries, heartbeat, joining, leader_probe, node_report, outcome, positions,
+    pull_source, replica_status,
 };
 use crate::raft::membership::decode_stored_membership;
 use crate::raft::proposal::ProposeError;
@@ -255,6 +255,15 @@ impl Peer for PeerService {
         let request = wire::transfer_from(request).map_err(malformed)?;
         let answer = raft.transfer_leader(request).await.map_err(stopped)?;
         Ok(Response::new(wire::transfer_response_to(&answer)))
+    }
+
+    async fn probe_leader(
+        &self,
+        request: Request<peer::ProbeLeaderRequest>,
+    ) -> Rpc<peer::ProbeLeaderResponse> {
+        let (_, request) = self.admit_member(request)?;
+        let followers = self.host.probe_leader(NodeId(request.node)).await;
+        Ok(Response::new(leader_probe::response_to(&followers)))
     }
 
     async fn install_manifest(

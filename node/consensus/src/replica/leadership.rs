@@ -5,6 +5,7 @@
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
+use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
 
 use super::shard::Shard;
@@ -58,6 +59,9 @@ fn set(shard: &Shard, now: Leadership) {
     });
     if now.leader.is_some() && (before.leader, before.term) != (now.leader, now.term) {
         shard.core.leader_changes.one();
+    }
+    if now.ready && !before.ready {
+        mark!("leader-elected");
     }
     if changed {
         tracing::info!(

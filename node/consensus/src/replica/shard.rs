@@ -13,6 +13,7 @@ use openraft::errors::{
     ClientWriteError, ForwardReason, ForwardToLeader, LinearizableReadError, RaftError,
 };
 use openraft::raft::ClientWriteResponse;
+use parking_lot::Mutex;
 use tokio::sync::{RwLock, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 use waymark_node_base::coverage_marks::mark;
@@ -63,6 +64,8 @@ pub(crate) struct ReplicaCore {
     /// follow the one that the new leader must have (S13).
     pub(crate) gate: RwLock<()>,
     pub(crate) transfer_patience: Duration,
+    /// The last leader whose connection ended, and until when its successor is awaited (S32).
+    pub(crate) disconnected_leader: Mutex<Option<(NodeId, Instant)>>,
     /// Leader changes that this replica has observed.
     pub(crate) leader_changes: Counter,
 }
@@ -81,6 +84,7 @@ impl Shard {
             followed: watch::Sender::new(true),
             gate: RwLock::new(()),
             transfer_patience,
+            disconnected_leader: Mutex::new(None),
             leader_changes: Counter::default(),
         };
         Self { core: Arc::new(core) }
@@ -108,6 +112,16 @@ impl Shard {
     #[must_use]
     pub fn watch_leadership(&self) -> watch::Receiver<Leadership> {
         self.core.leadership.subscribe()
+    }
+
+    /// Waits a moment for the successor of a leader whose connection has just ended, so that a
+    /// client which has noticed the same is not sent back to it.
+    pub async fn until_failed_over(&self, deadline: Instant) {
+        let lost = *self.core.disconnected_leader.lock();
+        let Some((node, until)) = lost.filter(|(_, until)| Instant::now() < *until) else { return };
+        let mut leadership = self.watch_leadership();
+        let replaced = leadership.wait_for(|now| now.leader.is_some_and(|leader| leader != node));
+        let _may_be_alive = timeout_at(until.min(deadline), replaced).await;
     }
 
     /// Reads the applied state. `look` must be quick and must not block, because it holds up apply.

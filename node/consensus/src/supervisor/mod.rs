@@ -4,6 +4,7 @@
 mod assignments;
 pub(crate) mod disk_monitor;
 mod dropped_replicas;
+mod failover;
 pub(crate) mod heartbeat_timer;
 pub(crate) mod journal_reclaimer;
 pub(crate) mod leader_balancer;

@@ -15,11 +15,12 @@ use waymark_node_state::transactions::TransactionalId;
 use waymark_node_storage::shard_store::StoreError;
 use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ShardId, TopicPartition};
 
+use super::failover;
 use crate::bootstrap::upgrade;
 use crate::network::{
     EntriesRequest, EntriesResponse, EraseRequest, HeartbeatInfo, HelloAnswer, NodeReport,
-    OffsetStatus, PeerHandler, PullHeld, RaftRpc, ReplicaStatus, ReplicaStatusRequest,
-    RequestRefused, SegmentFiles, SpaceLevel, StatusRequest,
+    OffsetStatus, PeerHandler, PullHeld, RaftRpc, RefusedFollower, ReplicaStatus,
+    ReplicaStatusRequest, RequestRefused, SegmentFiles, SpaceLevel, StatusRequest,
 };
 use crate::node::context::NodeContext;
 use crate::node::replicas::Replicas;
@@ -91,6 +92,19 @@ impl PeerHandler for NodePeerHandler {
         if !mutants::planted!("reverted-runs-on") {
             lost_disk::replace_reverted(&self.0, shard, follower);
         }
+    }
+
+    fn disconnected(&self, node: NodeId) {
+        let context = Arc::clone(&self.0);
+        // Bounded: a node has one such connection at a time, and pauses before the next.
+        tokio::spawn(async move {
+            let replacing = failover::replace_if_dead(&context, node);
+            context.shutdown.stopping.run_until_cancelled(replacing).await;
+        });
+    }
+
+    async fn probe_leader(&self, node: NodeId) -> Vec<RefusedFollower> {
+        failover::probe(&self.0, node).await
     }
 
     fn identity(&self, caller: NodeId) -> HelloAnswer {

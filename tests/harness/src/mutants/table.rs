@@ -122,6 +122,9 @@ pub const TABLE: &[Mutant] = &[
         Says("no node has repaired its segment"),
         1,
     ),
+    mutant("dead-leader-awaited", "G7", Profile::Failover, Says("has no successor"), 1),
+    mutant("one-refusal-deposes", "G7", Profile::Failover, Says("was taken for dead"), 1),
+    mutant("reset-counts-as-refusal", "G7", Profile::Failover, Says("was taken for dead"), 1),
     mutant("kafka-cut-off-node-keeps-clients", "G7", Profile::KafkaCutOff, STALLS, 1),
     mutant("kafka-cut-off-node-lists-itself", "G7", Profile::KafkaCutOff, STALLS, 1),
     mutant(

@@ -2,24 +2,30 @@
 //! injects link faults, and the relay injects faults of single calls.
 
 pub mod call_faults;
+pub(crate) mod refusals;
 mod relay;
 mod repeats;
 
-use std::io;
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
 
 use futures::Stream;
 use futures::stream::try_unfold;
 use tokio::io::duplex;
+use tokio::time::sleep;
 use turmoil::net::{TcpListener, TcpStream};
 use waymark_proto::transport::{BoxedIo, Connecting, Dial, Purpose};
 
 use self::call_faults::CallFaults;
+use self::refusals::Refusals;
 use self::relay::Relay;
 
 /// Buffer size between a connection and its relay.
 const PIPE: usize = 1 << 20;
+/// The time after which a connection is refused.
+const ROUND_TRIP: Duration = Duration::from_millis(4);
 
 /// Dials `host:port` on the simulated network; a host is named as the cluster names it.
 #[derive(Debug, Clone)]
@@ -30,11 +36,16 @@ pub struct SimDial {
     purpose: Purpose,
     /// The call faults to inject. With `None`, connections have no relay.
     calls: Option<CallFaults>,
+    refusals: Refusals,
 }
 
 impl SimDial {
     pub(crate) fn new(from: &str, purpose: Purpose, calls: Option<CallFaults>) -> Self {
-        Self { from: from.to_owned(), purpose, calls }
+        Self { from: from.to_owned(), purpose, calls, refusals: Refusals::default() }
+    }
+
+    pub(crate) fn with_refusals(self, refusals: Refusals) -> Self {
+        Self { refusals, ..self }
     }
 }
 
@@ -43,9 +54,15 @@ impl Dial for SimDial {
         let address = address.to_owned();
         let (host, _) = address.rsplit_once(':').unwrap_or_default();
         let relay = self.calls.clone().map(|calls| Relay::new(calls, &self.from, host));
-        let purpose = self.purpose;
+        let (purpose, is_refused) = (self.purpose, self.refusals.is_refused(&self.from, host));
         Box::pin(async move {
-            let stream = TcpStream::connect(address.as_str()).await?;
+            if is_refused {
+                sleep(ROUND_TRIP).await;
+                return Err(ErrorKind::ConnectionRefused.into());
+            }
+            let connected = TcpStream::connect(address.as_str()).await;
+            let stream =
+                connected.map_err(|why| io::Error::new(ErrorKind::HostUnreachable, why))?;
             let remote = stream.peer_addr().ok();
             let Some(relay) = relay else { return Ok(BoxedIo::new(stream, remote)) };
             let (near, far) = duplex(PIPE);

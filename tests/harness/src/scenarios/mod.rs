@@ -5,6 +5,7 @@ mod compaction;
 pub(crate) mod disk_full;
 pub(crate) mod disk_replacement;
 mod elastic;
+mod failover;
 pub(crate) mod faults;
 pub(crate) mod file_damage;
 pub(crate) mod interrupted_catch_up;
@@ -69,6 +70,7 @@ pub(crate) fn pace(profile: Profile) -> Pace {
         | Profile::KafkaTopicAnew
         | Profile::KafkaIdleProducer
         | Profile::FileDamage
+        | Profile::Failover
         | Profile::Compaction
         | Profile::Transactions
         | Profile::Revocation
@@ -122,6 +124,7 @@ pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Bro
         Profile::CatalogCut => stale_catalog::run(sim),
         Profile::TopicChurn => topic_churn::run(sim),
         Profile::LeaderReplaced => replaced_leaders::run(sim),
+        Profile::Failover => failover::run(sim),
         Profile::LateCommit => late_commits::run(sim),
         Profile::LateRetry => late_retries::run(sim),
         Profile::RareFields => rare_fields::run(sim),

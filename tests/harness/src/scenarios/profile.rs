@@ -73,6 +73,9 @@ named_enum! {
         /// A leader is cut off from its peers, or frozen, for longer than the allowed reader delay,
         /// and does not learn of its successor.
         LeaderReplaced = "leader-replaced",
+        /// Living leaders are behind a firewall, a flapping link or a slow disk. Then leaders are
+        /// killed.
+        Failover = "failover",
         /// As in `Chaos`, while half of the clients speak Kafka's protocol.
         KafkaClients = "kafka-clients",
         /// Group members use gRPC and both of Kafka's protocols. They join and leave gracefully, or

@@ -63,7 +63,7 @@ impl SimCluster {
     pub fn start(&self, start: NodeStart) -> NodeLife {
         let machine = Arc::clone(self.machine(start.node));
         let config = settings::of(&start, self.seed, self.needs);
-        let dial = self.dial(&host(start.node), Purpose::Peer);
+        let dial = self.dial(&host(start.node), Purpose::Peer).with_refusals(self.refusals.clone());
         let kafka_ports = &[KAFKA_PORT, SASL_PORT][..config.all_kafka_listeners().len()];
         // Do this before the future runs, or the node would still appear to have just stopped.
         let mut disk = machine.begin_life();

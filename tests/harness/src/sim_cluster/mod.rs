@@ -44,6 +44,7 @@ use crate::checkers::ack_checker::DurabilityClaims;
 use crate::log_client::{Clients, LogClient};
 use crate::net::SimDial;
 use crate::net::call_faults::CallFaults;
+use crate::net::refusals::Refusals;
 use crate::node_start::host;
 
 /// Where a node listens on its simulated host.
@@ -85,6 +86,7 @@ pub struct SimCluster {
     machines: Vec<Arc<SimMachine>>,
     /// The call faults to inject. With `None`, connections have no relay.
     calls: Option<CallFaults>,
+    pub(crate) refusals: Refusals,
     acks: DurabilityClaims,
     kafka_clients: KafkaClients,
     catalog: Mutex<topology::NewestCatalog>,

@@ -128,9 +128,10 @@ impl SimHosts {
     }
 
     /// Crashes a node's process. All its writes survive, synced or not, and its peers see their
-    /// connections close.
+    /// connections close and new ones refused.
     pub fn crash(&mut self, node: u32) {
         self.cluster.power_off(node);
+        self.cluster.refusals.set_dead(host(node), true);
         self.sim.crash(host(node));
     }
 
@@ -176,6 +177,7 @@ impl SimHosts {
             }
         }
         for node in nodes {
+            self.cluster.refusals.set_dead(host(*node), false);
             self.sim.bounce(host(*node));
         }
     }

@@ -134,12 +134,12 @@ impl SimHosts {
         Self {
             sim,
             members: MembershipChecker::new(&cluster),
+            links: Links::new(longest_latency, cluster.refusals.clone()),
             cluster,
             nodes,
             clients: vec![CLIENTS.to_owned()],
             newcomers,
             random,
-            links: Links::new(longest_latency),
             causes: 0,
             broken: BTreeMap::new(),
             without_power: BTreeMap::new(),
