@@ -1,7 +1,7 @@
 // The frame around all pages: the login, the sidebar, the header, and the page that the URL names.
 
 import { render } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
 import { asApiError, get, post } from './api.js';
 import { Button, Empty, Pending, name } from './components/basics.js';
 import { Finder } from './components/finder.js';
@@ -9,7 +9,7 @@ import { clock, duration, visible } from './format.js';
 import { html } from './html.js';
 import { Login } from './pages/login.js';
 import { freshness, usePoll } from './poll.js';
-import { href, useRoute } from './router.js';
+import { href, route, useRoute } from './router.js';
 import { closeDialog, openDialog, site, updateSite, useSite } from './site.js';
 
 /** @type {[string, string, string][]} The page, its name and its icon. */
@@ -42,6 +42,8 @@ function CurrentPage({ page, subject }) {
   const [loaded, setLoaded] = useState(/** @type {View} */ (null));
   useEffect(() => {
     closeDialog();
+  }, []);
+  useLayoutEffect(() => {
     const failed = (/** @type {unknown} */ error) => html`<${Pending} error=${asApiError(error)} />`;
     PAGES[page][1]().then((module) => ({ view: module.default }), (error) => ({ view: () => failed(error) })).then(setLoaded);
   }, []);
@@ -127,6 +129,9 @@ addEventListener('keydown', (event) => {
   event.preventDefault();
   if (!site.dialog) openFinder();
 });
+
+// The first page loads while the server is asked who is logged in. `CurrentPage` shows a failure.
+if (Object.hasOwn(PAGES, route().page)) PAGES[route().page][1]().catch(() => null);
 
 const root = document.body.appendChild(document.createElement('div'));
 root.className = 'app';

@@ -1,7 +1,7 @@
 // Keeps an answer of the server fresh while a page shows it. If the cluster stops answering, the
 // old values stay, and the header tells their age.
 
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
 import { asApiError, get, query } from './api.js';
 import { useSite } from './site.js';
 
@@ -24,7 +24,8 @@ export const freshness = { updated: 0, /** @type {Map<symbol, number>} */ stale:
 export function usePoll(route, params = {}, interval = INTERVAL_MS) {
   const { paused, changes } = useSite();
   const [state, setState] = useState({ route, data: null, time: 0, error: /** @type {Polled<any>['error']} */ (null) });
-  useEffect(() => {
+  // `useEffect` would ask only after the next frame.
+  useLayoutEffect(() => {
     if (!route) return undefined;
     const [abort, id] = [new AbortController(), Symbol()];
     let [timer, time] = [0, state.time];

@@ -90,8 +90,9 @@ impl TopicService for Api {
         let named = self.each_named(request.topics).await.map_err(whole_call)?;
         let ids: Vec<TopicId> = named.iter().flatten().map(|topic| topic.id).collect();
         let statuses = self.admin().statuses(&ids, call.deadline).await;
+        let locate = self.admin().locator();
         let described = named.into_iter().map(|topic| match topic {
-            Ok(topic) => self.described(&topic, &statuses),
+            Ok(topic) => Self::described(&topic, locate(topic.id), &statuses),
             Err((given, failure)) => v1::TopicDescription {
                 name: given.name,
                 topic_id: given.topic_id,
@@ -210,8 +211,11 @@ impl TopicService for Api {
 }
 
 impl Api {
-    fn described(&self, topic: &Topic, statuses: &PartitionStatuses) -> v1::TopicDescription {
-        let locations = self.admin().locations(topic.id);
+    fn described(
+        topic: &Topic,
+        locations: Vec<PartitionLocation>,
+        statuses: &PartitionStatuses,
+    ) -> v1::TopicDescription {
         let partitions =
             locations.into_iter().map(|location| placed(topic, location, statuses)).collect();
         let v1::TopicRef { name, topic_id } = topic_ref(topic);

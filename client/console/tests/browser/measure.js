@@ -10,12 +10,13 @@ const PAUSE_MS = Number(process.env.WAYMARK_PAUSE_MS ?? 65000);
 const VIEWS = {
   overview: ['overview', '.map'],
   topics: ['topics', 'tbody a'],
-  'topics by size': ['topics?sort=-size_bytes', 'tbody a'],
+  'topics by size': ['topics?sort=-bytes', 'tbody a'],
   messages: [`topic?name=${topic}`, 'tbody a'],
   partitions: [`topic?name=${topic}&tab=partitions`, 'tbody td'],
   "a topic's groups": [`topic?name=${topic}&tab=groups`, 'tbody a'],
   groups: ['groups', 'tbody a'],
   group: [`group?name=${group}`, 'tbody td'],
+  transactions: ['transactions', '.empty'],
   nodes: ['nodes', '.map'],
   users: ['access', '.empty'],
 };
@@ -25,6 +26,8 @@ const browser = await chromium.launch({ executablePath, args: ['--disable-backgr
 /** Opens a view with an empty browser cache. @param {string} address @param {string} shown */
 async function measure(address, shown) {
   const tab = await browser.newPage({ viewport: { width: 1440, height: 900 } });
+  // The start of the tab's own processes takes both cores, and is no part of the page.
+  await sleep(1000);
   await tab.goto(`${url}#/${address}`, { waitUntil: 'commit' });
   const ms = await (await tab.waitForFunction((selector) => document.querySelector(`main ${selector}`) && performance.now(), shown)).jsonValue();
   await sleep(1000);

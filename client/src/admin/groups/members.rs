@@ -3,10 +3,13 @@
 use waymark_proto::v1 as wire;
 
 use super::model::description;
-use super::{GroupDescription, GroupFilter, GroupListing, GroupListings, PAGE, service, some};
+use super::{GroupDescription, GroupFilter, GroupListing, GroupListings, service, some};
 use crate::admin::{Admin, only};
 use crate::error::Result;
 use crate::server_error::check;
+
+/// The largest page. Every node goes through all its groups for each page.
+const LISTED_GROUPS: i32 = 10_000;
 
 /// The members to expel.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -42,7 +45,7 @@ impl Admin {
         let mut all = GroupListings::default();
         let mut token = String::new();
         loop {
-            let request = &filter.page(PAGE, token);
+            let request = &filter.page(LISTED_GROUPS, token);
             let page = self
                 .call("listing groups", |link, timeout| async move {
                     let call = link.call(request.clone(), timeout);

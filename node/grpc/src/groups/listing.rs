@@ -35,15 +35,17 @@ impl Api {
         });
         let states = states.collect::<Result<BTreeSet<i32>, Failure>>()?;
         let wanted = |group: &v1::GroupSummary| {
-            *group.group_id > *after
-                && pattern.is_match(&group.group_id)
+            pattern.is_match(&group.group_id)
                 && (states.is_empty() || states.contains(&group.state))
         };
         // A node that does not know the ACLs yet must not answer with an empty list.
         self.guard.may(Operation::Describe, Resource::CLUSTER)?;
-        let own = self.groups().led();
-        let own = own.iter().map(|group| summary(group, self.node_view(group)));
-        let mut groups: Vec<v1::GroupSummary> = own.filter(wanted).collect();
+        let mut own = self.groups().led();
+        own.retain(|it| it.group > after);
+        let this_node = own.first().and_then(|group| self.node_view(group));
+        let own = own.iter().map(|group| summary(group, this_node.clone()));
+        // One more shows that the list goes on.
+        let mut groups: Vec<v1::GroupSummary> = own.filter(wanted).take(size + 1).collect();
         let (mut silent_nodes, mut others_go_on) = (Vec::new(), false);
         if call.may_hop() {
             let others = ask_every_node(self, call, request.clone(), |channel, part| async move {
