@@ -79,6 +79,9 @@ load() {
     bench throughput --inflight 8192 --secs 10 | say "8 Ki in flight"
     for _ in 1 2 3; do bench latency --secs 8 | say; done
     for _ in 1 2 3; do bench rate --rate 20000 --linger 5ms --secs 12 | say "20k/s"; done
+    for rate in 1000 1000 1000 20000 20000 20000; do
+        bench rate --end-to-end --rate $rate --linger 0ms --secs 5 | say "$rate/s to a reader"
+    done
     for _ in 1 2 3; do bench read --secs 20 | say; done
     for _ in 1 2 3; do bench commit --secs 10 | say; done
     grep -h 'leader=None' "$folder"/*.log | wc -l | say "changes of leadership since the start:"

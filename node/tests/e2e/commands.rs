@@ -97,3 +97,13 @@ async fn the_demonstration_keeps_every_promise_and_counts() {
     assert!(group["records"].as_u64() > Some(1_000), "{report}");
     assert_eq!(group["explained"], true, "{report}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_benchmark_times_records_until_a_reader_has_them() {
+    let cluster = Cluster::start("").await;
+    let line = cluster.run("bench rate --end-to-end --rate 100 --secs 2 --partitions 2");
+    let result: Value = serde_json::from_str(&line).unwrap();
+    let [read, acked] = ["read", "acked"].map(|key| result[key].as_u64().unwrap());
+    assert!((1..acked).contains(&read), "the warm-up does not count: {line}");
+    assert!(!result["end_to_end_ms"].as_str().unwrap().starts_with("p50 0.00"), "{line}");
+}

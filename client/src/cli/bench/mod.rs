@@ -6,6 +6,7 @@
 
 mod commit;
 mod disk;
+mod end_to_end;
 mod failover;
 mod latency;
 mod rate;

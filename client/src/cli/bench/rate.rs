@@ -8,10 +8,11 @@ use std::time::Duration;
 use clap::Args;
 use tokio::time::Instant;
 
-use super::throughput::Account;
-use super::{Load, LoadArguments, Measured, seconds};
+use super::throughput::{Account, WARM_UP};
+use super::{Load, LoadArguments, Measured, end_to_end, seconds};
 use crate::cli::Context;
 use crate::cli::exit::Failure;
+use crate::producer::Producer;
 
 /// A record that is due within this time is sent immediately.
 const CLOSE: Duration = Duration::from_micros(50);
@@ -29,6 +30,9 @@ pub struct RateArguments {
     /// Maximum time that a batch waits for more records
     #[arg(long, default_value = "5ms", value_parser = humantime::parse_duration)]
     linger: Duration,
+    /// Also measure the time from each send until a waiting consumer has the record
+    #[arg(long)]
+    end_to_end: bool,
 }
 
 pub(super) async fn run(
@@ -36,8 +40,25 @@ pub(super) async fn run(
     context: &Context<'_>,
 ) -> Result<Measured, Failure> {
     let (load, producer) = Load::with_producer(&arguments.load, arguments.linger, context).await?;
+    if !arguments.end_to_end {
+        return send(&arguments, &load, &producer, Instant::now()).await;
+    }
+    let consumer = end_to_end::consumer(&load, context).await?;
+    let (start, counted) = (Instant::now(), WARM_UP..WARM_UP + seconds(arguments.secs));
+    let (sent, read) = tokio::try_join!(
+        send(&arguments, &load, &producer, start),
+        end_to_end::read(&consumer, start, counted)
+    )?;
+    Ok(sent.into_iter().chain(read).collect())
+}
+
+async fn send(
+    arguments: &RateArguments,
+    load: &Load,
+    producer: &Producer,
+    start: Instant,
+) -> Result<Measured, Failure> {
     let counted = seconds(arguments.secs);
-    let start = Instant::now();
     let account = Account::new(start, counted);
     for turn in 0_u64.. {
         let due = start + after(turn, arguments.rate);
@@ -49,7 +70,9 @@ pub(super) async fn run(
         }
         let reported = Arc::clone(&account);
         let callback = move |verdict: Result<_, crate::Error>| reported.verdict(due, &verdict);
-        if let Err(error) = producer.send_with_callback(load.record(turn), callback).await {
+        let record = load.record(turn);
+        let record = if arguments.end_to_end { record.key(end_to_end::key(start)) } else { record };
+        if let Err(error) = producer.send_with_callback(record, callback).await {
             account.verdict::<()>(due, &Err(error));
         }
     }
