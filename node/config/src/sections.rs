@@ -134,8 +134,9 @@ section! {
         /// Size at which a partition's committed batches are written to its segment. The batches
         /// are already safe in the journal. A larger value means fewer writes.
         segment_write_bytes: Size = Size::kib(256), between(Size::kib(4), Size::mib(64));
-        /// Maximum time that a committed batch waits to be written to its segment. Each partition
-        /// with waiting batches then costs one write.
+        /// Time after which a committed batch is written to its segment. Each partition with
+        /// waiting batches then costs one write, so they wait this long for every 250 of them, at
+        /// most until their checkpoint.
         segment_write_after: Duration = secs(1), between(ms(1), secs(60));
         /// Number of unsynced bytes at which a segment is synced ahead of the checkpoint. The
         /// checkpoint syncs the rest at once, which delays journal syncs: 2 MiB take one or two
@@ -152,9 +153,10 @@ section! {
         /// Maximum committed bytes on this node that wait to be written to segments. At the limit,
         /// the node pauses applying entries.
         pending_bytes: Size = Size::mib(64), between(Size::mib(1), Size::gib(16));
-        /// Number of segment files kept open. A partition whose file is not open costs a sync for
-        /// each write. 0 derives the number from the process's limit of open files: about two
-        /// thirds of it. A number that the limit cannot hold is lowered, with a warning.
+        /// Number of segment files kept open. Any other file is opened for each write, and also
+        /// synced unless `syncfs` reports errors. 0 derives the number from the process's limit of
+        /// open files: about two thirds of it. A number that the limit cannot hold is lowered, with
+        /// a warning.
         open_files: u32 = 0, derived_or_between(16, 1_000_000);
         /// Distance between two entries of a segment's index. A read scans at most this many bytes
         /// to find its offset.
@@ -192,8 +194,8 @@ section! {
         /// an outage, but a slow disk or a busy processor may be mistaken for a dead leader.
         election_min: Duration = ms(500), between(ms(20), secs(60));
         /// Time without a message from the leader before the random election delay begins, and
-        /// upper bound of that delay. With the defaults, a killed leader is replaced in 1.4 to 1.9
-        /// s.
+        /// upper bound of that delay. With the defaults, a silent leader is replaced in 1.4 to 1.9
+        /// s. A leader whose machine refuses connections is replaced at once.
         election_max: Duration = ms(900), between(ms(40), secs(120));
         /// Maximum bytes of entries in one append request. A single entry may exceed the limit.
         append_bytes: Size = Size::mib(1), between(Size::kib(64), Size::mib(16));
@@ -269,8 +271,8 @@ section! {
         /// single batch may exceed the limit.
         entry_bytes: Size = Size::kib(512), between(Size::kib(4), Size::mib(16));
         /// Maximum number of large entries in flight per shard. Small entries are sent one at a
-        /// time, while batches accumulate for the next one. A shard sends fewer entries while they
-        /// take more than half of `consensus.election_min` to commit.
+        /// time, while batches accumulate for the next one. A shard begins with one, and sends more
+        /// while they take less than half of `consensus.election_min` to commit.
         entries_in_flight: u32 = 8, between(1, 1024);
         /// Automatic creation of an unknown topic that a Kafka client asks for, if the client
         /// allows it. A misspelt name creates a topic too.
