@@ -11,6 +11,10 @@ use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::workload::SETTLE;
 
+/// A leader may have sent the end of a joint configuration by the time it dies. Up to so many more
+/// die, until a successor has had to end one.
+const JOINT_ATTEMPTS: usize = 8;
+
 #[derive(Debug, Clone, Copy)]
 enum Interruption {
     LeaderDies,
@@ -28,7 +32,13 @@ pub(in super::super) fn run(sim: &mut SimRun, seed: u64) -> Result<(), Broken> {
         [LeaderDies, SourceDies, TargetDies, CatalogLeaderDies, Cancelled].map(|it| (stage, it))
     });
     let mut chosen = all.skip(usize::from(seed.is_multiple_of(2))).step_by(2);
-    chosen.try_for_each(|(stage, interruption)| interrupt(sim, stage, interruption))
+    chosen.try_for_each(|(stage, interruption)| interrupt(sim, stage, interruption))?;
+    for _ in 0..JOINT_ATTEMPTS {
+        if sim.counters.of("joint-finished") == 0 {
+            interrupt(sim, Joint, LeaderDies)?;
+        }
+    }
+    Ok(())
 }
 
 /// Begins to remove the fullest node, interrupts its first move, and then lets the node stay.
