@@ -90,6 +90,14 @@ impl Plan {
         self.profile == Profile::Swarm && COMPACTED_AT.contains(&(self.seed % COMPACTED_IN))
     }
 
+    /// Returns whether the nodes' clocks begin without skew. With skew, a change of the nodes makes
+    /// the majority's time jump, and the lifetime of tombstones could not be checked.
+    #[must_use]
+    pub fn has_true_clocks(&self) -> bool {
+        self.profile == Profile::Compaction
+            || (self.has_compacted_topic() && self.classes().contains(&FaultClass::NodeChanges))
+    }
+
     /// Returns whether the run is a storm with transactional workers.
     pub(crate) fn has_transactions(&self) -> bool {
         self.profile == Profile::Swarm && TRANSACTIONS_AT.contains(&(self.seed % TRANSACTIONS_IN))

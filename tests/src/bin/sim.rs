@@ -269,10 +269,9 @@ fn simulate(
     let nodes = if keeps_logs { nodes.keeping_logs() } else { nodes };
     let forgets = matches!(plan.profile, Profile::LateRetry | Profile::KafkaIdleProducer);
     let nodes = if forgets { nodes.with_short_memory() } else { nodes };
-    let compacts = plan.profile == Profile::Compaction;
-    let nodes = if compacts { nodes.with_true_clocks() } else { nodes };
+    let nodes = if plan.has_true_clocks() { nodes.with_true_clocks() } else { nodes };
     let refers = matches!(plan.profile, Profile::References | Profile::FileDamage)
-        || (compacts && plan.seed % 2 == 1);
+        || (plan.profile == Profile::Compaction && plan.seed % 2 == 1);
     let nodes = if refers { nodes.with_references() } else { nodes };
     let nodes = if plan.profile == Profile::Revocation { nodes.with_acls() } else { nodes };
     let cluster = Arc::new(nodes.with_kafka_clients(plan.kafka_clients()));
