@@ -23,6 +23,10 @@ use super::observer::ApplyObserver;
 use super::state_digest::{AwaitedState, digest_of};
 use super::types::{BoxError, Entry, Membership, from_raft_log_id};
 
+/// A checkpoint is due after so many entries, however small they are. Each entry of the log takes
+/// about 100 bytes of memory until it is purged.
+pub(crate) const CHECKPOINT_ENTRIES: u64 = 16_384;
+
 /// The applied state and its log position. Only apply and install change it, each in a single
 /// critical section, so a cut always sees state, positions and storage writes that are consistent.
 #[derive(Debug)]
@@ -166,7 +170,7 @@ impl ReplicaState {
             self.store_effects(&applied.effects);
             (applied.reply, applied.effects)
         };
-        self.count(bytes);
+        self.count(id.index, bytes);
         self.notify_applied(id, &effects);
         Ok(reply)
     }
@@ -190,7 +194,10 @@ impl ReplicaState {
         }
     }
 
-    fn count(&self, bytes: u64) {
+    fn count(&self, index: u64, bytes: u64) {
+        if index > 0 && index.is_multiple_of(CHECKPOINT_ENTRIES) {
+            self.checkpoint_due.notify_one();
+        }
         let total = self.applied_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
         if total >= self.checkpoint_at.load(Ordering::Relaxed) {
             self.passed_checkpoint_at.notify_one();

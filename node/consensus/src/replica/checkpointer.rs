@@ -1,6 +1,6 @@
-//! Checkpoints a replica and purges its log below the checkpoint (S6). Triggered by applied bytes,
-//! by time, or when the journal has grown and this replica pins its oldest file. Never touches
-//! files itself.
+//! Checkpoints a replica and purges its log below the checkpoint (S6). Triggered by applied bytes
+//! or entries, by time, or when the journal has grown and this replica pins its oldest file. Never
+//! touches files itself.
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
@@ -14,12 +14,16 @@ use waymark_node_config::ConsensusSection;
 use waymark_proto::ids::ShardId;
 
 use super::shard::Shard;
+use crate::raft::replica_state::CHECKPOINT_ENTRIES;
 use crate::raft::snapshot::CheckpointError;
 
 /// Timeout for announcing a checkpoint to openraft, which normally takes milliseconds. A missed
 /// purge is covered by the next one.
 const ANNOUNCE_PATIENCE: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// `catchup_log_bytes` keeps one entry for so many bytes. Its default would otherwise keep a
+/// million offset commits for each shard, in 100 MB of memory.
+const BYTES_PER_KEPT_ENTRY: u64 = 4 << 10;
 
 /// Why a replica can write no further checkpoint.
 #[derive(Debug, thiserror::Error)]
@@ -53,8 +57,11 @@ impl Marks {
     fn purgeable(&mut self, bytes: u64, pulled: Option<u64>, pins_file: bool) -> Option<u64> {
         let expires = pins_file && !mutants::planted!("idle-log-never-purged");
         let pulled = pulled.filter(|_| !mutants::planted!("log-not-kept-for-pulls"));
+        let newest = self.marks.back()?.index;
+        let kept_entries = CHECKPOINT_ENTRIES.max(self.catchup_log_bytes / BYTES_PER_KEPT_ENTRY);
         let may_go = |mark: &Mark| {
-            let is_beyond = mark.bytes.saturating_add(self.catchup_log_bytes) <= bytes;
+            let is_beyond = mark.bytes.saturating_add(self.catchup_log_bytes) <= bytes
+                || mark.index + kept_entries <= newest;
             let is_expired = expires && mark.at.elapsed() >= self.catchup_log_time;
             (is_beyond || is_expired) && pulled.is_none_or(|pin| mark.index <= pin)
         };
@@ -238,6 +245,19 @@ mod tests {
         assert_eq!(purged_at(550, Some(20)), Some(20));
         assert_eq!(purged_at(550, Some(25)), Some(20));
         assert_eq!(purged_at(550, Some(70)), Some(40));
+    }
+
+    #[test]
+    fn the_margin_keeps_a_bounded_number_of_small_entries() {
+        let purged = |mebibytes: u64, pulled| {
+            let mark = |n| Mark { index: n * 10_000, bytes: n, at: Instant::now() };
+            let (catchup_log_bytes, small) = (mebibytes << 20, (0..=9).map(mark).collect());
+            Marks { catchup_log_bytes, marks: small, ..marks() }.purgeable(9, pulled, false)
+        };
+        assert_eq!(purged(1, None), Some(70_000));
+        assert_eq!(purged(64, None), Some(70_000));
+        assert_eq!(purged(256, None), Some(20_000));
+        assert_eq!(purged(64, Some(15_000)), Some(10_000));
     }
 
     #[test]
