@@ -15,6 +15,10 @@ use bytes::Bytes;
 
 /// Alignment of the offset and length of direct writes, and the size of a journal block.
 pub const BLOCK: usize = 4096;
+/// A file system holds up the journal's syncs while it frees blocks: 150 ms for 200 MB on ext4.
+pub(crate) const FREED_PER_STEP: u64 = 2 << 20;
+/// The pause after a step of freeing, as a multiple of its time.
+pub(crate) const PAUSE_PER_STEP: u32 = 4;
 
 /// How a file is opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -12,6 +12,7 @@ use tokio_util::task::AbortOnDropHandle;
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
 
+use super::shrinker::Shrinker;
 use super::{DIR, JournalError};
 use crate::disk::{AlignedBuf, Allocation, BLOCK, Disk, DiskFile, OpenMode};
 
@@ -169,6 +170,8 @@ pub(super) struct FilePool {
     preparing: Option<Preparing>,
     /// A file being prepared as a reserve for a full disk.
     stocking: Option<Preparing>,
+    /// Started when the first file is removed.
+    shrinker: Option<Shrinker>,
 }
 
 /// A file that is being created in the background.
@@ -194,6 +197,7 @@ impl FilePool {
             spares: VecDeque::new(),
             preparing: None,
             stocking: None,
+            shrinker: None,
         }
     }
 
@@ -284,6 +288,9 @@ impl FilePool {
             // The journal does not need the file or reuse its name before the next start, which
             // retries the removal.
             tracing::warn!(path = file.path, %error, "a spare journal file could not be removed");
+        } else if is_unshared || mutants::planted!("linked-file-shrunk") {
+            let start = || Shrinker::start(Arc::clone(&self.disk));
+            self.shrinker.get_or_insert_with(start).add(file.write);
         }
     }
 
@@ -313,6 +320,9 @@ impl FilePool {
     /// Cancels file preparation and releases the disk.
     pub(super) async fn close(mut self) {
         self.cancel_preparation().await;
+        if let Some(shrinker) = self.shrinker {
+            shrinker.close().await;
+        }
     }
 
     async fn cancel_preparation(&mut self) {

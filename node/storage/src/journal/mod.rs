@@ -13,6 +13,7 @@
 //! | `frame`, `header`, `flush_format` | the on-disk format |
 //! | `state`, `queue` | memory, under the one lock |
 //! | `flusher`, `wait_for_room`, `recycle`, `files` | writing, carrying forward, the pool of files |
+//! | `shrinker` | freeing removed files in steps |
 //! | `discard` | giving up all used files, for an erasure |
 //! | `walk`, `chain`, `damage`, `recovery` | finding the valid flushes at startup, despite damage |
 //! | `flush_replay`, `log_replay` | rebuilding each log, and the doubts that damage causes (S11) |
@@ -46,6 +47,7 @@ mod read;
 mod recovery;
 mod recycle;
 mod shard_log;
+mod shrinker;
 mod state;
 mod stats;
 #[cfg(test)]

@@ -11,15 +11,11 @@ use super::key::SegmentKey;
 use super::replica::{ReplicaStore, io_error};
 use super::rows::refused;
 use super::store_context::StoreContext;
-use crate::disk::OpenMode;
+use crate::disk::{FREED_PER_STEP, OpenMode, PAUSE_PER_STEP};
 use crate::shard_store::StoreError;
 
 /// The folder of all replicas' folders.
 pub(super) const SHARDS: &str = "shards";
-/// A file system holds up the journal's syncs while it frees blocks: 150 ms for 200 MB on ext4.
-const FREED_PER_STEP: u64 = 2 << 20;
-/// The pause after a step, as a multiple of its time.
-const PAUSE_PER_STEP: u32 = 4;
 
 fn folder_of(key: ReplicaKey) -> String {
     format!("{SHARDS}/{}-{}", key.shard.0, key.incarnation)

@@ -8,6 +8,7 @@
 
 mod damage;
 mod newest_file;
+mod surplus_files;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
