@@ -11,6 +11,8 @@ pub enum DiskCondition {
     Lies,
     /// Every sync takes very long.
     Slow,
+    /// Every sync takes more than half of an election.
+    Saturated,
     /// Disk usage may shrink, but grow by at most `free` bytes.
     Full {
         /// Bytes left.
@@ -42,7 +44,12 @@ impl DiskCondition {
     pub fn may_end_a_node(self) -> bool {
         !matches!(
             self,
-            Self::Healthy | Self::Lies | Self::Slow | Self::Full { .. } | Self::Stalled { .. }
+            Self::Healthy
+                | Self::Lies
+                | Self::Slow
+                | Self::Saturated
+                | Self::Full { .. }
+                | Self::Stalled { .. }
         )
     }
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use futures::future::{BoxFuture, Shared};
 use openraft::Config;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 use waymark_node_storage::journal::{Journal, JournalError};
 use waymark_node_storage::shard_store::Store;
 use waymark_proto::ids::NodeId;
@@ -64,6 +65,8 @@ pub(crate) struct NodeContext {
     pub(crate) leaders: LeaderClient,
     pub(crate) peers: Arc<Peers>,
     pub(crate) free_space: FreeSpace,
+    /// When a write last waited for the journal so long that a vote would be late.
+    pub(crate) journal_slow_at: Mutex<Option<Instant>>,
     pub(crate) diagnostics: Diagnostics,
     /// The newest first.
     pub(crate) erasures: Mutex<Vec<UnfinishedErasure>>,
@@ -111,6 +114,7 @@ impl NodeContext {
             leaders,
             free_space: FreeSpace::new(node, Arc::clone(&peers)),
             peers,
+            journal_slow_at: Mutex::default(),
             diagnostics: Diagnostics::default(),
             erasures: Mutex::default(),
             shutdown: Shutdown::new(node),

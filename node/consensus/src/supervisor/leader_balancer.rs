@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use openraft::async_runtime::{Instant as _, WatchReceiver};
 use tokio::time::sleep;
+use waymark_node_base::mutants;
 use waymark_node_state::catalog::NodePhase;
 use waymark_node_state::majority;
 use waymark_proto::ids::{NodeId, ShardId};
@@ -18,6 +19,9 @@ use crate::node::context::{Consensus, NodeContext};
 use crate::raft::types::RaftNode;
 use crate::replica::shard::Shard;
 
+/// Leaders stay for so many election timeouts after the journal was slow.
+const REST_AFTER_SLOW_SYNC: u32 = 4;
+
 /// Rebalances leaders forever.
 pub(crate) async fn balance(context: &NodeContext) {
     loop {
@@ -25,12 +29,19 @@ pub(crate) async fn balance(context: &NodeContext) {
         let shards = context.replicas.all();
         if must_not_lead(context) {
             join_all(shards.iter().map(|shard| move_leader(context, shard))).await;
-        } else {
+        } else if !was_journal_slow(context) {
             for shard in &shards {
                 move_leader(context, shard).await;
             }
         }
     }
+}
+
+/// On saturated disks a transfer outlasts its election, and the shard has no leader for seconds.
+fn was_journal_slow(context: &NodeContext) -> bool {
+    let rest = context.options.settings.election_max * REST_AFTER_SLOW_SYNC;
+    context.journal_slow_at.lock().is_some_and(|at| at.elapsed() < rest)
+        && !mutants::planted!("balance-on-saturated-disks")
 }
 
 fn is_active(context: &NodeContext, node: NodeId) -> bool {

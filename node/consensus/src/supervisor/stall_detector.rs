@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::pin::pin;
 
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use waymark_node_base::mutants;
 use waymark_node_storage::journal::ShardLog;
 use waymark_node_storage::raft_record::LogId;
@@ -40,8 +40,13 @@ pub(crate) async fn leave_stalled_disk(context: &NodeContext) {
     loop {
         sleep(context.options.settings.heartbeat).await;
         let ends = log_ends(context);
-        let mut barrier = pin!(journal.barrier());
-        if timeout(patience, &mut barrier).await.is_ok() {
+        let (began, mut barrier) = (Instant::now(), pin!(journal.barrier()));
+        let is_synced = timeout(patience, &mut barrier).await.is_ok();
+        // An election needs two syncs in a row: the candidate's vote, and a voter's.
+        if began.elapsed() > context.options.settings.election_min / 2 {
+            *context.journal_slow_at.lock() = Some(Instant::now());
+        }
+        if is_synced {
             continue;
         }
         let (flushed, matched) = (journal.flushed_to(), best_matches(context));

@@ -1,7 +1,9 @@
 //! Scenario: a dead leader is replaced before the election timeout, and a living one never is
-//! (S32).
+//! (S32). Leaderships return to their preferred nodes only once the disks allow it (S13).
 
 use std::time::Duration;
+
+use waymark_sim_disk::conditions::DiskCondition;
 
 use super::faults::{Fault, leader};
 use crate::links::Wrong;
@@ -15,6 +17,10 @@ const REPLACED_WITHIN: Duration = Duration::from_millis(600);
 const CUT: Duration = Duration::from_millis(2_500);
 /// The time in which leaders return to their preferred nodes.
 const BALANCED: Duration = Duration::from_millis(2_500);
+/// The time in which the nodes notice that their disks are saturated.
+const NOTICED: Duration = Duration::from_secs(1);
+/// The time in which a node restarts and catches up on a saturated disk.
+const CAUGHT_UP: Duration = Duration::from_secs(8);
 const FLAPS: usize = 8;
 
 pub(super) fn run(sim: &mut SimRun) -> Result<(), Broken> {
@@ -28,7 +34,10 @@ pub(super) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     if sim.counters.of("dead-leader-noticed") > 0 {
         return Err(Broken("a living leader was taken for dead".to_owned()));
     }
-    (0..2).try_for_each(|_| kill_a_leader(sim))
+    let node = kill_a_leader(sim)?;
+    sim.hosts.restart(&[node]);
+    let node = kill_a_leader(sim)?;
+    return_to_saturated_disks(sim, node)
 }
 
 /// Two nodes refuse each other for a while. The third reaches both.
@@ -53,13 +62,34 @@ fn flap(sim: &mut SimRun) -> Result<(), Broken> {
     Ok(())
 }
 
-fn kill_a_leader(sim: &mut SimRun) -> Result<(), Broken> {
+/// Returns the dead node.
+fn kill_a_leader(sim: &mut SimRun) -> Result<u32, Broken> {
     sim.wait_until_whole()?;
     sim.hosts.run_for(BALANCED)?;
     let (partition, node) = leader(sim)?;
     sim.hosts.crash(node);
     let why = format!("a dead leader has no successor after {REPLACED_WITHIN:?}");
     sim.hosts.wait_until(REPLACED_WITHIN, &why, || sim.cluster.leader(partition).is_some())?;
+    Ok(node)
+}
+
+fn return_to_saturated_disks(sim: &mut SimRun, node: u32) -> Result<(), Broken> {
+    sim.hosts.run_for(NOTICED)?;
+    set_all_disks(sim, DiskCondition::Saturated);
+    sim.hosts.run_for(NOTICED)?;
+    let before = sim.counters.of("leader-handed-over");
     sim.hosts.restart(&[node]);
-    Ok(())
+    sim.hosts.run_for(CAUGHT_UP)?;
+    if sim.counters.of("leader-handed-over") > before {
+        return Err(Broken("a leadership moved between saturated disks".to_owned()));
+    }
+    set_all_disks(sim, DiskCondition::Healthy);
+    let why = "no leadership returns to its preferred node";
+    sim.hosts.wait_until(CAUGHT_UP, why, || sim.counters.of("leader-handed-over") > before)
+}
+
+fn set_all_disks(sim: &mut SimRun, condition: DiskCondition) {
+    for node in sim.hosts.nodes().collect::<Vec<u32>>() {
+        sim.hosts.set_disk(node, condition);
+    }
 }

@@ -43,6 +43,8 @@ const LOSSES: [Crash; 3] = [Crash::LoseAll, Crash::TornPrefix, Crash::Shuffle];
 
 /// Sync latency of a slow disk, longer than an election.
 const SLOW: Range<Duration> = Duration::from_millis(300)..Duration::from_secs(2);
+/// Sync latency of a saturated disk, above half of `election_min`.
+const SATURATED: Range<Duration> = Duration::from_millis(160)..Duration::from_millis(200);
 
 /// Failure probability for intermittent write faults.
 const SOME: f64 = 0.02;
@@ -131,6 +133,7 @@ impl SimMachine {
             DiskCondition::Healthy => healthy,
             DiskCondition::Lies => Faults { sync_lies: 1.0, ..healthy },
             DiskCondition::Slow => Faults { sync_latency: SLOW, ..healthy },
+            DiskCondition::Saturated => Faults { sync_latency: SATURATED, ..healthy },
             DiskCondition::Full { free } => {
                 // Half of the file systems copy on write.
                 let copies_on_write = free % 2 == 1;
