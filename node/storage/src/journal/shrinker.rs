@@ -11,17 +11,19 @@ use tokio_util::task::AbortOnDropHandle;
 use super::DIR;
 use crate::disk::{Disk, DiskFile, FREED_PER_STEP, PAUSE_PER_STEP};
 
+/// Files that may wait, each with an open handle: 4 GiB by default. Further ones are freed at once.
+const WAITING_FILES: usize = 64;
+
 /// A task that shrinks one file after the other. Dropping it frees the rest at once.
 #[derive(Debug)]
 pub(super) struct Shrinker {
-    /// Bounded by the files that the journal had.
-    files: mpsc::UnboundedSender<Arc<dyn DiskFile>>,
+    files: mpsc::Sender<Arc<dyn DiskFile>>,
     task: AbortOnDropHandle<()>,
 }
 
 impl Shrinker {
     pub(super) fn start(disk: Arc<dyn Disk>) -> Self {
-        let (files, mut queue) = mpsc::unbounded_channel::<Arc<dyn DiskFile>>();
+        let (files, mut queue) = mpsc::channel::<Arc<dyn DiskFile>>(WAITING_FILES);
         let task = tokio::spawn(async move {
             while let Some(file) = queue.recv().await {
                 if let Err(error) = shrink(disk.as_ref(), file.as_ref()).await {
@@ -34,7 +36,7 @@ impl Shrinker {
 
     /// Takes a handle of a file whose last name was removed.
     pub(super) fn add(&self, file: Arc<dyn DiskFile>) {
-        let _stopped = self.files.send(file);
+        let _freed_at_once = self.files.try_send(file);
     }
 
     /// Ends the task, which holds the disk.
