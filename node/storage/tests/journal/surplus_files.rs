@@ -31,7 +31,8 @@ async fn purge_beside_a_link() -> (usize, u64) {
     for name in outside.list("journal").await.unwrap() {
         files.push(outside.open(&format!("journal/{name}"), OpenMode::Read).await.unwrap());
     }
-    outside.link("journal/00000001.wal", "body").await.unwrap();
+    outside.create_dir("shards").await.unwrap();
+    outside.link("journal/00000001.wal", "shards/body").await.unwrap();
     log.purge(entry_of(ENTRIES - 1, 0).id).unwrap();
     log.append(vec![entry_of(ENTRIES, 10)], Box::new(|_| {})).unwrap();
     sleep(Duration::from_secs(10)).await;
@@ -40,7 +41,7 @@ async fn purge_beside_a_link() -> (usize, u64) {
     for file in &files {
         shrunk += usize::from(file.len().await.unwrap() == 0);
     }
-    let linked = files[0].len().await.unwrap();
+    let linked = outside.open("shards/body", OpenMode::Read).await.unwrap().len().await.unwrap();
     disk.crash(Crash::LoseAll);
     let log = open(&disk, &options).await.unwrap().shard(key(1));
     assert_eq!((log.last(), log.doubt()), (Some(entry_of(ENTRIES, 0).id), None));
