@@ -77,4 +77,7 @@ test('a broken cluster, with two of its nodes dead', async () => {
   await inspect('broken', {
     nodes: ['nodes', 'No leader'], overview: ['overview', 'are offline'], topics: ['topics', 'Topics'], messages: ['topic?name=orders', 'orders'], groups: ['groups', 'Consumer groups'],
   });
+  const tab = await open(`${url}#/overview`);
+  await sees(tab.locator('main'), 'Oldest unread');
+  for (const value of await tab.locator('.legend b').allTextContents()) assert.match(value, /^(≥ |unknown)/);
 });

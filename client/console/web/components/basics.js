@@ -31,7 +31,11 @@ export const unknown = () => html`<span class="unknown">unknown</span>`;
 export const none = (word = 'none') => html`<span class="muted" aria-hidden="true">–</span><span class="unseen">${word}</span>`;
 
 /** @param {Maybe<number> | undefined} value @param {(value: number) => string} [format] @param {string} [bound] */
-export const known = (value, format = count, bound = '') => (value == null ? unknown() : `${value && bound ? `${bound} ` : ''}${format(value)}`);
+export function known(value, format = count, bound = '') {
+  // At least zero says nothing, and would look like zero.
+  if (value == null || (value === 0 && bound === '≥')) return unknown();
+  return `${value && bound ? `${bound} ` : ''}${format(value)}`;
+}
 
 /** A state has a shape, a word and a colour. @param {Tone} tone @param {View} word */
 export const state = (tone, word) => html`<span class="state ${tone}"><i aria-hidden="true"></i>${word}</span>`;

@@ -26,7 +26,7 @@ export function lagInRecords(sum, isCompacted) {
 /** @param {Maybe<LagSum>} sum */
 export function lagInTime(sum) {
   if (sum?.partitions === 0) return none('no offsets');
-  return sum?.unknown_partitions && !sum.lag_ms ? unknown() : known(sum?.lag_ms, duration, sum?.unknown_partitions ? '≥' : '');
+  return known(sum?.lag_ms, duration, sum?.unknown_partitions ? '≥' : '');
 }
 
 /** @param {Maybe<Pick<LagSum, 'loss_in_ms' | 'lost_records' | 'lag_ms' | 'held'> & { unknown_partitions?: number }>} lag */
