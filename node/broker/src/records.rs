@@ -49,6 +49,7 @@ fn may_have_deleted_keys(shard: &Shard, at: TopicPartition) -> bool {
 struct AcceptedBatch {
     shard: Shard,
     slot: QueueSlot,
+    since: Instant,
     receiver: oneshot::Receiver<AppendOutcome>,
 }
 
@@ -122,7 +123,7 @@ impl Broker {
         let item =
             ProduceItem { at, expected_base_offset, batch: checked, sequence_rule, transaction };
         let waiting = QueuedBatch { item, log_append_time, since, deadline, sender };
-        Ok(AcceptedBatch { slot: core.enqueue(shard.id(), waiting), shard, receiver })
+        Ok(AcceptedBatch { slot: core.enqueue(shard.id(), waiting), shard, since, receiver })
     }
 
     /// Reads from the local replica, if it leads.
@@ -246,7 +247,7 @@ impl RecordLogs for Broker {
     fn append(&self, batch: Append) -> Result<Appending, Failure> {
         let (at, deadline) = (batch.at, batch.deadline);
         let early = mutants::planted!("ack-before-commit").then(|| BatchHeader::read(&batch.batch));
-        let AcceptedBatch { shard, slot, receiver } = match self.accept(batch) {
+        let AcceptedBatch { shard, slot, since, receiver } = match self.accept(batch) {
             Err(_) if !self.core.knows(at) => return Ok(self.refused_later(at, deadline)),
             Err(failure) => {
                 self.core.stats.not_produced(&failure);
@@ -260,7 +261,7 @@ impl RecordLogs for Broker {
         }
         let core = self.core.clone();
         let outcome = async move {
-            let outcome = match shard.outcome(receiver, deadline).await {
+            let outcome = match shard.outcome(receiver, since, deadline).await {
                 Ok(outcome) => outcome,
                 Err(OutcomeLost::Late)
                     if core.withdraw(&slot) || mutants::planted!("sent-is-expired") =>

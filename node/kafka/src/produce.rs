@@ -82,6 +82,20 @@ impl SubmittedBatch {
     }
 }
 
+/// Returns the outcomes of batches. Waits for one after the other, since thousands that wait at once
+/// each need a timer and a waker. After a failure the rest wait at once: each may take its time.
+async fn in_order(batches: Vec<SubmittedBatch>, version: i16) -> Vec<PartitionProduceResponse> {
+    let mut answers: Vec<PartitionProduceResponse> = Vec::with_capacity(batches.len());
+    let mut outcomes = batches.into_iter().map(|batch| batch.outcome(version));
+    while answers.last().is_none_or(|last| last.error_code == NONE)
+        && let Some(outcome) = outcomes.next()
+    {
+        answers.push(outcome.await);
+    }
+    answers.extend(join_all(outcomes).await);
+    answers
+}
+
 impl KafkaService {
     /// Submits all batches in order. The response is ready once every batch has an outcome.
     pub(super) async fn produce(
@@ -184,8 +198,7 @@ impl KafkaService {
         version: i16,
     ) -> Result<Option<Response>, Unanswerable> {
         for (name, topic_id, submitted) in topics {
-            let outcomes = submitted.into_iter().map(|batch| batch.outcome(version));
-            let partitions: Vec<_> = join_all(outcomes).await;
+            let partitions = in_order(submitted, version).await;
             let topic = TopicProduceResponse::default().with_name(name).with_topic_id(topic_id);
             answer.responses.push(topic.with_partition_responses(partitions));
         }

@@ -38,16 +38,16 @@ impl Shard {
         metrics.last_quorum_acked.as_ref().map(|at| at.elapsed())
     }
 
-    /// Waits for the outcome of a proposal made by this leader.
+    /// Waits for the outcome of a proposal that this leader has had `since` then.
     ///
     /// # Errors
     /// When the outcome is late or can no longer be expected. The entry may still be committed.
     pub async fn outcome<T>(
         &self,
         mut outcome: oneshot::Receiver<T>,
+        since: Instant,
         deadline: Instant,
     ) -> Result<T, OutcomeLost> {
-        let since = Instant::now();
         loop {
             let next = deadline.min(Instant::now() + POLL_INTERVAL);
             match timeout_at(next, &mut outcome).await {

@@ -177,7 +177,7 @@ impl Shard {
             if handed.is_err() {
                 return Err(OutcomeLost::Busy.into());
             }
-            let outcome = self.outcome(receiver, deadline).await;
+            let outcome = self.outcome(receiver, Instant::now(), deadline).await;
             let outcome = outcome.unwrap_or_else(|why| Err(why.into()));
             let lease = matches!(outcome, Err(ProposeError::NoQuorum(_)));
             if !lease || Instant::now() >= patience {
