@@ -60,24 +60,32 @@ impl OpenReplicas {
     /// Writes the pending frames of all replicas.
     pub(super) async fn write_all(&self, pass: WritePass) {
         for replica in self.alive() {
-            let written = replica.write_waiting(pass).await;
-            let was_refused = replica.refused.swap(written.is_err(), Ordering::Relaxed);
-            match written {
-                // The data stays readable from memory and is safe in the journal; the checkpoint
-                // reports the error too. Log once: the write is retried many times a second.
-                Err(error) if !was_refused => tracing::error!(%error, "segments cannot be written"),
-                Ok(()) if was_refused => {
-                    tracing::info!(shard = %replica.key.shard, "segments can be written again")
-                }
-                _ => {}
+            write_replica(&replica, pass).await;
+        }
+    }
+
+    /// Writes replicas in turn until there is room, and counts them in `turns`. Each has then
+    /// collected twice as much as if all were written at once, which halves the writes. Returns
+    /// whether a round of all replicas has ended.
+    async fn make_room(&self, context: &StoreContext, turns: &mut usize) -> bool {
+        let replicas = self.alive();
+        let (first, count) = (*turns, replicas.len().max(1));
+        for replica in replicas.iter().cycle().skip(first % count).take(count) {
+            // While apply is blocked, do not wait for the journal's sync.
+            write_replica(replica, WritePass::ALL).await;
+            *turns += 1;
+            if !context.is_full() {
+                break;
             }
         }
+        *turns / count > first / count
     }
 
     /// Syncs long runs, one at a time, so that the journal's syncs get their turn. The short runs
     /// of all replicas share a sync.
     async fn sync_all(&self) {
-        let replicas = self.alive();
+        let mut replicas = self.alive();
+        replicas.retain(|replica| replica.take_new_writes());
         let mut outcomes = join_all(replicas.iter().map(|it| it.sync_short_runs())).await;
         for replica in replicas {
             outcomes.push(replica.sync_long_runs().await);
@@ -91,6 +99,20 @@ impl OpenReplicas {
 
     fn waiting_segments(&self) -> usize {
         self.alive().iter().map(|replica| replica.waiting_segments()).sum()
+    }
+}
+
+async fn write_replica(replica: &ReplicaStore, pass: WritePass) {
+    let written = replica.write_waiting(pass).await;
+    let was_refused = replica.refused.swap(written.is_err(), Ordering::Relaxed);
+    match written {
+        // The data stays readable from memory and is safe in the journal; the checkpoint reports
+        // the error too. Log once: the write is retried many times a second.
+        Err(error) if !was_refused => tracing::error!(%error, "segments cannot be written"),
+        Ok(()) if was_refused => {
+            tracing::info!(shard = %replica.key.shard, "segments can be written again");
+        }
+        _ => {}
     }
 }
 
@@ -150,7 +172,7 @@ pub(super) fn behind_apply(
     }
 }
 
-/// Writes pending frames: long runs immediately, the rest in a periodic sweep.
+/// Writes pending frames: long runs immediately, the rest in a periodic sweep or to make room.
 async fn write(
     context: &Weak<StoreContext>,
     enough: &Notify,
@@ -159,6 +181,7 @@ async fn write(
 ) {
     // Since the last sweep: the intervals that have passed, and `released` as it was then.
     let (mut ticked, mut intervals, mut released) = (Instant::now(), 0, 0);
+    let mut turns = 0;
     while let Some(settings) = context.upgrade().map(|context| context.settings.clone()) {
         let is_tick = tokio::select! {
             () = stopping.cancelled() => return,
@@ -177,15 +200,20 @@ async fn write(
             kept_alive >= settings.pending_bytes.0
                 || replicas.waiting_segments() <= intervals * SEGMENTS_PER_INTERVAL
         };
-        if is_full || (is_tick && is_due()) {
-            // While apply is blocked, do not wait for the journal's sync.
-            replicas.write_all(WritePass { least: 1, unsynced_too: is_full }).await;
-            (intervals, released) = (0, context.released.load(Ordering::Relaxed));
-            context.unsynced.notify_one();
+        let has_swept = if is_full {
+            replicas.make_room(&context, &mut turns).await
+        } else if is_tick && is_due() {
+            replicas.write_all(WritePass { least: 1, unsynced_too: false }).await;
+            true
         } else {
             let least = settings.segment_write_bytes.0;
             replicas.write_all(WritePass { least, unsynced_too: false }).await;
+            continue;
+        };
+        if has_swept {
+            (intervals, released) = (0, context.released.load(Ordering::Relaxed));
         }
+        context.unsynced.notify_one();
     }
 }
 

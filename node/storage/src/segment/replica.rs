@@ -43,6 +43,8 @@ pub(super) struct ReplicaFiles {
     /// disk has covered since. No other sync is sure to report their errors.
     pub(super) closed_writes: u64,
     pub(super) closed_writes_synced: u64,
+    /// Whether a segment was written since the last search for runs to sync ahead.
+    pub(super) has_new_writes: bool,
     /// Obsolete files, kept while a pull holds them (S7).
     pub(super) obsolete: Vec<PendingRemoval>,
     pub(super) checkpoint: Option<Checkpoint>,

@@ -121,6 +121,11 @@ impl ReplicaStore {
         Ok(())
     }
 
+    /// Returns whether a segment was written since the last call.
+    pub(crate) fn take_new_writes(&self) -> bool {
+        std::mem::take(&mut self.known().has_new_writes)
+    }
+
     /// Syncs the segments that have long runs of unsynced bytes, one after the other.
     pub(crate) async fn sync_long_runs(&self) -> Result<(), StoreError> {
         for due in self.unsynced(self.context.settings.segment_sync_bytes.0) {

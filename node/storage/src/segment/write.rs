@@ -184,6 +184,7 @@ impl ReplicaStore {
     /// Releases written frames, and returns the segment's written length.
     fn note_written(&self, key: SegmentKey, run: PendingRun) -> Option<u64> {
         let mut known = self.known();
+        known.has_new_writes = true;
         let segment = known.segment_mut(key)?;
         let interval = self.context.settings.index_interval_bytes.in_memory();
         let bytes = segment.wrote(run.frames(), interval);
