@@ -272,10 +272,6 @@ impl Config {
                 "consensus.heartbeat is not below consensus.election_min: its answer would have no time",
             ),
             (
-                journal.flush_bytes.0 > journal.file_bytes.0 / 4,
-                "journal.flush_bytes is more than a quarter of journal.file_bytes",
-            ),
-            (
                 self.broker.entry_bytes.0 > journal.file_bytes.0 / 8,
                 "broker.entry_bytes is more than an eighth of journal.file_bytes: an entry with its frame must fit a quarter of a \
                  file",

@@ -119,9 +119,9 @@ section! {
         /// Size of the cache of recent entries, shared by all shards for replication, apply and
         /// reads. Followers that need older entries are served from disk.
         cache_bytes: Size = Size::mib(128), between(Size::mib(1), Size::gib(16));
-        /// Maximum size of one flush, at most a quarter of a file. Writing and syncing 1 MiB takes
-        /// about half a millisecond; a larger flush only delays the next one.
-        flush_bytes: Size = Size::mib(1), between(Size::kib(64), Size::mib(64));
+        /// Maximum size of one flush; more than a quarter of a file counts as that quarter. A flush
+        /// exceeds 1 MiB only as far as the disk is likely to take it within 150 ms.
+        flush_bytes: Size = Size::mib(8), between(Size::kib(64), Size::mib(64));
         /// Idle time after which the journal writes an empty flush. Recovery can then distinguish
         /// damage in the preceding flush from a torn write.
         closing_flush_after: Duration = ms(20), between(ms(1), secs(10));
@@ -140,7 +140,7 @@ section! {
         segment_write_after: Duration = secs(1), between(ms(1), secs(60));
         /// Number of unsynced bytes at which a segment is synced ahead of the checkpoint. The
         /// checkpoint syncs the rest at once, which delays journal syncs: 2 MiB take one or two
-        /// milliseconds.
+        /// milliseconds. Short writes to many segments go to the disk in steps of this size.
         segment_sync_bytes: Size = Size::mib(2), between(Size::kib(64), Size::gib(1));
         /// Minimum size at which a partition's batches that arrived together are written only once.
         /// They stay in their journal file, and the segment refers to them. The partition's folder

@@ -12,6 +12,7 @@ use super::discard::Discard;
 use super::error::is_full_disk;
 use super::files::{FilePool, JournalFile, NewFile};
 use super::flush_format::{Draft, Stamp};
+use super::flush_limit::FlushLimit;
 use super::flush_replay::settle;
 use super::frame::{FrameFact, JournalFrame};
 use super::head::{self, Head};
@@ -40,6 +41,7 @@ pub(super) struct Flusher {
     relocator: EntryRelocator,
     discard: Discard,
     buf: AlignedBuf,
+    limit: FlushLimit,
     /// Frames taken from the queue.
     taken: u64,
     /// The current file, and the offset of the next flush in it.
@@ -83,14 +85,13 @@ impl Flusher {
             oldest_live: recovered.oldest_live,
             base: recovered.base,
         };
+        let limit = FlushLimit::new(options.settings.flush_bytes.in_memory());
         let mut flusher = Self {
             shared: Arc::new(Shared::new(logs, chain)),
             relocator: EntryRelocator::default(),
             discard: Discard::default(),
-            buf: AlignedBuf::with_capacity(
-                options.settings.flush_bytes.in_memory()
-                    + options.settings.flush_bytes.in_memory() / 4,
-            ),
+            buf: AlignedBuf::with_capacity(limit.least() + limit.least() / 4),
+            limit,
             options,
             disk,
             pool,
@@ -125,8 +126,7 @@ impl Flusher {
                         (self.file, self.unclosed) = (None, true);
                         self.relocator.urgent_below = next;
                     }
-                    let budget = self.options.settings.flush_bytes.in_memory();
-                    self.relocator.load(&self.shared, budget).await;
+                    self.relocator.load(&self.shared, self.limit.least()).await;
                 }
                 WakeReason::Idle | WakeReason::Stop => {}
             }
@@ -176,9 +176,7 @@ impl Flusher {
                 Queued::Done(done) => batch.done.push(done),
                 Queued::Frame(frame) => {
                     let len = frame.encoded_len();
-                    if batch.fresh_bytes > 0
-                        && batch.fresh_bytes + len > self.options.settings.flush_bytes.in_memory()
-                    {
+                    if batch.fresh_bytes > 0 && batch.fresh_bytes + len > self.limit.now() {
                         state.queue.push_front(Queued::Frame(frame));
                         break;
                     }
@@ -190,7 +188,7 @@ impl Flusher {
         batch.fresh = batch.frames.len();
         self.taken += batch.fresh as u64;
         self.relocator.confirm(self.taken);
-        let room = self.options.settings.flush_bytes.in_memory().saturating_sub(batch.fresh_bytes);
+        let room = self.limit.least().saturating_sub(batch.fresh_bytes);
         let carried = self.relocator.carry(&state, room);
         if carried.is_empty() {
             // The entries to carry may have been removed since the last flush. Without choosing
@@ -266,6 +264,7 @@ impl Flusher {
             written.map_err(|source| file.failed(source))?;
         }
         self.shared.stats.flushed(header.total_len, began.elapsed());
+        self.limit.flushed(header.total_len, began.elapsed());
         let at = u32::try_from(self.at).expect("files are below 4 GiB");
         self.at += u64::from(header.total_len);
         self.record_flush(batch, &draft, FrameLocation { file: self.stamp.file, at }).await;
@@ -274,7 +273,7 @@ impl Flusher {
         self.stamp.number += 1;
         // Shrink the buffer after an unusually large entry.
         if self.buf.capacity() > 4 * self.options.settings.flush_bytes.in_memory() {
-            self.buf = AlignedBuf::with_capacity(self.options.settings.flush_bytes.in_memory());
+            self.buf = AlignedBuf::with_capacity(self.limit.least());
         }
         Ok(())
     }

@@ -33,6 +33,7 @@ mod error;
 mod expected;
 mod files;
 mod flush_format;
+mod flush_limit;
 mod flush_replay;
 mod flusher;
 mod frame;
