@@ -82,8 +82,8 @@ impl SubmittedBatch {
     }
 }
 
-/// Returns the outcomes of batches. Waits for one after the other, since thousands that wait at once
-/// each need a timer and a waker. After a failure the rest wait at once: each may take its time.
+/// Returns the outcomes of batches. Waits for one after the other, since thousands that wait at
+/// once each need a timer and a waker. After a failure the rest wait at once: each may be slow.
 async fn in_order(batches: Vec<SubmittedBatch>, version: i16) -> Vec<PartitionProduceResponse> {
     let mut answers: Vec<PartitionProduceResponse> = Vec::with_capacity(batches.len());
     let mut outcomes = batches.into_iter().map(|batch| batch.outcome(version));
@@ -347,4 +347,26 @@ fn appended(index: i32, receipt: &AppendReceipt) -> PartitionProduceResponse {
         .with_base_offset(receipt.receipt.base_offset)
         .with_log_append_time_ms(time)
         .with_log_start_offset(receipt.receipt.log_start_offset)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn batches_that_fail_slowly_wait_at_once_and_keep_their_order() {
+        let failing = |index| {
+            let outcome = async {
+                sleep(Duration::from_secs(1)).await;
+                Err(Failure::new(FailureCode::PartitionNotFound, "no such partition"))
+            };
+            SubmittedBatch { index, appending: Ok(outcome.boxed()), link: None }
+        };
+        let began = Instant::now();
+        let answers = in_order((0..50).map(failing).collect(), BY_ID).await;
+        assert!(answers.iter().map(|answer| answer.index).eq(0..50));
+        assert_eq!(began.elapsed(), Duration::from_secs(2));
+    }
 }

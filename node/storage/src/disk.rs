@@ -8,6 +8,7 @@
 
 use std::fmt::Debug;
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -82,6 +83,24 @@ impl FileWrite {
     }
 }
 
+/// Bytes of a file for [`Disk::write_back_ranges`].
+#[derive(Debug, Clone)]
+pub struct FileRange {
+    /// The file.
+    pub path: String,
+    /// The positions of the bytes.
+    pub bytes: Range<u64>,
+}
+
+impl FileRange {
+    /// Returns the number of bytes.
+    #[must_use]
+    #[allow(clippy::len_without_is_empty, reason = "nobody asks whether a range is empty")]
+    pub fn len(&self) -> u64 {
+        self.bytes.end.saturating_sub(self.bytes.start)
+    }
+}
+
 /// A folder of files.
 #[async_trait]
 pub trait Disk: Send + Sync + Debug + 'static {
@@ -102,6 +121,12 @@ pub trait Disk: Send + Sync + Debug + 'static {
             outcomes.push(outcome.await);
         }
         outcomes
+    }
+    /// Sends written bytes from the page cache to the device, and waits for the last range. Makes
+    /// no promise of durability, and may skip any range. An error is that of a sync.
+    async fn write_back_ranges(&self, ranges: Vec<FileRange>) -> io::Result<()> {
+        let _ = ranges;
+        Ok(())
     }
     /// Returns the sorted names of a folder's files and subfolders; empty if the folder is missing.
     async fn list(&self, dir: &str) -> io::Result<Vec<String>>;

@@ -5,7 +5,6 @@
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
-use futures::future::join_all;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::{Duration, Instant, sleep_until, timeout};
@@ -81,19 +80,14 @@ impl OpenReplicas {
         *turns / count > first / count
     }
 
-    /// Syncs long runs, one at a time, so that the journal's syncs get their turn. The short runs
-    /// of all replicas share a sync.
-    async fn sync_all(&self) {
-        let mut replicas = self.alive();
-        replicas.retain(|replica| replica.take_new_writes());
-        let mut outcomes = join_all(replicas.iter().map(|it| it.sync_short_runs())).await;
-        for replica in replicas {
-            outcomes.push(replica.sync_long_runs().await);
-        }
-        for error in outcomes.into_iter().filter_map(Result::err) {
-            // Nothing is lost: the journal has it all. If it was a sync that failed, the
-            // checkpointers stop the node (S4).
-            tracing::error!(%error, "segments cannot be synced");
+    /// Syncs long runs, one at a time, so that the journal's syncs get their turn.
+    async fn sync_long_runs(&self) {
+        for replica in self.alive() {
+            if let Err(error) = replica.sync_long_runs().await {
+                // Nothing is lost: the journal has it all. If it was a sync that failed, the
+                // checkpointers stop the node (S4).
+                tracing::error!(%error, "segments cannot be synced");
+            }
         }
     }
 
@@ -167,7 +161,7 @@ pub(super) fn behind_apply(
     async move {
         tokio::select! {
             () = write(&context, &enough, &replicas, &stopping) => {}
-            () = sync(&unsynced, &replicas) => {}
+            () = sync(&context, &unsynced, &replicas) => {}
         }
     }
 }
@@ -217,11 +211,15 @@ async fn write(
     }
 }
 
-/// Syncs long runs in a loop. Cancelled when the write loop returns.
-async fn sync(unsynced: &Notify, replicas: &OpenReplicas) {
+/// Syncs long runs and writes short ones back, in a loop. Cancelled when the write loop returns.
+async fn sync(context: &Weak<StoreContext>, unsynced: &Notify, replicas: &OpenReplicas) {
     loop {
         unsynced.notified().await;
-        replicas.sync_all().await;
+        replicas.sync_long_runs().await;
+        let Some(context) = context.upgrade() else { return };
+        if let Err(error) = context.write_back_ahead().await {
+            tracing::error!(%error, "segments cannot be synced");
+        }
     }
 }
 

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use waymark_node_storage::disk::{AlignedBuf, Allocation, BLOCK, Disk, DiskFile, OpenMode, Space};
+use waymark_node_storage::disk::{
+    AlignedBuf, Allocation, BLOCK, Disk, DiskFile, FileRange, OpenMode, Space,
+};
 
 use super::content::{ContentChange, Inode};
 use super::crash_points::{DiskCall, Stage};
@@ -44,6 +46,20 @@ impl Disk for SimDisk {
         };
         state.open += 1;
         Ok(Arc::new(SimFile { disk: self.clone(), number, path: path.to_owned(), mode }))
+    }
+
+    /// Has the time and the faults of a sync, but makes nothing durable.
+    async fn write_back_ranges(&self, ranges: Vec<FileRange>) -> io::Result<()> {
+        // Otherwise it would report the failures that such a disk is meant to hide.
+        if !self.tells_of_every_failure() {
+            return Ok(());
+        }
+        {
+            let mut state = self.call()?;
+            state.written_back.0 += 1;
+            state.written_back.1 += ranges.iter().map(FileRange::len).sum::<u64>();
+        }
+        self.sync_where(|_| false, "").await
     }
 
     async fn list(&self, dir: &str) -> io::Result<Vec<String>> {

@@ -56,6 +56,8 @@ struct DiskState {
     used: u64,
     /// Total bytes written since the disk was created.
     given: u64,
+    /// The calls that wrote ranges back, and their bytes.
+    written_back: (u64, u64),
     /// Number of open files, across all generations.
     open: usize,
     /// Incremented by a power cut; handles of earlier generations fail.
@@ -97,6 +99,7 @@ impl SimDisk {
             used: 0,
             freed: FreedSinceCheck::default(),
             given: 0,
+            written_back: (0, 0),
             open: 0,
             generation: 0,
             calls_left: None,
@@ -141,6 +144,7 @@ impl SimDisk {
             used: state.used,
             freed: FreedSinceCheck::default(),
             given: 0,
+            written_back: (0, 0),
             open: 0,
             generation: state.generation,
             trap: Trap::default(),
@@ -230,6 +234,14 @@ impl SimDisk {
     #[must_use]
     pub fn given(&self) -> u64 {
         self.lock().given
+    }
+
+    /// Returns the number of calls of [`Disk::write_back_ranges`], and their bytes.
+    ///
+    /// [`Disk::write_back_ranges`]: waymark_node_storage::disk::Disk::write_back_ranges
+    #[must_use]
+    pub fn written_back(&self) -> (u64, u64) {
+        self.lock().written_back
     }
 
     /// Returns the space used by all files, in bytes.

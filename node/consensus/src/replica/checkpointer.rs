@@ -1,6 +1,6 @@
 //! Checkpoints a replica and purges its log below the checkpoint (S6). Triggered by applied bytes
-//! or entries, by time, or when the journal has grown and this replica pins its oldest file. Never
-//! touches files itself.
+//! or entries, by time, by a sync that it can share, or when the journal has grown and this replica
+//! pins its oldest file. Never touches files itself.
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
@@ -116,6 +116,7 @@ impl Checkpointer {
                 () = applied.until_applied_bytes(self.last_bytes + self.bytes) => false,
                 () = applied.checkpoint_due.notified() => false,
                 () = sleep_until(due) => false,
+                () = self.until_worth_sharing(due) => false,
                 () = urged.notified() => true,
                 () = self.shard.store().until_sync_fails() => {
                     return CheckpointerStopped::Unsynced(self.shard.id());
@@ -143,6 +144,19 @@ impl Checkpointer {
                     }
                     sleep(RETRY_PAUSE).await;
                 }
+            }
+        }
+    }
+
+    /// Resolves when this replica can share another one's sync, and is halfway to its checkpoint.
+    async fn until_worth_sharing(&self, due: Instant) {
+        loop {
+            self.shard.store().until_sync_can_be_shared().await;
+            let bytes = self.shard.core.applied.applied_bytes.load(Ordering::Relaxed);
+            if bytes >= self.last_bytes + self.bytes / 2
+                || due <= Instant::now() + self.interval / 2
+            {
+                return;
             }
         }
     }

@@ -38,7 +38,7 @@ impl Shard {
         metrics.last_quorum_acked.as_ref().map(|at| at.elapsed())
     }
 
-    /// Waits for the outcome of a proposal that this leader has had `since` then.
+    /// Waits for the outcome of a proposal that reached this leader at `since`.
     ///
     /// # Errors
     /// When the outcome is late or can no longer be expected. The entry may still be committed.

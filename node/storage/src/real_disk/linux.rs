@@ -3,9 +3,10 @@
 
 use std::fs::File;
 use std::io::{self, IoSliceMut};
+use std::num::NonZeroU64;
 use std::ops::Range;
 
-use rustix::fs::{FallocateFlags, FsWord, OFlags, SeekFrom, fallocate, seek};
+use rustix::fs::{Advice, FallocateFlags, FsWord, OFlags, SeekFrom, fadvise, fallocate, seek};
 use rustix::io::{Errno, ReadWriteFlags};
 
 use super::system::{FileSystem, Portable, System};
@@ -37,6 +38,15 @@ impl System for Linux {
 
     fn sync_all(&self, file: &File) -> io::Result<()> {
         Ok(rustix::fs::syncfs(file)?)
+    }
+
+    /// The advice drops only pages that are clean already, which few of a fresh write are. Without
+    /// the last byte it never drops the last page, which the next write would have to read.
+    fn start_write_back(&self, file: &File, bytes: &Range<u64>) {
+        if let Some(len) = NonZeroU64::new(bytes.end.saturating_sub(bytes.start + 1)) {
+            // If the advice is refused, the next sync writes these bytes.
+            let _ = fadvise(file, bytes.start, Some(len), Advice::DontNeed);
+        }
     }
 
     fn read_cached(&self, file: &File, offset: u64, len: usize) -> Option<Vec<u8>> {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use super::disk::{Disk, DiskFile, FileWrite, OpenMode, Space};
+use super::disk::{Disk, DiskFile, FileRange, FileWrite, OpenMode, Space};
 
 mod file;
 mod flush_thread;
@@ -135,6 +135,21 @@ impl Disk for RealDisk {
         let (disk, count) = (self.clone(), writes.len());
         let written = blocking(move || Ok(writes.iter().map(|it| disk.write_file(it)).collect()));
         written.await.unwrap_or_else(|error| (0..count).map(|_| Err(error.kind().into())).collect())
+    }
+
+    async fn write_back_ranges(&self, ranges: Vec<FileRange>) -> io::Result<()> {
+        let (root, system) = (Arc::clone(&self.root), self.volume.system);
+        blocking(move || {
+            let mut last = None;
+            for range in ranges {
+                // Retention may have removed the file.
+                let Ok(file) = File::open(root.join(&range.path)) else { continue };
+                system.start_write_back(&file, &range.bytes);
+                last = Some(file);
+            }
+            last.map_or(Ok(()), |file| file.sync_data())
+        })
+        .await
     }
 
     async fn list(&self, dir: &str) -> io::Result<Vec<String>> {
@@ -265,6 +280,15 @@ mod tests {
             file.grow_to(asked).await.unwrap();
             assert_eq!(file.len().await.unwrap(), len);
         }
+    }
+
+    #[tokio::test]
+    async fn a_write_back_changes_no_byte_and_skips_a_file_that_is_gone() {
+        let root = tempfile::tempdir().unwrap();
+        std::fs::write(root.path().join("a"), [7; 10_000]).unwrap();
+        let ranges = ["a", "gone"].map(|path| FileRange { path: path.into(), bytes: 0..10_000 });
+        RealDisk::open(root.path()).unwrap().write_back_ranges(ranges.into()).await.unwrap();
+        assert_eq!(std::fs::read(root.path().join("a")).unwrap(), [7; 10_000]);
     }
 
     #[tokio::test]

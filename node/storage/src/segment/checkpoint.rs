@@ -196,7 +196,7 @@ impl ReplicaStore {
     ///
     /// # Errors
     /// On an I/O error. The previous checkpoint remains valid.
-    pub async fn write_checkpoint(&self, cut: Cut) -> Result<Checkpoint, StoreError> {
+    pub async fn write_checkpoint(self: &Arc<Self>, cut: Cut) -> Result<Checkpoint, StoreError> {
         let began = Instant::now();
         let written = self.write_cut(cut).await;
         match &written {
@@ -206,14 +206,18 @@ impl ReplicaStore {
         written
     }
 
-    async fn write_cut(&self, cut: Cut) -> Result<Checkpoint, StoreError> {
+    async fn write_cut(self: &Arc<Self>, mut cut: Cut) -> Result<Checkpoint, StoreError> {
         self.context.trusted()?;
+        let turn = self.turn_to_prepare().await;
         self.write_waiting(WritePass::ALL).await?;
         let lost = usize::from(mutants::planted!("table-row-lost") && cut.rows.len() > 1);
-        let rows = self.changed_rows(&cut.rows[lost..])?;
+        let rows = self.changed_rows(cut.rows.split_off(lost)).await?;
         let extents: Extents =
             rows.iter().filter_map(|(key, value)| extent_of(key, value)).collect();
         let files = self.files_of(&extents, cut.applied.index);
+        if let Some(turn) = turn {
+            self.until_all_are_prepared(turn).await;
+        }
         if !mutants::planted!("checkpoint-without-sync") {
             self.sync().await?;
         }

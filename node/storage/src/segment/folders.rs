@@ -109,6 +109,7 @@ impl ReplicaStore {
     pub(crate) async fn end(&self) {
         let _turn = self.io.lock().await;
         let _publishing = self.publishing.lock().await;
+        self.until_rows_are_changed().await;
         *self.ended.lock().await = true;
         self.forget_partitions();
         let references = std::mem::take(&mut self.known().references);

@@ -68,6 +68,7 @@ mod store_context;
 mod sync;
 mod walk;
 mod write;
+mod write_back;
 
 pub use key::SegmentKey;
 pub(super) use manifest::read as read_manifest;

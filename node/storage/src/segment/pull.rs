@@ -238,6 +238,7 @@ impl ReplicaStore {
             self.sync_pulled(&manifest.files).await?;
         }
         self.sync().await?;
+        self.until_rows_are_changed().await;
         let checkpoint = self.publish(encoded).await?;
         if !mutants::planted!("tables-keep-old-rows") {
             self.refill(&manifest.rows)?;

@@ -43,7 +43,7 @@ pub(super) struct ReplicaFiles {
     /// disk has covered since. No other sync is sure to report their errors.
     pub(super) closed_writes: u64,
     pub(super) closed_writes_synced: u64,
-    /// Whether a segment was written since the last search for runs to sync ahead.
+    /// Whether a segment was written since the last search for long runs to sync.
     pub(super) has_new_writes: bool,
     /// Obsolete files, kept while a pull holds them (S7).
     pub(super) obsolete: Vec<PendingRemoval>,
@@ -87,6 +87,8 @@ pub struct ReplicaStore {
     pub(super) naming: tokio::sync::Mutex<()>,
     /// Held by a segment sync until its result is recorded.
     pub(super) syncing: Arc<tokio::sync::Mutex<()>>,
+    /// Held while a checkpoint changes the tables, also after its caller is cancelled.
+    pub(super) changing_rows: Arc<tokio::sync::Mutex<()>>,
     /// The last segment write failed, and the failure was logged.
     pub(crate) refused: AtomicBool,
     /// The generation of the tables that hold its rows.
@@ -123,6 +125,7 @@ impl ReplicaStore {
             publishing: tokio::sync::Mutex::new(()),
             naming: tokio::sync::Mutex::new(()),
             syncing: Arc::default(),
+            changing_rows: Arc::default(),
             refused: AtomicBool::new(false),
             filled: AtomicU64::new(0),
             holds: AtomicUsize::new(0),

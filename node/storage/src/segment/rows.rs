@@ -2,6 +2,7 @@
 //! tables are recreated, because an engine that hit a full disk may never work again. Never trusts
 //! rows that were read while the tables were being recreated.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use waymark_node_base::mutants;
@@ -20,8 +21,29 @@ impl ReplicaStore {
         self.in_new_tables(|| self.fill(rows))
     }
 
-    /// Applies `changes` on top of the checkpoint's rows and returns all rows.
-    pub(super) fn changed_rows(&self, changes: &[Row]) -> Result<Rows, StoreError> {
+    /// Applies `changes` on top of the checkpoint's rows and returns all rows. The engine may wait
+    /// for the disk, and on the runtime that would delay heartbeats until they cause elections.
+    pub(super) async fn changed_rows(
+        self: &Arc<Self>,
+        changes: Vec<Row>,
+    ) -> Result<Rows, StoreError> {
+        let (turn, replica) =
+            (Arc::clone(&self.changing_rows).lock_owned().await, Arc::clone(self));
+        let change = move || {
+            let _turn = turn;
+            replica.change_rows(&changes)
+        };
+        self.context.tables.compute().run(change).await
+    }
+
+    /// Waits for the change of a cancelled checkpoint, which must not follow a `refill`.
+    pub(super) async fn until_rows_are_changed(&self) {
+        if !mutants::planted!("rows-changed-after-refill") {
+            drop(self.changing_rows.lock().await);
+        }
+    }
+
+    fn change_rows(&self, changes: &[Row]) -> Result<Rows, StoreError> {
         self.in_new_tables(|| {
             let tables = &self.context.tables;
             let generation = tables.generation();

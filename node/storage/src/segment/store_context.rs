@@ -13,6 +13,7 @@ use waymark_node_config::StoreSection;
 
 use super::journal_bodies::WrittenLately;
 use super::references::LinkedFiles;
+use super::write_back::ShortRuns;
 use crate::disk::Disk;
 use crate::shard_store::{StoreError, StoreStats};
 use crate::tables::TableEngine;
@@ -24,6 +25,9 @@ const LINKED_PART: usize = 8;
 const LINKED_READS: usize = 64;
 /// Bytes of segments that a node verifies at startup, newest first. Takes about a second.
 const CHECK_AT_START: u64 = 512 << 20;
+/// A segment's short runs are written back ahead of the checkpoint once they have this many bytes.
+/// Each file costs the disk a request, however few bytes it has.
+const WRITTEN_BACK_AHEAD: u64 = 24 << 10;
 
 /// State shared by all replicas of a node.
 #[derive(Debug)]
@@ -55,6 +59,12 @@ pub(crate) struct StoreContext {
     pub(super) sync_failed: CancellationToken,
     /// Like `ReplicaStore::syncing`, for whole-disk syncs, for which all replicas share one handle.
     syncing_all: tokio::sync::Mutex<()>,
+    /// What the next whole-disk sync would have to write.
+    pub(super) short_runs: ShortRuns,
+    /// Notified when a replica begins a checkpoint that needs a whole-disk sync.
+    pub(super) sync_all_planned: Notify,
+    /// The queue of such checkpoints that still have to write their segments and rows.
+    pub(super) preparing: tokio::sync::Mutex<()>,
     /// Number of whole-disk syncs that have begun.
     syncs_of_all: AtomicU64,
     /// Bytes of all replicas that have stopped being pending.
@@ -99,6 +109,9 @@ impl StoreContext {
             check_at_start: AtomicU64::new(CHECK_AT_START),
             sync_failed: CancellationToken::new(),
             syncing_all: tokio::sync::Mutex::new(()),
+            short_runs: ShortRuns::default(),
+            sync_all_planned: Notify::new(),
+            preparing: tokio::sync::Mutex::new(()),
             syncs_of_all: AtomicU64::new(0),
             released: AtomicU64::new(0),
             stats: StoreStats::default(),
@@ -136,8 +149,33 @@ impl StoreContext {
         if self.syncs_of_all.load(Ordering::SeqCst) > begun_before || joins_late {
             return Ok(());
         }
+        for step in self.short_runs.take_steps(1, self.settings.segment_sync_bytes.0) {
+            self.synced(self.disk.write_back_ranges(step).await)?;
+        }
+        self.short_runs.clear();
         self.syncs_of_all.fetch_add(1, Ordering::SeqCst);
         self.synced(self.disk.sync_all().await)
+    }
+
+    /// Writes back the short runs that have added up, so that they never all wait for a checkpoint.
+    /// A step ends even if the caller is cancelled, and no whole-disk sync runs beside it: that one
+    /// might succeed because the step has taken its error (S4).
+    pub(crate) async fn write_back_ahead(self: Arc<Self>) -> io::Result<()> {
+        let bytes = self.settings.segment_sync_bytes.0;
+        for step in self.short_runs.take_steps(WRITTEN_BACK_AHEAD, bytes) {
+            let this = Arc::clone(&self);
+            let written = tokio::spawn(async move {
+                let _turn = this.syncing_all.lock().await;
+                let outcome = this.disk.write_back_ranges(step).await;
+                if mutants::planted!("write-back-error-ignored") {
+                    Ok(())
+                } else {
+                    this.synced(outcome)
+                }
+            });
+            written.await.map_err(io::Error::other)??;
+        }
+        Ok(())
     }
 
     /// Remembers a sync that failed.

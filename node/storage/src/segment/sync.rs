@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
+use tokio::sync::MutexGuard;
 use waymark_node_base::mutants;
 
 use super::key::SegmentKey;
@@ -20,9 +21,6 @@ use crate::shard_store::StoreError;
 /// Above this many files, one whole-disk sync is cheaper (S6). It is used only if it reports
 /// errors.
 pub(super) const SINGLE_SYNCS: usize = 64;
-/// Short runs are synced ahead once they have this mean length. Each file costs the disk a request,
-/// however few bytes it has.
-const MEAN_RUN: u64 = 48 << 10;
 
 /// A segment with unsynced bytes.
 #[derive(Debug, Clone, Copy)]
@@ -121,30 +119,13 @@ impl ReplicaStore {
         Ok(())
     }
 
-    /// Returns whether a segment was written since the last call.
-    pub(crate) fn take_new_writes(&self) -> bool {
-        std::mem::take(&mut self.known().has_new_writes)
-    }
-
     /// Syncs the segments that have long runs of unsynced bytes, one after the other.
     pub(crate) async fn sync_long_runs(&self) -> Result<(), StoreError> {
-        for due in self.unsynced(self.context.settings.segment_sync_bytes.0) {
-            self.sync_segment(due).await?;
-        }
-        Ok(())
-    }
-
-    /// Syncs the whole disk once many short runs add up, so that they never all wait for the
-    /// checkpoint.
-    pub(crate) async fn sync_short_runs(&self) -> Result<(), StoreError> {
-        if !self.known().has_closed_unsynced() {
+        if !std::mem::take(&mut self.known().has_new_writes) {
             return Ok(());
         }
-        let due = self.unsynced(1);
-        let bytes: u64 = self.known().all_segments().map(|(_, it)| it.unsynced()).sum();
-        if due.len() > SINGLE_SYNCS && bytes >= due.len() as u64 * MEAN_RUN {
-            self.sync_everything().await?;
-            self.mark_synced(&due);
+        for due in self.unsynced(self.context.settings.segment_sync_bytes.0) {
+            self.sync_segment(due).await?;
         }
         Ok(())
     }
@@ -165,6 +146,36 @@ impl ReplicaStore {
         }
         // Only one replica sees a sync error, but the files of any replica may be affected.
         self.context.trusted()
+    }
+
+    /// If a checkpoint needs a whole-disk sync, invites the other replicas to share it, and waits
+    /// for its turn to prepare. All at once would take the processor from the heartbeats.
+    pub(super) async fn turn_to_prepare(&self) -> Option<MutexGuard<'_, ()>> {
+        if !self.known().has_closed_unsynced() {
+            return None;
+        }
+        self.context.sync_all_planned.notify_waiters();
+        Some(self.context.preparing.lock().await)
+    }
+
+    /// Ends a turn to prepare, and waits for those of the replicas that have joined.
+    pub(super) async fn until_all_are_prepared(&self, turn: MutexGuard<'_, ()>) {
+        drop(turn);
+        if !mutants::planted!("syncfs-before-others-are-ready") {
+            // The lock is fair.
+            drop(self.context.preparing.lock().await);
+        }
+    }
+
+    /// Resolves when another replica plans a whole-disk sync that this one needs too. Each such
+    /// sync writes the end of every busy segment of the node, so a checkpoint is cheapest now.
+    pub async fn until_sync_can_be_shared(&self) {
+        loop {
+            self.context.sync_all_planned.notified().await;
+            if self.known().has_closed_unsynced() {
+                return;
+            }
+        }
     }
 
     /// Syncs all folders that have new entries.

@@ -14,7 +14,7 @@ use super::key::SegmentKey;
 use super::replica::{ReplicaStore, io_error};
 use super::segment_file::SegmentFile;
 use super::sync::SINGLE_SYNCS;
-use crate::disk::{DiskFile, FileWrite, OpenMode};
+use crate::disk::{DiskFile, FileRange, FileWrite, OpenMode};
 use crate::shard_store::StoreError;
 
 /// Approximate maximum size of one write.
@@ -43,6 +43,14 @@ struct Unwritten {
     /// The segment's length when the pass began. The pass ends there: if it followed apply, one
     /// busy partition would delay the checkpoint and all other partitions without limit.
     end: u64,
+}
+
+/// Pending frames that are written without a handle.
+struct ShortRun {
+    key: SegmentKey,
+    run: PendingRun,
+    path: String,
+    offset: u64,
 }
 
 impl ReplicaStore {
@@ -93,27 +101,29 @@ impl ReplicaStore {
             let outcomes = context.disk.write_files(writes).await;
             self.known().closed_writes += 1;
             mark!("short-runs-written");
-            for ((key, run, position), _) in zip(runs, outcomes).filter(|(_, it)| it.is_ok()) {
-                if position == 0 {
+            for (short, _) in zip(runs, outcomes).filter(|(_, it)| it.is_ok()) {
+                let ShortRun { key, run, path, offset } = short;
+                if offset == 0 {
                     self.mark_folder_unsynced(key.at);
                 }
-                self.note_written(key, run);
+                if let Some(end) = self.note_written(key, run) {
+                    context.short_runs.add((self.key, key), FileRange { path, bytes: offset..end });
+                }
             }
         }
     }
 
-    /// Returns the next write of a segment with its position, if it is short and has to be copied.
-    fn short_run(
-        &self,
-        key: SegmentKey,
-        open_too: bool,
-    ) -> Option<((SegmentKey, PendingRun, u64), FileWrite)> {
+    /// Returns the next write of a segment, if it is short and has to be copied.
+    fn short_run(&self, key: SegmentKey, open_too: bool) -> Option<(ShortRun, FileWrite)> {
         if !open_too && self.known().segment(key)?.file.is_some() {
             return None;
         }
         let (run, frames, offset) = self.next_run(key)?;
-        let write = || FileWrite { path: self.path(key), offset, data: pieces(&frames) };
-        (!self.may_stay(run)).then(|| ((key, run, offset), write()))
+        (!self.may_stay(run)).then(|| {
+            let path = self.path(key);
+            let write = FileWrite { path: path.clone(), offset, data: pieces(&frames) };
+            (ShortRun { key, run, path, offset }, write)
+        })
     }
 
     /// Returns the first pending frames that are stored in the same way, and their position.

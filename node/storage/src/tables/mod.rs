@@ -6,6 +6,7 @@ mod sled;
 
 use std::fmt::Debug;
 
+use waymark_node_base::compute::Compute;
 use waymark_node_state::Row;
 use waymark_proto::ids::ReplicaKey;
 
@@ -22,6 +23,10 @@ pub type Rows = Vec<(Vec<u8>, Vec<u8>)>;
 
 /// Storage for rows. Two engines implement this trait and share one test suite.
 pub trait TableEngine: Send + Sync + Debug + 'static {
+    /// Returns where a checkpoint calls the engine. One that may block needs a thread.
+    fn compute(&self) -> Compute {
+        Compute::Inline
+    }
     /// Returns a number that changes when `renew` recreates the tables. The engine may also change
     /// it in `clear`, which runs before any rows are loaded.
     fn generation(&self) -> u64;

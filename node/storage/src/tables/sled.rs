@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::RwLock;
+use waymark_node_base::compute::Compute;
 use waymark_node_state::Row;
 use waymark_proto::ids::ReplicaKey;
 
@@ -97,6 +98,10 @@ impl SledTables {
 }
 
 impl TableEngine for SledTables {
+    fn compute(&self) -> Compute {
+        Compute::Threads
+    }
+
     fn generation(&self) -> u64 {
         self.generation.load(Ordering::SeqCst)
     }

@@ -19,5 +19,6 @@ mod pull;
 mod reclaim;
 mod references;
 mod removal;
+mod slow_tables;
 mod sort;
 mod swap;

@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep};
 use waymark_node_base::mutants;
 use waymark_node_config::{Size, StoreSection};
 use waymark_node_storage::disk::{Disk as _, OpenMode};
-use waymark_node_storage::shard_store::ShardStore;
+use waymark_node_storage::shard_store::{ShardStore, Store};
 use waymark_proto::ids::{ReplicaKey, ShardId};
 use waymark_sim_disk::store_model::{
     KEY, Logs, Op, open_store, open_with, options, read_file, segments, simulated,
@@ -47,7 +47,7 @@ fn a_checkpoint_of_hundreds_of_new_files_takes_a_few_syncs_and_survives_a_power_
         syncs_take_a_second(&disk);
         let (logs, began) = (fill(&shard, 600, 1500), Instant::now());
         shard.write_checkpoint(logs.cut(1)).await.unwrap();
-        assert!(began.elapsed() < 6 * SECOND, "{} syncs", began.elapsed().as_secs());
+        assert!(began.elapsed() < 7 * SECOND, "{} syncs", began.elapsed().as_secs());
         disk.crash(Crash::LoseAll);
         let (_store, shard) = open_with(&disk, short_runs()).await.unwrap();
         logs.check(&shard).await.unwrap();
@@ -68,18 +68,89 @@ fn a_sweep_of_more_segments_waits_longer() {
     }
 }
 
+/// Returns the steps and the megabytes that are written back after a sweep of 100 segments.
+fn written_back_ahead(body: usize) -> (u64, u64) {
+    simulated(async {
+        let disk = SimDisk::new(1);
+        let (_store, shard) = open_with(&disk, short_runs()).await.unwrap();
+        fill(&shard, 100, body);
+        sleep(2 * SECOND).await;
+        let (steps, bytes) = disk.written_back();
+        (steps, bytes / 1_000_000)
+    })
+}
+
 #[test]
-fn short_runs_are_synced_ahead_of_the_checkpoint_once_they_add_up() {
-    for (body, durable) in [(1500, 0), (50_000, 100)] {
-        simulated(async {
-            let disk = SimDisk::new(1);
-            let (_store, shard) = open_with(&disk, short_runs()).await.unwrap();
-            fill(&shard, 100, body);
-            sleep(2 * SECOND).await;
-            disk.crash(Crash::LoseAll);
-            assert_eq!(segments(&disk).len(), durable);
-        });
-    }
+fn short_runs_are_written_back_in_steps_once_they_add_up() {
+    assert_eq!([1500, 50_000].map(written_back_ahead), [(0, 0), (5, 5)]);
+    let _bug = mutants::plant("written-back-at-once");
+    assert_eq!(written_back_ahead(50_000), (1, 5));
+}
+
+async fn is_a_checkpoint_written_after_a_failed_write_back() -> bool {
+    let disk = SimDisk::new(1);
+    let (_store, shard) = open_with(&disk, short_runs()).await.unwrap();
+    disk.set_faults(Faults { sync_errors: 1.0, ..Faults::default() });
+    let logs = fill(&shard, 100, 50_000);
+    sleep(2 * SECOND).await;
+    disk.set_faults(Faults::default());
+    shard.write_checkpoint(logs.cut(1)).await.is_ok()
+}
+
+#[test]
+fn a_write_back_that_failed_forbids_the_checkpoint() {
+    assert!(!simulated(is_a_checkpoint_written_after_a_failed_write_back()));
+    let _bug = mutants::plant("write-back-error-ignored");
+    assert!(simulated(is_a_checkpoint_written_after_a_failed_write_back()));
+}
+
+async fn another_replica(store: &Store, shard: u32) -> ShardStore {
+    store.open_shard(ReplicaKey { shard: ShardId(shard), ..KEY }, None).await.unwrap()
+}
+
+#[test]
+fn replicas_take_turns_to_make_room_and_an_idle_one_delays_nobody() {
+    simulated(async {
+        let options = StoreSection { pending_bytes: Size(100_000), ..short_runs() };
+        let (store, idle) = open_with(&SimDisk::new(1), options).await.unwrap();
+        let (one, other) = (another_replica(&store, 7).await, another_replica(&store, 8).await);
+        let (mut logs, began) = (fill(&one, 40, 1500), Instant::now());
+        let of_one = store.pending_bytes();
+        fill(&other, 40, 1500);
+        idle.make_room().await;
+        assert_eq!(store.pending_bytes(), of_one);
+        (0..41).for_each(|_| logs.apply(&one, Op::Append { number: 0, fill: 7, body: 1500 }));
+        idle.make_room().await;
+        assert_eq!(store.pending_bytes(), of_one / 40 * 41, "it was the other's turn");
+        assert!(began.elapsed() < SECOND, "no sweep has made the room");
+    });
+}
+
+/// Returns how many seconds after a replica's checkpoint that of a replica that joins it ends.
+async fn seconds_between_shared_checkpoints() -> u64 {
+    let disk = SimDisk::new(1);
+    let (store, first) = open_with(&disk, short_runs()).await.unwrap();
+    let second = another_replica(&store, 7).await;
+    let (mut logs, mut more) = (fill(&first, 1, 1500), fill(&second, 1, 1500));
+    sleep(2 * SECOND).await;
+    logs.apply(&first, Op::Append { number: 0, fill: 7, body: 1500 });
+    (0..50).for_each(|_| more.apply(&second, Op::Append { number: 0, fill: 7, body: 1500 }));
+    let sync_latency = 10 * SECOND..10 * SECOND + Duration::from_millis(1);
+    disk.set_faults(Faults { sync_latency, name_latency: SECOND / 2, ..Faults::default() });
+    let joins = async {
+        second.until_sync_can_be_shared().await;
+        second.write_checkpoint(more.cut(1)).await.map(|_| Instant::now())
+    };
+    let begins = async { first.write_checkpoint(logs.cut(1)).await.map(|_| Instant::now()) };
+    let (joined, begun) = tokio::try_join!(biased; joins, begins).unwrap();
+    joined.duration_since(begun).as_secs()
+}
+
+#[test]
+fn a_replica_that_joins_a_checkpoint_shares_its_sync() {
+    assert_eq!(simulated(seconds_between_shared_checkpoints()), 0);
+    let _bug = mutants::plant("syncfs-before-others-are-ready");
+    assert!(simulated(seconds_between_shared_checkpoints()) >= 10);
 }
 
 /// A foreign file's bytes survive only a sync of the whole disk.
@@ -103,10 +174,11 @@ fn a_file_that_was_closed_unsynced_needs_the_sync_that_reports_its_errors() {
 async fn checkpoint_during_the_sync_of_another_replica() -> Result<(), String> {
     let disk = SimDisk::new(1);
     let (store, shard) = open_with(&disk, short_runs()).await.unwrap();
-    let other = store.open_shard(ReplicaKey { shard: ShardId(2), ..KEY }, None).await.unwrap();
+    let other = another_replica(&store, 2).await;
     syncs_take_a_second(&disk);
     let later = async {
-        sleep(SECOND / 2).await;
+        // The first second passes with the write-back.
+        sleep(SECOND + SECOND / 2).await;
         let logs = fill(&shard, 1, 1500);
         shard.write_checkpoint(logs.cut(1)).await.map(|_| logs)
     };
