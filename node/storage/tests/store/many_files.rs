@@ -47,7 +47,7 @@ fn a_checkpoint_of_hundreds_of_new_files_takes_a_few_syncs_and_survives_a_power_
         syncs_take_a_second(&disk);
         let (logs, began) = (fill(&shard, 600, 1500), Instant::now());
         shard.write_checkpoint(logs.cut(1)).await.unwrap();
-        assert!(began.elapsed() < 7 * SECOND, "{} syncs", began.elapsed().as_secs());
+        assert!(began.elapsed() < 6 * SECOND, "{} syncs", began.elapsed().as_secs());
         disk.crash(Crash::LoseAll);
         let (_store, shard) = open_with(&disk, short_runs()).await.unwrap();
         logs.check(&shard).await.unwrap();
