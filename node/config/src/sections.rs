@@ -140,7 +140,8 @@ section! {
         segment_write_after: Duration = secs(1), between(ms(1), secs(60));
         /// Number of unsynced bytes at which a segment is synced ahead of the checkpoint. The
         /// checkpoint syncs the rest at once, which delays journal syncs: 2 MiB take one or two
-        /// milliseconds. Short writes to many segments go to the disk in steps of this size.
+        /// milliseconds. Short writes to many segments go to the disk in steps of at least this
+        /// size.
         segment_sync_bytes: Size = Size::mib(2), between(Size::kib(64), Size::gib(1));
         /// Minimum size at which a partition's batches that arrived together are written only once.
         /// They stay in their journal file, and the segment refers to them. The partition's folder

@@ -16,5 +16,6 @@ pub mod shard_store;
 pub mod sort;
 mod store_error;
 pub mod tables;
+mod write_limit;
 
 pub use segment::backup;

@@ -73,11 +73,23 @@ impl Marks {
     }
 }
 
+/// The most bytes and time between two checkpoints.
+struct Period {
+    bytes: u64,
+    time: Duration,
+}
+
+impl Period {
+    /// Whether half of the bytes have been applied, or half of the time until `due` has passed.
+    fn is_half_over(&self, applied: u64, due: Instant) -> bool {
+        applied >= self.bytes / 2 || due <= Instant::now() + self.time / 2
+    }
+}
+
 /// Checkpoints one replica until it ends.
 pub(crate) struct Checkpointer {
     shard: Shard,
-    bytes: u64,
-    interval: Duration,
+    period: Period,
     marks: Marks,
     last: Option<u64>,
     last_bytes: u64,
@@ -92,8 +104,10 @@ impl Checkpointer {
         marks.extend(last.map(|index| Mark { index, bytes: 0, at: Instant::now() }));
         Self {
             shard,
-            bytes: settings.checkpoint_bytes.0.max(1),
-            interval: settings.checkpoint_interval,
+            period: Period {
+                bytes: settings.checkpoint_bytes.0.max(1),
+                time: settings.checkpoint_interval,
+            },
             marks: Marks {
                 catchup_log_bytes: settings.catchup_log_bytes.0,
                 catchup_log_time: settings.catchup_log_time,
@@ -109,11 +123,11 @@ impl Checkpointer {
     /// stop, or the journal would fill the disk (S4). `urged` signals that the journal needs this
     /// replica's oldest entries purged.
     pub(crate) async fn run(mut self, urged: &Notify) -> CheckpointerStopped {
-        let mut due = Instant::now() + self.interval;
+        let mut due = Instant::now() + self.period.time;
         loop {
             let applied = &self.shard.core.applied;
             let give_all_up = tokio::select! {
-                () = applied.until_applied_bytes(self.last_bytes + self.bytes) => false,
+                () = applied.until_applied_bytes(self.last_bytes + self.period.bytes) => false,
                 () = applied.checkpoint_due.notified() => false,
                 () = sleep_until(due) => false,
                 () = self.until_worth_sharing(due) => false,
@@ -122,7 +136,7 @@ impl Checkpointer {
                     return CheckpointerStopped::Unsynced(self.shard.id());
                 }
             };
-            due = Instant::now() + self.interval;
+            due = Instant::now() + self.period.time;
             if self.shard.applied_index() == self.last && !give_all_up {
                 self.purge_idle_log().await;
                 continue;
@@ -153,9 +167,7 @@ impl Checkpointer {
         loop {
             self.shard.store().until_sync_can_be_shared().await;
             let bytes = self.shard.core.applied.applied_bytes.load(Ordering::Relaxed);
-            if bytes >= self.last_bytes + self.bytes / 2
-                || due <= Instant::now() + self.interval / 2
-            {
+            if self.period.is_half_over(bytes.saturating_sub(self.last_bytes), due) {
                 return;
             }
         }
@@ -227,6 +239,15 @@ mod tests {
             catchup_log_time: KEPT_TIME,
             marks: (0..=5).map(mark).collect(),
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_replica_joins_a_sync_only_from_halfway_to_its_own_checkpoint() {
+        let period = Period { bytes: 100, time: Duration::from_secs(60) };
+        let joins = |(applied, seconds_left)| {
+            period.is_half_over(applied, Instant::now() + Duration::from_secs(seconds_left))
+        };
+        assert_eq!([(49, 31), (50, 60), (0, 30)].map(joins), [false, true, true]);
     }
 
     fn purged_at(bytes: u64, pulled: Option<u64>) -> Option<u64> {

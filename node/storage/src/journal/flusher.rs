@@ -5,14 +5,13 @@
 use std::io;
 use std::sync::Arc;
 
-use tokio::time::{Instant, timeout};
+use tokio::time::{Duration, Instant, timeout};
 use waymark_node_base::mutants;
 
 use super::discard::Discard;
 use super::error::is_full_disk;
 use super::files::{FilePool, JournalFile, NewFile};
 use super::flush_format::{Draft, Stamp};
-use super::flush_limit::FlushLimit;
 use super::flush_replay::settle;
 use super::frame::{FrameFact, JournalFrame};
 use super::head::{self, Head};
@@ -23,6 +22,13 @@ use super::state::FrameLocation;
 use super::wait_for_room::WaitForRoom;
 use super::{JournalError, JournalOptions};
 use crate::disk::{AlignedBuf, Disk, FlushError};
+use crate::write_limit::WriteLimit;
+
+/// The limit of a flush on any disk, unless `flush_bytes` is lower. It also bounds the work that
+/// nobody waits for.
+const LEAST_FLUSH: usize = 1 << 20;
+/// A larger flush should take no longer than this, which is far below an election timeout.
+const FLUSH_TARGET: Duration = Duration::from_millis(150);
 
 /// Why the flusher woke.
 #[derive(Debug, PartialEq, Eq)]
@@ -41,7 +47,7 @@ pub(super) struct Flusher {
     relocator: EntryRelocator,
     discard: Discard,
     buf: AlignedBuf,
-    limit: FlushLimit,
+    limit: WriteLimit,
     /// Frames taken from the queue.
     taken: u64,
     /// The current file, and the offset of the next flush in it.
@@ -85,7 +91,8 @@ impl Flusher {
             oldest_live: recovered.oldest_live,
             base: recovered.base,
         };
-        let limit = FlushLimit::new(options.settings.flush_bytes.in_memory());
+        let most = options.settings.flush_bytes.in_memory();
+        let limit = WriteLimit::new(most.min(LEAST_FLUSH)..=most, FLUSH_TARGET);
         let mut flusher = Self {
             shared: Arc::new(Shared::new(logs, chain)),
             relocator: EntryRelocator::default(),
@@ -264,7 +271,7 @@ impl Flusher {
             written.map_err(|source| file.failed(source))?;
         }
         self.shared.stats.flushed(header.total_len, began.elapsed());
-        self.limit.flushed(header.total_len, began.elapsed());
+        self.limit.wrote(header.total_len.into(), began.elapsed());
         let at = u32::try_from(self.at).expect("files are below 4 GiB");
         self.at += u64::from(header.total_len);
         self.record_flush(batch, &draft, FrameLocation { file: self.stamp.file, at }).await;

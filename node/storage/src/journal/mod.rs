@@ -33,7 +33,6 @@ mod error;
 mod expected;
 mod files;
 mod flush_format;
-mod flush_limit;
 mod flush_replay;
 mod flusher;
 mod frame;

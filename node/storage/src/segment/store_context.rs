@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use waymark_node_base::mutants;
 use waymark_node_config::StoreSection;
@@ -14,7 +15,7 @@ use waymark_node_config::StoreSection;
 use super::journal_bodies::WrittenLately;
 use super::references::LinkedFiles;
 use super::write_back::ShortRuns;
-use crate::disk::Disk;
+use crate::disk::{Disk, FileRange};
 use crate::shard_store::{StoreError, StoreStats};
 use crate::tables::TableEngine;
 
@@ -89,6 +90,7 @@ impl StoreContext {
         settings: StoreSection,
     ) -> Self {
         let linked = LinkedFiles::new(settings.open_files as usize / LINKED_PART);
+        let short_runs = ShortRuns::new(settings.segment_sync_bytes.in_memory());
         Self {
             disk,
             tables,
@@ -109,7 +111,7 @@ impl StoreContext {
             check_at_start: AtomicU64::new(CHECK_AT_START),
             sync_failed: CancellationToken::new(),
             syncing_all: tokio::sync::Mutex::new(()),
-            short_runs: ShortRuns::default(),
+            short_runs,
             sync_all_planned: Notify::new(),
             preparing: tokio::sync::Mutex::new(()),
             syncs_of_all: AtomicU64::new(0),
@@ -149,8 +151,9 @@ impl StoreContext {
         if self.syncs_of_all.load(Ordering::SeqCst) > begun_before || joins_late {
             return Ok(());
         }
-        for step in self.short_runs.take_steps(1, self.settings.segment_sync_bytes.0) {
-            self.synced(self.disk.write_back_ranges(step).await)?;
+        let mut runs = self.short_runs.take(1);
+        while let Some(step) = self.short_runs.next_step(&mut runs) {
+            self.synced(self.write_back(step).await)?;
         }
         self.short_runs.clear();
         self.syncs_of_all.fetch_add(1, Ordering::SeqCst);
@@ -161,12 +164,12 @@ impl StoreContext {
     /// A step ends even if the caller is cancelled, and no whole-disk sync runs beside it: that one
     /// might succeed because the step has taken its error (S4).
     pub(crate) async fn write_back_ahead(self: Arc<Self>) -> io::Result<()> {
-        let bytes = self.settings.segment_sync_bytes.0;
-        for step in self.short_runs.take_steps(WRITTEN_BACK_AHEAD, bytes) {
+        let mut runs = self.short_runs.take(WRITTEN_BACK_AHEAD);
+        while let Some(step) = self.short_runs.next_step(&mut runs) {
             let this = Arc::clone(&self);
             let written = tokio::spawn(async move {
                 let _turn = this.syncing_all.lock().await;
-                let outcome = this.disk.write_back_ranges(step).await;
+                let outcome = this.write_back(step).await;
                 if mutants::planted!("write-back-error-ignored") {
                     Ok(())
                 } else {
@@ -175,6 +178,13 @@ impl StoreContext {
             });
             written.await.map_err(io::Error::other)??;
         }
+        Ok(())
+    }
+
+    async fn write_back(&self, step: Vec<FileRange>) -> io::Result<()> {
+        let (bytes, began) = (step.iter().map(FileRange::len).sum(), Instant::now());
+        self.disk.write_back_ranges(step).await?;
+        self.short_runs.stepped(bytes, began.elapsed());
         Ok(())
     }
 

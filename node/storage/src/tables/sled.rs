@@ -174,6 +174,13 @@ mod tests {
         std::fs::write(folder.join("a_customers_table"), b"precious").expect("written");
     }
 
+    #[test]
+    fn a_checkpoint_calls_sled_on_a_thread_because_it_may_block() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let tables = SledTables::in_folder(folder.path().to_owned());
+        assert!(matches!(tables.compute(), Compute::Threads));
+    }
+
     fn rot(path: &Path, location: usize) {
         let mut bytes = std::fs::read(path).expect("read");
         bytes[location] ^= 0x10;

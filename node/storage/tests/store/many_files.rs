@@ -69,12 +69,14 @@ fn a_sweep_of_more_segments_waits_longer() {
 }
 
 /// Returns the steps and the megabytes that are written back after a sweep of 100 segments.
-fn written_back_ahead(body: usize) -> (u64, u64) {
+fn written_back_ahead(body: usize, sync: Duration) -> (u64, u64) {
     simulated(async {
         let disk = SimDisk::new(1);
         let (_store, shard) = open_with(&disk, short_runs()).await.unwrap();
+        let sync_latency = sync..sync + Duration::from_millis(1);
+        disk.set_faults(Faults { sync_latency, ..Faults::default() });
         fill(&shard, 100, body);
-        sleep(2 * SECOND).await;
+        sleep(8 * SECOND).await;
         let (steps, bytes) = disk.written_back();
         (steps, bytes / 1_000_000)
     })
@@ -82,9 +84,17 @@ fn written_back_ahead(body: usize) -> (u64, u64) {
 
 #[test]
 fn short_runs_are_written_back_in_steps_once_they_add_up() {
-    assert_eq!([1500, 50_000].map(written_back_ahead), [(0, 0), (5, 5)]);
+    assert_eq!([1500, 50_000].map(|body| written_back_ahead(body, SECOND)), [(0, 0), (5, 5)]);
     let _bug = mutants::plant("written-back-at-once");
-    assert_eq!(written_back_ahead(50_000), (1, 5));
+    assert_eq!(written_back_ahead(50_000, SECOND), (1, 5));
+}
+
+#[test]
+fn steps_of_the_write_back_grow_as_far_as_the_disk_is_fast() {
+    let steps = |millis| written_back_ahead(50_000, Duration::from_millis(millis)).0;
+    assert_eq!([10, 200, 1000].map(steps), [2, 3, 5]);
+    let _bug = mutants::plant("write-limit-ignores-slow-disk");
+    assert_eq!(steps(1000), 2);
 }
 
 async fn is_a_checkpoint_written_after_a_failed_write_back() -> bool {
