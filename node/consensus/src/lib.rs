@@ -322,7 +322,7 @@ async fn run(context: &Arc<NodeContext>) {
         formed.boxed(),
         journal.boxed(),
         discovery::leave_foreign_cluster(context).boxed(),
-        segment_repair::repair_damage(replicas, &parts.store, network).boxed(),
+        segment_repair::repair_damage(context).boxed(),
         disk_replaced.boxed(),
         membership::reconciler::reconcile(context).boxed(),
         usage_meter::measure(context).boxed(),

@@ -9,13 +9,15 @@ use std::time::Duration;
 use tokio::task::JoinError;
 use tokio::time::{Instant, sleep};
 use waymark_node_base::coverage_marks::mark;
+use waymark_node_base::mutants;
 use waymark_node_storage::shard_store::{
-    DamagedRange, MissingRange, Rebuild, Rebuilt, SegmentKey, Store, StoreError,
+    DamagedRange, MissingRange, Rebuild, Rebuilt, SegmentKey, StoreError,
 };
 use waymark_proto::ids::{NodeId, ShardId};
 
 use crate::network::{Network, PullError};
-use crate::node::replicas::Replicas;
+use crate::node::context::NodeContext;
+use crate::node::peers::Peers;
 use crate::replica::shard::Shard;
 
 /// Interval between checks for damage when none is signalled.
@@ -24,6 +26,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 /// Maximum backoff.
 const LONGEST_PAUSE: Duration = Duration::from_secs(20);
+/// A peer without a heartbeat for this long may be unreachable.
+const SILENCE: Duration = Duration::from_secs(2);
 
 /// A segment of a local replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,14 +52,30 @@ fn by_node(reasons: &[(NodeId, PullError)]) -> String {
 }
 
 /// Backoff state of a failed repair.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 struct Retry {
     at: Instant,
     pause: Duration,
+    /// The peers that were silent when the repair failed.
+    silent: Vec<NodeId>,
+}
+
+impl Retry {
+    fn after(pause: Duration, others: impl Iterator<Item = NodeId>, peers: &Peers) -> Self {
+        let silent = others.filter(|node| !peers.heard_within(*node, SILENCE)).collect();
+        Self { at: Instant::now() + pause, pause, silent }
+    }
+
+    /// Whether a silent peer is back. It may have the bytes, so the backoff starts anew.
+    fn is_outdated(&self, peers: &Peers) -> bool {
+        self.silent.iter().any(|node| peers.heard_within(*node, SILENCE))
+            && !mutants::planted!("repair-ignores-returned-peer")
+    }
 }
 
 /// Repairs damaged segments until the node stops.
-pub(crate) async fn repair_damage(replicas: &Replicas, store: &Store, network: &Network) {
+pub(crate) async fn repair_damage(context: &NodeContext) {
+    let NodeContext { parts, network, replicas, peers, .. } = context;
     let mut later: BTreeMap<DamagedSegment, Retry> = BTreeMap::new();
     loop {
         let mut damaged: BTreeMap<DamagedSegment, Vec<DamagedRange>> = BTreeMap::new();
@@ -65,7 +85,7 @@ pub(crate) async fn repair_damage(replicas: &Replicas, store: &Store, network: &
                 damaged.entry(segment).or_default().push(range);
             }
         }
-        later.retain(|segment, _| damaged.contains_key(segment));
+        later.retain(|segment, retry| damaged.contains_key(segment) && !retry.is_outdated(peers));
         for (segment, ranges) in damaged {
             if later.get(&segment).is_some_and(|retry| retry.at > Instant::now()) {
                 continue;
@@ -79,7 +99,7 @@ pub(crate) async fn repair_damage(replicas: &Replicas, store: &Store, network: &
                     let file = ranges.first().map(|range| range.path.as_str()).unwrap_or_default();
                     let pause = later.get(&segment).map_or(FIRST_PAUSE, |retry| retry.pause * 2);
                     let pause = pause.min(LONGEST_PAUSE);
-                    later.insert(segment, Retry { at: Instant::now() + pause, pause });
+                    later.insert(segment, Retry::after(pause, network.others(), peers));
                     tracing::warn!(
                         shard = %segment.shard, partition = %segment.key.at, file, %error, again_after = ?pause,
                         "damaged records cannot be repaired yet"
@@ -90,7 +110,7 @@ pub(crate) async fn repair_damage(replicas: &Replicas, store: &Store, network: &
         let soon = later.values().map(|retry| retry.at).min();
         let soon = soon.map_or(POLL_INTERVAL, |at| at.saturating_duration_since(Instant::now()));
         tokio::select! {
-            () = store.until_damaged() => {}
+            () = parts.store.until_damaged() => {}
             () = sleep(soon.min(POLL_INTERVAL)) => {}
         }
     }
@@ -143,4 +163,26 @@ async fn take_from_any_peer(
         }
     }
     Err(SegmentRepairError::NoPeer { from_byte: range.from_byte, reasons })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::network::HeartbeatInfo;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_backoff_ends_when_a_silent_peer_is_back() {
+        let peers = Peers::default();
+        let hear = |node| peers.record(NodeId(node), HeartbeatInfo { clock_ms: 0, disk: None });
+        hear(3);
+        sleep(2 * SILENCE).await;
+        hear(2);
+        let retry = Retry::after(LONGEST_PAUSE, [2, 3].map(NodeId).into_iter(), &peers);
+        hear(2);
+        assert!(!retry.is_outdated(&peers), "node 2 has answered that it lacks the bytes");
+        hear(3);
+        assert!(retry.is_outdated(&peers));
+        let _bug = mutants::plant("repair-ignores-returned-peer");
+        assert!(!retry.is_outdated(&peers));
+    }
 }
