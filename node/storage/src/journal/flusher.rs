@@ -30,6 +30,10 @@ const LEAST_FLUSH: usize = 1 << 20;
 /// A larger flush should take no longer than this, which is far below an election timeout.
 const FLUSH_TARGET: Duration = Duration::from_millis(150);
 
+fn flush_limit(flush_bytes: usize) -> WriteLimit {
+    WriteLimit::new(flush_bytes.min(LEAST_FLUSH)..=flush_bytes, FLUSH_TARGET)
+}
+
 /// Why the flusher woke.
 #[derive(Debug, PartialEq, Eq)]
 enum WakeReason {
@@ -91,8 +95,7 @@ impl Flusher {
             oldest_live: recovered.oldest_live,
             base: recovered.base,
         };
-        let most = options.settings.flush_bytes.in_memory();
-        let limit = WriteLimit::new(most.min(LEAST_FLUSH)..=most, FLUSH_TARGET);
+        let limit = flush_limit(options.settings.flush_bytes.in_memory());
         let mut flusher = Self {
             shared: Arc::new(Shared::new(logs, chain)),
             relocator: EntryRelocator::default(),
@@ -391,5 +394,27 @@ impl Flusher {
         for file in released.into_values() {
             self.pool.put_back(file).await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the limit after a flush of 1 MiB, in KiB.
+    fn after(flush_bytes: usize, millis: u64) -> usize {
+        let mut limit = flush_limit(flush_bytes);
+        limit.wrote(1 << 20, Duration::from_millis(millis));
+        limit.now() >> 10
+    }
+
+    #[test]
+    fn a_flush_takes_at_most_150_ms_or_has_1_mib() {
+        assert_eq!([50, 170].map(|millis| after(8 << 20, millis)), [3072, 1024]);
+    }
+
+    #[test]
+    fn a_low_setting_holds_on_any_disk() {
+        assert_eq!([0, 170].map(|millis| after(64 << 10, millis)), [64, 64]);
     }
 }
