@@ -29,6 +29,7 @@ pub const STATES: &[&str] = &[
     "window-shrunk",
     "idle-log-purged",
     "leader-elected",
+    "leader-lost-quorum",
     "dead-leader-noticed",
     "short-runs-written",
 ];

@@ -246,7 +246,7 @@ mod tests {
 
     fn reported(clocks: &[i64]) -> Vec<(NodeId, PeerInfo)> {
         let heard = |clock_ms: &i64| {
-            let heartbeat = HeartbeatInfo { clock_ms: *clock_ms, disk: None };
+            let heartbeat = HeartbeatInfo { clock_ms: *clock_ms, ..HeartbeatInfo::default() };
             PeerInfo { heartbeat, at: Instant::now() }
         };
         (2..).map(NodeId).zip(clocks.iter().map(heard)).collect()

@@ -318,7 +318,7 @@ async fn run(context: &Arc<NodeContext>) {
     let disk = parts.env.disk.as_ref();
     let disk_space = disk_monitor::watch_disk_space(disk, &options.room, &context.free_space);
     // Boxed: a single combined future would exceed the compiler's recursion limit.
-    let all: [BoxFuture<'_, ()>; 12] = [
+    let all: [BoxFuture<'_, ()>; 13] = [
         formed.boxed(),
         journal.boxed(),
         discovery::leave_foreign_cluster(context).boxed(),
@@ -327,6 +327,7 @@ async fn run(context: &Arc<NodeContext>) {
         membership::reconciler::reconcile(context).boxed(),
         usage_meter::measure(context).boxed(),
         leader_balancer::balance(context).boxed(),
+        stall_detector::note_slow_journal(context).boxed(),
         stall_detector::leave_stalled_disk(context).boxed(),
         journal_reclaimer::reclaim(&parts.journal, replicas, options).boxed(),
         disk_space.boxed(),

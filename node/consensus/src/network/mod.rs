@@ -113,14 +113,16 @@ pub struct HelloAnswer {
     pub contacts: Vec<String>,
 }
 
-/// Node status piggybacked on heartbeats: the clock for retention by age (S18), and disk space for
-/// admitting produce requests (S19).
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// Node status piggybacked on heartbeats: the clock for retention by age (S18), disk space for
+/// admitting produce requests (S19), and the journal's speed for choosing leaders (S13).
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HeartbeatInfo {
     /// Unix time in milliseconds, on the sender's clock.
     pub clock_ms: i64,
     /// The sender's disk space, or `None` before its first measurement.
     pub disk: Option<Arc<DiskSpace>>,
+    /// Whether the sender's journal has lately been too slow for an election.
+    pub journal_is_slow: bool,
 }
 
 impl HeartbeatInfo {
@@ -252,7 +254,7 @@ pub trait PeerHandler: Send + Sync + 'static {
     }
     /// Returns the status that this node sends with heartbeats.
     fn heartbeat_info(&self) -> HeartbeatInfo {
-        HeartbeatInfo { clock_ms: 0, disk: None }
+        HeartbeatInfo::default()
     }
     /// Records the status that a peer reported. Must not block.
     fn update_peer(&self, _node: NodeId, _info: HeartbeatInfo) {}

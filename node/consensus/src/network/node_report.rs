@@ -276,7 +276,7 @@ mod tests {
             auth_settings: "mode open".to_owned(),
             catalog_applied: Some(7),
         };
-        let info = HeartbeatInfo { clock_ms: 1, disk: None };
+        let info = HeartbeatInfo { clock_ms: 1, disk: None, journal_is_slow: true };
         assert_eq!(response_from(response_to(reported.clone(), info)), Ok(reported));
     }
 

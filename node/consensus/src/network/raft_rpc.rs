@@ -14,6 +14,7 @@ use openraft::raft::{
     StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::storage::RaftStateMachine;
+use tokio::sync::oneshot;
 use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
 use waymark_node_storage::raft_record::LogId;
@@ -45,6 +46,9 @@ pub trait RaftRpc: Send + Sync + 'static {
         &self,
         request: AppendEntriesRequest<C>,
     ) -> Result<AppendEntriesResponse<C>, ReplicaStopped>;
+    /// Returns whether the replica follows the leader of this vote now, and has the entry. Neither
+    /// need be synced.
+    async fn follows(&self, leader: Vote, entry: Option<LogId>) -> bool;
     /// Handles a vote request, or a pre-vote request if `pre` is set.
     async fn vote(
         &self,
@@ -91,6 +95,18 @@ where
             mark!("stale-leader-refused");
         }
         Ok(answer)
+    }
+
+    async fn follows(&self, leader: Vote, entry: Option<LogId>) -> bool {
+        let for_any = mutants::planted!("follows-any-leader");
+        let (sender, follows) = oneshot::channel();
+        // `with_raft_state` would log an error whenever the heartbeat's deadline comes first.
+        let asked = self.external_request(move |state| {
+            let has = |entry: LogId| state.log_ids.get(entry.index) == Some(to_raft_log_id(entry));
+            let is_leader = *state.vote_ref() == leader || for_any;
+            let _gone = sender.send(is_leader && entry.is_none_or(has));
+        });
+        asked.await.is_ok() && follows.await == Ok(true)
     }
 
     async fn vote(

@@ -27,6 +27,9 @@ use crate::raft::directory::Directory;
 use crate::raft::feature_gate::FeatureGate;
 use crate::raft::observer::ApplyObserver;
 
+/// A journal counts as slow for so many election timeouts after a slow write.
+const SLOW_FOR: u32 = 4;
+
 /// The first request of an erasure, and its discard of the journal's files.
 pub(crate) type UnfinishedErasure =
     (EraseRequest, Shared<BoxFuture<'static, Result<(), Arc<JournalError>>>>);
@@ -149,6 +152,17 @@ impl NodeContext {
     /// Returns the status that this node sends with each heartbeat.
     pub(crate) fn heartbeat_info(&self) -> HeartbeatInfo {
         let clock_ms = self.parts.env.clock.now_ms();
-        HeartbeatInfo { clock_ms, disk: self.free_space.own() }
+        let journal_is_slow = self.is_journal_slow(self.node);
+        HeartbeatInfo { clock_ms, disk: self.free_space.own(), journal_is_slow }
+    }
+
+    /// Returns whether a node's journal has lately been too slow for an election. A peer says so
+    /// with its heartbeats.
+    pub(crate) fn is_journal_slow(&self, node: NodeId) -> bool {
+        if node != self.node {
+            return self.peers.info(node).is_some_and(|peer| peer.heartbeat.journal_is_slow);
+        }
+        let lately = self.options.settings.election_max * SLOW_FOR;
+        self.journal_slow_at.lock().is_some_and(|at| at.elapsed() < lately)
     }
 }

@@ -173,7 +173,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_backoff_ends_when_a_silent_peer_is_back() {
         let peers = Peers::default();
-        let hear = |node| peers.record(NodeId(node), HeartbeatInfo { clock_ms: 0, disk: None });
+        let hear = |node| peers.record(NodeId(node), HeartbeatInfo::default());
         hear(3);
         sleep(2 * SILENCE).await;
         hear(2);

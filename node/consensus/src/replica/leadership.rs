@@ -63,6 +63,9 @@ fn set(shard: &Shard, now: Leadership) {
     if now.ready && !before.ready {
         mark!("leader-elected");
     }
+    if now.ready && before.followed && !now.followed {
+        mark!("leader-lost-quorum");
+    }
     if changed {
         tracing::info!(
             shard = %shard.id(), term = now.term, leader = now.leader.map(|node| node.0),

@@ -19,9 +19,6 @@ use crate::node::context::{Consensus, NodeContext};
 use crate::raft::types::RaftNode;
 use crate::replica::shard::Shard;
 
-/// Leaders stay for so many election timeouts after the journal was slow.
-const REST_AFTER_SLOW_SYNC: u32 = 4;
-
 /// Rebalances leaders forever.
 pub(crate) async fn balance(context: &NodeContext) {
     loop {
@@ -29,7 +26,7 @@ pub(crate) async fn balance(context: &NodeContext) {
         let shards = context.replicas.all();
         if must_not_lead(context) {
             join_all(shards.iter().map(|shard| move_leader(context, shard))).await;
-        } else if !was_journal_slow(context) {
+        } else if !is_too_slow(context, context.node) {
             for shard in &shards {
                 move_leader(context, shard).await;
             }
@@ -38,10 +35,8 @@ pub(crate) async fn balance(context: &NodeContext) {
 }
 
 /// On saturated disks a transfer outlasts its election, and the shard has no leader for seconds.
-fn was_journal_slow(context: &NodeContext) -> bool {
-    let rest = context.options.settings.election_max * REST_AFTER_SLOW_SYNC;
-    context.journal_slow_at.lock().is_some_and(|at| at.elapsed() < rest)
-        && !mutants::planted!("balance-on-saturated-disks")
+fn is_too_slow(context: &NodeContext, node: NodeId) -> bool {
+    context.is_journal_slow(node) && !mutants::planted!("balance-on-saturated-disks")
 }
 
 fn is_active(context: &NodeContext, node: NodeId) -> bool {
@@ -74,7 +69,12 @@ async fn move_leader(context: &NodeContext, shard: &Shard) {
     if !shard.leadership().ready {
         return;
     }
-    let Some(to) = better_leader(context, shard) else { return };
+    if let Some(to) = better_leader(context, shard) {
+        transfer(shard, to).await;
+    }
+}
+
+async fn transfer(shard: &Shard, to: NodeId) {
     if let Err(error) = shard.transfer_to(to).await {
         tracing::debug!(shard = %shard.id(), %to, %error, "cannot transfer the leadership");
     }
@@ -95,6 +95,7 @@ fn better_leader(context: &NodeContext, shard: &Shard) -> Option<NodeId> {
     let leaving = leaving.unwrap_or_default();
     let should_lead = |node: &NodeId| is_active(context, *node) && !leaving.contains(node);
     let preferred = preferred(context, shard.id()).filter(fits).filter(should_lead);
+    let preferred = preferred.filter(|node| !is_too_slow(context, *node));
     if preferred.is_some() || !must_not_lead(context) {
         return preferred;
     }
@@ -103,6 +104,7 @@ fn better_leader(context: &NodeContext, shard: &Shard) -> Option<NodeId> {
     // Each shard begins with another follower, so that the leaderships spread.
     let turn = shard.id().0 as usize % others.len().max(1);
     others.rotate_left(turn);
+    others.sort_by_key(|node| is_too_slow(context, *node));
     let is_full = context.free_space.own_level() != SpaceLevel::Records;
     others.iter().copied().find(should_lead).or(others.first().copied().filter(|_| is_full))
 }
@@ -146,16 +148,19 @@ impl Consensus {
     /// Hands every leadership over to a replica that is up to date (S13).
     pub async fn hand_over(&self) {
         let shards = self.context.replicas.all();
-        join_all(shards.iter().map(hand_over)).await;
+        join_all(shards.iter().map(|shard| hand_over(&self.context, shard))).await;
     }
 }
 
-/// Transfers leadership to the most up-to-date follower. Returns true on success, or if there was
-/// nothing to transfer.
-pub(crate) async fn hand_over(shard: &Shard) -> bool {
-    let best = shard.progress().into_iter().max_by_key(|(_, matched)| *matched);
-    match best {
-        Some((to, _)) => shard.transfer_to(to.node).await.is_ok(),
-        None => true,
+/// Returns the most up-to-date follower. Among equals, one whose journal is not slow wins.
+pub(super) fn best_follower(context: &NodeContext, shard: &Shard) -> Option<NodeId> {
+    let followers = shard.progress().into_iter().map(|(id, matched)| (id.node, matched));
+    let best = followers.max_by_key(|(node, matched)| (*matched, !context.is_journal_slow(*node)));
+    best.map(|(node, _)| node)
+}
+
+pub(super) async fn hand_over(context: &NodeContext, shard: &Shard) {
+    if let Some(to) = best_follower(context, shard) {
+        transfer(shard, to).await;
     }
 }

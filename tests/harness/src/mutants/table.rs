@@ -124,6 +124,7 @@ pub const TABLE: &[Mutant] = &[
     ),
     mutant("dead-leader-awaited", "G7", Profile::Failover, Says("has no successor"), 1),
     mutant("balance-on-saturated-disks", "G7", Profile::Failover, Says("between saturated"), 1),
+    mutant("heartbeat-awaits-sync", "G7", Profile::Failover, Says("slow disks cost"), 1),
     mutant("one-refusal-deposes", "G7", Profile::Failover, Says("was taken for dead"), 1),
     mutant("reset-counts-as-refusal", "G7", Profile::Failover, Says("was taken for dead"), 1),
     mutant("kafka-cut-off-node-keeps-clients", "G7", Profile::KafkaCutOff, STALLS, 1),

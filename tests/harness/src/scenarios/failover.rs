@@ -1,5 +1,6 @@
 //! Scenario: a dead leader is replaced before the election timeout, and a living one never is
-//! (S32). Leaderships return to their preferred nodes only once the disks allow it (S13).
+//! (S32). Slow disks on all nodes cause no election, and leaderships return to their preferred
+//! nodes only once the disks allow it (S13).
 
 use std::time::Duration;
 
@@ -21,6 +22,8 @@ const BALANCED: Duration = Duration::from_millis(2_500);
 const NOTICED: Duration = Duration::from_secs(1);
 /// The time in which a node restarts and catches up on a saturated disk.
 const CAUGHT_UP: Duration = Duration::from_secs(8);
+/// Several election timeouts, but less than a leader with a hung disk waits for slow followers.
+const ALL_SLOW: Duration = Duration::from_secs(5);
 const FLAPS: usize = 8;
 
 pub(super) fn run(sim: &mut SimRun) -> Result<(), Broken> {
@@ -34,6 +37,7 @@ pub(super) fn run(sim: &mut SimRun) -> Result<(), Broken> {
     if sim.counters.of("dead-leader-noticed") > 0 {
         return Err(Broken("a living leader was taken for dead".to_owned()));
     }
+    slow_down_all_disks(sim)?;
     let node = kill_a_leader(sim)?;
     sim.hosts.restart(&[node]);
     let node = kill_a_leader(sim)?;
@@ -58,6 +62,23 @@ fn flap(sim: &mut SimRun) -> Result<(), Broken> {
         sim.pause(1..200)?;
         sim.hosts.heal(node);
         sim.pause(1..400)?;
+    }
+    Ok(())
+}
+
+/// Most syncs take longer than an election timeout.
+fn slow_down_all_disks(sim: &mut SimRun) -> Result<(), Broken> {
+    sim.wait_until_whole()?;
+    sim.hosts.run_for(CAUGHT_UP)?;
+    let changes =
+        |sim: &SimRun| ["leader-elected", "leader-lost-quorum"].map(|it| sim.counters.of(it));
+    let before = changes(sim);
+    set_all_disks(sim, DiskCondition::Slow);
+    sim.hosts.run_for(ALL_SLOW)?;
+    set_all_disks(sim, DiskCondition::Healthy);
+    sim.hosts.run_for(CAUGHT_UP)?;
+    if changes(sim) != before {
+        return Err(Broken("slow disks cost a leader its quorum or its term".to_owned()));
     }
     Ok(())
 }

@@ -8,6 +8,7 @@ use std::ops::RangeBounds;
 use futures::{Stream, StreamExt, future};
 use openraft::async_runtime::WatchReceiver;
 use openraft::entry::RaftEntry;
+use openraft::network::RaftNetworkV2;
 use openraft::raft::AppendEntriesResponse;
 use openraft::storage::{
     EntryResponder, IOFlushed, LogState, RaftLogReader, RaftLogStorage, RaftStateMachine,
@@ -18,7 +19,7 @@ use waymark_node_base::mutants;
 
 use super::super::raft_rpc::ReplicaStopped;
 use super::*;
-use crate::raft::types::{Manifest, Membership};
+use crate::raft::types::{Manifest, Membership, from_raft_log_id};
 
 type Raft = openraft::Raft<C, StateMachine>;
 type Snapshot = crate::raft::types::Snapshot;
@@ -29,9 +30,11 @@ struct LogParts {
     entries: BTreeMap<u64, Entry>,
     vote: Option<Vote>,
     purged: Option<LogId>,
+    /// The appends that wait, if the log syncs no more.
+    unsynced: Option<Vec<IOFlushed<C>>>,
 }
 
-/// A log in memory that is durable at once.
+/// A log in memory that is durable at once, unless a test stops its syncs.
 #[derive(Clone, Default)]
 struct MemoryLog(Arc<Mutex<LogParts>>);
 
@@ -67,8 +70,12 @@ impl RaftLogStorage<C> for MemoryLog {
         I::IntoIter: OptionalSend,
     {
         let entries = entries.into_iter().map(|entry| (entry.log_id.index, entry));
-        self.0.lock().entries.extend(entries);
-        callback.io_completed(Ok(()));
+        let mut log = self.0.lock();
+        log.entries.extend(entries);
+        match &mut log.unsynced {
+            Some(unsynced) => unsynced.push(callback),
+            None => callback.io_completed(Ok(())),
+        }
         Ok(())
     }
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
@@ -165,11 +172,14 @@ fn config() -> Arc<Config> {
 }
 
 async fn start(node: &TestNode, manifest: Manifest) -> Raft {
+    start_on(MemoryLog::default(), node, manifest).await
+}
+
+async fn start_on(log: MemoryLog, node: &TestNode, manifest: Manifest) -> Raft {
     let id = replica(node.host.node);
     let factory = node.network.factory(ShardId(0), id);
     let machine = StateMachine { manifest, ..StateMachine::default() };
-    let raft =
-        Raft::new(RaftNode(id), config(), factory, MemoryLog::default(), machine).await.unwrap();
+    let raft = Raft::new(RaftNode(id), config(), factory, log, machine).await.unwrap();
     let rpc: Arc<dyn RaftRpc> = Arc::new(raft.clone());
     node.host.rafts.lock().insert(0, rpc);
     raft
@@ -307,4 +317,44 @@ async fn a_manifest_of_which_the_log_has_come_to_hold_all_is_not_installed() {
 async fn a_manifest_that_is_installed_below_the_end_of_the_log_is_caught() {
     let _planted = mutants::plant("installs-stale-snapshot");
     assert!(offered_what_its_log_has().await.is_err());
+}
+
+/// Starts node 2 with the entry 0 synced, and the entry 1 waiting for a sync that never ends.
+async fn follower_with_a_hung_disk(nodes: &Nodes) -> Raft {
+    let log = MemoryLog::default();
+    let follower = start_on(log.clone(), nodes.node(2), Manifest::new()).await;
+    follower.append_entries(append(0, 10)).await.unwrap();
+    log.0.lock().unsynced = Some(Vec::new());
+    let mut way = nodes.node(1).towards(2, 0, false).await;
+    let appended = way.append_entries(append(1, 10), option());
+    let acknowledged = tokio::time::timeout(Duration::from_secs(1), appended).await;
+    assert!(!acknowledged.is_ok_and(|answer| answer.is_ok()), "an entry needs its sync");
+    follower
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_heartbeat_is_answered_while_entries_wait_for_their_sync() {
+    let nodes = Nodes::start(&NetworkOptions::default());
+    let _follower = follower_with_a_hung_disk(&nodes).await;
+    let mut way = nodes.node(1).towards(2, 0, true).await;
+    let answer = way.append_entries(heartbeat(0), option()).await;
+    assert!(matches!(answer, Ok(AppendEntriesResponse::Success)), "{answer:?}");
+    let _planted = mutants::plant("heartbeat-awaits-sync");
+    assert!(way.append_entries(heartbeat(0), option()).await.is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_follows_only_its_newest_leader_and_only_with_entries_that_it_has() {
+    let nodes = Nodes::start(&NetworkOptions::default());
+    let follower = follower_with_a_hung_disk(&nodes).await;
+    let follows =
+        |term, index| follower.follows(leader_vote(term), Some(from_raft_log_id(log_id(index))));
+    assert!(follows(1, 0).await);
+    assert!(!follows(1, 2).await);
+    let successor = AppendEntriesRequest { vote: leader_vote(2), ..heartbeat(0) };
+    let mut way = nodes.node(1).towards(2, 0, true).await;
+    way.append_entries(successor, option()).await.unwrap();
+    assert!(!follows(1, 0).await, "a deposed leader would confirm a stale read");
+    let _planted = mutants::plant("follows-any-leader");
+    assert!(follows(1, 0).await);
 }

@@ -15,6 +15,7 @@ use openraft::raft::{
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Duration, sleep};
+use waymark_node_storage::raft_record::LogId;
 use waymark_node_storage::shard_store::{MissingRange, StoreError};
 use waymark_proto::ids::{PartitionId, TopicId, TopicPartition};
 
@@ -102,6 +103,9 @@ impl RaftRpc for FakeReplica {
             return Ok(AppendEntriesResponse::Conflict);
         }
         Ok(AppendEntriesResponse::Success)
+    }
+    async fn follows(&self, _: Vote, _: Option<LogId>) -> bool {
+        false
     }
     async fn vote(
         &self,
