@@ -314,6 +314,11 @@ pub(super) const EXPECTED: &[(&str, &[Expected])] = &[
                 &[FaultKind::Moves, FaultKind::Down, FaultKind::Cut, FaultKind::DiskSlow],
                 "leaders change while a replica is swapped",
             ),
+            expected(
+                "the second step error: committed leader id mismatch",
+                &[FaultKind::Moves, FaultKind::Down, FaultKind::Cut, FaultKind::DiskSlow],
+                "a leader is elected again while a replica is swapped, and must decide anew",
+            ),
         ],
     ),
     (
