@@ -115,3 +115,11 @@ fn a_payload_is_a_slice_of_the_received_message() {
     let EntryPayload::Normal(payload) = &request.entries[0].payload else { panic!("a command") };
     assert!(range.contains(&payload.0.as_ptr()), "not copied");
 }
+
+#[test]
+fn a_peer_learns_whether_a_journal_is_slow() {
+    for journal_is_slow in [false, true] {
+        let info = HeartbeatInfo { journal_is_slow, ..HeartbeatInfo::default() };
+        assert_eq!(heartbeat_info_from(trip(heartbeat_info_to(info.clone()))), info);
+    }
+}
