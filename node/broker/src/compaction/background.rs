@@ -102,5 +102,5 @@ fn report(core: &BrokerCore, led: &BTreeMap<TopicPartition, Shard>, failed: &Fai
         let what = format!("compaction of partition {} of topic {topic}: {why}", at.partition);
         Some(HealthIssue { shard: shard.id(), what, never_runs: false })
     };
-    core.consensus.set_compaction_issues(led.iter().filter_map(issue).collect());
+    core.consensus.set_issues("compaction", led.iter().filter_map(issue).collect());
 }

@@ -18,6 +18,7 @@ use waymark_node_state::transactions::{
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::ShardId;
 
+use super::overdue;
 use crate::BrokerCore;
 use crate::retention::PROPOSAL_TIME;
 
@@ -38,7 +39,7 @@ fn millis(time: Duration) -> i64 {
 
 /// Never returns.
 pub(crate) async fn run(core: &BrokerCore) {
-    futures::join!(end_due_transactions(core), sweep(core));
+    futures::join!(end_due_transactions(core), sweep(core), overdue::report(core));
 }
 
 async fn end_due_transactions(core: &BrokerCore) {

@@ -161,7 +161,17 @@ impl BrokerCore {
         Command::Transaction(TransactionEntry::Marker(marker))
     }
 
-    /// Repeats a marker until its shard has applied it. A repeat changes nothing.
+    /// Returns whether the cluster has dropped a shard, which had only deleted topics. The local
+    /// catalog also lacks a shard that is newer than itself, so the newest one must agree.
+    async fn is_dropped(&self, shard: ShardId, deadline: Instant) -> bool {
+        let is_missing = || self.catalog(|catalog| catalog.shard(shard).is_none()).unwrap_or(false);
+        is_missing()
+            && !mutants::planted!("marker-awaits-dropped-shard")
+            && Box::pin(self.catalog_barrier(deadline)).await.is_ok()
+            && is_missing()
+    }
+
+    /// Repeats a marker until its shard has applied it, or is gone. A repeat changes nothing.
     async fn deliver(
         &self,
         to: ShardId,
@@ -170,6 +180,9 @@ impl BrokerCore {
     ) -> Result<(), Failure> {
         loop {
             let attempt = deadline.min(Instant::now() + MARKER_ATTEMPT);
+            if self.is_dropped(to, attempt).await {
+                return Ok(());
+            }
             let error: ProposeError = match Box::pin(self.consensus.propose_anywhere(
                 to,
                 marker.clone(),

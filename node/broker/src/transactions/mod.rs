@@ -9,12 +9,14 @@
 //! | `background` | timeouts, markers that nobody waits for, expiry, and writes without a coordinator |
 //! | `coordinator` | the coordinator's entries, and the markers |
 //! | `ages` | how long transactions have been open |
+//! | `overdue` | what health says of transactions that outlive their timeout |
 
 mod ages;
 mod atomic_write;
 mod background;
 mod calls;
 mod coordinator;
+mod overdue;
 mod writes;
 
 pub(super) use self::ages::Ages;

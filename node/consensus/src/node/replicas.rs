@@ -42,8 +42,8 @@ pub(crate) struct Replicas {
     pub(crate) waiting: watch::Sender<BTreeMap<ShardId, String>>,
     /// Followers that lost acknowledged entries and await replacement, in shards led by this node.
     pub(crate) reverted: Mutex<BTreeSet<(ShardId, ReplicaId)>>,
-    /// Problems with the compaction of the partitions that this node leads.
-    pub(crate) compaction_issues: Mutex<Vec<HealthIssue>>,
+    /// Problems that higher layers have found in the shards that this node leads, by their source.
+    pub(crate) leader_issues: Mutex<BTreeMap<&'static str, Vec<HealthIssue>>>,
     /// Notified when this node's assignments may have changed, or a replica has become able to
     /// start.
     pub(crate) catalog_changed: Arc<Notify>,

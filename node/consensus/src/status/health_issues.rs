@@ -31,10 +31,10 @@ impl Consensus {
         health_issues(&context.replicas, &context.parts.journal, &context.network)
     }
 
-    /// Sets the problems with the compaction of the partitions that this node leads.
-    pub fn set_compaction_issues(&self, mut issues: Vec<HealthIssue>) {
+    /// Replaces the problems that one source has found in the shards that this node leads.
+    pub fn set_issues(&self, source: &'static str, mut issues: Vec<HealthIssue>) {
         issues.truncate(MOST);
-        *self.context.replicas.compaction_issues.lock() = issues;
+        self.context.replicas.leader_issues.lock().insert(source, issues);
     }
 
     /// Returns whether this node has lost its disk, and waits for the catalog to admit the new one.
@@ -137,7 +137,7 @@ pub(crate) fn health_issues(
             ))
         },
     ));
-    issues.extend_from_slice(&replicas.compaction_issues.lock());
+    issues.extend(replicas.leader_issues.lock().values().flatten().cloned());
     issues.truncate(MOST);
     // Peers count these to tell whether a shard has a majority, so none may be left out.
     issues.extend(lost);

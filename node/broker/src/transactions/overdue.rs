@@ -1,0 +1,71 @@
+//! Tells health of the transactions that outlive their timeout, because readers wait for them.
+//! Never ends one.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+use waymark_node_consensus::{HealthIssue, Shard, enumerated};
+use waymark_node_state::transactions::Transaction;
+
+use crate::BrokerCore;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// An abort and its markers may take this long, with an election in between.
+const GRACE: Duration = Duration::from_secs(10);
+
+/// The oldest overdue transaction of a coordinator.
+struct Overdue {
+    id: String,
+    transaction: Transaction,
+    timeout: Duration,
+    /// The number of further ones.
+    others: usize,
+}
+
+/// Never returns.
+pub(super) async fn report(core: &BrokerCore) {
+    loop {
+        sleep(INTERVAL).await;
+        let issue = |shard: Shard| {
+            let what = describe(core, &overdue_in(core, &shard)?);
+            Some(HealthIssue { shard: shard.id(), what, never_runs: false })
+        };
+        core.consensus.set_issues("transactions", core.led_shards().filter_map(issue).collect());
+    }
+}
+
+fn overdue_in(core: &BrokerCore, shard: &Shard) -> Option<Overdue> {
+    shard.read(|state| {
+        let overdue = state.unfinished_transactions().filter_map(|(id, known)| {
+            let transaction = known.unfinished()?;
+            let timeout_ms = transaction.atomic.map_or(known.timeout_ms, |write| write.timeout_ms);
+            let timeout = Duration::from_millis(timeout_ms.unsigned_abs().into());
+            let age = core.transaction_ages.of(shard.id(), transaction).age();
+            (age > timeout + GRACE).then_some((age, id, transaction, timeout))
+        });
+        let overdue: Vec<_> = overdue.collect();
+        let &(_, id, transaction, timeout) = overdue.iter().max_by_key(|(age, ..)| *age)?;
+        let others = overdue.len() - 1;
+        Some(Overdue { id: id.to_owned(), transaction: transaction.clone(), timeout, others })
+    })
+}
+
+fn describe(core: &BrokerCore, Overdue { id, transaction, timeout, others }: &Overdue) -> String {
+    let locations = core.shard_locations();
+    let offline = transaction.scope.shards.iter().filter(|shard| {
+        locations.get(shard).is_some_and(|place| place.leader.is_none() || place.lacks_majority())
+    });
+    let offline: Vec<_> = offline.collect();
+    let remedy = match offline.is_empty() {
+        true => "Mend the other problems, and read this node's log".to_owned(),
+        false => format!(
+            "Restore the majority of {}. If a topic's only replica is gone for good, delete the topic and remove its node",
+            enumerated("shard", offline)
+        ),
+    };
+    let more = if *others == 0 { String::new() } else { format!(", as have {others} more") };
+    format!(
+        "transaction {id:?} has outlived its timeout of {} ms{more}. Its producer cannot go on, and readers may wait for it. {remedy}",
+        timeout.as_millis()
+    )
+}
