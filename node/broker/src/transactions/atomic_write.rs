@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use waymark_node_consensus::{ProposeError, Shard};
 use waymark_node_state::command::{Produce, ProduceItem};
 use waymark_node_state::transactions::{
-    AtomicWrite, CoordinatorStep, Decision, Scope, ScopeAddition, TransactionReply,
+    AtomicWrite, CoordinatorStep, Decision, Scope, ScopeAddition, TransactionRefusal, TransactionReply,
     TransactionalWrite,
 };
 use waymark_node_state::{Command, Receipt, Refusal, Reply, SequenceRule};
@@ -86,7 +86,13 @@ impl BrokerCore {
         let Some(last) = known.last.as_ref().filter(|it| it.producer == identity) else {
             return Ok(None);
         };
-        if last.atomic.map(|it| it.checksum) != Some(checksum(request)) {
+        let is_retry = last.atomic.map(|write| write.checksum) == Some(checksum(request));
+        let is_committed = is_retry && last.phase.outcome() == Some(Decision::Committed);
+        // Any other answer would give a replaced writer its own identity as the next one.
+        if known.has_replaced(identity) && !is_committed {
+            return Err(refused(&TransactionRefusal::Fenced.into()));
+        }
+        if !is_retry {
             let why = "this identity has made another write: go on with the identity of its answer";
             return Err(failure(FailureCode::ConditionFailed, why));
         }

@@ -13,7 +13,7 @@ use waymark_node_state::Feature;
 use waymark_node_state::command::CommitOffsets;
 use waymark_node_state::feature::InactiveFeature;
 use waymark_node_state::transactions::{
-    CoordinatorStep, Decision, ProducerIdAndEpoch, Scope, Transaction, TransactionalId,
+    CoordinatorStep, Decision, ProducerIdAndEpoch, Scope, Transaction, TransactionRefusal, TransactionReply, TransactionalId,
     TransactionalWrite,
 };
 use waymark_proto::failure::{Failure, FailureCode};
@@ -26,7 +26,7 @@ use crate::admin::{
     TransactionAdmin, TransactionStatus, TransactionalProducer,
 };
 use crate::admission::overloaded;
-use crate::refusal::{failure, unexpected, unproposed};
+use crate::refusal::{failure, refused, unexpected, unproposed};
 use crate::{Broker, BrokerCore};
 
 impl Broker {
@@ -73,6 +73,26 @@ impl BrokerCore {
         );
         Err(failure(FailureCode::InvalidTimeout, why))
     }
+}
+
+/// A replaced process may repeat its commit, and is fenced in every other case. After a successful
+/// abort it would begin the next transaction, fail, and abort again for ever.
+fn check_not_replaced(
+    shard: &Shard,
+    producer: &TransactionalProducer,
+    commits: bool,
+    ended: &Result<TransactionReply, Failure>,
+) -> Result<(), Failure> {
+    // With these answers the entry is applied, so the local state is new enough.
+    let may_mislead = match ended {
+        Ok(_) => !commits,
+        Err(refusal) => refusal.code == FailureCode::ConditionFailed,
+    };
+    let is_replaced = |known: &TransactionalId| known.has_replaced(producer.identity);
+    if may_mislead && shard.read(|state| state.transactional_id(&producer.id).is_some_and(is_replaced)) {
+        return Err(refused(&TransactionRefusal::Fenced.into()));
+    }
+    Ok(())
 }
 
 #[async_trait]
@@ -159,7 +179,9 @@ impl TransactionAdmin for Broker {
             let open_number = open.map(|(number, _)| number);
             let step =
                 CoordinatorStep::End { producer: identity, open_number, commits, raises_epoch };
-            Ok(Some(core.decide(&shard, id, step, deadline).await?.producer))
+            let ended = core.decide(&shard, id, step, deadline).await;
+            check_not_replaced(&shard, &producer, commits, &ended)?;
+            Ok(Some(ended?.producer))
         };
         when_free(deadline, end).await
     }

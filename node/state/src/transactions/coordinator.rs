@@ -199,6 +199,12 @@ impl TransactionalId {
         }
     }
 
+    /// Returns whether a caller that has had the id can neither go on nor learn the new identity.
+    #[must_use]
+    pub fn has_replaced(&self, caller: ProducerIdAndEpoch) -> bool {
+        self.reply_to(caller).producer != self.producer
+    }
+
     fn apply(
         &mut self,
         step: CoordinatorStep,
