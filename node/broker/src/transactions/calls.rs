@@ -10,7 +10,7 @@ use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
 use waymark_node_consensus::Shard;
 use waymark_node_state::Feature;
-use waymark_node_state::command::CommitOffsets;
+use waymark_node_state::command::{CommitOffsets, Committer};
 use waymark_node_state::feature::InactiveFeature;
 use waymark_node_state::transactions::{
     CoordinatorStep, Decision, ProducerIdAndEpoch, Scope, Transaction, TransactionRefusal, TransactionReply, TransactionalId,
@@ -93,6 +93,13 @@ fn check_not_replaced(
         return Err(refused(&TransactionRefusal::Fenced.into()));
     }
     Ok(())
+}
+
+/// Returns whether the offsets come from a consumer that chooses its partitions itself. It may have
+/// a member id or an instance id, but has no generation, and its group is empty.
+fn has_never_joined(shard: &Shard, commit: &CommitOffsets) -> bool {
+    matches!(commit.committer, Committer::Member { epoch: ..0, .. })
+        && shard.read(|state| state.group(&commit.group).is_none_or(|group| group.members.is_empty()))
 }
 
 #[async_trait]
@@ -199,10 +206,13 @@ impl TransactionAdmin for Broker {
     async fn commit_in_transaction(
         &self,
         producer: &TransactionalProducer,
-        commit: CommitOffsets,
+        mut commit: CommitOffsets,
         is_implicit: bool,
         deadline: Instant,
     ) -> Result<Vec<Result<(), Failure>>, Failure> {
+        if has_never_joined(&self.core.coordinating(&commit.group)?, &commit) {
+            commit.committer = Committer::default();
+        }
         self.core.commit_in_transaction(producer, commit, is_implicit, deadline).await
     }
 
