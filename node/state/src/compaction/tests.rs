@@ -1,5 +1,7 @@
 //! Tests the steps of compaction on one partition.
 
+mod guards;
+
 use waymark_proto::batch::filler;
 
 use super::*;

@@ -1,5 +1,8 @@
 //! One test for each rule of a transaction's coordinator and participants.
 
+mod coordinator_guards;
+mod participant_guards;
+
 use std::sync::Arc;
 
 use waymark_node_base::mutants;
