@@ -10,8 +10,8 @@ use tokio::time::Instant;
 use waymark_node_consensus::{ProposeError, Shard};
 use waymark_node_state::command::{Produce, ProduceItem};
 use waymark_node_state::transactions::{
-    AtomicWrite, CoordinatorStep, Decision, Scope, ScopeAddition, TransactionRefusal, TransactionReply,
-    TransactionalWrite,
+    AtomicWrite, CoordinatorStep, Decision, Scope, ScopeAddition, TransactionRefusal,
+    TransactionReply, TransactionalWrite,
 };
 use waymark_node_state::{Command, Receipt, Refusal, Reply, SequenceRule};
 use waymark_proto::batch::header::field;

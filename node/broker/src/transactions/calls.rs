@@ -13,8 +13,8 @@ use waymark_node_state::Feature;
 use waymark_node_state::command::{CommitOffsets, Committer};
 use waymark_node_state::feature::InactiveFeature;
 use waymark_node_state::transactions::{
-    CoordinatorStep, Decision, ProducerIdAndEpoch, Scope, Transaction, TransactionRefusal, TransactionReply, TransactionalId,
-    TransactionalWrite,
+    CoordinatorStep, Decision, ProducerIdAndEpoch, Scope, Transaction, TransactionRefusal,
+    TransactionReply, TransactionalId, TransactionalWrite,
 };
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
@@ -89,7 +89,9 @@ fn check_not_replaced(
         Err(refusal) => refusal.code == FailureCode::ConditionFailed,
     };
     let is_replaced = |known: &TransactionalId| known.has_replaced(producer.identity);
-    if may_mislead && shard.read(|state| state.transactional_id(&producer.id).is_some_and(is_replaced)) {
+    if may_mislead
+        && shard.read(|state| state.transactional_id(&producer.id).is_some_and(is_replaced))
+    {
         return Err(refused(&TransactionRefusal::Fenced.into()));
     }
     Ok(())
@@ -99,7 +101,8 @@ fn check_not_replaced(
 /// a member id or an instance id, but has no generation, and its group is empty.
 fn has_never_joined(shard: &Shard, commit: &CommitOffsets) -> bool {
     matches!(commit.committer, Committer::Member { epoch: ..0, .. })
-        && shard.read(|state| state.group(&commit.group).is_none_or(|group| group.members.is_empty()))
+        && shard
+            .read(|state| state.group(&commit.group).is_none_or(|group| group.members.is_empty()))
 }
 
 #[async_trait]

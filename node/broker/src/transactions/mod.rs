@@ -17,6 +17,8 @@ mod background;
 mod calls;
 mod coordinator;
 mod overdue;
+#[cfg(test)]
+mod tests;
 mod writes;
 
 pub(super) use self::ages::Ages;

@@ -41,7 +41,10 @@ fn neither_a_rewrite_nor_a_pass_reaches_into_the_open_segment() {
     let mut partition = sealed("compact");
     append(&mut partition);
     for wrong in [begin(0, 1001), begin(-1, 1000), begin(1000, 1000), mark_clean(0, 1001)] {
-        assert!(matches!(step(&mut partition, wrong.clone()), Err(Refusal::Invalid(_))), "{wrong:?}");
+        assert!(
+            matches!(step(&mut partition, wrong.clone()), Err(Refusal::Invalid(_))),
+            "{wrong:?}"
+        );
     }
     step(&mut partition, begin(999, 1000)).unwrap();
     step(&mut partition, mark_clean(0, 1000)).unwrap();
@@ -95,9 +98,11 @@ fn the_end_of_a_pass_discards_an_unfinished_rewrite() {
 
 #[test]
 fn a_swap_forgets_only_the_aborts_whose_markers_it_has_rewritten() {
-    let aborted = |marker_offset| AbortedTransaction { producer_id: 7, first_offset: 0, marker_offset };
+    let aborted =
+        |marker_offset| AbortedTransaction { producer_id: 7, first_offset: 0, marker_offset };
     let mut partition = rewritten("compact");
-    let known = PartitionTransactions { aborted: vec![aborted(999), aborted(1000)], ..Default::default() };
+    let known =
+        PartitionTransactions { aborted: vec![aborted(999), aborted(1000)], ..Default::default() };
     partition.transactions = Some(known.into());
     step(&mut partition, SWAP).unwrap();
     assert_eq!(partition.transactions.unwrap().aborted, [aborted(1000)]);
@@ -121,7 +126,8 @@ fn a_clock_that_has_gone_back_expires_no_earlier_tombstone_sooner() {
     }
     assert_eq!(compaction.expired_below(20, 0), 0);
 
-    compaction.marks = (1..).zip([1, 50, 10]).map(|(offset, time_ms)| CleanMark { offset, time_ms }).collect();
+    compaction.marks =
+        (1..).zip([1, 50, 10]).map(|(offset, time_ms)| CleanMark { offset, time_ms }).collect();
     compaction.join_closest_marks();
     assert_eq!([49, 50].map(|now_ms| compaction.expired_below(now_ms, 0)), [1, 3]);
 }
@@ -141,7 +147,8 @@ fn a_mark_stays_only_while_a_tombstone_lies_below_it() {
     for (first_tombstone, marks) in [(99, 2), (100, 1)] {
         let mut compaction = Compaction::default();
         compaction.mark_clean(pass(100, 1));
-        compaction.mark_clean(FinishedPass { first_tombstone: Some(first_tombstone), ..pass(200, 2) });
+        compaction
+            .mark_clean(FinishedPass { first_tombstone: Some(first_tombstone), ..pass(200, 2) });
         assert_eq!(compaction.marks.len(), marks);
     }
 }

@@ -54,7 +54,12 @@ fn late_entries_of_one_transaction_leave_the_next_one_alone() {
     assert_eq!(shard.step(time_out(1)), Err(NotInTransaction.into()));
     shard.step(CoordinatorStep::RecordAge { number: 1, age_ms: 99 }).unwrap();
     for open_number in [None, Some(1)] {
-        let end = CoordinatorStep::End { producer: FIRST, open_number, commits: true, raises_epoch: false };
+        let end = CoordinatorStep::End {
+            producer: FIRST,
+            open_number,
+            commits: true,
+            raises_epoch: false,
+        };
         assert_eq!(shard.step(end), Err(StillEnding.into()));
     }
     assert_eq!(shard.known(), before);
@@ -141,7 +146,8 @@ fn the_last_producer_id_is_fenced_and_a_new_one_needs_a_spare() {
     shard.add(last, true, 9).unwrap();
     for id in ["t", "new"] {
         let step = CoordinatorStep::Init { known: None, timeout_ms: 1, client: Actor::default() };
-        let entry = CoordinatorEntry { id: id.to_owned(), time_ms: 1, spare_producer_id: None, step };
+        let entry =
+            CoordinatorEntry { id: id.to_owned(), time_ms: 1, spare_producer_id: None, step };
         let reply = shard.apply(Command::Transaction(TransactionEntry::Coordinator(entry)));
         assert_eq!(reply, Reply::Refused(StillEnding.into()));
     }
@@ -177,7 +183,8 @@ fn a_write_of_a_later_transaction_adds_nothing_by_itself_but_may_repeat_what_was
 #[test]
 fn a_repeated_atomic_write_does_not_join_its_first_attempt() {
     let mut shard = OneShard::new();
-    let atomic = CoordinatorStep::Register(ScopeAddition { atomic: Some(ATOMIC), ..adding("g", 9) });
+    let atomic =
+        CoordinatorStep::Register(ScopeAddition { atomic: Some(ATOMIC), ..adding("g", 9) });
     assert_eq!(shard.step(atomic.clone()), Ok(FIRST));
     assert_eq!(shard.step(atomic), Err(StillEnding.into()));
 }

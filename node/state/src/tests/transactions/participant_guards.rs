@@ -140,8 +140,9 @@ fn the_last_stable_offset_is_never_below_the_log_start() {
 #[test]
 fn the_committed_end_follows_the_last_committed_record_and_no_abort() {
     let mut shard = OneShard::new();
-    let committed_end =
-        |shard: &OneShard| shard.state.partition(at()).unwrap().transactions.unwrap().committed_end();
+    let committed_end = |shard: &OneShard| {
+        shard.state.partition(at()).unwrap().transactions.unwrap().committed_end()
+    };
     for sequence in 0..2 {
         shard.write(FIRST, 1, sequence, RECENT).unwrap();
     }
