@@ -60,7 +60,7 @@ impl<'a> PlainCounts<'a> {
             let at = words.iter().position(|word| *word == option)?;
             words.get(at + 1).copied()
         };
-        let profile = value_of("--profile")?;
+        let profile = value_of("--scenario")?;
         let seed = value_of("--seed")?.parse().ok()?;
         let seconds = value_of("--seconds").map_or(Ok(STORM_SECONDS), str::parse).ok()?;
         let storm_seconds = (profile == Profile::Swarm.name()).then_some(seconds);

@@ -1,10 +1,9 @@
-//! Maps each scenario and fault class to the kinds of faults that can explain log lines. Never
-//! interprets a line.
+//! The kinds of faults that can explain log lines, and those of each fault class. Never interprets
+//! a line.
 
 use std::collections::BTreeSet;
 
 use crate::plan::Plan;
-use crate::scenarios::profile::Profile;
 use crate::swarm::FaultClass;
 
 /// A kind of fault that may affect nodes.
@@ -44,60 +43,9 @@ pub(crate) enum FaultKind {
 
 /// Returns the kinds of faults possible in a run of this plan.
 pub(crate) fn of(plan: &Plan) -> BTreeSet<FaultKind> {
-    use FaultKind::{
-        CheckpointRots, Cut, DiskFails, DiskFull, DiskLies, DiskLost, DiskSlow, Down, JournalRots,
-        Members, Moves, Nodes, RecordsRot, Retention,
-    };
-    let of_story: &[FaultKind] = match plan.profile {
-        Profile::Calm => &[],
-        Profile::LeaderPartition
-        | Profile::CatalogCut
-        | Profile::LeaderReplaced
-        | Profile::KafkaCommits
-        | Profile::LateCommit => &[Cut],
-        Profile::PowerLossAll
-        | Profile::Bootstrap
-        | Profile::PullInterrupted
-        | Profile::KafkaIdleProducer
-        | Profile::Upgrade => &[Down],
-        Profile::Chaos
-        | Profile::KafkaClients
-        | Profile::KafkaAssignors
-        | Profile::Revocation
-        | Profile::Transactions => &[Down, Cut, DiskFails, DiskSlow],
-        Profile::JournalRot | Profile::JournalDoubt => &[Down, JournalRots],
-        Profile::GroupCoordinatorCut | Profile::KafkaCutOff => &[Members, Cut],
-        Profile::GroupCoordinatorCrash => &[Members, Down],
-        Profile::GroupPlanned
-        | Profile::GroupAskedAgain
-        | Profile::GroupMembersLost
-        | Profile::GroupReset => &[Members],
-        Profile::KafkaMembers => &[Members, Cut, Down],
-        Profile::KafkaTopicAnew => &[Cut, Moves],
-        Profile::GroupMoved => &[Down, Retention],
-        Profile::GroupChaos => &[Members, Down, Cut, DiskFails, DiskSlow],
-        Profile::Compaction | Profile::Failover => &[Down, Cut, DiskSlow],
-        Profile::DiskFull => &[DiskFull],
-        Profile::Rot => &[Down, RecordsRot, CheckpointRots],
-        Profile::References => &[Down, RecordsRot, Retention],
-        Profile::FileDamage => {
-            &[Down, Cut, DiskFull, DiskLost, JournalRots, RecordsRot, CheckpointRots]
-        }
-        Profile::DiskReplaced | Profile::TopicChurn => &[Down, Cut, DiskLost],
-        Profile::LateRetry => &[Down, Cut, DiskLost, Moves, Retention],
-        Profile::Grow | Profile::Shrink => &[Nodes, Moves, Down, DiskLost],
-        Profile::InterruptedMoves | Profile::RackLost | Profile::ThirtyNodes => {
-            &[Nodes, Moves, Down]
-        }
-        Profile::Balance => &[Nodes, Moves],
-        Profile::DiskLies => &[Down, DiskLies],
-        // Every storm ends with a node frozen, down or cut off, and its admin workload moves
-        // leaders.
-        Profile::Swarm | Profile::RareFields => &[Down, Cut, Moves],
-    };
-    let members = plan.has_group().then_some(Members);
+    let members = plan.has_group().then_some(FaultKind::Members);
     let drawn = plan.classes().into_iter().flat_map(of_class).copied();
-    of_story.iter().copied().chain(members).chain(drawn).collect()
+    plan.scenario().fault_kinds.iter().copied().chain(members).chain(drawn).collect()
 }
 
 fn of_class(class: FaultClass) -> &'static [FaultKind] {
@@ -141,6 +89,7 @@ fn of_class(class: FaultClass) -> &'static [FaultKind] {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::scenarios::profile::Profile;
 
     #[test]
     fn a_story_brings_its_own_and_a_storm_what_its_seed_drew() {

@@ -8,29 +8,34 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
 use crate::binary;
+use crate::scenarios::declaration::{Scenario, Workloads};
 use crate::scenarios::profile::Profile;
-use crate::sim_cluster::KafkaClients;
 use crate::sim_cluster::topology::Elasticity;
+use crate::sim_cluster::{KafkaClients, SimCluster};
 use crate::swarm::FaultClass;
 
 /// Default duration of a storm, in simulated seconds.
 pub const STORM_SECONDS: u64 = 60;
 
-/// One in this many storms has a group, whose members cost as much as all other clients.
-const ONE_GROUP_IN: u64 = 4;
-/// One in this many storms has clients that speak Kafka's protocol.
-const KAFKA_CLIENTS_IN: u64 = 9;
-/// One in this many storms aims faults at references: those whose seed leaves this remainder.
-const REFERENCE_FAULTS_IN: u64 = 5;
-const REFERENCE_FAULTS_AT: u64 = 3;
-/// Two in this many storms have a compacted topic: those whose seeds leave these remainders.
-const COMPACTED_IN: u64 = 7;
-const COMPACTED_AT: [u64; 2] = [2, 5];
-/// Three in this many storms have transactional workers: those whose seeds leave these remainders.
-const TRANSACTIONS_IN: u64 = 13;
-const TRANSACTIONS_AT: [u64; 3] = [6, 10, 11];
+/// The storms that have a workload: those whose seeds leave one of these remainders. The divisors
+/// have no common factor, so that all combinations occur. Recorded seeds depend on these numbers.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct StormShare {
+    divisor: u64,
+    remainders: &'static [u64],
+}
 
-/// Cluster size of scenarios and of most storms.
+impl StormShare {
+    pub(crate) const EVERY: Self = Self { divisor: 1, remainders: &[0] };
+    /// A group's members cost as much as all other clients.
+    const GROUP: Self = Self { divisor: 4, remainders: &[0] };
+    const REFERENCE_FAULTS: Self = Self { divisor: 5, remainders: &[3] };
+    pub(crate) const COMPACTED_TOPIC: Self = Self { divisor: 7, remainders: &[2, 5] };
+    const KAFKA_CLIENTS: Self = Self { divisor: 9, remainders: &[0] };
+    pub(crate) const TRANSACTIONS: Self = Self { divisor: 13, remainders: &[6, 10, 11] };
+}
+
+/// Cluster size of most storms.
 const FEW: u32 = 3;
 /// Out of `SEEDS` storms, `OF_FIVE` have five nodes and `OF_FOUR` have four.
 const SEEDS: u32 = 24;
@@ -64,6 +69,10 @@ impl Plan {
         Self { profile, seed, seconds: STORM_SECONDS, without, only, plant: None }
     }
 
+    pub(crate) fn scenario(&self) -> &'static Scenario {
+        self.profile.scenario()
+    }
+
     /// Returns the fault classes to inject.
     #[must_use]
     pub fn classes(&self) -> Vec<FaultClass> {
@@ -72,76 +81,53 @@ impl Plan {
 
     /// Returns the fault classes with their mean intervals in milliseconds.
     pub(crate) fn fault_schedule(&self) -> Vec<(FaultClass, u64)> {
-        if self.profile != Profile::Swarm {
+        if !self.scenario().is_storm() {
             return Vec::new();
         }
         let drawn = crate::swarm::fault_schedule(self.seed, &self.only).into_iter();
         drawn.filter(|(class, _)| !self.without.contains(class)).collect()
     }
 
+    /// Returns whether the run is one of these storms.
+    pub(crate) fn is_in(&self, storms: StormShare) -> bool {
+        match self.scenario().workloads() {
+            None => false,
+            Some(Workloads::Drawn) => storms.remainders.contains(&(self.seed % storms.divisor)),
+            Some(Workloads::All) => true,
+        }
+    }
+
     /// Returns whether the run is a storm with a consumer group.
     #[must_use]
     pub fn has_group(&self) -> bool {
-        self.profile == Profile::Swarm && self.seed.is_multiple_of(ONE_GROUP_IN)
-    }
-
-    /// Returns whether the run is a storm with a compacted topic.
-    pub(crate) fn has_compacted_topic(&self) -> bool {
-        self.profile == Profile::Swarm && COMPACTED_AT.contains(&(self.seed % COMPACTED_IN))
-    }
-
-    /// Returns whether the nodes' clocks begin without skew. With skew, a change of the nodes makes
-    /// the majority's time jump, and the lifetime of tombstones could not be checked.
-    #[must_use]
-    pub fn has_true_clocks(&self) -> bool {
-        self.profile == Profile::Compaction
-            || (self.has_compacted_topic() && self.classes().contains(&FaultClass::NodeChanges))
-    }
-
-    /// Returns whether the run is a storm with transactional workers.
-    pub(crate) fn has_transactions(&self) -> bool {
-        self.profile == Profile::Swarm && TRANSACTIONS_AT.contains(&(self.seed % TRANSACTIONS_IN))
+        self.is_in(StormShare::GROUP)
     }
 
     /// Returns whether the run has a client-assigned group.
-    #[must_use]
-    pub fn has_assigning_members(&self) -> bool {
-        matches!(self.profile, Profile::Swarm | Profile::KafkaAssignors)
-            && self.kafka_clients() != KafkaClients::None
+    pub(crate) fn has_assigning_members(&self) -> bool {
+        self.scenario().has_assigning_members || self.is_in(StormShare::KAFKA_CLIENTS)
     }
 
     /// Returns which clients speak Kafka's protocol.
-    #[must_use]
-    pub fn kafka_clients(&self) -> KafkaClients {
-        match self.profile {
-            Profile::Swarm if self.seed.is_multiple_of(KAFKA_CLIENTS_IN) => KafkaClients::Half,
-            Profile::KafkaClients
-            | Profile::KafkaMembers
-            | Profile::Balance
-            | Profile::KafkaAssignors => KafkaClients::Half,
-            Profile::KafkaCommits
-            | Profile::KafkaCutOff
-            | Profile::KafkaTopicAnew
-            | Profile::KafkaIdleProducer => KafkaClients::AllPatient,
-            _ => KafkaClients::None,
+    pub(crate) fn kafka_clients(&self) -> KafkaClients {
+        if self.is_in(StormShare::KAFKA_CLIENTS) {
+            KafkaClients::Half
+        } else {
+            self.scenario().kafka_clients
         }
     }
 
     /// Returns whether some of a storm's crash points and rot hit references to journal files.
     pub(crate) fn has_reference_faults(&self) -> bool {
-        self.profile == Profile::Swarm && self.seed % REFERENCE_FAULTS_IN == REFERENCE_FAULTS_AT
+        self.is_in(StormShare::REFERENCE_FAULTS)
     }
 
     /// Returns the size at the start. More than three nodes add cases: minorities of several nodes,
     /// and new shapes of network partitions.
     #[must_use]
     pub fn nodes(&self) -> u32 {
-        match self.profile {
-            Profile::Swarm => {}
-            Profile::Grow => return 1,
-            Profile::InterruptedMoves | Profile::RackLost => return 4,
-            Profile::Shrink => return 5,
-            _ => return FEW,
+        if !self.scenario().is_storm() {
+            return self.scenario().nodes;
         }
         match SmallRng::seed_from_u64(self.seed ^ SIZE).random_range(0..SEEDS) {
             drawn if drawn < OF_FIVE => 5,
@@ -157,33 +143,38 @@ impl Plan {
     }
 
     /// Returns how the cluster begins.
-    #[must_use]
-    pub fn elasticity(&self) -> Elasticity {
-        let scripted = Elasticity { scripted: true, ..Elasticity::default() };
-        match self.profile {
-            Profile::Grow => Elasticity { spares: 2, seeds: true, ..scripted },
-            Profile::Shrink => Elasticity { replaces: true, ..scripted },
-            Profile::InterruptedMoves => scripted,
-            Profile::Balance => Elasticity { spares: 2, ..scripted },
-            Profile::RackLost => Elasticity { spares: 1, seeds: true, ..scripted },
-            Profile::ThirtyNodes => Elasticity { spares: 27, seeds: true, ..scripted },
-            _ if self.classes().contains(&FaultClass::NodeChanges) => Elasticity {
-                spares: if self.nodes() == FEW { 2 } else { 1 },
-                ..Elasticity::default()
-            },
-            _ => Elasticity::default(),
+    fn elasticity(&self) -> Elasticity {
+        if !self.classes().contains(&FaultClass::NodeChanges) {
+            return self.scenario().elasticity;
         }
+        Elasticity { spares: if self.nodes() == FEW { 2 } else { 1 }, ..Elasticity::FIXED }
+    }
+
+    /// Creates the machines of this plan. No node runs yet.
+    #[must_use]
+    pub fn cluster(&self) -> SimCluster {
+        let classes = self.classes();
+        let mut cluster = SimCluster::new(self.hosts(), self.seed)
+            .with_elasticity(self.elasticity())
+            .with_kafka_clients(self.kafka_clients());
+        if classes.contains(&FaultClass::CallFaults) {
+            cluster = cluster.with_faulty_calls();
+        }
+        // With skew, a change of the nodes makes the majority's time jump, and the lifetime of
+        // tombstones could not be checked.
+        if self.is_in(StormShare::COMPACTED_TOPIC) && classes.contains(&FaultClass::NodeChanges) {
+            cluster = cluster.with_true_clocks();
+        }
+        (self.scenario().prepare)(cluster, self)
     }
 
     /// Returns the arguments that make `sim` run this plan.
     #[must_use]
     pub fn arguments(&self) -> Vec<String> {
         let mut arguments =
-            vec!["--profile".to_owned(), self.profile.name().to_owned(), "--seed".to_owned()];
+            vec!["--scenario".to_owned(), self.profile.name().to_owned(), "--seed".to_owned()];
         arguments.push(self.seed.to_string());
-        if matches!(self.profile, Profile::Swarm | Profile::Balance)
-            && self.seconds != STORM_SECONDS
-        {
+        if self.scenario().is_timed && self.seconds != STORM_SECONDS {
             arguments.extend(["--seconds".to_owned(), self.seconds.to_string()]);
         }
         for (option, classes) in [("--only", &self.only), ("--without", &self.without)] {
@@ -209,6 +200,26 @@ impl fmt::Display for Plan {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn workloads(plan: &Plan) -> [bool; 5] {
+        [
+            plan.has_group(),
+            plan.has_reference_faults(),
+            plan.is_in(StormShare::COMPACTED_TOPIC),
+            plan.has_assigning_members(),
+            plan.is_in(StormShare::TRANSACTIONS),
+        ]
+    }
+
+    #[test]
+    fn a_recorded_seed_keeps_its_workloads_and_one_scenario_has_them_all() {
+        let of = |profile, seed| workloads(&Plan::new(profile, seed));
+        assert_eq!(of(Profile::Swarm, 1), [false; 5]);
+        assert_eq!(of(Profile::Swarm, 23), [false, true, true, false, true]);
+        assert_eq!(of(Profile::Swarm, 36), [true, false, false, true, true]);
+        assert_eq!(of(Profile::AllWorkloads, 1), [true; 5]);
+        assert_eq!(of(Profile::Chaos, 36), [false; 5]);
+    }
 
     #[test]
     fn some_storms_have_more_nodes_and_what_is_left_out_of_one_leaves_them() {

@@ -104,12 +104,12 @@ pub fn run(
 
 /// Runs all phases through the final read. Returns whether the group, if any, consumed all records.
 fn play(plan: &Plan, sim: &mut SimRun) -> Result<bool, Broken> {
+    let scenario = plan.scenario();
     let preparation = Preparation::start(sim);
-    scenarios::run_before_load(plan.profile, sim)?;
+    (scenario.before_load)(sim)?;
     preparation.finish(&mut sim.hosts)?;
-    let pace = scenarios::pace(plan.profile);
     let clients: Arc<dyn Clients> = Arc::<SimCluster>::clone(&sim.cluster);
-    let load = Load::start(&mut sim.hosts, &clients, &sim.history, &sim.names, pace);
+    let load = Load::start(&mut sim.hosts, &clients, &sim.history, &sim.names, scenario.pace);
     if plan.kafka_clients() != KafkaClients::None {
         load.start_kafka_clients(sim);
     }
@@ -120,7 +120,7 @@ fn play(plan: &Plan, sim: &mut SimRun) -> Result<bool, Broken> {
     let group_run = scenarios::run(plan, sim)?;
     sim.hosts.run_for(Duration::from_secs(2))?;
     load.stop(&mut sim.hosts)?;
-    scenarios::run_after_load(plan, sim)?;
+    (scenario.after_load)(sim, plan)?;
     read_everything(sim)?;
     let why = format!("{REPAIRED_WITHIN:?} after all was read, damage is left");
     sim.hosts.wait_until(REPAIRED_WITHIN, &why, || sim.cluster.open_damage() == 0)?;

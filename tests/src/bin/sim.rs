@@ -1,4 +1,4 @@
-//! Runs simulations. A single seed and profile runs in this process; several run in child
+//! Runs simulations. A single seed and scenario runs in this process; several run in child
 //! processes, one per core. Exit codes: 0 if every promise held, 1 if one was violated, 2 for a
 //! usage error, 3 if a node failed, 4 on a real-time timeout.
 
@@ -18,13 +18,11 @@ use waymark_harness::checkers::log_lines::Unexpected;
 use waymark_harness::checkout::Checkout;
 use waymark_harness::counters::Counters;
 use waymark_harness::history::History;
-use waymark_harness::node_start::ProgramVersion;
 use waymark_harness::outcome::Outcome;
 use waymark_harness::plan::{Plan, STORM_SECONDS};
 use waymark_harness::run_cache::RunCache;
 use waymark_harness::runner::{RunVerdict, run};
 use waymark_harness::scenarios::profile::Profile;
-use waymark_harness::sim_cluster::SimCluster;
 use waymark_harness::sim_hosts::Broken;
 use waymark_harness::swarm::FaultClass;
 use waymark_harness::trace_hash::{Fingerprint, TraceHash};
@@ -55,10 +53,10 @@ struct SimArguments {
     /// No run begins after so many minutes; without a range, seeds from 1 on until then
     #[arg(long)]
     minutes: Option<u64>,
-    /// A story by its name, `swarm` for storms of any faults, `all`, or `mixed`: storms, and a
-    /// story with each twentieth seed
-    #[arg(long, default_value = "mixed", value_parser = profiles)]
-    profile: Profiles,
+    /// A scenario by its name, `swarm` for storms of any faults, `all`, or `mixed`: storms, and
+    /// with each twentieth seed another scenario and a storm with all workloads
+    #[arg(long, visible_alias = "profile", default_value = "mixed", value_parser = profiles)]
+    scenario: Profiles,
     /// How long a storm lasts, or the rest in `balance`, simulated seconds
     #[arg(long, default_value_t = STORM_SECONDS, value_parser = clap::value_parser!(u64).range(1..=3600))]
     seconds: u64,
@@ -100,7 +98,8 @@ struct SimArguments {
 enum Profiles {
     /// Runs each of these profiles with every seed.
     All(Vec<Profile>),
-    /// Runs a storm with every seed, and with some seeds also a scenario, in rotation.
+    /// Runs a storm with every seed, and with some seeds also a scenario, in rotation, and a
+    /// storm with all workloads.
     Mixed,
 }
 
@@ -118,13 +117,17 @@ fn profiles(given: &str) -> Result<Profiles, String> {
 impl Profiles {
     /// Returns the profiles to run with `seed`.
     fn of(&self, seed: u64) -> Vec<Profile> {
-        let stories = || Profile::ALL.into_iter().filter(|profile| *profile != Profile::Swarm);
+        let stories = || Profile::ALL.into_iter().filter(|profile| !profile.scenario().is_storm());
         match self {
             Self::All(each) => each.clone(),
             Self::Mixed => {
                 let turn = usize::try_from(seed / ONE_STORY_IN).unwrap_or(0) % stories().count();
-                let story = stories().nth(turn).filter(|_| seed.is_multiple_of(ONE_STORY_IN));
-                std::iter::once(Profile::Swarm).chain(story).collect()
+                let mut profiles = vec![Profile::Swarm];
+                if seed.is_multiple_of(ONE_STORY_IN) {
+                    profiles.extend(stories().nth(turn));
+                    profiles.push(Profile::AllWorkloads);
+                }
+                profiles
             }
         }
     }
@@ -156,7 +159,7 @@ impl SimArguments {
         let usual = || if self.minutes.is_some() { endless() } else { SEEDS };
         let seeds = self.seeds.clone().unwrap_or_else(usual);
         let each =
-            |seed| self.profile.of(seed).into_iter().map(move |profile| self.plan(profile, seed));
+            |seed| self.scenario.of(seed).into_iter().map(move |profile| self.plan(profile, seed));
         RunBatch {
             plans: seeds.flat_map(each).collect(),
             jobs: self.jobs(),
@@ -175,7 +178,7 @@ fn main() -> ExitCode {
     if let Some(path) = &arguments.evidence {
         return write_evidence(path);
     }
-    let one = match &arguments.profile {
+    let one = match &arguments.scenario {
         Profiles::All(each) => each.clone(),
         Profiles::Mixed => vec![Profile::Swarm],
     };
@@ -258,26 +261,7 @@ fn simulate(
 ) -> Result<(RunVerdict, Fingerprint), Broken> {
     let hash = TraceHash::new(level, trace, counters, Unexpected::of(plan));
     let hash = hash.map_err(|error| Broken(format!("the trace cannot be written: {error}")))?;
-    let nodes = SimCluster::new(plan.hosts(), plan.seed).reporting_acks_to(hash.acks());
-    let nodes = nodes.with_elasticity(plan.elasticity());
-    let has_racks = matches!(plan.profile, Profile::RackLost | Profile::ThirtyNodes);
-    let nodes = if has_racks { nodes.with_racks() } else { nodes };
-    let calls_fail = plan.classes().contains(&FaultClass::CallFaults)
-        || plan.profile == Profile::GroupAskedAgain;
-    let nodes = if calls_fail { nodes.with_faulty_calls() } else { nodes };
-    let keeps_logs = matches!(plan.profile, Profile::JournalRot | Profile::JournalDoubt);
-    let nodes = if keeps_logs { nodes.keeping_logs() } else { nodes };
-    let forgets = matches!(plan.profile, Profile::LateRetry | Profile::KafkaIdleProducer);
-    let nodes = if forgets { nodes.with_short_memory() } else { nodes };
-    let nodes = if plan.has_true_clocks() { nodes.with_true_clocks() } else { nodes };
-    let refers = matches!(plan.profile, Profile::References | Profile::FileDamage)
-        || (plan.profile == Profile::Compaction && plan.seed % 2 == 1);
-    let nodes = if refers { nodes.with_references() } else { nodes };
-    let nodes = if plan.profile == Profile::Revocation { nodes.with_acls() } else { nodes };
-    let cluster = Arc::new(nodes.with_kafka_clients(plan.kafka_clients()));
-    if plan.profile == Profile::Upgrade {
-        (1..=plan.nodes()).for_each(|node| cluster.set_program(node, ProgramVersion::Older));
-    }
+    let cluster = Arc::new(plan.cluster().reporting_acks_to(hash.acks()));
     let verdict = tracing::subscriber::with_default(hash.clone(), || run(plan, &cluster, counters));
     // This flushes the trace, so do it for a failed run too.
     let fingerprint = hash.fingerprint();

@@ -1,7 +1,8 @@
 //! Seeded simulations of whole nodes: runs are reproducible, guarantees hold, and planted bugs are
 //! caught. Each run is a separate process, and a failure prints the command that reproduces it.
 //! By default only some scenarios run, and a [`part`] of the storms and planted bugs. The ignored
-//! tests of [`rest`] run all other scenarios and the planted bugs of recently changed files.
+//! tests of [`rest`] run all other scenarios, two storms with new seeds, and the planted bugs of
+//! recently changed files.
 
 #![allow(clippy::panic, reason = "a test that cannot go on must fail")]
 
@@ -10,7 +11,7 @@ mod part;
 use std::io::Write as _;
 
 use parking_lot::Mutex;
-use waymark_harness::checkout;
+use waymark_harness::checkout::{self, Checkout};
 use waymark_harness::coverage_table;
 use waymark_harness::meta;
 use waymark_harness::mutants;
@@ -19,15 +20,11 @@ use waymark_harness::plan::Plan;
 use waymark_harness::process::{EndedRun, Simulation, for_each};
 use waymark_harness::regressions::scenarios;
 use waymark_harness::scenarios::profile::Profile;
-use waymark_harness::sim_cluster::kafka::{ASSIGNED_BY_A_MEMBER, SERVED_BY_A_FOLLOWER};
-use waymark_node::coverage_marks::{
-    STATES_OF_COMPACTION, STATES_OF_REFERENCES, STATES_OF_TRANSACTIONS,
-};
 
 use self::part::part_of;
 
-/// The seed of each scenario. Most runs are also the baseline for a planted bug, and run once for
-/// both purposes.
+/// The seed of each usual scenario. Most runs are also the baseline for a planted bug, and run once
+/// for both purposes.
 const SEED: u64 = 1;
 /// The number of concurrent processes per test; another test may run at the same time.
 const JOBS: usize = 2;
@@ -41,30 +38,11 @@ const STORM_WITH_A_GROUP: u64 = 4;
 fn run(plan: &Plan) -> Result<Outcome, String> {
     let EndedRun { outcome, report } = Simulation::once(plan);
     let is_unreached = |state: &&&str| outcome.counts.get(**state).is_none_or(|times| *times == 0);
-    match must_reach(plan.profile).iter().find(is_unreached) {
+    match plan.profile.scenario().must_reach.iter().find(is_unreached) {
         _ if !outcome.held() => Err(report),
         _ if outcome.acknowledged <= 100 => Err(format!("too little happened: {report}")),
         Some(state) => Err(format!("the run never reached {state}: {report}")),
         None => Ok(outcome),
-    }
-}
-
-/// Returns the states without which a scenario shows nothing.
-fn must_reach(scenario: Profile) -> &'static [&'static str] {
-    match scenario {
-        Profile::JournalRot => &["entries-fetched"],
-        Profile::Failover => &["dead-leader-noticed"],
-        Profile::Rot => &["repair-from-peer"],
-        Profile::GroupAskedAgain => &["call-asked-again"],
-        Profile::KafkaAssignors => &[ASSIGNED_BY_A_MEMBER],
-        Profile::References => STATES_OF_REFERENCES,
-        Profile::Compaction => STATES_OF_COMPACTION,
-        Profile::Transactions => STATES_OF_TRANSACTIONS,
-        Profile::Grow => &["node-joined", "disk-admitted"],
-        Profile::Shrink => &["node-returned", "replica-deleted"],
-        Profile::InterruptedMoves => &["move-finished", "move-abandoned", "joint-finished"],
-        Profile::RackLost => &[SERVED_BY_A_FOLLOWER],
-        _ => &[],
     }
 }
 
@@ -162,16 +140,33 @@ mod rest {
     /// The most planted bugs of changed files that one run tries, at about ten seconds each.
     const MOST_RECENT_BUGS: usize = 12;
 
+    fn tested_plans(profile: Profile) -> impl Iterator<Item = Plan> {
+        let scenario = profile.scenario();
+        scenario.tested_seeds.iter().map(move |seed| {
+            let plan = Plan::new(profile, *seed);
+            let seconds = if scenario.is_storm() { mutants::STORM_SECONDS } else { plan.seconds };
+            Plan { seconds, ..plan }
+        })
+    }
+
     #[test]
     #[ignore = "runs in .ci/run"]
     fn promises_hold_in_every_other_scenario() {
-        let is_left = |profile: &Profile| {
-            !matches!(profile, Profile::Swarm | Profile::ThirtyNodes) && !USUAL.contains(profile)
+        let left = Profile::ALL.into_iter().filter(|profile| !USUAL.contains(profile));
+        all_hold(&left.flat_map(tested_plans).collect::<Vec<_>>());
+    }
+
+    /// A failure may be an old bug that no earlier seed has shown. Its report replays it.
+    #[test]
+    #[ignore = "runs in .ci/run"]
+    fn promises_hold_in_two_storms_that_the_commit_draws() {
+        let Some(commit) = Checkout::now().commit else {
+            let _ = writeln!(std::io::stderr(), "skipped: the checkout has no history");
+            return;
         };
-        // With seed 2, a crash loses the names of pulled files unless they were made durable.
-        let seed = |profile| if profile == Profile::PullInterrupted { 2 } else { SEED };
-        let left = Profile::ALL.into_iter().filter(is_left);
-        all_hold(&left.map(|profile| Plan::new(profile, seed(profile))).collect::<Vec<_>>());
+        let seed = |digits| u64::from_str_radix(digits, 16).expect("a hash has hexadecimal digits");
+        let seeds = [seed(&commit[..7]), seed(&commit[7..14])];
+        all_hold(&seeds.map(|seed| storm(seed, mutants::STORM_SECONDS)));
     }
 
     #[test]

@@ -9,15 +9,25 @@ use std::time::Duration;
 use super::group_admin::{LEDGER, ask, note_committed};
 use super::interfaces::Past;
 use crate::counters::reached;
+use crate::fault_kinds::FaultKind;
 use crate::group_history::{Fact, GroupEvent, stood_at};
 use crate::history::History;
 use crate::log_client::OFFSET_RETENTION;
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::scenarios::faults::Fault;
 use crate::scenarios::interrupted_catch_up::crash_until_purged;
 use crate::sim_cluster::operator::Operator;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::workload::SETTLE;
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "group-moved",
+    description: "An empty group's offset is reset more often than its ledger retains, while nodes \
+        are down or lose power.",
+    fault_kinds: &[FaultKind::Down, FaultKind::Retention],
+    ..Scenario::of(Steps::Fixed(run))
+};
 
 /// Counter names of the states that this scenario reaches.
 pub(crate) const OUTCOMES: [&str; 2] = ["ledger-outgrown", "offsets-expired"];
@@ -38,7 +48,7 @@ const PAST_A_CHECK: Duration = Duration::from_secs(15);
 /// Every fact that the ledger ever reported for the partition, by time.
 type FactsByTime = BTreeMap<i64, Fact>;
 
-pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
     let mut moves = FactsByTime::new();
     sim.hosts.run_until(SETTLE, || holds(&sim.history, highest(2 * ROWS)))?;
     for row in 0..ROWS {

@@ -6,12 +6,25 @@
 use std::ops::Range;
 
 use super::group_admin::ask;
+use crate::fault_kinds::FaultKind;
 use crate::group_history::GroupEvent;
 use crate::node_start::ProgramVersion;
+use crate::plan::Plan;
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::scenarios::faults::Fault;
+use crate::sim_cluster::SimCluster;
 use crate::sim_cluster::operator::Operator;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "upgrade",
+    description: "Nodes are upgraded one at a time, one is rolled back, and the upgrade is \
+        finished.",
+    fault_kinds: &[FaultKind::Down],
+    prepare: with_older_programs,
+    ..Scenario::of(Steps::Fixed(run))
+};
 
 /// The partition whose offset is moved.
 const MOVED: u32 = 0;
@@ -20,7 +33,7 @@ const MOVED: u32 = 0;
 const BETWEEN_MS: Range<u64> = 0..4_000;
 
 /// Runs the scenario. All nodes must start on the older version.
-pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
     let count = sim.hosts.nodes().count();
     let nodes: Vec<u32> = sim.nodes_in_turn(count).collect();
     let mut upgrade = Upgrade { sim, moves: 0 };
@@ -87,4 +100,9 @@ impl Upgrade<'_> {
         ask(self.sim, finish)?;
         self.move_offset()
     }
+}
+
+fn with_older_programs(cluster: SimCluster, plan: &Plan) -> SimCluster {
+    (1..=plan.nodes()).for_each(|node| cluster.set_program(node, ProgramVersion::Older));
+    cluster
 }

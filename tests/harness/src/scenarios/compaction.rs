@@ -4,16 +4,39 @@
 use std::time::Duration;
 
 use waymark_client::{ConfigChange, Erasure};
+use waymark_node::coverage_marks::STATES_OF_COMPACTION;
 
 use crate::compacted::{Clocks, CompactedTopic, SECRET, TOPIC, connect, secret_key};
+use crate::fault_kinds::FaultKind;
+use crate::plan::Plan;
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::scenarios::faults::{Fault, FaultSeries};
+use crate::sim_cluster::SimCluster;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
+use crate::workload::Pace;
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "compaction",
+    description: "A compacted topic is written and read while nodes stay away longer than its \
+        tombstones do. Then it must become clean, and after an erasure and a power cut no file may \
+        have the key's value.",
+    fault_kinds: &[FaultKind::Down, FaultKind::Cut, FaultKind::DiskSlow],
+    pace: Pace::STEADY,
+    prepare,
+    must_reach: STATES_OF_COMPACTION,
+    ..Scenario::of(Steps::Fixed(run))
+};
 
 /// Longer than a tombstone stays, with the passes before and after.
 const AWAY_MS: std::ops::Range<u64> = 5_000..7_000;
 
-pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+fn prepare(cluster: SimCluster, plan: &Plan) -> SimCluster {
+    let cluster = cluster.with_true_clocks();
+    if plan.seed % 2 == 1 { cluster.with_references() } else { cluster }
+}
+
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
     let mut topic = CompactedTopic::begin(sim, Clocks::True)?;
     sim.pause(2_000..3_000)?;
     let leader = sim.cluster.leader_of(TOPIC, 0).unwrap_or(1);

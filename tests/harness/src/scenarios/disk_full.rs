@@ -7,9 +7,18 @@ use std::time::Duration;
 use waymark_sim_disk::conditions::DiskCondition;
 
 use crate::calls::{Answer, Call, spans};
+use crate::fault_kinds::FaultKind;
 use crate::history::History;
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::sim_hosts::{Broken, SimHosts};
 use crate::sim_run::SimRun;
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "disk-full",
+    description: "One disk and then a majority fill up under load, and space is freed again.",
+    fault_kinds: &[FaultKind::DiskFull],
+    ..Scenario::of(Steps::Fixed(run))
+};
 
 /// Free space that is too small for entries replicated from other nodes.
 const HARDLY_ANY: u64 = 1 << 20;
@@ -23,7 +32,7 @@ const REFUSED: &str = "no-room-for-records";
 const LASTS: Duration = Duration::from_secs(5);
 
 /// Fills the disk of one node, and then those of all others.
-pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
     let drawn = sim.hosts.any_node();
     let refused = sim.counters.of(REFUSED);
     fill(&mut sim.hosts, &[drawn], HARDLY_ANY);

@@ -4,10 +4,20 @@
 
 use std::ops::Range;
 
+use crate::fault_kinds::FaultKind;
 use crate::group_history::GroupEvent;
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::workload::SETTLE;
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "disk-replaced",
+    description: "A node loses its disk under load and comes back with an empty one. Then the next \
+        node does.",
+    fault_kinds: &[FaultKind::Down, FaultKind::Cut, FaultKind::DiskLost],
+    ..Scenario::of(Steps::Fixed(run))
+};
 
 /// Disks lost per run, each on a different node.
 const LOSSES: usize = 2;
@@ -17,7 +27,7 @@ const MISSED: usize = 20;
 const ALONE_MS: Range<u64> = 500..4_000;
 
 /// Loses one disk at a time, waiting for all replicas to recover in between.
-pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
     for node in sim.nodes_in_turn(LOSSES) {
         sim.wait_until_whole()?;
         damage_disk(sim, node, |sim| sim.hosts.lose_disk(node))?;

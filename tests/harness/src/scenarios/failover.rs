@@ -7,10 +7,26 @@ use std::time::Duration;
 use waymark_sim_disk::conditions::DiskCondition;
 
 use super::faults::{Fault, leader};
+use crate::fault_kinds::FaultKind;
 use crate::links::Wrong;
 use crate::node_start::host;
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
+use crate::workload::Pace;
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "failover",
+    description: "Leaders are behind a firewall that refuses one follower, a flapping link or a \
+        slow disk, or they freeze. None may be taken for dead, nor lose its quorum or its term \
+        when all disks are slow. Then leaders are killed, and each needs a successor before any \
+        follower could time out. The last one returns while all disks are saturated, and gets its \
+        leaderships back only afterwards.",
+    fault_kinds: &[FaultKind::Down, FaultKind::Cut, FaultKind::DiskSlow],
+    pace: Pace::STEADY,
+    must_reach: &["dead-leader-noticed"],
+    ..Scenario::of(Steps::Fixed(run))
+};
 
 /// No follower times out so soon: `election_max` and `election_min` add up to 900 ms.
 const REPLACED_WITHIN: Duration = Duration::from_millis(600);
@@ -26,7 +42,7 @@ const CAUGHT_UP: Duration = Duration::from_secs(8);
 const ALL_SLOW: Duration = Duration::from_secs(5);
 const FLAPS: usize = 8;
 
-pub(super) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
     for (one, other) in [(1, 2), (1, 3)] {
         raise_a_firewall(sim, one, other)?;
     }

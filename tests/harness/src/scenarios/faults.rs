@@ -153,6 +153,7 @@ impl Fault {
 }
 
 /// A sequence of random faults.
+#[derive(Debug, Clone, Copy)]
 pub(crate) struct FaultSeries<'a> {
     pub(crate) count: u32,
     pub(crate) faults: &'a [Fault],

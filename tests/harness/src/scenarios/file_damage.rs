@@ -9,9 +9,30 @@ use waymark_sim_disk::conditions::{DiskCondition, FileDamage, FileKind, Referenc
 
 use super::disk_replacement::damage_disk;
 use super::journal_references::inject;
+use crate::fault_kinds::FaultKind;
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
-use crate::workload::SETTLE;
+use crate::workload::{Pace, SETTLE};
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "file-damage",
+    description: "Every kind of file and folder of one node is removed, emptied, shortened, zeroed \
+        or replaced by an older copy, while a second node is behind and the third is away. Five \
+        consecutive seeds do each damage to each kind.",
+    fault_kinds: &[
+        FaultKind::Down,
+        FaultKind::Cut,
+        FaultKind::DiskFull,
+        FaultKind::DiskLost,
+        FaultKind::JournalRots,
+        FaultKind::RecordsRot,
+        FaultKind::CheckpointRots,
+    ],
+    pace: Pace::STEADY,
+    prepare: |cluster, _| cluster.with_references(),
+    ..Scenario::of(Steps::Seeded(run))
+};
 
 /// Free space that is less than `store.min_free_bytes`, and enough for the entries of a while.
 const BELOW_THE_RESERVE: u64 = 8 << 20;
@@ -20,7 +41,7 @@ const AN_ATTEMPT: Duration = Duration::from_secs(4);
 /// Pause between two searches for a lost link, each of which reads all references.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-pub(crate) fn run(sim: &mut SimRun, seed: u64) -> Result<(), Broken> {
+fn run(sim: &mut SimRun, seed: u64) -> Result<(), Broken> {
     let node = sim.hosts.any_node();
     sim.cluster.copy_disk(node);
     inject(sim, ReferenceDamage::LinkLost)?;

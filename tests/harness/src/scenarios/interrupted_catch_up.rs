@@ -8,10 +8,22 @@ use std::ops::Range;
 use waymark_proto::ids::ShardId;
 use waymark_sim_disk::{ArmedPoint, Point};
 
+use crate::fault_kinds::FaultKind;
 use crate::group_history::GroupEvent;
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::workload::SETTLE;
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "pull-interrupted",
+    description: "A node is down until its peers have purged the entries that it lacks, and then \
+        crashes while it catches up.",
+    fault_kinds: &[FaultKind::Down],
+    // With seed 2, a crash loses the names of pulled files unless they were made durable.
+    tested_seeds: &[2],
+    ..Scenario::of(Steps::Fixed(run))
+};
 
 /// Outages per run, each of a different node.
 const ABSENCES: usize = 2;
@@ -23,7 +35,7 @@ const MOST_PIECES: u64 = 6;
 const OFF_MS: Range<u64> = 10..1_000;
 
 /// Takes one node down at a time, waiting for all replicas to recover in between.
-pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
     for node in sim.nodes_in_turn(ABSENCES) {
         sim.wait_until_whole()?;
         sim.history.record(GroupEvent::NodeFault);

@@ -8,12 +8,23 @@ use std::collections::BTreeMap;
 use waymark_proto::ids::{ReplicaId, ShardId};
 use waymark_sim_disk::conditions::Corruption;
 
+use crate::fault_kinds::FaultKind;
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::scenarios::disk_replacement::damage_disk;
 use crate::sim_cluster::SimCluster;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::swarm::{JOURNAL_CUT, JOURNAL_DOUBTED};
 use crate::workload::SETTLE;
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "journal-doubt",
+    description: "On one node after another, journal damage puts a replica's vote or log tail in \
+        doubt.",
+    fault_kinds: &[FaultKind::Down, FaultKind::JournalRots],
+    prepare: |cluster, _| cluster.keeping_logs(),
+    ..Scenario::of(Steps::Fixed(run))
+};
 
 /// Journals damaged per run, each on a different node.
 const DAMAGED: usize = 3;
@@ -22,7 +33,7 @@ const DOUBTFUL: &str = "replica-doubtful";
 const REPLACED: &str = "replica-replaced";
 
 /// Damages one journal at a time, waiting for all replicas to recover in between.
-pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
     for node in sim.nodes_in_turn(DAMAGED) {
         sim.wait_until_whole()?;
         damage_journal(sim, node)?;

@@ -5,14 +5,28 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use waymark_node::coverage_marks::STATES_OF_REFERENCES;
 use waymark_sim_disk::conditions::ReferenceDamage;
 use waymark_sim_disk::{ArmedPoint, Point};
 
+use crate::fault_kinds::FaultKind;
 use crate::group_history::GroupEvent;
 use crate::history::Event;
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::workload::{LastError, SETTLE, until_ok};
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "references",
+    description: "Segments refer to journal files. The power is cut after a link, a sync of rows, \
+        a punch and a removal of rows. Rows and bodies rot, and `.refs` files and links disappear. \
+        The run fails if one of these cannot be done.",
+    fault_kinds: &[FaultKind::Down, FaultKind::RecordsRot, FaultKind::Retention],
+    prepare: |cluster, _| cluster.with_references(),
+    must_reach: STATES_OF_REFERENCES,
+    ..Scenario::of(Steps::Fixed(run))
+};
 
 /// Pause between two searches for a segment that may be damaged.
 const TRY_AGAIN: Duration = Duration::from_millis(100);
@@ -22,7 +36,7 @@ const OFF_MS: Range<u64> = 10..500;
 const LOG_BYTES: u32 = 1_000;
 
 /// Injects the damage first, so that both running and restarting nodes meet it.
-pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
     for damage in ReferenceDamage::ALL {
         inject(sim, damage)?;
     }

@@ -6,19 +6,29 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::fault_kinds::FaultKind;
 use crate::group_history::GroupEvent;
 use crate::plain_callers::{AppendAnswer, Sending, note_append};
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::scenarios::faults::leader;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::workload::SETTLE;
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "late-commit",
+    description: "A leader stops hearing its followers, so batches are committed after their \
+        deadlines.",
+    fault_kinds: &[FaultKind::Cut],
+    ..Scenario::of(Steps::Fixed(run))
+};
 
 /// Producer number of the first round, distinct from those of the workload.
 const FIRST_PRODUCER: u32 = 60_000;
 const ROUNDS: u32 = 3;
 
 /// Runs all rounds. Fails if every caller learned its outcome, because nothing was tested then.
-pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
     let mut is_tested = false;
     for producer in FIRST_PRODUCER..FIRST_PRODUCER + ROUNDS {
         sim.wait_until_whole()?;

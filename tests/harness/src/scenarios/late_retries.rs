@@ -11,13 +11,30 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use crate::calls::{Answer, Call, CallOutcome};
+use crate::fault_kinds::FaultKind;
 use crate::history::Event;
 use crate::log_client::{Clients as _, LogClient};
 use crate::plain_callers::{AppendAnswer, Sending, note_append};
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::scenarios::disk_replacement::damage_disk;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::workload::{LastError, SETTLE, until_ok};
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "late-retry",
+    description: "Batches are retried after their responses were lost, their records deleted and \
+        their replicas rebuilt.",
+    fault_kinds: &[
+        FaultKind::Down,
+        FaultKind::Cut,
+        FaultKind::DiskLost,
+        FaultKind::Moves,
+        FaultKind::Retention,
+    ],
+    prepare: |cluster, _| cluster.with_short_memory(),
+    ..Scenario::of(Steps::Fixed(run))
+};
 
 /// The event before a retry, in addition to the deletion of the records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,7 +66,7 @@ const ASK_AGAIN: Duration = Duration::from_millis(100);
 const QUIET: u32 = 7;
 
 /// Runs all rounds.
-pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
     for (turn, change) in (0..).zip(TURNS) {
         sim.wait_until_whole()?;
         let batches: Vec<Sending> = (0..sim.cluster.partitions())

@@ -9,11 +9,21 @@ use std::ops::Range;
 use waymark_proto::ids::{ReplicaId, ShardId};
 use waymark_sim_disk::conditions::DiskCondition;
 
+use crate::fault_kinds::FaultKind;
 use crate::group_history::GroupEvent;
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::sim_cluster::SimCluster;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::workload::SETTLE;
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "disk-lies",
+    description: "On one node after another, the disk lies about syncs and loses data that all \
+        other nodes have.",
+    fault_kinds: &[FaultKind::Down, FaultKind::DiskLies],
+    ..Scenario::of(Steps::Fixed(run))
+};
 
 /// Minimum number of data losses per run.
 const LOSSES: usize = 4;
@@ -30,7 +40,7 @@ const ALARM: &str = "log-reverted";
 const DOUBTFUL: &str = "replica-doubtful";
 
 /// Makes one disk lie at a time, waiting for all replicas to recover in between.
-pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
     for (turn, node) in sim.nodes_in_turn(MOST_LOSSES).enumerate() {
         if turn >= LOSSES && sim.counters.of(ALARM) > 0 {
             break;

@@ -8,11 +8,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::calls::{Call, Span, spans};
+use crate::fault_kinds::FaultKind;
 use crate::group_history::GroupEvent;
 use crate::read_tokens::{CarrierRoute, carry};
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::scenarios::faults::leader;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "leader-replaced",
+    description: "A leader is cut off from its peers, or frozen, for longer than a reader may be \
+        late, and does not learn of its successor.",
+    fault_kinds: &[FaultKind::Cut],
+    ..Scenario::of(Steps::Fixed(run))
+};
 
 /// Duration of each leader's isolation, in milliseconds.
 const REPLACED_MS: Range<u64> = 12_000..16_000;
@@ -24,7 +34,7 @@ const PRODUCER: u32 = 8;
 const BACK: Duration = Duration::from_secs(3);
 
 /// Deposes two leaders, one after the other.
-pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
     for (producer, is_frozen) in (PRODUCER..).zip([false, true]) {
         sim.history.record(GroupEvent::NodeFault);
         let (partition, node) = leader(sim)?;

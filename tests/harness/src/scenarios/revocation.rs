@@ -15,11 +15,24 @@ use waymark_proto::v1::{self, AclOperation, AclResourceType};
 use super::faults::Fault;
 use super::rare_fields::caller::{Checked, FieldCaller, RoundEnd};
 use crate::counters::Counters;
+use crate::fault_kinds::FaultKind;
 use crate::log_client::Clients as _;
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::sim_cluster::SimCluster;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
-use crate::workload::SETTLE;
+use crate::workload::{Pace, SETTLE};
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "revocation",
+    description: "Nodes enforce ACLs, and a user with a password asks each of them for a topic all \
+        the time. Its right or its password is revoked during a fault, and then all nodes lose \
+        power. No node may show the topic once it has confirmed the revocation, or has restarted.",
+    fault_kinds: &[FaultKind::Down, FaultKind::Cut, FaultKind::DiskFails, FaultKind::DiskSlow],
+    pace: Pace::STEADY,
+    prepare: |cluster, _| cluster.with_acls(),
+    ..Scenario::of(Steps::Fixed(run))
+};
 
 const PASSWORD: &str = "a simulated password";
 const PAUSE: Duration = Duration::from_millis(20);
@@ -46,7 +59,7 @@ struct RevocationProgress {
 
 type SharedProgress = Arc<Mutex<RevocationProgress>>;
 
-pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
     let all = [Revocation::RemovedAcl, Revocation::DenyingAcl, Revocation::RemovedUser];
     all.into_iter().try_for_each(|revocation| round(sim, revocation))
 }

@@ -12,11 +12,21 @@ use tokio::time::sleep;
 
 use crate::admin_workload::AdminWorkload;
 use crate::calls::{Call, Span, spans};
+use crate::fault_kinds::FaultKind;
 use crate::group_history::GroupEvent;
 use crate::readers::probe_topic;
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::workload::SETTLE;
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "catalog-cut",
+    description: "One node after another is cut off from its peers, and asked for a topic that is \
+        being grown and deleted.",
+    fault_kinds: &[FaultKind::Cut],
+    ..Scenario::of(Steps::Fixed(run))
+};
 
 /// Cuts per run, each of a different node.
 const CUTS: usize = 3;
@@ -28,7 +38,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const BELIEVED_MS: Range<u64> = 100..1_500;
 
 /// Cuts one node off after the other.
-pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
     for node in sim.nodes_in_turn(CUTS) {
         sim.history.record(GroupEvent::NodeFault);
         cut_off(sim, node)?;

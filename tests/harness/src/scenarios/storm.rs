@@ -1,34 +1,51 @@
-//! The storm scenario: concurrent faults of several classes for the plan's duration. `swarm`
-//! defines the faults.
+//! Storms: concurrent faults of several classes for the plan's duration. `swarm` defines the
+//! faults, and `storm_workloads` what runs during them. Each storm ends with a node frozen, down or
+//! cut off, and moves leaders, so those kinds of faults are always possible.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crate::admin_workload;
-use crate::compacted::{Clocks, CompactedTopic};
+use crate::fault_kinds::FaultKind;
 use crate::group::GroupRun;
 use crate::plan::Plan;
+use crate::scenarios::declaration::{Scenario, Steps, Workloads};
+use crate::scenarios::storm_workloads;
+use crate::sim_cluster::kafka::ASSIGNED_BY_A_MEMBER;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::swarm::{FaultClass, FaultInjector};
-use crate::transactional::TransactionalWorkers;
 use crate::workload::SETTLE;
+
+pub(crate) const ALL_WORKLOADS: Scenario = Scenario {
+    name: "all-workloads",
+    description: "A storm in which all features meet: a group, Kafka's clients, a compacted topic, \
+        transactions, and faults at references.",
+    fault_kinds: &[FaultKind::Down, FaultKind::Cut, FaultKind::Moves],
+    is_timed: true,
+    after_load: finish_node_changes,
+    must_reach: &["pass-finished", "aborted-page-read", ASSIGNED_BY_A_MEMBER],
+    tested_seeds: &[1, 3],
+    ..Scenario::of(Steps::Storm(Workloads::All))
+};
+
+pub(crate) const SWARM: Scenario = Scenario {
+    name: "swarm",
+    description: "A storm: faults of several classes strike at once, for `--seconds`. The seed \
+        draws the classes, the workloads and the number of nodes.",
+    fault_kinds: &[FaultKind::Down, FaultKind::Cut, FaultKind::Moves],
+    is_timed: true,
+    after_load: finish_node_changes,
+    // Storms have tests of their own.
+    tested_seeds: &[],
+    ..Scenario::of(Steps::Storm(Workloads::Drawn))
+};
 
 /// Longest pause between two actions on group members.
 const LONGEST_REST_MS: u64 = 2_500;
 
 /// Injects concurrent faults, then checks that all partitions are served with a minority frozen.
-pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Broken> {
+pub(super) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Broken> {
     let mut group_run = if plan.has_group() { Some(GroupRun::begin(sim)?) } else { None };
-    let jumps = plan.classes().contains(&FaultClass::ClockJump);
-    let clocks = if jumps { Clocks::Jumping } else { Clocks::Skewed };
-    let compacted = plan.has_compacted_topic().then(|| CompactedTopic::begin(sim, clocks));
-    let compacted = compacted.transpose()?;
-    let workers = plan
-        .has_transactions()
-        .then(|| TransactionalWorkers::begin(sim, plan.seed.is_multiple_of(3)));
-    let workers = workers.transpose()?;
-    let stop_admin = admin_workload::start(sim);
+    let mut workloads = storm_workloads::begin_all(plan, sim)?;
     let mut faults = FaultInjector::new(plan, sim);
     let end = sim.hosts.elapsed() + Duration::from_secs(plan.seconds);
     if let Some(group_run) = &mut group_run {
@@ -43,8 +60,7 @@ pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Bro
         faults.run_for(sim, Duration::from_secs(plan.seconds))?;
     }
     faults.end_all(sim);
-    // They write to so many shards that all replicas would never be level at once.
-    workers.iter().for_each(TransactionalWorkers::kill);
+    workloads.iter_mut().for_each(|workload| workload.after_faults());
     // With one node frozen, a stalled sync on another would block all commits.
     let nodes = sim.hosts.nodes();
     let why = format!("{SETTLE:?} after the storm a sync hangs");
@@ -61,8 +77,11 @@ pub(crate) fn run(plan: &Plan, sim: &mut SimRun) -> Result<Option<GroupRun>, Bro
     if let Some(group_run) = &mut group_run {
         group_run.wait_until_moved(sim)?;
     }
-    stop_admin.store(true, Ordering::SeqCst);
-    workers.map_or(Ok(()), |workers| workers.settle(sim))?;
-    compacted.map_or(Ok(()), |mut topic| topic.settle(sim, false))?;
+    workloads.into_iter().rev().try_for_each(|workload| workload.settle(sim))?;
     Ok(group_run)
+}
+
+fn finish_node_changes(sim: &mut SimRun, plan: &Plan) -> Result<(), Broken> {
+    let has_changes = plan.classes().contains(&FaultClass::NodeChanges);
+    if has_changes { sim.finish_node_changes() } else { Ok(()) }
 }

@@ -11,9 +11,19 @@ use tokio::time::sleep;
 
 use crate::admin_workload::AdminWorkload;
 use crate::counters::Counters;
+use crate::fault_kinds::FaultKind;
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::scenarios::disk_replacement::damage_disk;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "topic-churn",
+    description: "Topics are made, written and deleted many times a second, also while a node \
+        comes back with an empty disk.",
+    fault_kinds: &[FaultKind::Down, FaultKind::Cut, FaultKind::DiskLost],
+    ..Scenario::of(Steps::Fixed(run))
+};
 
 /// Number of concurrent clients.
 const CLIENTS: u64 = 6;
@@ -73,7 +83,7 @@ async fn make_write_and_delete(admin: &mut AdminWorkload) -> io::Result<()> {
 }
 
 /// Churns topics, first without faults, then while a node loses its disk and is rebuilt.
-pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
     let seed = sim.hosts.draw(0, u64::MAX);
     let churn = Churn::begin(sim, seed);
     sim.hosts.run_for(QUIET)?;

@@ -3,19 +3,34 @@
 
 use std::time::Duration;
 
+use waymark_node::coverage_marks::STATES_OF_TRANSACTIONS;
+
 use crate::compacted::connect;
+use crate::fault_kinds::FaultKind;
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::scenarios::faults::{Fault, FaultSeries};
 use crate::sim_cluster::kafka::{Dialect, TransactionalProducer};
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::transaction_history::TransactionEvent;
 use crate::transactional::{OUTPUTS, TransactionalWorkers};
+use crate::workload::Pace;
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "transactions",
+    description: "Workers of both protocols copy inputs in transactions, during any faults and \
+        with requests that arrive transactions late. Then all workers die as all nodes lose power.",
+    fault_kinds: &[FaultKind::Down, FaultKind::Cut, FaultKind::DiskFails, FaultKind::DiskSlow],
+    pace: Pace::STEADY,
+    must_reach: STATES_OF_TRANSACTIONS,
+    ..Scenario::of(Steps::Seeded(run))
+};
 
 const FORGOTTEN: &str = "forgotten";
 /// A coordinator has recorded at least this much of a transaction that it has known for longer.
 const RECORDED_AGE_MS: i64 = 10_000;
 
-pub(crate) fn run(sim: &mut SimRun, seed: u64) -> Result<(), Broken> {
+fn run(sim: &mut SimRun, seed: u64) -> Result<(), Broken> {
     let workers = TransactionalWorkers::begin(sim, seed.is_multiple_of(3))?;
     let nodes = sim.cluster.kafka_nodes(seed).of_topic(OUTPUTS.to_owned());
     let mut producer = TransactionalProducer::new(nodes, FORGOTTEN, Dialect::Explicit, seed);

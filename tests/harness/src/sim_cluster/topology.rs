@@ -25,6 +25,12 @@ pub struct Elasticity {
     pub(crate) replaces: bool,
 }
 
+impl Elasticity {
+    /// All hosts run a node from the start, and none leaves by itself.
+    pub(crate) const FIXED: Self =
+        Self { spares: 0, seeds: false, scripted: false, replaces: false };
+}
+
 /// How far a move has come (S26).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum MoveStage {

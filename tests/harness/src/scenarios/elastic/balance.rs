@@ -11,14 +11,30 @@ use waymark_node::state::catalog::NodePhase;
 use waymark_node::state::command::ShardEntry;
 use waymark_proto::ids::{NodeId, ShardId};
 
-use super::ensure;
+use super::{SCRIPTED, ensure};
+use crate::fault_kinds::FaultKind;
 use crate::log_client::Clients as _;
-use crate::sim_cluster::SimCluster;
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::sim_cluster::kafka::probe_leaders;
-use crate::sim_cluster::topology::MoveStage;
+use crate::sim_cluster::topology::{Elasticity, MoveStage};
+use crate::sim_cluster::{KafkaClients, SimCluster};
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
-use crate::workload::SETTLE;
+use crate::workload::{Pace, SETTLE};
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "balance",
+    description: "Two nodes join three. Moves keep their rate, and no leader epoch in Metadata \
+        goes back. Then no replica and no leader may move: for five seconds of load, and for \
+        `--seconds` (up to 3600) with one record a second.",
+    fault_kinds: &[FaultKind::Nodes, FaultKind::Moves],
+    elasticity: Elasticity { spares: 2, ..SCRIPTED },
+    pace: Pace::STEADY,
+    kafka_clients: KafkaClients::Half,
+    after_load: |sim, plan| rest(sim, plan.seconds),
+    is_timed: true,
+    ..Scenario::of(Steps::Fixed(run))
+};
 
 const NEW_NODES: [u32; 2] = [4, 5];
 /// Bytes per second of each move.
@@ -32,7 +48,7 @@ const REST_UNDER_LOAD: Duration = Duration::from_secs(5);
 /// No client of the workload has this number.
 const PRODUCER: u32 = 9;
 
-pub(in super::super) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
     // Every shard changes its leader, so that its epoch differs from an empty replica's.
     for node in 1..=3 {
         sim.drain(node)?;
@@ -62,7 +78,7 @@ pub(in super::super) fn run(sim: &mut SimRun) -> Result<(), Broken> {
 }
 
 /// Checks that nothing moves for so long, while a record arrives each second.
-pub(in super::super) fn rest(sim: &mut SimRun, seconds: u64) -> Result<(), Broken> {
+fn rest(sim: &mut SimRun, seconds: u64) -> Result<(), Broken> {
     let (before, mut client) = (placement(sim), sim.new_client());
     for (second, partition) in (0..seconds).zip((0..sim.cluster.partitions()).cycle()) {
         let (history, values) = (sim.history.clone(), [(u64::from(PRODUCER) << 32) | second]);

@@ -5,16 +5,32 @@ use std::time::Duration;
 use waymark_client::ClusterChange;
 use waymark_node::state::catalog::NodePhase;
 
-use super::{PAUSE_BALANCE, RESUME_BALANCE, ensure};
+use super::{PAUSE_BALANCE, RESUME_BALANCE, SCRIPTED, ensure};
+use crate::fault_kinds::FaultKind;
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::sim_cluster::SimCluster;
+use crate::sim_cluster::topology::Elasticity;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
-use crate::workload::SETTLE;
+use crate::workload::{Pace, SETTLE};
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "grow",
+    description: "One node becomes three. New nodes lose power as they join, the second one dies, \
+        and the replication factor rises. Then the only seed loses its disk, and must not form a \
+        second cluster.",
+    fault_kinds: &[FaultKind::Nodes, FaultKind::Moves, FaultKind::Down, FaultKind::DiskLost],
+    nodes: 1,
+    elasticity: Elasticity { spares: 2, seeds: true, ..SCRIPTED },
+    pace: Pace::STEADY,
+    must_reach: &["node-joined", "disk-admitted"],
+    ..Scenario::of(Steps::Fixed(run))
+};
 
 /// Enough for the catalog to change its voters, if it wanted to.
 const VOTERS_CHANGE: Duration = Duration::from_secs(3);
 
-pub(in super::super) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
     // The only copy of each shard stays on the first node, so the second one may die.
     sim.change(PAUSE_BALANCE)?;
     join_through_power_losses(sim, 2)?;

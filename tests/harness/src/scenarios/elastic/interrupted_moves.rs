@@ -5,11 +5,13 @@ use waymark_client::ClusterChange;
 use waymark_node::state::catalog::NodePhase;
 use waymark_proto::ids::{NodeId, ShardId};
 
-use super::PAUSE_BALANCE;
+use super::{PAUSE_BALANCE, SCRIPTED};
+use crate::fault_kinds::FaultKind;
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::sim_cluster::topology::MoveStage::{self, Assigned, Joint, Learning, Switched};
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
-use crate::workload::SETTLE;
+use crate::workload::{Pace, SETTLE};
 
 /// A leader may have sent the end of a joint configuration by the time it dies. Up to so many more
 /// die, until a successor has had to end one.
@@ -26,7 +28,19 @@ enum Interruption {
 
 use Interruption::{Cancelled, CatalogLeaderDies, LeaderDies, SourceDies, TargetDies};
 
-pub(in super::super) fn run(sim: &mut SimRun, seed: u64) -> Result<(), Broken> {
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "interrupted-moves",
+    description: "The shard's leader, the source, the target or the catalog's leader dies, or the \
+        move is cancelled. Two consecutive seeds do each at each of four stages.",
+    fault_kinds: &[FaultKind::Nodes, FaultKind::Moves, FaultKind::Down],
+    nodes: 4,
+    elasticity: SCRIPTED,
+    pace: Pace::STEADY,
+    must_reach: &["move-finished", "move-abandoned", "joint-finished"],
+    ..Scenario::of(Steps::Seeded(run))
+};
+
+fn run(sim: &mut SimRun, seed: u64) -> Result<(), Broken> {
     sim.change(PAUSE_BALANCE)?;
     let all = [Assigned, Learning, Joint, Switched].into_iter().flat_map(|stage| {
         [LeaderDies, SourceDies, TargetDies, CatalogLeaderDies, Cancelled].map(|it| (stage, it))

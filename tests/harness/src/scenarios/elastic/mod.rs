@@ -13,11 +13,14 @@ use waymark_client::{ClusterChange, ClusterLayout};
 use waymark_node::state::catalog::{Move, NodePhase};
 use waymark_proto::ids::ShardId;
 
-use crate::sim_cluster::topology::MoveStage;
+use crate::sim_cluster::topology::{Elasticity, MoveStage};
 use crate::sim_cluster::translation::failed;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::workload::{LastError, SETTLE, until_ok};
+
+/// A cluster whose nodes change only when the scenario says so.
+const SCRIPTED: Elasticity = Elasticity { scripted: true, ..Elasticity::FIXED };
 
 const PAUSE_BALANCE: ClusterChange =
     ClusterChange::Balance { paused: Some(true), bytes_per_second: None };

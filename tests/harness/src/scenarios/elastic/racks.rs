@@ -7,13 +7,41 @@ use std::sync::Arc;
 use futures::future::AbortHandle;
 use waymark_node::state::catalog::NodePhase;
 
-use super::{PAUSE_BALANCE, ensure};
-use crate::sim_cluster::kafka::probe_ends;
-use crate::sim_cluster::topology::rack_of;
+use super::{PAUSE_BALANCE, SCRIPTED, ensure};
+use crate::fault_kinds::FaultKind;
+use crate::scenarios::declaration::{Scenario, Steps};
+use crate::sim_cluster::kafka::{SERVED_BY_A_FOLLOWER, probe_ends};
+use crate::sim_cluster::topology::{Elasticity, rack_of};
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
+use crate::workload::Pace;
 
-pub(in super::super) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+pub(crate) const RACK_LOST: Scenario = Scenario {
+    name: "rack-lost",
+    description: "Five nodes in three racks lose a rack. Readers have racks, and no node may call \
+        an acknowledged offset out of range.",
+    fault_kinds: &[FaultKind::Nodes, FaultKind::Moves, FaultKind::Down],
+    nodes: 4,
+    elasticity: Elasticity { spares: 1, seeds: true, ..SCRIPTED },
+    pace: Pace::STEADY,
+    prepare: |cluster, _| cluster.with_racks(),
+    must_reach: &[SERVED_BY_A_FOLLOWER],
+    ..Scenario::of(Steps::Fixed(run))
+};
+
+pub(crate) const THIRTY_NODES: Scenario = Scenario {
+    name: "thirty-nodes",
+    description: "Three seeds grow into thirty nodes, which balance and lose a rack. No test runs \
+        it.",
+    fault_kinds: &[FaultKind::Nodes, FaultKind::Moves, FaultKind::Down],
+    elasticity: Elasticity { spares: 27, seeds: true, ..SCRIPTED },
+    pace: Pace::STEADY,
+    prepare: |cluster, _| cluster.with_racks(),
+    tested_seeds: &[],
+    ..Scenario::of(Steps::Fixed(run))
+};
+
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
     sim.start_spares(sim.hosts.nodes());
     sim.wait_for_phase(sim.hosts.nodes(), NodePhase::Active)?;
     sim.wait_until_settled()?;

@@ -9,17 +9,32 @@ use waymark_node::state::Catalog;
 use waymark_node::state::catalog::NodePhase;
 use waymark_proto::ids::NodeId;
 
-use super::{PAUSE_BALANCE, ensure};
+use super::{PAUSE_BALANCE, SCRIPTED, ensure};
+use crate::fault_kinds::FaultKind;
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::scenarios::faults::Fault;
-use crate::sim_cluster::topology::MoveStage;
+use crate::sim_cluster::topology::{Elasticity, MoveStage};
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
-use crate::workload::SETTLE;
+use crate::workload::{Pace, SETTLE};
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "shrink",
+    description: "A drain outlasts a power cut. Two of five nodes leave while a third loses its \
+        disk, one of them returns, and `cluster.replace_after` removes a dead node. Removed \
+        replicas must be deleted, and rejected as candidates.",
+    fault_kinds: &[FaultKind::Nodes, FaultKind::Moves, FaultKind::Down, FaultKind::DiskLost],
+    nodes: 5,
+    elasticity: Elasticity { replaces: true, ..SCRIPTED },
+    pace: Pace::STEADY,
+    must_reach: &["node-returned", "replica-deleted"],
+    ..Scenario::of(Steps::Fixed(run))
+};
 
 /// Every replica writes a checkpoint within this time.
 const CHECKPOINTED: Duration = Duration::from_secs(3);
 
-pub(in super::super) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
     let nodes: Vec<u32> = sim.nodes_in_turn(4).collect();
     let (leaving, returning, unlucky, dead) = (nodes[0], nodes[1], nodes[2], nodes[3]);
     sim.change(PAUSE_BALANCE)?;

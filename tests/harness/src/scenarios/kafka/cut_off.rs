@@ -10,13 +10,27 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
+use crate::fault_kinds::FaultKind;
 use crate::group::GroupRun;
 use crate::group_history::GroupEvent;
 use crate::history::{Event, History};
 use crate::log_client::{Clients as _, LogClient, Read};
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::scenarios::faults::leader;
+use crate::sim_cluster::KafkaClients;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
+use crate::workload::Pace;
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "kafka-cut-off",
+    description: "A node is cut off from its peers for 15 seconds. No producer, reader or member \
+        may stall for more than 10.",
+    fault_kinds: &[FaultKind::Members, FaultKind::Cut],
+    pace: Pace::STEADY,
+    kafka_clients: KafkaClients::AllPatient,
+    ..Scenario::of(Steps::WithGroup(run))
+};
 
 /// The longest time for which a client may make no progress.
 const LONGEST_STALL: Duration = Duration::from_secs(10);
@@ -29,7 +43,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 const FIRST_CLIENT: u32 = 60_000;
 
 /// Cuts off the group's coordinator, and then the leader of a partition.
-pub(crate) fn run(sim: &mut SimRun) -> Result<Option<GroupRun>, Broken> {
+fn run(sim: &mut SimRun) -> Result<Option<GroupRun>, Broken> {
     let group_run = GroupRun::begin(sim)?;
     let stop = Arc::new(AtomicBool::new(false));
     for partition in 0..sim.cluster.partitions() {

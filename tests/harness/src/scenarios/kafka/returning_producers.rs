@@ -7,14 +7,38 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use crate::fault_kinds::FaultKind;
 use crate::group_history::GroupEvent;
 use crate::history::Event;
 use crate::log_client::{AppendResult, Clients as _, LogClient};
+use crate::scenarios::declaration::{Scenario, Steps};
+use crate::sim_cluster::KafkaClients;
 use crate::sim_cluster::kafka::probe_metadata;
 use crate::sim_cluster::side_topics::side_topic;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
-use crate::workload::{LastError, until_ok};
+use crate::workload::{LastError, Pace, until_ok};
+
+pub(crate) const TOPIC_ANEW: Scenario = Scenario {
+    name: "kafka-topic-anew",
+    description: "A producer's topic is deleted and created while a node is cut off. That node is \
+        asked for Metadata as it returns.",
+    fault_kinds: &[FaultKind::Cut, FaultKind::Moves],
+    pace: Pace::STEADY,
+    kafka_clients: KafkaClients::AllPatient,
+    ..Scenario::of(Steps::Fixed(after_a_new_topic))
+};
+
+pub(crate) const IDLE_PRODUCER: Scenario = Scenario {
+    name: "kafka-idle-producer",
+    description: "A producer goes on with its sequence after `broker.producer_idle`, also after a \
+        restart of all nodes.",
+    fault_kinds: &[FaultKind::Down],
+    pace: Pace::STEADY,
+    kafka_clients: KafkaClients::AllPatient,
+    prepare: |cluster, _| cluster.with_short_memory(),
+    ..Scenario::of(Steps::Fixed(after_idleness))
+};
 
 /// The producer's number, and its first partition in the history: none of the workload's.
 const PRODUCER: u32 = 60_000;
@@ -30,7 +54,7 @@ const EXPIRED_WITHIN: Duration = Duration::from_secs(10);
 const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
 
 /// Lets the producer expire, and return. In the second round all nodes restart in between.
-pub(crate) fn after_idleness(sim: &mut SimRun) -> Result<(), Broken> {
+fn after_idleness(sim: &mut SimRun) -> Result<(), Broken> {
     let nodes: Vec<u32> = sim.hosts.nodes().collect();
     let mut producer = TopicProducer::begin(sim)?;
     for restarts in [false, true] {
@@ -46,7 +70,7 @@ pub(crate) fn after_idleness(sim: &mut SimRun) -> Result<(), Broken> {
 }
 
 /// Makes the topic anew while a node is cut off, and asks that node for Metadata as it returns.
-pub(crate) fn after_a_new_topic(sim: &mut SimRun) -> Result<(), Broken> {
+fn after_a_new_topic(sim: &mut SimRun) -> Result<(), Broken> {
     let mut producer = TopicProducer::begin(sim)?;
     for node in sim.nodes_in_turn(ROUNDS) {
         // The producer learns a higher leader epoch than that of a fresh partition.

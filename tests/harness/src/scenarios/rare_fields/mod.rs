@@ -41,11 +41,24 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use self::caller::{Checked, FieldCaller, RoundEnd};
+use crate::fault_kinds::FaultKind;
 use crate::log_client::Clients as _;
+use crate::scenarios::declaration::{Scenario, Steps};
 use crate::scenarios::faults::{Fault, FaultSeries};
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
-use crate::workload::SETTLE;
+use crate::workload::{Pace, SETTLE};
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "rare-fields",
+    description: "A raw gRPC caller sends every field of every `waymark.v1` request during two \
+        faults. `validate_only` and `dry_run` must change nothing, a wrong version, offset, epoch \
+        or generation must be refused, `all_or_nothing` must hold, and pages must add up to the \
+        whole list.",
+    fault_kinds: &[FaultKind::Down, FaultKind::Cut, FaultKind::Moves],
+    pace: Pace::STEADY,
+    ..Scenario::of(Steps::Fixed(run))
+};
 
 /// The progress shared by the driver and the caller.
 #[derive(Debug, Default)]
@@ -55,7 +68,7 @@ struct RoundProgress {
 }
 
 /// Runs rounds during two faults, and until one is complete after them.
-pub(crate) fn run(sim: &mut SimRun) -> Result<(), Broken> {
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
     let seed = sim.hosts.draw(0, u64::MAX);
     let caller = FieldCaller::new(sim.cluster.caller(seed), sim.counters.clone(), seed);
     let progress = Arc::new(Mutex::new(RoundProgress::default()));

@@ -1,0 +1,90 @@
+//! The workloads that run beside a storm's load, and the storms that have each. A new one
+//! implements [`StormWorkload`], and takes a line at the end of `begin_all`.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use crate::admin_workload;
+use crate::compacted::{Clocks, CompactedTopic};
+use crate::plan::{Plan, StormShare};
+use crate::sim_hosts::Broken;
+use crate::sim_run::SimRun;
+use crate::swarm::FaultClass;
+use crate::transactional::TransactionalWorkers;
+
+/// Clients that run from the beginning of a storm until it is over.
+pub(super) trait StormWorkload {
+    /// Creates what the clients need, and starts them. No fault has struck yet.
+    fn begin(plan: &Plan, sim: &mut SimRun) -> Result<Self, Broken>
+    where
+        Self: Sized;
+
+    /// Runs once the faults have ended, before the storm waits for the cluster to recover.
+    fn after_faults(&mut self) {}
+
+    /// Stops the clients, and records what the oracle needs to judge them.
+    fn settle(self: Box<Self>, sim: &mut SimRun) -> Result<(), Broken>;
+}
+
+/// Begins the plan's workloads. They settle in the opposite order.
+pub(super) fn begin_all(
+    plan: &Plan,
+    sim: &mut SimRun,
+) -> Result<Vec<Box<dyn StormWorkload>>, Broken> {
+    let workloads = [
+        begin_in::<CompactedTopic>(StormShare::COMPACTED_TOPIC, plan, sim)?,
+        begin_in::<TransactionalWorkers>(StormShare::TRANSACTIONS, plan, sim)?,
+        begin_in::<Administration>(StormShare::EVERY, plan, sim)?,
+    ];
+    Ok(workloads.into_iter().flatten().collect())
+}
+
+fn begin_in<W: StormWorkload + 'static>(
+    storms: StormShare,
+    plan: &Plan,
+    sim: &mut SimRun,
+) -> Result<Option<Box<dyn StormWorkload>>, Broken> {
+    if plan.is_in(storms) { Ok(Some(Box::new(W::begin(plan, sim)?))) } else { Ok(None) }
+}
+
+impl StormWorkload for CompactedTopic {
+    fn begin(plan: &Plan, sim: &mut SimRun) -> Result<Self, Broken> {
+        let jumps = plan.classes().contains(&FaultClass::ClockJump);
+        Self::begin(sim, if jumps { Clocks::Jumping } else { Clocks::Skewed })
+    }
+
+    fn settle(mut self: Box<Self>, sim: &mut SimRun) -> Result<(), Broken> {
+        Self::settle(&mut self, sim, false)
+    }
+}
+
+impl StormWorkload for TransactionalWorkers {
+    fn begin(plan: &Plan, sim: &mut SimRun) -> Result<Self, Broken> {
+        Self::begin(sim, plan.seed.is_multiple_of(3))
+    }
+
+    /// The workers write to so many shards that all replicas would never be level at once.
+    fn after_faults(&mut self) {
+        self.kill();
+    }
+
+    fn settle(self: Box<Self>, sim: &mut SimRun) -> Result<(), Broken> {
+        Self::settle(*self, sim)
+    }
+}
+
+/// An operator who moves leaders, and creates and deletes topics.
+struct Administration {
+    stop: Arc<AtomicBool>,
+}
+
+impl StormWorkload for Administration {
+    fn begin(_: &Plan, sim: &mut SimRun) -> Result<Self, Broken> {
+        Ok(Self { stop: admin_workload::start(sim) })
+    }
+
+    fn settle(self: Box<Self>, _: &mut SimRun) -> Result<(), Broken> {
+        self.stop.store(true, Ordering::SeqCst);
+        Ok(())
+    }
+}
