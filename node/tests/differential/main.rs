@@ -22,6 +22,8 @@ mod cases;
 mod cluster;
 mod compare;
 mod connection;
+#[path = "../e2e/installation.rs"]
+mod installation;
 mod normal;
 mod oracle;
 #[allow(dead_code, reason = "the end-to-end tests use the rest")]
@@ -41,6 +43,7 @@ use std::fs;
 use std::io::Write as _;
 use std::ops::RangeInclusive;
 use std::path::Path;
+use std::process::Command;
 
 use futures::future::{join, join_all};
 use serde_json::{Value, json};
@@ -61,10 +64,8 @@ const MOST_REPEATED: usize = 30;
 #[tokio::test]
 #[ignore = "installs Apache Kafka from Maven Central, and takes minutes"]
 async fn waymark_answers_as_kafka_does_except_for_the_known_differences() {
-    let Some(installation) = oracle::install() else {
-        return say("skipped: the comparison with Kafka needs Maven, which is not installed");
-    };
-    schema::load(&installation.join("common/message"));
+    let Some(installation) = oracle::install() else { return };
+    load_schemas(&installation);
     let table = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/differential/known.txt");
     let known = KnownDifferences::parse(&fs::read_to_string(table).unwrap());
     let kafka = KafkaNode::start(&installation);
@@ -99,6 +100,17 @@ async fn waymark_answers_as_kafka_does_except_for_the_known_differences() {
         new.join("\n"),
         outdated.join("\n")
     );
+}
+
+/// Loads the schemas of Kafka's messages, which are in the jar of its clients.
+fn load_schemas(installation: &Path) {
+    let mut jars = fs::read_dir(installation.join("lib")).unwrap().map(Result::unwrap);
+    let clients = jars.find(|jar| jar.file_name().to_string_lossy().starts_with("kafka-clients-"));
+    let folder = tempfile::tempdir().unwrap();
+    let mut unpack = Command::new("jar");
+    unpack.arg("xf").arg(clients.unwrap().path()).arg("common/message").current_dir(&folder);
+    assert!(unpack.status().unwrap().success(), "{unpack:?}");
+    schema::load(&folder.path().join("common/message"));
 }
 
 /// Prints a line that is shown also if the test passes.

@@ -6,9 +6,9 @@ use std::process::{Child, Command, Stdio};
 
 use tempfile::TempDir;
 
+use crate::installation::pinned_library;
 use crate::resources::free_ports;
 
-const VERSION: &str = "4.4.0";
 /// A JVM that runs for two minutes gains nothing from the optimising compiler.
 const JVM: [&str; 4] = [
     "-XX:TieredStopAtLevel=1",
@@ -36,37 +36,9 @@ group.consumer.assignor.offload.enable=false
 broker.session.timeout.ms=60000
 ";
 
-/// Returns the folder with Kafka's jars in `lib` and its schemas in `common/message`, or `None` on
-/// a machine without Maven.
+/// Returns the folder with Kafka's jars in `lib`, or `None` if they cannot be installed.
 pub(crate) fn install() -> Option<PathBuf> {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("kafka-server-{VERSION}"));
-    let installed = folder.join("installed");
-    if installed.exists() {
-        return Some(folder);
-    }
-    Command::new("mvn").arg("--version").output().ok()?;
-    let packages =
-        [("org.apache.kafka", "kafka_2.13", VERSION), ("org.slf4j", "slf4j-simple", "1.7.36")];
-    let dependencies = packages.map(|(group, name, version)| {
-        format!(
-            "<dependency><groupId>{group}</groupId><artifactId>{name}</artifactId>\
-             <version>{version}</version></dependency>"
-        )
-    });
-    let project = format!(
-        "<project><modelVersion>4.0.0</modelVersion><groupId>tests</groupId>\
-         <artifactId>oracle</artifactId><version>1</version>\
-         <dependencies>{}</dependencies></project>",
-        dependencies.concat()
-    );
-    fs::create_dir_all(&folder).unwrap();
-    fs::write(folder.join("pom.xml"), project).unwrap();
-    let copy = ["-q", "-B", "dependency:copy-dependencies", "-DoutputDirectory=lib"];
-    run(Command::new("mvn").args(copy).env("JDK_JAVA_OPTIONS", JVM[0]).current_dir(&folder));
-    let library = format!("lib/kafka-clients-{VERSION}.jar");
-    run(Command::new("jar").args(["xf", &library, "common/message"]).current_dir(&folder));
-    fs::write(installed, "").unwrap();
-    Some(folder)
+    pinned_library("kafka-server")
 }
 
 fn run(command: &mut Command) {

@@ -32,6 +32,7 @@ mod groups;
 mod handoffs;
 mod hung_checkpoint;
 mod inputs;
+mod installation;
 mod json_output;
 mod kafka;
 mod kafka_clients;

@@ -1,9 +1,8 @@
 //! Tests a Python client generated from the contract with stock tools, and the discovery available
 //! to such a client. The test reports a skip if the tools are unavailable.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
-use std::sync::LazyLock;
 use std::time::Duration;
 
 use tokio::time::timeout;
@@ -13,6 +12,7 @@ use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 use tonic_reflection::pb::v1::{ListServiceResponse, ServerReflectionRequest};
 
 use crate::cluster::{Cluster, connect};
+use crate::installation::pinned_library;
 use crate::kafka_clients::secured::cluster::{PASSWORD, SecuredCluster, SecuredPort};
 
 const PROGRAM: &str = include_str!("python_client.py");
@@ -30,13 +30,8 @@ const SERVICES: [&str; 6] = [
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_python_client_generated_with_stock_tools_works_against_any_node_open_or_secured() {
     let folder = tempfile::tempdir().unwrap();
-    let python = match python_with(folder.path(), &["grpcio", "grpcio-status", "grpcio-tools"]) {
-        Ok(python) => python,
-        Err(why) => {
-            skipped!("Python's gRPC tools cannot be installed here: {why}");
-            return;
-        }
-    };
+    let Some(tools) = pinned_library("grpcio") else { return };
+    let python = tools.join("bin/python");
     generate(&python, folder.path());
     std::fs::write(folder.path().join("client.py"), PROGRAM).unwrap();
     let outcome = |arguments: &[&str]| {
@@ -99,22 +94,6 @@ async fn services(address: &str) -> Vec<String> {
     service.into_iter().map(|service| service.name).collect()
 }
 
-/// Creates a Python environment with these packages in its own folder.
-pub(crate) fn python_with(folder: &Path, packages: &[&str]) -> Result<PathBuf, String> {
-    /// Setting pip up takes longer than installing a package, so all environments share one.
-    static PIP: LazyLock<Result<PathBuf, String>> = LazyLock::new(|| {
-        let environment = Path::new(env!("CARGO_TARGET_TMPDIR")).join("pip");
-        run(Command::new("python3").args(["-m", "venv"]).arg(&environment))?;
-        Ok(environment.join("bin/pip"))
-    });
-    let environment = folder.join("python");
-    run(Command::new("python3").args(["-m", "venv", "--without-pip"]).arg(&environment))?;
-    let install =
-        "install --quiet --no-compile --ignore-installed --retries 1 --timeout 20 --prefix";
-    run(Command::new(PIP.clone()?).args(install.split(' ')).arg(&environment).args(packages))?;
-    Ok(environment.join("bin/python"))
-}
-
 fn generate(python: &Path, folder: &Path) {
     let contract = Path::new(env!("CARGO_MANIFEST_DIR")).join("../proto/proto");
     let package = contract.join("waymark/v1");
@@ -125,13 +104,12 @@ fn generate(python: &Path, folder: &Path) {
     run(&mut command).unwrap();
 }
 
-/// Runs a program to completion. The error is the last line that it printed.
+/// Runs a program to completion. The error is what it printed.
 pub(crate) fn run(command: &mut Command) -> Result<(), String> {
     let ran = command.output().map_err(|error| format!("{command:?}: {error}"))?;
     if ran.status.success() {
         return Ok(());
     }
     let said = [ran.stdout, ran.stderr].concat();
-    let said = String::from_utf8_lossy(&said);
-    Err(said.trim().lines().next_back().unwrap_or("it said nothing").to_owned())
+    Err(String::from_utf8_lossy(&said).trim().to_owned())
 }

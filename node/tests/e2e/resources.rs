@@ -1,7 +1,9 @@
 //! Shares the cores and the ports of a machine between the tests of one program.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::net::TcpListener;
+use std::rc::{Rc, Weak};
 use std::thread;
 
 use parking_lot::{Mutex, MutexGuard};
@@ -15,26 +17,36 @@ static TURNS: [Mutex<()>; 2] = [Mutex::new(()), Mutex::new(())];
 /// handed out again.
 static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
 
-/// A permit to run a cluster, released on drop.
+thread_local! {
+    /// The permit of the test on this thread. Its clusters share it: two tests that each waited for
+    /// a second one would wait for ever.
+    static OWN_TURN: RefCell<Weak<MutexGuard<'static, ()>>> = const { RefCell::new(Weak::new()) };
+}
+
+/// A test's permit to run clusters, released when the last of them drops it.
 pub(crate) struct Turn(
-    #[allow(dead_code, reason = "it is there to be held")] MutexGuard<'static, ()>,
+    #[allow(dead_code, reason = "it is there to be held")] Rc<MutexGuard<'static, ()>>,
 );
 
 impl Turn {
-    /// Waits until fewer than two clusters run.
-    #[allow(
-        clippy::disallowed_methods,
-        reason = "nothing else waits on the runtime of a test that has not begun"
-    )]
+    /// Waits until fewer than two other tests run clusters.
     pub(crate) fn wait() -> Self {
-        loop {
-            for turn in &TURNS {
-                if let Some(held) = turn.try_lock() {
-                    return Self(held);
-                }
-            }
-            thread::sleep(POLL_INTERVAL);
+        let permit = OWN_TURN.with_borrow(Weak::upgrade).unwrap_or_else(|| Rc::new(free_permit()));
+        OWN_TURN.set(Rc::downgrade(&permit));
+        Self(permit)
+    }
+}
+
+#[allow(
+    clippy::disallowed_methods,
+    reason = "nothing else waits on the runtime of a test that has not begun"
+)]
+fn free_permit() -> MutexGuard<'static, ()> {
+    loop {
+        if let Some(permit) = TURNS.iter().find_map(Mutex::try_lock) {
+            return permit;
         }
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -42,7 +54,7 @@ impl Turn {
 /// node that another is about to start.
 pub(crate) fn only_development_cluster() -> Turn {
     static KAFKA_PORTS: Mutex<()> = Mutex::new(());
-    Turn(KAFKA_PORTS.lock())
+    Turn(Rc::new(KAFKA_PORTS.lock()))
 }
 
 /// Returns free ports that no other test will receive.
@@ -60,4 +72,12 @@ pub(crate) fn free_ports<const N: usize>() -> [u16; N] {
             }
         }
     })
+}
+
+#[test]
+fn the_clusters_of_one_test_share_a_permit() {
+    let turns = [Turn::wait(), Turn::wait(), Turn::wait()];
+    assert!(turns.iter().all(|turn| Rc::ptr_eq(&turn.0, &turns[0].0)));
+    drop(turns);
+    assert!(OWN_TURN.with_borrow(Weak::upgrade).is_none(), "the permit is free again");
 }

@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use parking_lot::Mutex;
 
 use super::libraries::ClientProgram;
+use crate::installation::report_unavailable;
 
 const TOPIC: &str = "daily";
 const GROUP: &str = "scripts";
@@ -97,7 +98,7 @@ pub(super) fn has_program(name: &str) -> bool {
     let is_there = || Command::new(name).arg("-h").output().is_ok();
     let install = ["-qq", "install", "--no-install-recommends", name];
     if !is_there() && (Command::new("apt-get").args(install).output().is_err() || !is_there()) {
-        skipped!("{name} cannot be installed here");
+        report_unavailable(name, "apt-get does not install it");
         return false;
     }
     true
