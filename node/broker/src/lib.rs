@@ -26,6 +26,7 @@
 //! | `compaction` | removal of records whose keys have newer ones, and erasure |
 //! | `backup` | serving checkpoints to a backup |
 //! | `producer_ids`, `idle_producers` | new producers, and the expiry of idle ones |
+//! | `sequence_starts` | when a producer may begin above sequence 0 |
 //! | `retention_holds` | the retention floors of groups |
 //! | `read_barrier`, `read_token` | shared read barriers and read freshness |
 //! | `change_notifier` | waking waiting readers |
@@ -63,6 +64,7 @@ mod refusal;
 mod retention;
 mod retention_holds;
 mod routing;
+mod sequence_starts;
 mod startup;
 mod stats;
 mod time_limits;

@@ -24,6 +24,7 @@ use super::logs::{
     Watermarks,
 };
 use super::refusal::{failure, not_open, out_of_range, unfollowed, unproposed, unread};
+use super::sequence_starts::PossibleStart;
 use super::stats::FetchWait;
 use super::{Broker, BrokerCore, batch_validation};
 
@@ -51,6 +52,7 @@ struct AcceptedBatch {
     slot: QueueSlot,
     since: Instant,
     receiver: oneshot::Receiver<AppendOutcome>,
+    start: Option<PossibleStart>,
 }
 
 impl BrokerCore {
@@ -120,10 +122,13 @@ impl Broker {
         let resumes = header.sequence.is_some() && core.is_active(Feature::KafkaCompatibility);
         let sequence_rule = if resumes { sequence_rule } else { SequenceRule::Strict };
         let (sender, receiver) = oneshot::channel();
-        let item =
+        let mut item =
             ProduceItem { at, expected_base_offset, batch: checked, sequence_rule, transaction };
+        let start = header
+            .sequence
+            .and_then(|sequence| PossibleStart::restrict(&shard, &mut item, sequence.producer_id));
         let waiting = QueuedBatch { item, log_append_time, since, deadline, sender };
-        Ok(AcceptedBatch { slot: core.enqueue(shard.id(), waiting), shard, since, receiver })
+        Ok(AcceptedBatch { slot: core.enqueue(shard.id(), waiting), shard, since, receiver, start })
     }
 
     /// Reads from the local replica, if it leads.
@@ -247,7 +252,7 @@ impl RecordLogs for Broker {
     fn append(&self, batch: Append) -> Result<Appending, Failure> {
         let (at, deadline) = (batch.at, batch.deadline);
         let early = mutants::planted!("ack-before-commit").then(|| BatchHeader::read(&batch.batch));
-        let AcceptedBatch { shard, slot, since, receiver } = match self.accept(batch) {
+        let AcceptedBatch { shard, slot, since, receiver, start } = match self.accept(batch) {
             Err(_) if !self.core.knows(at) => return Ok(self.refused_later(at, deadline)),
             Err(failure) => {
                 self.core.stats.not_produced(&failure);
@@ -282,6 +287,9 @@ impl RecordLogs for Broker {
                 if failure.code == FailureCode::UnknownProducer {
                     // The log start lets the client distinguish retention from data loss.
                     failure.log_start_offset = log_start(&shard, at);
+                }
+                if let Some(start) = start {
+                    start.invite_retry(&shard, &mut failure);
                 }
                 core.stats.not_produced(&failure);
                 failure

@@ -4,10 +4,11 @@
 //! order. That error is fatal in librdkafka and costs Java an epoch. If the client may retry the
 //! first batch, the next one therefore gets the same error code.
 //!
-//! And a batch may be a producer's first in a partition only if it cannot overtake an earlier one.
+//! And a batch may be a producer's first in a partition only if it cannot overtake an earlier one,
+//! which may also be at another node. So it must follow a receipt on this connection, or be the
+//! first of a round of retries: clients begin each round with their oldest batch.
 
-use std::collections::BTreeMap;
-
+use kafka_protocol::indexmap::IndexMap;
 use kafka_protocol::messages::TopicName;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -21,19 +22,36 @@ use super::error_codes::{
     NONE, NOT_LEADER_OR_FOLLOWER, UNKNOWN_PRODUCER_ID, is_retriable_produce, is_sequence_gap,
 };
 
-/// Partitions that one connection tracks; one more evicts another.
+/// Pairs of producer and partition that one connection tracks; one more evicts another.
 const MOST: usize = 4_096;
 /// No topic has a longer name, so a longer one is not worth its memory.
 const LONGEST_NAME: usize = 249;
 /// Sequences wrap around, so one counts as later only within this distance.
 const LATER_WITHIN: i64 = 1 << 30;
 
-/// A partition as the client names it, which stays the same when its topic is created anew.
-type Target = (Box<str>, Uuid, i32);
+/// A partition as the client names it, which stays the same when its topic is created anew, and a
+/// producer id.
+type Target = (Box<str>, Uuid, i32, i64);
 
-/// The last idempotent batch that a connection sent to each partition.
+/// The last idempotent batch that a connection sent for each producer and partition.
 #[derive(Debug, Default)]
-pub(super) struct PipelinedBatches(Mutex<BTreeMap<Target, LastBatch>>);
+pub(super) struct PipelinedBatches(Mutex<LastBatches>);
+
+#[derive(Debug, Default)]
+struct LastBatches {
+    by_target: IndexMap<Target, LastBatch>,
+    evictions: u64,
+}
+
+impl LastBatches {
+    /// Evicts at a scattered position. Evicting in any fixed order would forget the same batches in
+    /// each round of a client's retries, and those could never begin.
+    fn evict_one(&mut self) {
+        self.evictions += 1;
+        let scattered = crc32c::crc32c(&self.evictions.to_le_bytes()) as usize;
+        self.by_target.swap_remove_index(scattered % MOST);
+    }
+}
 
 #[derive(Debug)]
 struct LastBatch {
@@ -52,9 +70,18 @@ struct Failed {
 /// Receives the outcome of the preceding batch, and sends this batch's outcome to the next.
 pub(super) struct BatchLink {
     first: i32,
-    /// The connection's last batch, if an earlier one than this is pending or has failed.
-    preceding: Option<(Succession, PrecedingOutcome)>,
+    earlier: EarlierBatches,
     next: oneshot::Sender<Option<Failed>>,
+}
+
+/// What a connection knows of the batches before one in its producer's sequence.
+enum EarlierBatches {
+    /// The client is done with all of them.
+    Settled,
+    /// Some went to another node or connection.
+    Unseen,
+    /// The connection's last batch is pending or has failed.
+    Preceding(Succession, PrecedingOutcome),
 }
 
 /// Where a batch begins, relative to the last one of its connection.
@@ -81,23 +108,23 @@ impl PipelinedBatches {
     ) -> Option<BatchLink> {
         let sequence = BatchHeader::read(batch)?.sequence?;
         let name = Some(name).filter(|name| name.len() <= LONGEST_NAME)?;
-        let at = (Box::from(name.as_str()), id, index);
+        let target = (Box::from(name.as_str()), id, index, sequence.producer_id);
         let (next, outcome) = oneshot::channel();
         let mut all = self.0.lock();
-        if all.len() >= MOST && !all.contains_key(&at) {
-            all.pop_first();
+        if all.by_target.len() >= MOST && !all.by_target.contains_key(&target) {
+            all.evict_one();
         }
-        let last = all.insert(at, LastBatch { sequence, outcome });
-        let preceding = last.and_then(|last| last.before(sequence));
-        Some(BatchLink { first: sequence.first, preceding, next })
+        let last = all.by_target.insert(target, LastBatch { sequence, outcome });
+        let earlier = last.map_or(EarlierBatches::Unseen, |last| last.before(sequence));
+        Some(BatchLink { first: sequence.first, earlier, next })
     }
 }
 
 impl LastBatch {
-    fn before(mut self, batch: BatchSequence) -> Option<(Succession, PrecedingOutcome)> {
+    fn before(mut self, batch: BatchSequence) -> EarlierBatches {
         let last = self.sequence;
-        if (batch.producer_id, batch.epoch) != (last.producer_id, last.epoch) {
-            return None;
+        if batch.epoch != last.epoch {
+            return EarlierBatches::Unseen;
         }
         let is_after = |first| (1..LATER_WITHIN).contains(&backward(batch.first, first));
         let succession = match is_after(last.first) {
@@ -109,53 +136,67 @@ impl LastBatch {
         let outcome = match self.outcome.try_recv() {
             // Clients retry in order, so the batches before this one have succeeded at another
             // node, or the client has given them up.
-            Ok(Some(failed)) if is_retry && is_retriable_produce(failed.code) => return None,
-            Ok(failed) => PrecedingOutcome::Failed(failed.filter(|failed| is_after(failed.since))?),
-            Err(_) if is_retry => return None,
+            Ok(Some(failed)) if is_retry && is_retriable_produce(failed.code) => {
+                return EarlierBatches::Settled;
+            }
+            Ok(Some(failed)) if is_after(failed.since) => PrecedingOutcome::Failed(failed),
+            Ok(_) if succession == Succession::AfterOthers => return EarlierBatches::Unseen,
+            Ok(_) => return EarlierBatches::Settled,
+            Err(_) if is_retry => return EarlierBatches::Settled,
             Err(_) => PrecedingOutcome::Pending(self.outcome),
         };
-        Some((succession, outcome))
+        EarlierBatches::Preceding(succession, outcome)
     }
 }
 
 impl BatchLink {
     /// Returns the rule for the batch if the partition has no living state of its producer.
     pub(super) fn sequence_rule(&self) -> SequenceRule {
-        if self.preceding.is_none() || mutants::planted!("kafka-batch-starts-behind-a-failed-one") {
-            SequenceRule::ResumeOrStart
-        } else {
-            SequenceRule::Resume
-        }
+        let is_oldest = match self.earlier {
+            EarlierBatches::Settled => true,
+            EarlierBatches::Unseen => mutants::planted!("kafka-batch-starts-at-first-sight"),
+            EarlierBatches::Preceding(..) => {
+                mutants::planted!("kafka-batch-starts-behind-a-failed-one")
+            }
+        };
+        if is_oldest { SequenceRule::ResumeOrStart } else { SequenceRule::Resume }
     }
 
-    /// The code that the client gets for a batch whose own outcome is `code`.
-    pub(super) async fn resolve(self, mut code: i16) -> i16 {
-        let mut since = self.first;
-        if code != NONE
-            && let Some((succession, outcome)) = self.preceding
-        {
+    /// The code that the client gets for a batch whose own outcome is `code`. `may_start_later`
+    /// says that a gap would not count if the batch were known to be its producer's oldest.
+    pub(super) async fn resolve(self, code: i16, may_start_later: bool) -> i16 {
+        let failed = match code {
+            NONE => None,
+            _ => Some(
+                self.earlier.explain(Failed { code, since: self.first }, may_start_later).await,
+            ),
+        };
+        // The next batch may have its outcome already.
+        let _ = self.next.send(failed);
+        failed.map_or(NONE, |failed| failed.code)
+    }
+}
+
+impl EarlierBatches {
+    /// Turns a gap into an error that the client retries, if its retry can close the gap.
+    async fn explain(self, own: Failed, mut may_start_later: bool) -> Failed {
+        if let Self::Preceding(succession, outcome) = self {
             let earlier = match outcome {
                 PrecedingOutcome::Failed(failed) => Some(failed),
                 PrecedingOutcome::Pending(pending) => pending.await.ok().flatten(),
             };
-            match earlier.filter(|_| succession != Succession::AfterOthers) {
-                Some(earlier) => {
-                    since = earlier.since;
-                    // A client that gave up on a batch and retries the next one must see the gap.
-                    let is_retried =
-                        succession == Succession::Adjacent && is_retriable_produce(earlier.code);
-                    if is_retried && is_sequence_gap(code) {
-                        code = earlier.code;
-                    }
-                }
-                // The batches before it were not lost here, so its retry may be the first batch.
-                None if code == UNKNOWN_PRODUCER_ID => code = NOT_LEADER_OR_FOLLOWER,
-                None => {}
+            if let Some(earlier) = earlier.filter(|_| succession != Succession::AfterOthers) {
+                // A client that gave up on a batch and retries the next one must see the gap.
+                let is_retried =
+                    succession == Succession::Adjacent && is_retriable_produce(earlier.code);
+                let inherits = is_retried && is_sequence_gap(own.code);
+                return if inherits { earlier } else { Failed { since: earlier.since, ..own } };
             }
+            // The batches before it were not lost here, so its retry may be the first batch.
+            may_start_later |= own.code == UNKNOWN_PRODUCER_ID;
         }
-        // The next batch may have its outcome already.
-        let _ = self.next.send((code != NONE).then_some(Failed { code, since }));
-        code
+        let is_deferred = may_start_later && is_sequence_gap(own.code);
+        if is_deferred { Failed { code: NOT_LEADER_OR_FOLLOWER, ..own } } else { own }
     }
 }
 
@@ -169,21 +210,26 @@ mod tests {
     use super::*;
 
     fn link(batches: &PipelinedBatches, base_sequence: i32) -> BatchLink {
+        link_to(batches, 0, base_sequence)
+    }
+
+    fn link_to(batches: &PipelinedBatches, partition: i32, base_sequence: i32) -> BatchLink {
         let stamp = ProducerStamp { id: 1, epoch: 0, base_sequence };
         let batch = encode(&[PlainRecord::default()], Compression::None, Some(stamp)).unwrap();
         let name = TopicName(StrBytes::from_static_str("t"));
-        batches.link((&name, Uuid::nil()), 0, &batch).unwrap()
+        batches.link((&name, Uuid::nil()), partition, &batch).unwrap()
     }
 
-    /// Returns whether a batch may be a first one, and the code that its client gets for `code`.
+    /// Returns whether a batch may be a first one, and the code that its client gets for `code`
+    /// from a partition that may have forgotten the producer.
     fn end(link: BatchLink, code: i16) -> (bool, i16) {
         let may_start = link.sequence_rule() == SequenceRule::ResumeOrStart;
-        (may_start, link.resolve(code).now_or_never().unwrap())
+        (may_start, link.resolve(code, true).now_or_never().unwrap())
     }
 
     fn behind_a_failure(failure: i16) -> (bool, i16) {
         let batches = PipelinedBatches::default();
-        assert_eq!(end(link(&batches, 5), failure), (true, failure));
+        assert_eq!(end(link(&batches, 5), failure), (false, failure));
         let next = end(link(&batches, 6), UNKNOWN_PRODUCER_ID);
         assert_eq!(end(link(&batches, 5), NONE), (true, NONE), "the retry begins");
         next
@@ -218,8 +264,47 @@ mod tests {
     fn a_batch_whose_predecessor_went_to_an_earlier_topic_is_sent_again() {
         let batches = PipelinedBatches::default();
         let (first, second) = (link(&batches, 5), link(&batches, 6));
-        assert_eq!(end(first, NONE), (true, NONE));
+        assert_eq!(end(first, NONE).1, NONE);
         assert_eq!(end(second, UNKNOWN_PRODUCER_ID), (false, NOT_LEADER_OR_FOLLOWER));
         assert_eq!(end(link(&batches, 6), NONE), (true, NONE));
+    }
+
+    /// Returns what a batch gets whose predecessor may still be at the old leader.
+    fn at_first_sight() -> (bool, i16) {
+        end(link(&PipelinedBatches::default(), 6), UNKNOWN_PRODUCER_ID)
+    }
+
+    #[test]
+    fn a_connection_refuses_a_start_that_it_sees_for_the_first_time() {
+        assert_eq!(at_first_sight(), (false, NOT_LEADER_OR_FOLLOWER));
+    }
+
+    #[test]
+    fn a_start_at_first_sight_is_caught() {
+        let _bug = mutants::plant("kafka-batch-starts-at-first-sight");
+        assert!(at_first_sight().0);
+    }
+
+    #[test]
+    fn a_receipt_vouches_only_for_the_very_next_batch() {
+        for (next, may_start) in [(6, true), (7, false)] {
+            let batches = PipelinedBatches::default();
+            end(link(&batches, 5), NONE);
+            assert_eq!(end(link(&batches, next), NONE).0, may_start);
+        }
+    }
+
+    #[test]
+    fn a_producer_with_more_partitions_than_a_connection_tracks_begins_in_all_of_them() {
+        let batches = PipelinedBatches::default();
+        let mut waiting: Vec<i32> = (0..).take(2 * MOST).collect();
+        for _round in 0..20 {
+            waiting.retain(|partition| {
+                let link = link_to(&batches, *partition, 6);
+                let may_start = link.sequence_rule() == SequenceRule::ResumeOrStart;
+                end(link, if may_start { NONE } else { UNKNOWN_PRODUCER_ID }).1 != NONE
+            });
+        }
+        assert_eq!(waiting.len(), 0);
     }
 }

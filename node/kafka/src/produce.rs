@@ -65,15 +65,19 @@ struct SubmittedBatch {
 
 impl SubmittedBatch {
     async fn outcome(self, version: i16) -> PartitionProduceResponse {
+        let mut may_start_later = false;
         let answer = match self.appending {
             Ok(appending) => match appending.await {
                 Ok(receipt) => appended(self.index, &receipt),
-                Err(failure) => failed(self.index, &failure, version),
+                Err(failure) => {
+                    may_start_later = failure.retry_after_ms > 0;
+                    failed(self.index, &failure, version)
+                }
             },
             Err(refused) => *refused,
         };
         let Some(link) = self.link else { return answer };
-        let code = link.resolve(answer.error_code).await;
+        let code = link.resolve(answer.error_code, may_start_later).await;
         if code == answer.error_code {
             return answer;
         }

@@ -11,6 +11,7 @@
 //! | `shard` | the whole state, one line per command |
 //! | `leader` | the latest leader and the leader count |
 //! | `partition_table`, `partition`, `batch`, `producer` | offsets, stamps, segments, idempotence |
+//! | `producer_status` | what a leader asks about producers |
 //! | `compaction` | rewrites of segments, and how far a log is clean |
 //! | `groups`, `offsets` | consumer groups: members, hand-off, committed offsets and their history |
 //! | `transactions`, `transactional_writes`, `pending_offsets` | transactions, their records and their offsets |
@@ -39,6 +40,7 @@ pub mod partition;
 mod partition_table;
 mod pending_offsets;
 pub mod producer;
+mod producer_status;
 pub mod reply;
 mod retention_holds;
 pub mod rows;
@@ -61,6 +63,7 @@ pub use leader::LeaderId;
 pub use offsets::CommittedOffset;
 pub use partition::{EpochEnd, PartitionView};
 pub use producer::{PRODUCER_WINDOW, SequenceRule};
+pub use producer_status::ProducerStatus;
 pub use reply::{Effect, Receipt, Refusal, Reply, Row, StampedBatch};
 pub use retention_holds::Hold;
 pub use rows::RowError;

@@ -126,7 +126,7 @@ impl Partition {
         first_offset: Option<i64>,
     ) -> Result<Option<Receipt>, Refusal> {
         let known = self.producers.get(&batch.producer_id);
-        // The state of a producer may have been evicted between its transactions.
+        // The producer may have been evicted. Its leader says so only if the batch overtakes none.
         if known.is_none() && !write.is_first_of_epoch {
             return Ok(None);
         }

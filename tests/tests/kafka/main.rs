@@ -7,6 +7,7 @@ mod client_assigned;
 mod cluster;
 mod failover;
 mod fetch;
+mod first_batches;
 mod follower_reads;
 mod groups;
 mod heartbeats;

@@ -64,9 +64,9 @@ impl Before {
         asked: &Result<TransactionReply, Failure>,
     ) -> Result<TransactionalWrite, Failure> {
         let reply = match self.number {
-            // The producer has state here, so its sequence is checked in any case.
+            // The producer may be evicted in the middle of its transaction, and must then go on.
             Some(number) => {
-                TransactionReply { number, is_first_of_epoch: true, ..Default::default() }
+                TransactionReply { number, is_first_of_epoch: false, ..Default::default() }
             }
             None => asked.clone()?,
         };

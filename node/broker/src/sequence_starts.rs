@@ -1,0 +1,56 @@
+//! Decides whether a batch may begin its producer's sequence above 0. Clients take a receipt as
+//! proof of every earlier batch, so such a start must overtake none. The listener knows what is on
+//! its way, and the partition whether it can have forgotten the producer: both must agree.
+
+use std::sync::Arc;
+
+use waymark_node_base::mutants;
+use waymark_node_consensus::Shard;
+use waymark_node_state::command::ProduceItem;
+use waymark_node_state::{ProducerStatus, SequenceRule};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::TopicPartition;
+
+/// A batch whose producer may rightly be above sequence 0, though the partition does not know it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct PossibleStart {
+    at: TopicPartition,
+    producer_id: i64,
+}
+
+impl PossibleStart {
+    /// Lets a transactional batch begin above 0 only where a plain one may. The state checks that
+    /// for plain batches, but believes the entry of a transactional one.
+    pub(super) fn restrict(
+        shard: &Shard,
+        item: &mut ProduceItem,
+        producer_id: i64,
+    ) -> Option<Self> {
+        let start = Self { at: item.at, producer_id };
+        let Some(write) = &mut item.transaction else {
+            return (item.sequence_rule != SequenceRule::Strict).then_some(start);
+        };
+        if write.is_first_of_epoch || mutants::planted!("transaction-starts-anywhere") {
+            return None;
+        }
+        if item.sequence_rule != SequenceRule::ResumeOrStart || !start.is_forgotten(shard) {
+            Arc::make_mut(write).is_first_of_epoch = true;
+        }
+        Some(start)
+    }
+
+    fn is_forgotten(self, shard: &Shard) -> bool {
+        let status = shard.read(|state| state.producer_status(self.at, self.producer_id));
+        status == Some(ProducerStatus::MaybeForgotten)
+    }
+
+    /// Tells the listener, by a delay for the retry, if the batch was refused only because nobody
+    /// could vouch that it is its producer's oldest.
+    pub(super) fn invite_retry(self, shard: &Shard, failure: &mut Failure) {
+        let is_gap =
+            matches!(failure.code, FailureCode::UnknownProducer | FailureCode::OutOfOrderSequence);
+        if is_gap && self.is_forgotten(shard) {
+            failure.retry_after_ms = 1;
+        }
+    }
+}

@@ -1,0 +1,32 @@
+//! Tells a leader what a shard knows of its producers. Never changes the state.
+
+use waymark_proto::ids::TopicPartition;
+
+use super::shard::ShardState;
+
+/// What a partition knows of a producer id.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ProducerStatus {
+    /// The partition has its sequence, also if it has expired.
+    Known,
+    /// The producer is older than the partition or its last eviction, so it may be anywhere in its
+    /// sequence.
+    MaybeForgotten,
+    /// The producer has never written here, so it begins at sequence 0.
+    New,
+}
+
+impl ShardState {
+    /// Returns what a partition knows of a producer; `None`: no such partition.
+    #[must_use]
+    pub fn producer_status(&self, at: TopicPartition, producer_id: i64) -> Option<ProducerStatus> {
+        let partition = self.partitions.by_id.get(&at)?;
+        Some(if partition.producers.contains_key(&producer_id) {
+            ProducerStatus::Known
+        } else if producer_id < partition.first_new_producer {
+            ProducerStatus::MaybeForgotten
+        } else {
+            ProducerStatus::New
+        })
+    }
+}
