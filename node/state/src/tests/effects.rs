@@ -19,9 +19,12 @@ use crate::feature::Features;
 use crate::reply::Effect;
 use crate::shard::{EntryAt, ShardState};
 
-/// The entries and effects recorded with the releases 0.1.0 and 0.2.0.
-const RELEASES: [&str; 2] =
-    [include_str!("data/entries-1.txt"), include_str!("data/entries-2.txt")];
+/// The entries and effects recorded with the releases 0.1.0, 0.2.0 and 0.3.0.
+const RELEASES: [&str; 3] = [
+    include_str!("data/entries-1.txt"),
+    include_str!("data/entries-2.txt"),
+    include_str!("data/entries-3.txt"),
+];
 
 struct Recorded {
     at: EntryAt,
@@ -93,7 +96,7 @@ fn the_entries_of_earlier_releases_do_what_they_did_there() {
             entries += 1;
         }
     }
-    assert!(entries > 2_000, "{entries} entries are recorded");
+    assert!(entries > 3_000, "{entries} entries are recorded");
 }
 
 /// A line of a recorded log.
