@@ -14,6 +14,10 @@ use super::manifest::FileExtent;
 use super::segment_file::SegmentFile;
 use crate::shard_store::SegmentInfo;
 
+/// The least distance between two entries of the index of an old segment, which takes 64 MiB for
+/// each TiB of records.
+const THIN_INTERVAL: usize = 256 << 10;
+
 /// An entry of the offset index: the start of a batch.
 #[derive(Debug, Clone, Copy)]
 struct Mark {
@@ -42,6 +46,8 @@ pub(super) struct Segment {
     pub(super) file: Option<Arc<SegmentFile>>,
     /// The sparse offset index, in ascending order. Both writes and reads extend it.
     marks: Vec<Mark>,
+    /// Whether the index has at most one entry for each [`THIN_INTERVAL`].
+    is_thinned: bool,
 }
 
 impl Segment {
@@ -89,6 +95,7 @@ impl Segment {
     /// Marks the first `frames` pending frames as written and returns their size.
     pub(super) fn wrote(&mut self, frames: usize, interval: usize) -> u64 {
         let before = self.written;
+        let interval = self.interval(interval);
         for frame in self.pending.drain(..frames.min(self.pending.len())) {
             let position = self.written;
             self.written += frame.len();
@@ -99,7 +106,20 @@ impl Segment {
 
     /// Offers a batch's position to the offset index.
     pub(super) fn saw(&mut self, offset: i64, position: u64, interval: usize) {
+        let interval = self.interval(interval);
         mark(&mut self.marks, offset, position, interval);
+    }
+
+    fn interval(&self, configured: usize) -> usize {
+        if self.is_thinned { configured.max(THIN_INTERVAL) } else { configured }
+    }
+
+    fn thin_index(&mut self) {
+        self.is_thinned = true;
+        for Mark { offset, position } in std::mem::take(&mut self.marks) {
+            mark(&mut self.marks, offset, position, THIN_INTERVAL);
+        }
+        self.marks.shrink_to_fit();
     }
 
     /// The offset after the last record in the file.
@@ -163,7 +183,15 @@ impl PartitionSegments {
             }
             partition.segments.push_back(Segment::stored(extent));
         }
+        partition.thin_old_indexes();
         partition
+    }
+
+    /// Thins the index of each sealed segment but the newest. Few readers are that far behind, and
+    /// those read so much at a time that a longer scan hardly counts.
+    fn thin_old_indexes(&mut self) {
+        let old = self.segments.iter_mut().rev().skip(2);
+        old.take_while(|segment| !segment.is_thinned).for_each(Segment::thin_index);
     }
 
     pub(super) fn append(&mut self, batch: StampedBatch) {
@@ -174,6 +202,7 @@ impl PartitionSegments {
                 mark!("segment-roll");
             }
             self.segments.push_back(Segment::empty(batch.base_offset, 0));
+            self.thin_old_indexes();
         }
         if let Some(last) = self.segments.back_mut() {
             last.append(SegmentFrame(batch));
@@ -196,6 +225,9 @@ impl PartitionSegments {
         let to = self.segments.partition_point(|segment| segment.base < new.next);
         self.replaced.extend(self.segments.drain(from..to).map(|old| (index, old)));
         self.segments.insert(from, Segment { sealed: true, swapped_in: index, ..new });
+        if from + 2 < self.segments.len() {
+            self.segments[from].thin_index();
+        }
         mark!("segments-swapped");
     }
 
@@ -261,5 +293,58 @@ impl PartitionSegments {
             sealed: segment.sealed,
         };
         self.segments.iter().map(info).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const KIB: u64 = 1 << 10;
+
+    fn stored(segments: i64) -> PartitionSegments {
+        let extent = |number| FileExtent {
+            base: number * 1_024,
+            generation: 0,
+            next: (number + 1) * 1_024,
+            bytes: 1_024 * KIB,
+            max_timestamp: 0,
+            unfinished: false,
+        };
+        PartitionSegments::stored(&(0..segments).map(extent).collect::<Vec<_>>())
+    }
+
+    /// Reads every segment, in batches of one record and 1 KiB.
+    fn read_all(partition: &mut PartitionSegments) {
+        for segment in &mut partition.segments {
+            for (offset, batch) in (segment.base..segment.next).zip(0..) {
+                segment.saw(offset, batch * KIB, 4_096);
+            }
+        }
+    }
+
+    fn index_lengths(partition: &PartitionSegments) -> Vec<usize> {
+        partition.segments.iter().map(|segment| segment.marks.len()).collect()
+    }
+
+    #[test]
+    fn only_the_two_newest_segments_keep_a_dense_index() {
+        let mut partition = stored(4);
+        read_all(&mut partition);
+        assert_eq!(index_lengths(&partition), [4, 4, 256, 256]);
+
+        partition.segments.push_back(Segment::empty(4_096, 0));
+        partition.thin_old_indexes();
+        assert_eq!(index_lengths(&partition), [4, 4, 4, 256, 0]);
+        assert_eq!(partition.segments[2].begin_before(2_048 + 300), (2_048 + 256, 256 * KIB));
+    }
+
+    #[test]
+    fn an_old_segment_that_compaction_has_written_gets_a_thin_index() {
+        let mut partition = stored(4);
+        partition.rewrites.push(Segment { next: 1_024, ..Segment::empty(0, 7) });
+        partition.swap(7, 9);
+        read_all(&mut partition);
+        assert_eq!(index_lengths(&partition), [4, 4, 256, 256]);
     }
 }
