@@ -118,6 +118,8 @@ pub(super) struct Appended {
     /// `None` for a duplicate.
     pub(super) stored: Option<StampedBatch>,
     pub(super) producer_id: Option<i64>,
+    /// Whether the producer was unknown or expired before.
+    pub(super) activates_producer: bool,
 }
 
 impl Partition {
@@ -172,14 +174,24 @@ impl Partition {
         if let Some(sequence) = header.sequence
             && let Some(receipt) = self.earlier_receipt(sequence, item.sequence_rule)?
         {
-            return Ok(Appended { receipt, stored: None, producer_id: None });
+            return Ok(Appended {
+                receipt,
+                stored: None,
+                producer_id: None,
+                activates_producer: false,
+            });
         }
+        let producer_id = header.sequence.map(|sequence| sequence.producer_id);
+        let activates_producer = producer_id.is_some_and(|id| !self.has_active_producer(id));
         let (receipt, stored) = self.append_next(item, &header, at)?;
         if mutants::planted!("offset-reused") && header.record_count > 1 {
             self.next_offset -= 1;
         }
-        let producer_id = header.sequence.map(|sequence| sequence.producer_id);
-        Ok(Appended { receipt, stored: Some(stored), producer_id })
+        Ok(Appended { receipt, stored: Some(stored), producer_id, activates_producer })
+    }
+
+    pub(super) fn has_active_producer(&self, id: i64) -> bool {
+        self.producers.get(&id).is_some_and(|producer| !producer.expired)
     }
 
     /// Appends a batch whose sequence is checked.

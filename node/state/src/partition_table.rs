@@ -21,6 +21,8 @@ pub(super) struct Partitions {
     pub(super) dirty: BTreeSet<TopicPartition>,
     /// Producers whose row changed since the last drain.
     pub(super) dirty_producers: BTreeSet<(TopicPartition, i64)>,
+    /// The pairs of producer and partition that have not expired; derived.
+    pub(super) active_producers: usize,
 }
 
 impl Partitions {
@@ -40,6 +42,7 @@ impl Partitions {
         if let Some(producer) = appended.producer_id {
             self.dirty_producers.insert((at, producer));
         }
+        self.active_producers += usize::from(appended.activates_producer);
         Ok(appended.receipt)
     }
 
@@ -75,6 +78,8 @@ impl Partitions {
             let Some(partition) = self.by_id.remove(&at) else { continue };
             self.dirty.insert(at);
             self.dirty_producers.extend(partition.producers.keys().map(|id| (at, *id)));
+            let active = partition.producers.values().filter(|producer| !producer.expired);
+            self.active_producers -= active.count();
             effects.push(Effect::Closed(at));
         }
     }
@@ -124,6 +129,7 @@ impl Partitions {
             partition.producers.retain(|id, producer| {
                 let is_idle = producer.last_append_ms < last_append_before_ms;
                 if is_idle && !(producer.expired && keeps_sequences) {
+                    self.active_producers -= usize::from(!producer.expired);
                     producer.expired = true;
                     self.dirty_producers.insert((*at, *id));
                 }

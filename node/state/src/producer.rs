@@ -142,11 +142,9 @@ impl Producer {
     /// Creates a producer's state from its first batch.
     #[must_use]
     pub(crate) fn starting_with(epoch: i16, batch: RememberedBatch) -> Self {
-        let mut batches = VecDeque::with_capacity(PRODUCER_WINDOW);
-        batches.push_back(batch);
         Self {
             epoch,
-            batches,
+            batches: VecDeque::from([batch]),
             last_append_ms: batch.append_time_ms,
             appended_in_epoch: i64::from(batch.record_count()),
             expired: false,
@@ -162,6 +160,8 @@ impl Producer {
         if self.batches.len() >= PRODUCER_WINDOW {
             self.batches.pop_front();
         }
+        // Most rows belong to short-lived producers, which never fill their window.
+        self.batches.reserve_exact(1);
         self.batches.push_back(batch);
         self.last_append_ms = batch.append_time_ms;
         self.expired = false;

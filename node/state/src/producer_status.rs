@@ -29,4 +29,16 @@ impl ShardState {
             ProducerStatus::New
         })
     }
+
+    /// Returns the number of pairs of producer and partition that have not expired.
+    #[must_use]
+    pub fn active_producers(&self) -> usize {
+        self.partitions.active_producers
+    }
+
+    /// Returns the time of the last append of each of those pairs, Unix ms.
+    pub fn last_appends_ms(&self) -> impl Iterator<Item = i64> {
+        let all = self.partitions.by_id.values().flat_map(|partition| partition.producers.values());
+        all.filter(|producer| !producer.expired).map(|producer| producer.last_append_ms)
+    }
 }

@@ -62,7 +62,9 @@ impl ShardState {
             return Ok(receipt);
         }
         let committed_end = partition.transactions.as_ref().map(|it| it.committed_end);
+        let was_active = partition.has_active_producer(producer.id);
         let (receipt, stored) = partition.append_next(item, &header, entry)?;
+        self.partitions.active_producers += usize::from(!was_active);
         let transactions = partition.transactions.get_or_insert_default();
         transactions.committed_end = committed_end.unwrap_or(receipt.base_offset);
         let first_offset = first_offset.unwrap_or(receipt.base_offset);

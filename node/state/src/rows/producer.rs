@@ -60,13 +60,14 @@ pub(super) fn load(partitions: &mut Partitions, key: &[u8], value: &[u8]) -> Res
     };
     let producer = Producer {
         epoch,
-        batches: message.batches.into_iter().map(batch).collect(),
+        batches: message.batches.iter().copied().map(batch).collect(),
         last_append_ms: message.last_append_ms,
         appended_in_epoch: message.appended_in_epoch,
         expired: message.expired,
     };
     let partition = partitions.by_id.get_mut(&at);
     let partition = partition.ok_or_else(|| impossible("a producer's partition is here"))?;
+    partitions.active_producers += usize::from(!producer.expired);
     partition.producers.insert(id, producer);
     Ok(())
 }
