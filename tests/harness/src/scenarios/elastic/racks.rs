@@ -23,7 +23,6 @@ pub(crate) const RACK_LOST: Scenario = Scenario {
     fault_kinds: &[FaultKind::Nodes, FaultKind::Moves, FaultKind::Down],
     nodes: 4,
     elasticity: Elasticity { spares: 1, seeds: true, ..SCRIPTED },
-    pace: Pace::STEADY,
     prepare: |cluster, _| cluster.with_racks(),
     must_reach: &[SERVED_BY_A_FOLLOWER],
     ..Scenario::of(Steps::Fixed(run))
