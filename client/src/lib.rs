@@ -82,7 +82,7 @@ pub use admin::{
 };
 pub use admin::{
     ClusterChange, ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeLayout, NodePhase,
-    PoolLayout, ShardLayout,
+    PoolLayout, ShardLayout, ShardLoss,
 };
 pub use async_trait::async_trait;
 pub use atomic_write::{AtomicReceipt, AtomicWrite, AtomicWriter};

@@ -1,5 +1,7 @@
 //! The nodes of a cluster, what they hold and what moves between them, read from a node's answer.
 
+use std::collections::BTreeMap;
+
 use waymark_proto::v1 as wire;
 
 use crate::metadata::grpc_address;
@@ -111,6 +113,24 @@ pub struct ClusterLayout {
     pub obstacles: Vec<String>,
     /// Whether no node joins or leaves, no pool changes, and no replica or leader has to move.
     pub settled: bool,
+    /// What it costs to declare a disk lost. Empty in the answer to any other call.
+    #[cfg_attr(feature = "cli", serde(skip))]
+    pub losses: Vec<ShardLoss>,
+}
+
+/// A shard in use that has no majority without a lost disk.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[non_exhaustive]
+pub struct ShardLoss {
+    /// Its id.
+    pub shard: i32,
+    /// The nodes whose replicas are not known to be lost. With none, all of its data is lost.
+    pub survivors: Vec<i32>,
+    /// Its partitions, by the name of their topic.
+    pub partitions: BTreeMap<String, Vec<i32>>,
+    /// Whether it serves groups and transactional ids.
+    pub has_groups: bool,
 }
 
 /// A node and its share.
@@ -233,6 +253,7 @@ impl ClusterLayout {
             bytes_per_second: unsigned(it.bytes_per_second),
             obstacles: it.obstacles,
             settled: it.settled,
+            losses: it.losses.into_iter().map(shard_loss).collect(),
         }
     }
 }
@@ -269,6 +290,15 @@ fn shard(it: wire::ShardLayout) -> ShardLayout {
         partitions: it.partitions,
         bytes: it.bytes.map(unsigned),
         write_rate: it.write_rate.map(unsigned),
+    }
+}
+
+fn shard_loss(loss: wire::ShardLoss) -> ShardLoss {
+    ShardLoss {
+        shard: loss.shard,
+        survivors: loss.survivors,
+        partitions: loss.topics.into_iter().map(|topic| (topic.name, topic.partitions)).collect(),
+        has_groups: loss.has_groups,
     }
 }
 

@@ -56,7 +56,8 @@ pub use groups::{
     ResetTo, Revocation,
 };
 pub use layout::{
-    ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeLayout, NodePhase, PoolLayout, ShardLayout,
+    ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeLayout, NodePhase, PoolLayout,
+    ShardLayout, ShardLoss,
 };
 pub use metrics::{Metric, MetricHistory, MetricSelection, MetricSeries, TopicRates};
 pub use model::{

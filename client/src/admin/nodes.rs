@@ -56,6 +56,9 @@ pub enum ClusterChange {
     },
     /// Abandon a move of the automatic balance, and pause the balance.
     Cancel(i64),
+    /// Give a node's disk up for ever, so that an empty one may replace it whatever that costs.
+    /// [`Admin::plan_change`] lists the cost in [`ClusterLayout::losses`].
+    DeclareLost(i32),
 }
 
 impl ClusterChange {
@@ -82,6 +85,7 @@ impl ClusterChange {
             }
             Self::Balance { .. } => layout.settled,
             Self::Cancel(id) => layout.moves.iter().all(|it| it.id != Some(id)),
+            Self::DeclareLost(_) => true,
         }
     }
 
@@ -115,6 +119,7 @@ impl ClusterChange {
                 request.balance = Some(wire::BalanceChange { paused, bytes_per_second });
             }
             Self::Cancel(id) => request.cancel = Some(id),
+            Self::DeclareLost(node) => request.declare_lost = Some(node),
         }
         request
     }

@@ -158,7 +158,22 @@ async fn create(
             false => format!("topic {} exists already", reported.topic),
         })?;
     }
+    if first_failure.is_none() {
+        template.configs.iter().for_each(|(key, value)| warn_of_message_limit(key, value));
+    }
     context.finished(first_failure)
+}
+
+/// A topic stores any `max.message.bytes`, but its partitions have a limit of their own.
+fn warn_of_message_limit(key: &str, value: &str) {
+    const LARGEST_BATCH: i64 = 16 << 20;
+    if key == "max.message.bytes"
+        && value.trim().parse().is_ok_and(|bytes: i64| bytes > LARGEST_BATCH)
+    {
+        print_note!(
+            "warning: max.message.bytes is above the limit of {LARGEST_BATCH} bytes, so larger batches are still refused"
+        );
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -219,10 +234,11 @@ async fn alter(
 ) -> Result<Exit, Failure> {
     let AlterArguments { topic, partitions, set, unset } = arguments;
     let about = |error: crate::Error| Failure::about_topic(&topic, &error);
-    let set = set.into_iter().map(|(key, value)| ConfigChange::Set(key, value));
-    let changes: Vec<_> = set.chain(unset.into_iter().map(ConfigChange::Delete)).collect();
+    let sets = set.iter().cloned().map(|(key, value)| ConfigChange::Set(key, value));
+    let changes: Vec<_> = sets.chain(unset.into_iter().map(ConfigChange::Delete)).collect();
     if !changes.is_empty() {
         admin.alter_configs(&topic, changes, None).await.map_err(about)?;
+        set.iter().for_each(|(key, value)| warn_of_message_limit(key, value));
     }
     if let Some(total) = partitions {
         admin.add_partitions(&topic, total).await.map_err(about)?;

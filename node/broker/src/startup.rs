@@ -25,7 +25,7 @@ impl BrokerCore {
 
     fn awaited(&self) -> String {
         if self.consensus.has_lost_disk() {
-            return "its disk is empty, and a majority of the nodes has yet to admit it".to_owned();
+            return "its disk is empty, and the cluster has yet to admit it: see `waymark cluster health`".to_owned();
         }
         if self.consensus.cluster_id().borrow().is_none() {
             return "it waits for its seeds, and a new cluster is formed once all of its nodes run"

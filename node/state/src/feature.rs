@@ -32,11 +32,17 @@ pub enum Feature {
     Elastic,
     /// Transactions, their markers and their pending offsets (S31).
     Transactions,
+    /// The declaration of a lost disk names that disk, so a late one never hits its successor (S10).
+    DeclaredDiskLoss,
+    /// A new cluster permutes the slots of groups and transactional ids.
+    ScatteredSlots,
+    /// A topic stores a `max.message.bytes` above the limit of a batch.
+    LargeMessageLimit,
 }
 
 impl Feature {
     /// Every feature that this program knows, in the order of their bits.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 12] = [
         Self::ResetKeepsHandOff,
         Self::JournalReferences,
         Self::KafkaCompatibility,
@@ -46,6 +52,9 @@ impl Feature {
         Self::AccessControl,
         Self::Elastic,
         Self::Transactions,
+        Self::DeclaredDiskLoss,
+        Self::ScatteredSlots,
+        Self::LargeMessageLimit,
     ];
 
     /// Returns the name that is stored on disks and in catalogs.
@@ -61,6 +70,9 @@ impl Feature {
             Self::AccessControl => "access-control",
             Self::Elastic => "elastic",
             Self::Transactions => "transactions",
+            Self::DeclaredDiskLoss => "declared-disk-loss",
+            Self::ScatteredSlots => "scattered-slots",
+            Self::LargeMessageLimit => "large-message-limit",
         }
     }
 
@@ -83,6 +95,15 @@ impl Feature {
             Self::AccessControl => "the cluster stores users, ACLs, quotas, and who changed what",
             Self::Elastic => "nodes join and leave, and the cluster balances its replicas",
             Self::Transactions => "records and offsets may be committed together, all or none",
+            Self::DeclaredDiskLoss => {
+                "a late declaration of a lost disk never hits the node's next disk"
+            }
+            Self::ScatteredSlots => {
+                "a new cluster spreads similar group ids over its nodes; an upgraded one moves none"
+            }
+            Self::LargeMessageLimit => {
+                "max.message.bytes may be above the limit of a batch, as in Kafka"
+            }
         }
     }
 
@@ -278,9 +299,16 @@ impl CatalogCommand {
                 KeySet::Original => false,
                 KeySet::Kafka => true,
                 KeySet::Compaction => return Some(Feature::Compaction),
+                KeySet::LargeMessageLimit => return Some(Feature::LargeMessageLimit),
             },
+            Self::ScatterSlots => return Some(Feature::ScatteredSlots),
+            Self::Topology(TopologyChange::DeclareLost { .. }) => {
+                return Some(Feature::DeclaredDiskLoss);
+            }
             Self::Topology(_) => return Some(Feature::Elastic),
-            Self::Audited(_, it) if matches!(**it, Self::Topology(_)) => return it.feature(),
+            Self::Audited(_, inner) if inner.feature() > Some(Feature::AccessControl) => {
+                return inner.feature();
+            }
             Self::Access(_) | Self::Audited(..) => return Some(Feature::AccessControl),
             Self::DeleteTopic { successor_epoch, .. } => successor_epoch.is_some(),
             Self::BootstrapCluster { .. }

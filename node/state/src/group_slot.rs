@@ -16,6 +16,15 @@ pub fn group_slot(group: &str) -> u16 {
     u16::try_from(hash % u64::from(GROUP_SLOTS)).unwrap_or_default()
 }
 
+/// Permutes the slots. Names that differ in their last character have slots at multiples of 435
+/// from each other. That is 3 × 5 × 29, so without this they all get one of three or five nodes.
+/// It must never change either.
+pub(crate) fn scattered(slot: u16) -> u16 {
+    let fold = |bits: u16| bits ^ (bits >> 6);
+    let times = |bits: u16, odd: u16| bits.wrapping_mul(odd) % GROUP_SLOTS;
+    fold(times(fold(times(fold(slot), 0x9e3)), 0x6a9))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -27,5 +36,13 @@ mod tests {
         assert_eq!(group_slot(""), 0x325);
         assert_eq!(group_slot("a"), 0xc8c);
         assert_eq!(group_slot("foobar"), 0x7e8);
+    }
+
+    #[test]
+    fn scattering_is_a_permutation_that_never_changes() {
+        let mut all: Vec<u16> = (0..GROUP_SLOTS).map(scattered).collect();
+        assert_eq!([all[1], all[4], all[0x325], all[4_095]], [2_637, 2_895, 2_712, 2_636]);
+        all.sort_unstable();
+        assert!(all.into_iter().eq(0..GROUP_SLOTS));
     }
 }

@@ -6,7 +6,7 @@ use crate::cluster::{Cluster, eventually};
 use crate::commands::waymark;
 
 /// Waits until the health report of a node contains all of `words`, and returns it.
-async fn unhealthy(cluster: &Cluster, node: u32, words: &[&str]) -> String {
+pub(crate) async fn unhealthy(cluster: &Cluster, node: u32, words: &[&str]) -> String {
     let command = format!("cluster health --bootstrap {}", cluster.address(node));
     eventually(&format!("node {node} says {words:?}"), async || {
         let ran = waymark(cluster, &command, "");
@@ -31,7 +31,8 @@ async fn health_says_that_the_majority_is_lost_and_its_remedy_helps() {
         cluster.lose_disk(node);
         cluster.boot(node);
     }
-    let recover = "on nodes 2, 3. Stop node 1 and run `waymark recover` there";
+    let recover =
+        "on nodes 2, 3, and mount it. If it is gone: Stop node 1 and run `waymark recover` there";
     let empty = unhealthy(&cluster, 1, &[STOPPED, recover, offline]).await;
     for problem in down.lines().skip(1).chain(empty.lines().skip(1)) {
         assert!(problem.contains(". "), "no remedy follows: {problem}");

@@ -19,6 +19,20 @@ impl SimDisk {
         Some(state.inodes.get(&state.names.get(path)?.inode()?)?.view.read(0, len))
     }
 
+    /// Exchanges all files with those of another disk, as if that one were mounted in its place.
+    /// Existing handles fail.
+    pub fn exchange(&self, other: &Self) {
+        self.power_off();
+        let (mut own, mut other) = (self.lock(), other.lock());
+        std::mem::swap(&mut own.names, &mut other.names);
+        std::mem::swap(&mut own.durable_names, &mut other.durable_names);
+        std::mem::swap(&mut own.name_changes, &mut other.name_changes);
+        std::mem::swap(&mut own.inodes, &mut other.inodes);
+        std::mem::swap(&mut own.used, &mut other.used);
+        own.next_inode = own.next_inode.max(other.next_inode);
+        other.next_inode = own.next_inode;
+    }
+
     /// Damages a file, or every file below a folder. `older` is the source of an older copy. All of
     /// the disk is durable afterwards, as on a machine that is off.
     pub fn damage(&self, target: &str, damage: FileDamage, older: &Self) {

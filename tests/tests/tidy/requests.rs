@@ -95,7 +95,7 @@ const HEEDED: &[(&str, &str, &str)] = &[
     (
         "ChangeClusterRequest",
         "convert/nodes.rs",
-        "drain undrain remove add resize replication balance cancel",
+        "drain undrain remove add resize replication balance cancel declare_lost",
     ),
     ("NodeRemoval", "convert/nodes.rs", "nodes successor"),
     ("ReplicationChange", "convert/nodes.rs", "from_factor to_factor"),

@@ -1,9 +1,11 @@
 //! The `cluster` commands that show and change the nodes. The cluster checks, plans and carries out
 //! each change, so ending a command never stops one.
 //!
-//! `describe` lists the nodes, `moves` prints moves, and `wait` follows a change to its end.
+//! `describe` lists the nodes, `moves` prints moves, `wait` follows a change to its end, and
+//! `lost_disk` gives a disk up.
 
 pub(super) mod describe;
+mod lost_disk;
 mod moves;
 mod wait;
 
@@ -114,6 +116,16 @@ pub enum NodeCommand {
         #[command(flatten)]
         options: ChangeOptions,
     },
+    /// List what the loss of a node's disk costs, and give that disk up with --accept-loss. An
+    /// empty disk needs this only if a shard has no majority without the old one
+    #[command(after_help = EXIT_CODES)]
+    DeclareLost {
+        /// The node's id; it is down, or waits on an empty disk
+        node: i32,
+        /// Refuse the old disk for ever. Without this flag, the command changes nothing
+        #[arg(long)]
+        accept_loss: bool,
+    },
 }
 
 #[derive(Debug, Clone, Copy, Default, Args)]
@@ -143,6 +155,9 @@ pub(super) async fn run(
 ) -> Result<Exit, Failure> {
     let (change, ChangeOptions { dry_run, wait }) = match command {
         NodeCommand::Moves { watch } => return moves::run(admin, watch, context).await,
+        NodeCommand::DeclareLost { node, accept_loss } => {
+            return lost_disk::run(admin, node, accept_loss, context).await;
+        }
         NodeCommand::Drain { node, dry_run, wait } => (
             ClusterChange::Drain(node),
             ChangeOptions { dry_run, wait: (!dry_run).then_some(wait) },
@@ -231,6 +246,7 @@ fn state_of(change: &ClusterChange, layout: &ClusterLayout) -> String {
         ClusterChange::Replication { from, to } => {
             format!("The replication factor changes from {from} to {to}.")
         }
+        ClusterChange::DeclareLost(id) => format!("The disk of node {id} is lost."),
         ClusterChange::Balance { .. } => moves::balance(layout),
         ClusterChange::Cancel(id) if is_done => {
             format!("Move {id} has ended. {}", moves::balance(layout))

@@ -55,5 +55,6 @@ fn in_words(change: &ClusterChange) -> String {
             }
         }
         ClusterChange::Cancel(id) => format!("cancel move {id}"),
+        ClusterChange::DeclareLost(node) => format!("declare the disk of node {node} lost"),
     }
 }

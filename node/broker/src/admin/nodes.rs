@@ -6,6 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use tokio::time::Instant;
 pub use waymark_node_state::catalog::NodePhase;
+use waymark_node_state::catalog::ShardLoss;
 pub use waymark_node_state::command::MoveReason;
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::{NodeId, ShardId};
@@ -47,6 +48,8 @@ pub enum ClusterChange {
     },
     /// Abandon a move of the automatic balance, and pause that.
     Cancel(u64),
+    /// Give a node's disk up, so that an empty one may replace it whatever that costs.
+    DeclareLost(NodeId),
 }
 
 /// The nodes, what they hold, and what moves between them.
@@ -70,6 +73,8 @@ pub struct ClusterLayout {
     pub obstacles: Vec<String>,
     /// Whether no node joins or leaves, no pool changes, and no replica or leader has to move.
     pub is_settled: bool,
+    /// What [`ClusterChange::DeclareLost`] costs. Empty in any other answer.
+    pub losses: Vec<ShardLoss>,
 }
 
 /// A node and its share.

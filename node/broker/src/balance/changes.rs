@@ -12,6 +12,7 @@ use waymark_node_state::{Catalog, CatalogCommand, Feature};
 use waymark_proto::failure::{Failure, FailureCode};
 
 use super::layout::{check_stop, obstacles};
+use super::lost_disks;
 use super::planner::BalancePlan;
 use super::view::Observations;
 use crate::admin::{ClusterChange, ClusterLayout, ConfigOperation, NodeAdmin};
@@ -52,6 +53,9 @@ impl NodeAdmin for Broker {
         // A node without a catalog says why, where a barrier would only time out.
         core.catalog(|_| ())?;
         core.catalog_barrier(deadline).await?;
+        if let ClusterChange::DeclareLost(node) = change {
+            return lost_disks::declare_lost(self, node, operation).await;
+        }
         if !core.is_active(Feature::Elastic) {
             return Err(failure(
                 FailureCode::Unsupported,
@@ -81,7 +85,7 @@ impl NodeAdmin for Broker {
 
 impl BrokerCore {
     /// Asks every node now, because one that has just stopped has not timed out yet.
-    async fn survey(&self) -> Result<(Catalog, Observations), Failure> {
+    pub(super) async fn survey(&self) -> Result<(Catalog, Observations), Failure> {
         let silent = self.unreachable_peers().await;
         let mut seen = self.observe();
         seen.live.retain(|node, _| !silent.contains(node));
@@ -132,6 +136,8 @@ fn entries_of(
             TopologyChange::SetBalance { is_paused, rate, unpins: false }
         }
         ClusterChange::Cancel(id) => return cancellation(catalog, id),
+        // It has checks of its own, and plans no move.
+        ClusterChange::DeclareLost(_) => return Ok(Vec::new()),
     }])
 }
 

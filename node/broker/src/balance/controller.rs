@@ -253,8 +253,8 @@ fn due_moves(
     due
 }
 
-/// Opens the new shards that run. Drops a shard without data that would never run, or that would
-/// keep a dead node from leaving.
+/// Opens the new shards that run. Drops a shard without data that would never run, as after the
+/// loss of its disks, or that would keep a dead node from leaving.
 fn of_unused_shards(catalog: &Catalog, seen: &Observations) -> Vec<TopologyChange> {
     let is_hopeless = |entry: &&ShardEntry| {
         let is_gone = |id: &ReplicaId| {
@@ -262,7 +262,7 @@ fn of_unused_shards(catalog: &Catalog, seen: &Observations) -> Vec<TopologyChang
                 || (!entry.initialized && catalog.swap(entry.shard, id.node).is_some())
         };
         seen.is_stuck(entry)
-            && entry.replicas.iter().any(is_gone)
+            && (entry.replicas.iter().any(is_gone) || catalog.has_lost_majority(entry.shard))
             && !catalog.shards_in_use().contains(&entry.shard)
     };
     let running = catalog.unopened_shards().filter(|entry| entry.initialized);

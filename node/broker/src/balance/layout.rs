@@ -131,6 +131,7 @@ impl BrokerCore {
             is_paused: catalog.balance().is_paused,
             rate,
             obstacles,
+            losses: Vec::new(),
         }
     }
 

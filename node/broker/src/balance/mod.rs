@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `controller` | what the catalog's leader begins and ends |
 //! | `changes` | an operator's changes, their checks and their dry runs |
+//! | `lost_disks` | the cost of a lost disk, and its declaration |
 //! | `layout`, `progress` | what operators see of nodes and moves |
 //! | `planner`, `catalog_voters`, `even_out` | the plan, as a pure function of a view |
 //! | `view` | the catalog and the nodes' reports, as a plan needs them |
@@ -14,6 +15,7 @@ mod changes;
 pub(crate) mod controller;
 mod even_out;
 mod layout;
+mod lost_disks;
 mod planner;
 mod progress;
 #[cfg(test)]

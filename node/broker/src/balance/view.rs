@@ -81,10 +81,10 @@ impl BrokerCore {
         let peers = self.consensus.peers().into_iter();
         let mut disks: BTreeMap<_, _> = peers.map(|(node, it)| (node, it.heartbeat.disk)).collect();
         disks.insert(self.node, self.consensus.disk_room());
-        let others = self
-            .recent_reports()
-            .into_iter()
-            .map(|(node, it)| (node, it.usage, it.catalog_applied));
+        let reports = self.recent_reports();
+        // An empty disk may wait long for its admission, so it has no room for a move.
+        disks.retain(|node, _| reports.get(node).is_none_or(|report| !report.lost_disk));
+        let others = reports.into_iter().map(|(node, it)| (node, it.usage, it.catalog_applied));
         let live = others.chain([(self.node, self.consensus.usage(), None)]);
         let live = live.map(|(node, usage, catalog_applied)| {
             let usage = usage.into_iter().map(|it| (it.shard, it)).collect();

@@ -46,7 +46,8 @@ impl BrokerCore {
             }
             seen => seen?,
         };
-        let mut problems = lost_majority::problems(&locations);
+        let empty_disks = self.without_disk(&self.recent_reports());
+        let mut problems = lost_majority::problems(&locations, &empty_disks);
         problems.extend(self.consensus.other_members().map(|other| Problem {
             subject: format!("node {}", self.node),
             message: other.to_string(),
@@ -108,15 +109,21 @@ fn of_unready((node, why): (NodeId, Unready)) -> Problem {
             "the node does not answer",
             "Start it, or check its log and the network to its peer address",
         ),
-        Unready::LostDisk => (
-            "its disk is empty, and only a majority of the other nodes can replace its replicas",
-            "If its old disk merely is not mounted, stop the node and mount it; otherwise keep the node running",
-        ),
+        Unready::LostDisk => return of_empty_disk(node),
         Unready::Starting => (
             "the node is not ready: some of its replicas do not run or know no leader",
             "Wait if it has just started; otherwise mend the other problems and read its log",
         ),
     };
+    Problem::with_remedy(format!("node {node}"), what, remedy)
+}
+
+fn of_empty_disk(node: NodeId) -> Problem {
+    let what = "its disk is empty, and replaces the old one by itself only if the catalog and every shard in use have a majority without it";
+    let remedy = format!(
+        "If its old disk is only not mounted, stop the node and mount it. If that disk is gone and the catalog has a majority, \
+         `waymark cluster declare-lost {node}` lists the cost"
+    );
     Problem::with_remedy(format!("node {node}"), what, remedy)
 }
 

@@ -231,7 +231,7 @@ impl BrokerCore {
     }
 
     /// Returns the nodes that wait for the catalog to admit their empty disks.
-    pub(super) fn without_disk(&self, reported: &BTreeMap<NodeId, NodeReport>) -> Vec<NodeId> {
+    pub(crate) fn without_disk(&self, reported: &BTreeMap<NodeId, NodeReport>) -> Vec<NodeId> {
         let others = reported.iter().filter(|(_, report)| report.lost_disk).map(|(node, _)| *node);
         others.chain(self.consensus.has_lost_disk().then_some(self.node)).collect()
     }

@@ -17,13 +17,19 @@ struct VotersLeft {
     /// Voters that may return.
     silent: Vec<NodeId>,
     lost: Vec<NodeId>,
+    /// Those of the lost ones whose nodes wait on an empty disk. Their old disk may return.
+    empty: Vec<NodeId>,
 }
 
-/// Lists one problem for all shards that lack the same voters.
-pub(super) fn problems(locations: &BTreeMap<ShardId, ShardLocation>) -> Vec<Problem> {
+/// Lists one problem for all shards that lack the same voters. `empty` are the nodes that wait for
+/// the admission of an empty disk.
+pub(super) fn problems(
+    locations: &BTreeMap<ShardId, ShardLocation>,
+    empty: &[NodeId],
+) -> Vec<Problem> {
     let mut alike: BTreeMap<VotersLeft, Vec<ShardId>> = BTreeMap::new();
     for (shard, location) in locations.iter().filter(|(_, location)| location.lacks_majority()) {
-        alike.entry(VotersLeft::of(location)).or_default().push(*shard);
+        alike.entry(VotersLeft::of(location, empty)).or_default().push(*shard);
     }
     let problem = |(voters, shards): (VotersLeft, Vec<ShardId>)| {
         let stopped = match shards.contains(&ShardId::CATALOG) {
@@ -37,7 +43,7 @@ pub(super) fn problems(locations: &BTreeMap<ShardId, ShardLocation>) -> Vec<Prob
 }
 
 impl VotersLeft {
-    fn of(location: &ShardLocation) -> Self {
+    fn of(location: &ShardLocation, empty: &[NodeId]) -> Self {
         let mut sorted = location.voters.clone();
         sorted.sort_unstable();
         let mut voters = Self::default();
@@ -48,6 +54,7 @@ impl VotersLeft {
                 (false, false) => voters.available.push(node),
             }
         }
+        voters.empty = voters.lost.iter().copied().filter(|node| empty.contains(node)).collect();
         voters
     }
 
@@ -61,7 +68,19 @@ impl VotersLeft {
         given.collect::<Vec<_>>().join(", and ")
     }
 
+    /// The harmless cure comes first: the others give data up.
     fn remedy(&self) -> String {
+        if self.empty.is_empty() {
+            return self.remedy_for_a_loss();
+        }
+        let nodes = enumerated("node", &self.empty);
+        format!(
+            "First check whether the old disk is only not mounted on {nodes}, and mount it. If it is gone: {}",
+            self.remedy_for_a_loss()
+        )
+    }
+
+    fn remedy_for_a_loss(&self) -> String {
         let intact = self.available.len() + self.silent.len();
         let silent = enumerated("node", &self.silent);
         let recover = |node: &NodeId, options: &str| {
@@ -73,7 +92,7 @@ impl VotersLeft {
         let can_return = majority::is_majority(intact, intact + self.lost.len());
         match (self.available.first(), self.silent.first()) {
             (None, None) => "No intact replica is left. If a node still has its data directory, stop it and run `waymark recover` \
-                             there; otherwise restore a backup into a new cluster"
+                             there; otherwise delete the topics of these shards, or restore a backup into a new cluster"
                 .to_owned(),
             (Some(node), None) => format!("Stop {}", recover(node, "")),
             (Some(node), Some(_)) | (None, Some(node)) if !can_return => {
@@ -103,7 +122,9 @@ mod tests {
     }
 
     fn message(location: ShardLocation) -> Option<String> {
-        problems(&BTreeMap::from([(ShardId(7), location)])).pop().map(|problem| problem.message)
+        problems(&BTreeMap::from([(ShardId(7), location)]), &[])
+            .pop()
+            .map(|problem| problem.message)
     }
 
     #[test]
@@ -124,6 +145,16 @@ mod tests {
     }
 
     #[test]
+    fn mounting_comes_before_a_recovery_while_a_node_waits_on_an_empty_disk() {
+        let locations = BTreeMap::from([(ShardId(7), shard(&[], &[2, 3]))]);
+        let message = &problems(&locations, &nodes(&[3, 4]))[0].message;
+        assert!(
+            message.contains("on node 3, and mount it. If it is gone: Stop node 1"),
+            "{message}"
+        );
+    }
+
+    #[test]
     fn a_shard_whose_leader_has_a_quorum_needs_no_recovery() {
         assert_eq!(message(ShardLocation { followed: true, ..shard(&[], &[1, 3]) }), None);
     }
@@ -132,7 +163,7 @@ mod tests {
     fn shards_that_lack_the_same_voters_are_named_together() {
         let lost = |id| (ShardId(id), shard(&[], &[2, 3]));
         let problems =
-            problems(&BTreeMap::from([lost(0), lost(4), (ShardId(5), shard(&[2], &[]))]));
+            problems(&BTreeMap::from([lost(0), lost(4), (ShardId(5), shard(&[2], &[]))]), &[]);
         assert_eq!(problems.len(), 1, "{problems:?}");
         assert_eq!(problems[0].subject, "shards 0, 4");
         assert!(problems[0].message.contains("no topic can be made"), "{problems:?}");

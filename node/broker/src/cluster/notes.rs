@@ -23,7 +23,8 @@ impl BrokerCore {
         let about: BTreeMap<String, String> =
             notes.map(|Note { subject, message }| (subject, message)).collect();
         let about = about.into_iter().map(|(subject, message)| Problem { subject, message });
-        let of_cluster = [self.unfinished_upgrade(), of_listeners(&listens), of_auth];
+        let of_cluster =
+            [self.unfinished_upgrade(), of_listeners(&listens), of_auth, self.message_limit_note()];
         of_cluster.into_iter().flatten().chain(self.balance_notes()).chain(about).collect()
     }
 }

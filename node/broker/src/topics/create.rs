@@ -75,6 +75,7 @@ impl BrokerCore {
     /// Returns the keys that topics may have by now.
     pub(super) fn topic_keys(&self) -> KeySet {
         match (self.is_active(Feature::KafkaCompatibility), self.is_active(Feature::Compaction)) {
+            (true, true) if self.is_active(Feature::LargeMessageLimit) => KeySet::LargeMessageLimit,
             (true, true) => KeySet::Compaction,
             (true, false) => KeySet::Kafka,
             (false, _) => KeySet::Original,

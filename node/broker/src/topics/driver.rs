@@ -72,6 +72,7 @@ fn next_steps(core: &BrokerCore, carried: &BTreeSet<TopicId>) -> Vec<PendingStep
 /// Completes one step, however long that takes.
 async fn carry(core: &BrokerCore, step: PendingStep) -> TopicId {
     let began = Instant::now();
+    core.warn_of_message_limit(step.topic);
     let each =
         step.commands.iter().map(|(shard, command)| propose_until_committed(core, *shard, command));
     join_all(each).await;

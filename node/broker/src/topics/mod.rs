@@ -8,12 +8,14 @@
 //! | `catalog` | catalog proposals and read barriers |
 //! | `create` | validating and creating topics |
 //! | `plan` | dry runs of changes to existing topics |
+//! | `message_limit` | warnings of a `max.message.bytes` that no partition takes |
 //! | `driver` | propagating topic changes to the shards |
 
 mod catalog;
 mod create;
 pub(super) mod driver;
 mod lookup;
+mod message_limit;
 mod plan;
 
 use std::time::Duration;

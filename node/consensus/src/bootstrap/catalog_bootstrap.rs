@@ -1,12 +1,12 @@
-//! Writes the first entries of a catalog: the cluster's id and nodes, its initial features, and its
-//! first pool. The leader of shard 0 proposes each missing entry and retries until it is applied,
+//! Writes the first entries of a catalog: the cluster's id and nodes, its initial features, the order
+//! of its slots, and its first pool. The leader of shard 0 proposes each missing entry and retries until it is applied,
 //! so a crash in between leaves nothing half done.
 
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 use waymark_node_state::command::NodeEntry;
-use waymark_node_state::{Catalog, CatalogCommand, Command, Features, Reply};
+use waymark_node_state::{Catalog, CatalogCommand, Command, Feature, Features, Reply};
 
 use super::placement::spread_pool;
 use crate::node::context::NodeContext;
@@ -99,6 +99,10 @@ fn missing(context: &NodeContext, shard0: &Shard) -> Option<CatalogCommand> {
     let features = context.identity.needed_features();
     if is_new && !features.without(active).is_empty() {
         return Some(CatalogCommand::ActivateFeatures { features });
+    }
+    let scatters = shard0.read(|state| state.catalog().is_some_and(Catalog::scatters_slots));
+    if is_new && active.contains(Feature::ScatteredSlots) && !scatters {
+        return Some(CatalogCommand::ScatterSlots);
     }
     let shards = spread_pool(&nodes, replication, context.options.cluster.shards_per_node);
     is_new.then_some(CatalogCommand::CreatePool { replication, shards })

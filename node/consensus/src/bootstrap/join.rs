@@ -16,10 +16,14 @@ use crate::network::HelloAnswer;
 use crate::node::context::NodeContext;
 use crate::node::disk_identity::FirstIdentity;
 use crate::node::start_error::StartError;
+use crate::raft::proposal::{OutcomeLost, ProposeError};
 use crate::repair::lost_disk;
 
 const ASK_AGAIN: Duration = Duration::from_millis(500);
 const PROPOSAL_TIME: Duration = Duration::from_secs(5);
+/// An empty disk waits so long before it asks. Nodes that restart one right after the other on empty
+/// mount points then find each other's replicas missing, and none of them is admitted.
+const EMPTY_DISK_PAUSE: Duration = Duration::from_secs(2);
 const LOGGED_AGAIN: Duration = Duration::from_secs(30);
 
 /// Says why a removed node does not serve, and what to do.
@@ -60,6 +64,7 @@ pub(super) async fn with_empty_disk(
             "this disk is empty, but a peer holds data of a cluster that lists this node: the node has lost its votes and \
              acknowledged entries, so its replicas will be replaced"
         );
+        sleep(EMPTY_DISK_PAUSE).await;
     }
     let incarnation = match until_admitted(context).await {
         Ok(incarnation) => incarnation,
@@ -94,8 +99,9 @@ async fn refuse_second_node(context: &NodeContext, listed: &NodeRecord) -> Resul
     }
 }
 
-/// Asks until the catalog gives an incarnation. It needs a quorum without this node, and may lack
-/// one for a long time. Gives up only on a cluster that is not known to be elastic.
+/// Asks until the catalog gives an incarnation. It and this node's other shards need a quorum
+/// without this node, and may lack one for a long time (`disk_admission`). Gives up only on a
+/// cluster that is not known to be elastic.
 async fn until_admitted(context: &NodeContext) -> Result<u32, String> {
     let mut log_at = Instant::now();
     loop {
@@ -130,7 +136,11 @@ async fn ask(context: &NodeContext) -> Result<u32, String> {
     let (encoded, deadline) =
         (encoded.map_err(|it| it.to_string())?, Instant::now() + PROPOSAL_TIME);
     let asked = context.leaders.propose_encoded(ShardId::CATALOG, encoded, deadline).await;
-    match asked.map_err(|error| error.to_string())?.reply {
+    let reason = |error| match error {
+        ProposeError::OutcomeUnknown(OutcomeLost::Forwarded(reason)) => reason,
+        error => error.to_string(),
+    };
+    match asked.map_err(reason)?.reply {
         Reply::Incarnation(incarnation) => Ok(incarnation),
         reply => Err(lost_disk::why(reply).to_string()),
     }

@@ -124,6 +124,7 @@ fn hello_to(answer: HelloAnswer) -> peer::HelloResponse {
         callers_catalog: answer.callers_catalog,
         expects_cluster: answer.expects_cluster,
         contacts: answer.contacts,
+        journal: answer.journal,
     }
 }
 
@@ -144,5 +145,6 @@ pub(super) fn hello_from(answer: peer::HelloResponse) -> Result<HelloAnswer, Mal
         callers_catalog: answer.callers_catalog,
         expects_cluster: answer.expects_cluster,
         contacts: answer.contacts.into_iter().take(MOST_CONTACTS).collect(),
+        journal: answer.journal,
     })
 }

@@ -111,6 +111,8 @@ pub struct HelloAnswer {
     pub expects_cluster: bool,
     /// The peer addresses of a cluster that has called it while its disk was empty.
     pub contacts: Vec<String>,
+    /// The id of the journal on its disk; `None` if its program does not say.
+    pub journal: Option<u64>,
 }
 
 /// Node status piggybacked on heartbeats: the clock for retention by age (S18), disk space for

@@ -14,6 +14,7 @@ use waymark_node_storage::journal::{Journal, ReplicaDoubt};
 use waymark_node_storage::shard_store::Store;
 use waymark_proto::ids::{NodeId, ReplicaId, ReplicaKey, ShardId};
 
+use super::disk_admission;
 use crate::node::context::NodeContext;
 use crate::node::disk_identity::DiskIdentity;
 use crate::node::leader_client::LeaderClient;
@@ -32,7 +33,7 @@ const SILENCE: Duration = Duration::from_secs(5);
 
 /// Requests the replacement of a replica whose vote or acknowledged entries were lost to damage.
 /// The shard does not run on this node until the catalog has assigned a new id. A shard's only
-/// replica waits for an operator instead.
+/// replica waits for an operator instead, and any other for a majority without it.
 pub(crate) fn replace(context: &Arc<NodeContext>, key: ReplicaKey) {
     context.replicas.all_started().remove(&key.shard);
     let Some(reason) = context.parts.journal.shard(key).doubt() else { return };
@@ -41,8 +42,10 @@ pub(crate) fn replace(context: &Arc<NodeContext>, key: ReplicaKey) {
     tokio::spawn(context.shutdown.stopping.clone().run_until_cancelled_owned(async move {
         let NodeContext { identity, leaders, replicas, .. } = &*context;
         if is_only_replica(&context, key.shard).await {
-            wait_for_operator(&context, key.shard, reason);
-        } else if let Err(error) = replace_one(identity, leaders, replicas, key, reason).await {
+            return wait_for_operator(&context, key.shard, reason);
+        }
+        until_dispensable(&context, key.shard).await;
+        if let Err(error) = replace_one(identity, leaders, replicas, key, reason).await {
             context.shutdown.fail(&error);
         }
     }));
@@ -61,6 +64,21 @@ async fn is_only_replica(context: &NodeContext, shard: ShardId) -> bool {
             Some(is_only) => return is_only,
             None => sleep(ASK_AGAIN).await,
         }
+    }
+}
+
+/// Waits until a shard has a majority without the local replica, or is not in use here. A
+/// replacement deletes the replica's files, which `waymark recover` needs if no replica is intact.
+async fn until_dispensable(context: &NodeContext, shard: ShardId) {
+    // The catalog assigns no new id without a majority of its own.
+    let is_in_use =
+        |catalog: &Catalog| Some(catalog.shards_in_use_on(context.node).contains(&shard));
+    while shard != ShardId::CATALOG
+        && context.replicas.read_catalog(is_in_use) != Some(false)
+        && !mutants::planted!("doubt-costs-the-last-copy")
+        && !disk_admission::has_majority(context, shard, Instant::now() + PROPOSAL_TIME).await
+    {
+        sleep(ASK_AGAIN).await;
     }
 }
 

@@ -26,7 +26,7 @@ use crate::node::context::NodeContext;
 use crate::node::replicas::Replicas;
 use crate::node::{erase, members, propose, read_index};
 use crate::raft::proposal::{Committed, ProposeError};
-use crate::repair::{log_repair, lost_disk};
+use crate::repair::{disk_admission, log_repair, lost_disk};
 use crate::status::{offset_positions, report_builder};
 
 /// This node, as its peers see it.
@@ -119,6 +119,7 @@ impl PeerHandler for NodePeerHandler {
             node: self.0.node,
             cluster,
             empty: self.0.identity.is_blank(),
+            journal: Some(self.0.identity.journal()),
             callers_disk,
             callers_catalog,
             features: self.0.features.known(),
@@ -148,6 +149,9 @@ impl PeerHandler for NodePeerHandler {
         command: Bytes,
         deadline: Instant,
     ) -> Result<Committed, ProposeError> {
+        if shard == ShardId::CATALOG {
+            return disk_admission::propose_checked(&self.0, command, deadline).await;
+        }
         propose::local(&self.0.replicas, shard, command, deadline).await
     }
 

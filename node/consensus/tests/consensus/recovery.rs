@@ -9,6 +9,7 @@ use waymark_node_base::mutants;
 use waymark_node_consensus::{
     Identity, NetworkOptions, OfflineNode, Recovery, RecoveryError, VoterState,
 };
+use waymark_node_state::Catalog;
 use waymark_node_storage::journal::{Expected, Journal};
 use waymark_node_storage::real_disk::RealDisk;
 use waymark_node_storage::shard_store::Store;
@@ -255,4 +256,44 @@ fn a_shard_that_can_elect_a_leader_is_never_recovered() {
 fn a_recovery_of_what_is_well_is_caught() {
     let _planted = mutants::plant("recovers-healthy-shard");
     assert!(well_shards_are_recovered());
+}
+
+/// Puts all replicas of a shard in doubt, in a cluster whose catalog keeps its majority. Returns
+/// whether they keep their ids, and so their files.
+fn replicas_in_doubt_stay_for_a_recovery() -> bool {
+    let mut options = options();
+    options.cluster.replication = 2;
+    for _ in 0..TRIES {
+        let mut cluster = Cluster::running(5, options.clone());
+        // The shard is on nodes 1 and 2. Node 2 is also in the next shard, and node 1 in the last.
+        for shard in [SHARD, OTHER, ShardId(5)] {
+            (0..KEYS).for_each(|key| drop(cluster.commit(shard, key, 1).unwrap()));
+        }
+        cluster.kill_at_once(&[1, 2]);
+        for node in [1, 2] {
+            put_in_doubt(&cluster, node);
+            cluster.start(node).unwrap();
+        }
+        let is_doubtful = |node| {
+            cluster.nodes[&node].journal.doubtful().iter().any(|(key, _)| key.shard == SHARD)
+        };
+        if !(is_doubtful(1) && is_doubtful(2)) {
+            continue;
+        }
+        let read = |node: u32, look: fn(&Catalog) -> bool| {
+            let shard0 = cluster.nodes[&node].consensus.shard(ShardId::CATALOG);
+            shard0.is_some_and(|shard0| shard0.read(|state| state.catalog().is_some_and(look)))
+        };
+        cluster.wait("both have the catalog", |_| {
+            [1, 2].iter().all(|node| read(*node, Catalog::has_pools))
+        });
+        cluster.block_on(async { tokio::time::sleep(Duration::from_secs(4)).await });
+        return read(3, |catalog| catalog.swaps().all(|(shard, ..)| shard != SHARD));
+    }
+    panic!("the last flush has told how the shard's log ends, {TRIES} times");
+}
+
+#[test]
+fn a_replica_in_doubt_is_replaced_only_if_its_shard_has_a_majority_without_it() {
+    mutants::holds_unless("doubt-costs-the-last-copy", replicas_in_doubt_stay_for_a_recovery);
 }

@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use waymark_node_base::mutants;
-use waymark_node_state::Catalog;
+use waymark_node_state::{Catalog, CatalogCommand, Command};
 use waymark_proto::ids::{NodeId, ShardId};
 
-use crate::cluster::{Cluster, options};
+use crate::cluster::{Cluster, PATIENCE, options};
 
 const SHARDS: u32 = 3;
 /// Longer than a few of the leader's polls for pending replacements.
@@ -197,4 +197,32 @@ fn a_disk_that_was_taken_for_lost_does_not_run_again() {
 fn an_old_disk_that_runs_is_caught() {
     let _bug = mutants::plant("old-disk-votes");
     assert_eq!(why_the_old_disk_stops(), None);
+}
+
+/// Delivers a late admission of node 3, which has stopped or runs on its old disk by now. Returns
+/// whether that disk is still the node's.
+fn a_late_admission_is_void(is_running: bool) -> bool {
+    let mut cluster = Cluster::running(3, options());
+    if !is_running {
+        cluster.kill(3);
+    }
+    cluster.wait("the leader has answered a follower's proposal", |cluster| {
+        let Some(leader) = cluster.leader(ShardId::CATALOG) else { return false };
+        let follower = cluster.nodes[&if leader == 1 { 2 } else { 1 }].consensus.clone();
+        let late = Command::Catalog(CatalogCommand::AdmitDisk { node: NodeId(3), journal: 7 });
+        let outcome = cluster.block_on(async {
+            let deadline = tokio::time::Instant::now() + PATIENCE;
+            follower.propose_anywhere(ShardId::CATALOG, late, deadline).await
+        });
+        outcome.err().is_none_or(|error| error.to_string().contains("does not reach node 3"))
+    });
+    [1, 2]
+        .iter()
+        .all(|node| catalog(&cluster, *node, |catalog| catalog.disk_of(NodeId(3))) == Some(0))
+}
+
+#[test]
+fn an_admission_whose_sender_has_stopped_is_void() {
+    assert!(a_late_admission_is_void(true));
+    mutants::holds_unless("stopped-sender-is-admitted", || a_late_admission_is_void(false));
 }

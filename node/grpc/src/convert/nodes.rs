@@ -4,6 +4,7 @@ use waymark_node_broker::admin::{
     ClusterChange, ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeLayout, NodePhase,
     PoolLayout, ShardLayout,
 };
+use waymark_node_state::catalog::ShardLoss;
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::NodeId;
 use waymark_proto::v1;
@@ -29,6 +30,7 @@ pub(crate) fn change(request: v1::ChangeClusterRequest) -> Result<ClusterChange,
             Ok(ClusterChange::Balance { is_paused: it.paused, rate: rate.transpose()? })
         }),
         request.cancel.map(|it| unsigned("cancel", it).map(ClusterChange::Cancel)),
+        request.declare_lost.map(|id| node_id("declare_lost", id).map(ClusterChange::DeclareLost)),
     ];
     let mut given = given.into_iter().flatten();
     match (given.next(), given.next()) {
@@ -64,6 +66,7 @@ pub(crate) fn layout(it: ClusterLayout) -> v1::ClusterLayout {
         bytes_per_second: signed(it.rate),
         obstacles: it.obstacles,
         settled: it.is_settled,
+        losses: it.losses.into_iter().map(shard_loss).collect(),
         ..Default::default()
     }
 }
@@ -110,6 +113,16 @@ fn shard_layout(it: ShardLayout) -> v1::ShardLayout {
         partitions: it.partitions,
         bytes: it.bytes.map(signed),
         write_rate: it.write_rate.map(signed),
+    }
+}
+
+fn shard_loss(loss: ShardLoss) -> v1::ShardLoss {
+    let of_topic = |(topic, partitions)| v1::shard_loss::Topic { name: topic, partitions };
+    v1::ShardLoss {
+        shard: loss.shard.0.cast_signed(),
+        survivors: loss.survivors.into_iter().map(node_number).collect(),
+        topics: loss.partitions.into_iter().map(of_topic).collect(),
+        has_groups: loss.has_groups,
     }
 }
 

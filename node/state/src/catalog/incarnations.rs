@@ -12,6 +12,9 @@ use super::Catalog;
 use crate::majority;
 use crate::reply::{Refusal, Reply};
 
+/// Stands for the journal of a node whose disk was declared lost, until it has a new one.
+pub const NO_JOURNAL: u64 = 0;
+
 /// A replica that is being replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Swap {
@@ -21,6 +24,19 @@ pub struct Swap {
     pub new: u32,
 }
 
+/// A shard in use that has no majority without a lost disk.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ShardLoss {
+    /// The shard.
+    pub shard: ShardId,
+    /// The nodes whose replicas are not known to be lost.
+    pub survivors: Vec<NodeId>,
+    /// Its partitions, by the name of their topic.
+    pub partitions: BTreeMap<String, Vec<i32>>,
+    /// Whether it serves groups and transactional ids.
+    pub has_groups: bool,
+}
+
 /// The incarnations of one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Incarnations {
@@ -28,7 +44,7 @@ pub struct Incarnations {
     pub(crate) greatest: u32,
     /// The first incarnation on the node's current disk. Older incarnations were on lost disks.
     pub(crate) disk: u32,
-    /// The journal on that disk; 0 before a disk was lost.
+    /// The journal on that disk; [`NO_JOURNAL`] before a disk was lost, and after a declaration.
     pub(crate) journal: u64,
     /// The incarnation of the node's replica of shard 0, which no
     /// [`ShardEntry`](crate::command::ShardEntry) names.
@@ -60,6 +76,14 @@ impl Catalog {
         }
         self.note_swap(node);
         Ok(Reply::Incarnation(new))
+    }
+
+    /// Gives a disk up before its successor is known. A late entry must not hit that successor.
+    pub(super) fn declare_lost(&mut self, node: NodeId, disk: u32) -> Result<(), Refusal> {
+        if self.disk_of(node) == disk {
+            self.admit_disk(node, NO_JOURNAL)?;
+        }
+        Ok(())
     }
 
     pub(super) fn replace_replica(
@@ -143,6 +167,48 @@ impl Catalog {
     #[must_use]
     pub fn disk_of(&self, node: NodeId) -> u32 {
         self.incarnations.get(&node).map_or(0, |known| known.disk)
+    }
+
+    /// Returns the shards with partitions or groups that have a replica on a node.
+    #[must_use]
+    pub fn shards_in_use_on(&self, node: NodeId) -> Vec<ShardId> {
+        let in_use = self.shards_in_use().into_iter();
+        in_use.filter(|shard| self.replica_on(*shard, node).is_some()).collect()
+    }
+
+    /// Returns the shards that need a majority without a node before an empty disk may replace its
+    /// own. There are none once an operator has declared that disk lost.
+    #[must_use]
+    pub fn shards_at_stake(&self, node: NodeId) -> Vec<ShardId> {
+        match self.incarnations.get(&node) {
+            Some(known) if known.disk > 0 && known.journal == NO_JOURNAL => Vec::new(),
+            _ => self.shards_in_use_on(node),
+        }
+    }
+
+    /// Lists what a shard holds, and its voters on nodes other than the `lost` ones.
+    #[must_use]
+    pub fn loss_of(&self, shard: ShardId, lost: &[NodeId]) -> ShardLoss {
+        let mut survivors = self.voters_of(shard);
+        survivors.retain(|voter| !lost.contains(voter));
+        survivors.sort_unstable();
+        let partitions = self
+            .topics()
+            .filter_map(|topic| Some((topic.name.clone(), topic.by_shard().remove(&shard)?)));
+        ShardLoss {
+            shard,
+            survivors,
+            partitions: partitions.collect(),
+            has_groups: self.slot_shards.contains(&shard),
+        }
+    }
+
+    /// Returns whether so many voters of a shard are being replaced that the others are no majority.
+    #[must_use]
+    pub fn has_lost_majority(&self, shard: ShardId) -> bool {
+        let voters = self.voters_of(shard);
+        let intact = voters.iter().filter(|node| self.swap(shard, **node).is_none());
+        !majority::is_majority(intact.count(), voters.len())
     }
 
     /// Returns a node's replica of a shard, which is the new replica during a swap. Shard 0 is on

@@ -16,7 +16,7 @@ mod topology;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use incarnations::{Incarnations, Swap};
+pub use incarnations::{Incarnations, NO_JOURNAL, ShardLoss, Swap};
 pub use pools::Pool;
 pub use restore::{LoweredOffset, RestoreChanges, RestoreTarget};
 pub use steps::PendingStep;
@@ -30,7 +30,7 @@ use waymark_proto::ids::{ClusterId, NodeId, ShardId, TopicId};
 use super::access::AccessState;
 use super::command::{CatalogCommand, NodeEntry, ShardEntry};
 use super::feature::Features;
-use super::group_slot::{GROUP_SLOTS, group_slot};
+use super::group_slot::{GROUP_SLOTS, group_slot, scattered};
 use super::reply::{Refusal, Reply};
 
 /// Bits of a producer id below the cluster's salt.
@@ -51,6 +51,8 @@ pub struct Catalog {
     pub(crate) next_shard: u32,
     /// Slot s is served by `slot_shards[s % len]`.
     pub(crate) slot_shards: Vec<ShardId>,
+    /// Whether s is permuted first. That is fixed once the slots have shards.
+    pub(crate) scatters_slots: bool,
     pub(crate) shards: BTreeMap<ShardId, ShardEntry>,
     /// Incarnations of the nodes that have ever lost a replica.
     pub(crate) incarnations: BTreeMap<NodeId, Incarnations>,
@@ -97,6 +99,7 @@ impl Default for Catalog {
             metadata_version: 0,
             next_shard: 1,
             slot_shards: Vec::new(),
+            scatters_slots: false,
             shards: BTreeMap::new(),
             incarnations: BTreeMap::new(),
             pools: BTreeMap::new(),
@@ -123,6 +126,7 @@ impl Catalog {
             CatalogCommand::CreatePool { replication, shards } => {
                 self.create_pool(replication, shards)
             }
+            CatalogCommand::ScatterSlots => Ok(self.scatter_slots()),
             CatalogCommand::ShardInitialized { shard } => self.shard_initialized(shard),
             CatalogCommand::CreateTopic {
                 topic,
@@ -280,7 +284,9 @@ impl Catalog {
     /// The shard that serves a slot; `None` until there is a pool.
     #[must_use]
     pub fn slot_shard(&self, slot: u16) -> Option<ShardId> {
-        let index = usize::from(slot % GROUP_SLOTS).checked_rem(self.slot_shards.len())?;
+        let slot = slot % GROUP_SLOTS;
+        let position = if self.scatters_slots { scattered(slot) } else { slot };
+        let index = usize::from(position).checked_rem(self.slot_shards.len())?;
         self.slot_shards.get(index).copied()
     }
 

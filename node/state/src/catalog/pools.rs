@@ -52,6 +52,21 @@ impl Catalog {
         Ok(Reply::Pool(ids))
     }
 
+    /// Groups must stay where they are, so this has no effect once the slots have shards.
+    pub(super) fn scatter_slots(&mut self) -> Reply {
+        if self.slot_shards.is_empty() && !self.scatters_slots {
+            self.scatters_slots = true;
+            self.note_change();
+        }
+        Reply::Done
+    }
+
+    /// Returns whether the slots are permuted before they are dealt to shards.
+    #[must_use]
+    pub fn scatters_slots(&self) -> bool {
+        self.scatters_slots
+    }
+
     pub(super) fn create_shards(
         &mut self,
         replication: u32,

@@ -45,6 +45,21 @@ fn the_first_pool_gets_the_slots_and_a_second_call_changes_nothing() {
     assert_eq!(catalog.slot_shard(4), Some(ShardId(2)));
 }
 
+/// Returns how many of three nodes lead the shards of the groups `worker-0` to `worker-7`.
+fn coordinators_of_workers(commands: [CatalogCommand; 2]) -> usize {
+    let mut catalog = Catalog::default();
+    catalog.apply(bootstrap(3)).unwrap();
+    commands.into_iter().for_each(|command| drop(catalog.apply(command).unwrap()));
+    let shards = (0..8).map(|number| catalog.group_shard(&format!("worker-{number}")).unwrap());
+    shards.map(|shard| catalog.shard(shard).unwrap().initializer).collect::<BTreeSet<_>>().len()
+}
+
+#[test]
+fn slots_are_scattered_only_before_they_have_shards() {
+    assert_eq!(coordinators_of_workers([CatalogCommand::ScatterSlots, pool(3, 9)]), 3);
+    assert_eq!(coordinators_of_workers([pool(3, 9), CatalogCommand::ScatterSlots]), 1);
+}
+
 #[test]
 fn a_pool_on_unknown_or_repeated_nodes_is_refused() {
     assert!(bootstrapped().apply(pool(4, 1)).is_err(), "there are three nodes");

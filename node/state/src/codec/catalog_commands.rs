@@ -12,6 +12,7 @@ use super::topology;
 use super::values::{node, replica, stored_node, stored_replica, topic, topic_bytes};
 use crate::access::AuditRecord;
 use crate::command::CatalogCommand;
+use crate::feature::Features;
 use crate::topic_config::KeySet;
 
 pub(super) fn to_stored(command: &CatalogCommand) -> Option<Kind> {
@@ -30,6 +31,7 @@ pub(super) fn to_stored(command: &CatalogCommand) -> Option<Kind> {
                 shards: shards.iter().map(|(ids, node)| stored_new_shard(ids, *node)).collect(),
             })
         }
+        CatalogCommand::ScatterSlots => Kind::ScatterSlots(stored::ScatterSlots {}),
         CatalogCommand::ShardInitialized { shard } => {
             Kind::ShardBorn(stored::ShardBorn { shard: shard.0 })
         }
@@ -113,6 +115,7 @@ fn stored_create(command: &CatalogCommand) -> Option<Kind> {
         KeySet::Original => Kind::CreateTopic,
         KeySet::Kafka => Kind::CreateTopicWithKafkaKeys,
         KeySet::Compaction => Kind::CreateTopicWithCompaction,
+        KeySet::LargeMessageLimit => Kind::CreateTopicWithLargeMessageLimit,
     };
     Some(kind(stored::CreateTopicEntry {
         topic_id: topic_bytes(*topic),
@@ -136,6 +139,7 @@ fn stored_alter(command: &CatalogCommand) -> Option<Kind> {
         KeySet::Original => Kind::AlterTopic,
         KeySet::Kafka => Kind::AlterTopicWithKafkaKeys,
         KeySet::Compaction => Kind::AlterTopicWithCompaction,
+        KeySet::LargeMessageLimit => Kind::AlterTopicWithLargeMessageLimit,
     };
     Some(kind(stored::AlterTopicEntry {
         topic_id: topic_bytes(*topic),
@@ -172,6 +176,16 @@ pub(super) fn add_partitions(
 
 pub(super) fn prefer_leader(it: stored::PreferLeader) -> CatalogCommand {
     CatalogCommand::PreferLeader { shard: ShardId(it.shard), node: NodeId(it.node) }
+}
+
+pub(super) fn allocate_producer_ids(entry: stored::AllocateProducerIds) -> CatalogCommand {
+    CatalogCommand::AllocateProducerIds { node: NodeId(entry.node), count: entry.count }
+}
+
+pub(super) fn activate_features(
+    entry: stored::ActivateFeatures,
+) -> Result<CatalogCommand, DecodeError> {
+    Ok(CatalogCommand::ActivateFeatures { features: Features::from_names(entry.names)? })
 }
 
 pub(super) fn admit_disk(it: stored::AdmitDisk) -> CatalogCommand {
@@ -243,6 +257,7 @@ impl fmt::Display for CatalogCommand {
             Self::CreatePool { replication, shards } => {
                 write!(f, "create {} shards of {replication} replicas", shards.len())
             }
+            Self::ScatterSlots => f.write_str("scatter the group slots"),
             Self::ShardInitialized { shard } => write!(f, "shard {shard} is initialized"),
             Self::CreateTopic { topic, name, partitions, replication, .. } => {
                 let size = format!("{partitions} partitions and {replication} replicas");

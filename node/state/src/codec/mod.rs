@@ -21,7 +21,7 @@ use std::fmt;
 use bytes::{BufMut, Bytes, BytesMut};
 use prost::Message;
 use waymark_node_base::mutants;
-use waymark_proto::ids::{InvalidId, NodeId, ShardId};
+use waymark_proto::ids::{InvalidId, ShardId};
 use waymark_proto::stored::stored_command::Kind;
 use waymark_proto::stored::{AuditedEntry, StoredCommand};
 
@@ -142,6 +142,8 @@ fn unknown_kind(payload: &[u8]) -> DecodeError {
 /// Has no wildcard arm, so that a new kind does not compile without its decoder.
 fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
     use CatalogCommand as Catalog;
+    use KeySet::LargeMessageLimit;
+    use shard_commands::commit_offsets;
     let catalog = |command| Ok(Command::Catalog(command));
     match kind {
         Kind::Produce(it) => shard_commands::produce(it, ProduceKind::Original),
@@ -158,11 +160,9 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::ExpireProducers(it) => Ok(shard_commands::expire_producers(it, false)),
         Kind::ExpireKeepingSequences(it) => Ok(shard_commands::expire_producers(it, true)),
         Kind::SetHolds(it) => shard_commands::set_holds(it),
-        Kind::CommitOffsets(it) => {
-            shard_commands::commit_offsets(it, false).map(Command::CommitOffsets)
-        }
-        Kind::CommitNegativeOffsets(it) => {
-            shard_commands::commit_offsets(it, true).map(Command::CommitOffsets)
+        Kind::CommitOffsets(entry) => commit_offsets(entry, false).map(Command::CommitOffsets),
+        Kind::CommitNegativeOffsets(entry) => {
+            commit_offsets(entry, true).map(Command::CommitOffsets)
         }
         Kind::DeleteOffsets(it) => shard_commands::delete_offsets(it),
         Kind::Group(it) => group_commands::group(it, false).map(Command::Group),
@@ -180,10 +180,13 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::CreateTopic(it) => catalog(create(it, KeySet::Original)?),
         Kind::CreateTopicWithKafkaKeys(it) => catalog(create(it, KeySet::Kafka)?),
         Kind::CreateTopicWithCompaction(it) => catalog(create(it, KeySet::Compaction)?),
+        Kind::CreateTopicWithLargeMessageLimit(entry) => catalog(create(entry, LargeMessageLimit)?),
         Kind::TopicStep(it) => catalog(catalog_commands::topic_step(&it)?),
         Kind::AlterTopic(it) => catalog(alter(it, KeySet::Original)?),
         Kind::AlterTopicWithKafkaKeys(it) => catalog(alter(it, KeySet::Kafka)?),
         Kind::AlterTopicWithCompaction(it) => catalog(alter(it, KeySet::Compaction)?),
+        Kind::AlterTopicWithLargeMessageLimit(entry) => catalog(alter(entry, LargeMessageLimit)?),
+        Kind::ScatterSlots(_) => catalog(CatalogCommand::ScatterSlots),
         Kind::AddPartitions(it) => catalog(catalog_commands::add_partitions(&it)?),
         Kind::DeleteTopic(it) => catalog(delete(&it, None)?),
         Kind::DeleteTopicKeepingEpoch(it) => catalog(delete(&it, Some(it.successor_epoch))?),
@@ -191,15 +194,11 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::AdmitDisk(it) => catalog(catalog_commands::admit_disk(it)),
         Kind::ReplaceReplica(it) => catalog(catalog_commands::replace_replica(it)?),
         Kind::ReplicaReplaced(it) => catalog(catalog_commands::replica_replaced(it)?),
-        Kind::AllocateProducerIds(it) => {
-            catalog(Catalog::AllocateProducerIds { node: NodeId(it.node), count: it.count })
-        }
+        Kind::AllocateProducerIds(it) => catalog(catalog_commands::allocate_producer_ids(it)),
         Kind::Access(it) => catalog(Catalog::Access(access::change(it)?)),
         Kind::Topology(it) => catalog(Catalog::Topology(topology::change(it)?)),
         Kind::Audited(it) => catalog(audited(*it)?),
-        Kind::ActivateFeatures(it) => {
-            catalog(Catalog::ActivateFeatures { features: Features::from_names(it.names)? })
-        }
+        Kind::ActivateFeatures(it) => catalog(catalog_commands::activate_features(it)?),
     }
 }
 

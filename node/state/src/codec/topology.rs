@@ -35,6 +35,9 @@ pub(super) fn stored_change(change: TopologyChange) -> stored::TopologyEntry {
         TopologyChange::UpdateNode { info, disk } => {
             Change::UpdateNode(entry::UpdateNode { info: Some(info.into()), disk })
         }
+        TopologyChange::DeclareLost { node, disk } => {
+            Change::DeclareLost(entry::DeclareLost { node: node.0, disk })
+        }
         TopologyChange::FinishJoin(node) => Change::FinishJoin(node.0),
         TopologyChange::Drain(node) => Change::Drain(node.0),
         TopologyChange::Undrain(node) => Change::Undrain(node.0),
@@ -87,6 +90,9 @@ pub(super) fn change(stored: stored::TopologyEntry) -> Result<TopologyChange, De
         },
         Change::UpdateNode(it) => {
             TopologyChange::UpdateNode { info: info(it.info)?, disk: it.disk }
+        }
+        Change::DeclareLost(entry::DeclareLost { node, disk }) => {
+            TopologyChange::DeclareLost { node: NodeId(node), disk }
         }
         Change::FinishJoin(node) => TopologyChange::FinishJoin(NodeId(node)),
         Change::Drain(node) => TopologyChange::Drain(NodeId(node)),

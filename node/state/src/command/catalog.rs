@@ -56,6 +56,8 @@ pub enum CatalogCommand {
         /// order.
         shards: Vec<(Vec<ReplicaId>, NodeId)>,
     },
+    /// Permute the group slots before the first pool receives them. Later it changes nothing.
+    ScatterSlots,
     /// A shard has committed its first entry.
     ShardInitialized {
         /// The shard.

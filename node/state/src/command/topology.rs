@@ -97,6 +97,13 @@ pub enum TopologyChange {
         /// The first incarnation of its disk. A replaced disk changes nothing.
         disk: u32,
     },
+    /// Give a node's disk up, whatever that costs, so that any empty disk may replace it.
+    DeclareLost {
+        /// The node.
+        node: NodeId,
+        /// The first incarnation of that disk. If the node has a newer one, nothing changes.
+        disk: u32,
+    },
     /// A joining node has kept up with the catalog, and becomes active.
     FinishJoin(NodeId),
     /// Move the leaderships away from a node.

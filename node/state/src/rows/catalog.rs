@@ -32,6 +32,7 @@ fn to_stored(catalog: &Catalog, bootstrap: Bootstrap) -> CatalogRow {
         next_shard: catalog.next_shard,
         nodes: catalog.nodes.values().map(stored_node).collect(),
         slot_shards: catalog.slot_shards.iter().map(|shard| shard.0).collect(),
+        scatters_slots: catalog.scatters_slots,
         pools: catalog.pools.iter().map(cursor).collect(),
     }
 }
@@ -54,6 +55,7 @@ pub(super) fn load(catalog: &mut Catalog, key: &[u8], value: &[u8]) -> Result<()
     let nodes = message.nodes.into_iter().map(node);
     catalog.nodes = nodes.map(|node| (node.node, node)).collect();
     catalog.slot_shards = message.slot_shards.into_iter().map(ShardId).collect();
+    catalog.scatters_slots = message.scatters_slots;
     let pool = |cursor: PoolCursor| {
         (cursor.replication, Pool::new(Vec::new(), usize::try_from(cursor.next).unwrap_or(0)))
     };

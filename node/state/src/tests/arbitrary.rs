@@ -385,7 +385,12 @@ fn pair() -> impl Strategy<Value = (String, String)> {
 }
 
 fn keys() -> impl Strategy<Value = KeySet> {
-    prop_oneof![Just(KeySet::Original), Just(KeySet::Kafka), Just(KeySet::Compaction)]
+    prop_oneof![
+        Just(KeySet::Original),
+        Just(KeySet::Kafka),
+        Just(KeySet::Compaction),
+        Just(KeySet::LargeMessageLimit)
+    ]
 }
 
 fn any_replica() -> impl Strategy<Value = ReplicaId> {
@@ -431,6 +436,7 @@ fn of_catalog() -> impl Strategy<Value = Command> {
     };
     prop_oneof![
         1 => Just(bootstrap(3)),
+        1 => Just(CatalogCommand::ScatterSlots),
         1 => (1_u32..5, 0_u32..4).prop_map(|(replication, shards)| pool(replication, shards)),
         1 => (0_u32..9).prop_map(|shard| CatalogCommand::ShardInitialized { shard: ShardId(shard) }),
         6 => create,

@@ -33,6 +33,7 @@ pub(super) fn any_topology_change() -> impl Strategy<Value = Change> {
             .prop_map(move |(info, journal)| Change::Join { info, journal, features })
             .boxed(),
         (info(), 0_u32..2).prop_map(|(info, disk)| Change::UpdateNode { info, disk }).boxed(),
+        (node(), 0_u32..3).prop_map(|(node, disk)| Change::DeclareLost { node, disk }).boxed(),
         (select(of_node), node()).prop_map(|(change, node)| change(node)).boxed(),
         (nodes(), option::of(node()))
             .prop_map(|(nodes, successor)| Change::Remove { nodes, successor })

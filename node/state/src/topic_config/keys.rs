@@ -73,8 +73,8 @@ pub const TOPIC_KEYS: [TopicKey; 17] = [
         kind: ValueKind::Int,
         unit: "bytes",
         default: "1048588",
-        range: "1 to 16777216",
-        doc: "The largest record batch, as sent, header included.",
+        range: "at least 1",
+        doc: "The largest record batch, as sent, header included. A value above 16777216 is stored, and acts as 16777216.",
     },
     TopicKey {
         name: "message.timestamp.after.max.ms",

@@ -32,6 +32,8 @@ pub enum KeySet {
     Kafka,
     /// The policy `compact` too, from the feature `compaction` on.
     Compaction,
+    /// A `max.message.bytes` above [`MAX_BATCH_BYTES`] too, from the feature `large-message-limit` on.
+    LargeMessageLimit,
 }
 
 impl KeySet {
@@ -44,6 +46,11 @@ impl KeySet {
     fn first_with(key: &str, value: &str) -> Self {
         match key {
             "cleanup.policy" if value.trim() != "delete" => Self::Compaction,
+            "max.message.bytes"
+                if value.trim().parse().is_ok_and(|bytes: i32| bytes > MAX_BATCH_BYTES) =>
+            {
+                Self::LargeMessageLimit
+            }
             "compression.type" if value.trim() != "producer" => Self::Kafka,
             "delete.retention.ms"
             | "max.compaction.lag.ms"
@@ -100,7 +107,7 @@ const MIN_SEGMENT_BYTES: i64 = 64 << 10;
 /// Kafka's largest segment: its offsets in a file are 31 bits.
 const MAX_SEGMENT_BYTES: i64 = i32::MAX as i64;
 /// The ceiling of one batch: an entry must stay below every message limit (S17).
-const MAX_BATCH_BYTES: i32 = 16 << 20;
+pub const MAX_BATCH_BYTES: i32 = 16 << 20;
 const POLICIES: [&str; 2] = ["compact", "delete"];
 const COMPRESSION_TYPES: [&str; 6] = ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"];
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
@@ -112,7 +119,7 @@ pub struct TopicConfig {
     pub is_compacted: bool,
     /// The rest of the policy, and the keys that tune compaction.
     pub compaction: CompactionSettings,
-    /// `max.message.bytes`.
+    /// `max.message.bytes`. Partitions take at most [`MAX_BATCH_BYTES`], whatever it says.
     pub max_message_bytes: i32,
     /// `message.timestamp.after.max.ms`: checked by the broker.
     pub timestamp_after_max_ms: i64,
@@ -170,7 +177,7 @@ impl TopicConfig {
     pub fn parse<'a>(
         configs: impl IntoIterator<Item = (&'a str, &'a str)>,
     ) -> Result<Self, TopicConfigError> {
-        Self::parse_within(KeySet::Compaction, configs)
+        Self::parse_within(KeySet::LargeMessageLimit, configs)
     }
 
     /// Like [`TopicConfig::parse`], but takes only these keys.
@@ -186,6 +193,7 @@ impl TopicConfig {
             config.set(find(key)?, value)?;
             if !keys.has(key, value) {
                 let feature = match KeySet::first_with(key, value) {
+                    KeySet::LargeMessageLimit => Feature::LargeMessageLimit,
                     KeySet::Compaction => Feature::Compaction,
                     KeySet::Original | KeySet::Kafka => Feature::KafkaCompatibility,
                 };
@@ -219,9 +227,7 @@ impl TopicConfig {
                 self.compaction.dirty_millionths = millionths(number(key, value, 0.0..=1.0)?);
             }
             "compression.type" => word(key, value, &COMPRESSION_TYPES).map(drop)?,
-            "max.message.bytes" => {
-                self.max_message_bytes = number(key, value, 1..=MAX_BATCH_BYTES)?
-            }
+            "max.message.bytes" => self.max_message_bytes = number(key, value, 1..=i32::MAX)?,
             "message.timestamp.after.max.ms" => {
                 self.timestamp_after_max_ms = number(key, value, 0..=i64::MAX)?;
             }
@@ -273,7 +279,7 @@ impl TopicConfig {
             segment_ms: self.segment_ms,
             retention_bytes: self.retention_bytes.filter(|_| self.compaction.deletes),
             retention_ms: self.retention_ms.filter(|_| self.compaction.deletes),
-            max_message_bytes: self.max_message_bytes,
+            max_message_bytes: self.max_message_bytes.min(MAX_BATCH_BYTES),
             log_append_time: self.log_append_time,
             hold_groups: self.hold_groups.clone(),
             hold_max_bytes: self.hold_max_bytes,

@@ -101,3 +101,14 @@ fn the_lags_of_a_compacted_topic_must_leave_room_for_a_pass() {
     assert!(TopicConfig::parse(lags).is_ok(), "older entries have stored this");
     assert!(TopicConfig::parse(lags.into_iter().chain([("cleanup.policy", "compact")])).is_err());
 }
+
+#[test]
+fn a_message_limit_above_the_ceiling_needs_its_feature_and_acts_as_the_ceiling() {
+    let parse = |keys, bytes| TopicConfig::parse_within(keys, [("max.message.bytes", bytes)]);
+    assert!(parse(KeySet::Original, "16777216").is_ok());
+    let refusal = parse(KeySet::Compaction, " 16777217").unwrap_err().to_string();
+    assert!(refusal.contains("large-message-limit"), "{refusal}");
+    let config = parse(KeySet::LargeMessageLimit, "2147483647").unwrap();
+    assert_eq!(config.settings(1).max_message_bytes, MAX_BATCH_BYTES);
+    assert!(parse(KeySet::LargeMessageLimit, "2147483648").is_err());
+}

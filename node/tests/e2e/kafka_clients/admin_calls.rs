@@ -24,8 +24,8 @@ const KAFKAS_DEFAULTS: &str = "cleanup.policy=delete compression.gzip.level=-1 \
     retention.ms=604800000 segment.bytes=1073741824 segment.index.bytes=10485760 \
     segment.jitter.ms=0 segment.ms=604800000 unclean.leader.election.enable=false";
 /// Settings that tools often send, in the spelling of Python.
-const USUAL_SETTINGS: &str =
-    "flush.messages=1 compression.type=lz4 unclean.leader.election.enable=False";
+const USUAL_SETTINGS: &str = "flush.messages=1 compression.type=lz4 \
+    unclean.leader.election.enable=False max.message.bytes=20971520";
 /// Broker settings that clients and consoles read.
 const BROKER_KEYS: [&str; 8] = [
     "auto.create.topics.enable",

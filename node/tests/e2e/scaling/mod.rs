@@ -2,6 +2,7 @@
 
 mod commands;
 mod development;
+mod empty_disks;
 mod joining;
 mod under_load;
 

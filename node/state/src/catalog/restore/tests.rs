@@ -72,6 +72,19 @@ fn restore(states: &mut States, nodes: u32) -> (Catalog, RestoreChanges) {
 }
 
 #[test]
+fn a_restored_cluster_keeps_the_shard_of_each_slot() {
+    let shards =
+        |catalog: &Catalog| (0..64).map(|slot| catalog.slot_shard(slot)).collect::<Vec<_>>();
+    for scatters_slots in [false, true] {
+        let mut states = cluster();
+        let catalog = states.get_mut(&ShardId::CATALOG).unwrap().catalog.as_mut().unwrap();
+        catalog.scatters_slots = scatters_slots;
+        let before = shards(catalog);
+        assert_eq!(shards(&restore(&mut states, 2).0), before);
+    }
+}
+
+#[test]
 fn only_an_offset_beyond_the_end_is_lowered_and_reported() {
     let restored = |offset| {
         let mut states = cluster();

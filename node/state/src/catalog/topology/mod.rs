@@ -71,6 +71,7 @@ impl Catalog {
                 reply = self.join(info, journal, features)?;
             }
             TopologyChange::UpdateNode { info, disk } => self.update_node(info, disk),
+            TopologyChange::DeclareLost { node, disk } => self.declare_lost(node, disk)?,
             TopologyChange::FinishJoin(node) => self.make_active(node, NodePhase::Joining)?,
             TopologyChange::Drain(node) => self.drain(node)?,
             TopologyChange::Undrain(node) => self.make_active(node, NodePhase::Draining)?,

@@ -188,3 +188,43 @@ fn no_node_is_in_the_cluster_without_knowing_its_features() {
     let too_old = Change::Join { info, journal: 7, features: Features::NONE };
     assert!(refusal(&after(four_nodes(), [finish(4)]), too_old).contains("does not know"));
 }
+
+fn declare_lost(node: u32, disk: u32) -> Change {
+    Change::DeclareLost { node: NodeId(node), disk }
+}
+
+#[test]
+fn a_declaration_frees_one_empty_disk_from_the_check_and_never_hits_that_disk() {
+    let node = NodeId(2);
+    assert_eq!(four_nodes().shards_at_stake(node), [SHARD]);
+    assert_eq!(four_nodes().shards_at_stake(NodeId(4)), [], "it has no replica");
+    assert!(refusal(&four_nodes(), declare_lost(9, 0)).contains("not of this cluster"));
+
+    let declared = after(four_nodes(), [declare_lost(2, 0)]);
+    assert_eq!(declared.shards_at_stake(node), []);
+    assert!(declared.swap(SHARD, node).is_some());
+    assert_eq!(after(declared.clone(), [declare_lost(2, 0), declare_lost(2, 1)]), declared);
+
+    let admitted = after(declared, [join(2)]);
+    assert_eq!(admitted.shards_at_stake(node), [SHARD]);
+    assert_eq!(after(admitted.clone(), [declare_lost(2, 0), declare_lost(2, 1)]), admitted);
+}
+
+#[test]
+fn a_shard_without_partitions_or_groups_is_not_at_stake() {
+    let mut catalog = four_nodes();
+    let alone = vec![(vec![on(&catalog, 2)], NodeId(2))];
+    catalog.apply(CatalogCommand::CreatePool { replication: 1, shards: alone }).unwrap();
+    assert_eq!(catalog.shards_at_stake(NodeId(2)), [SHARD]);
+    let catalog = after(catalog, [join(2)]);
+    assert!(catalog.has_lost_majority(ShardId(2)) && !catalog.has_lost_majority(SHARD));
+    assert!(after(catalog, [join(3)]).has_lost_majority(SHARD));
+}
+
+#[test]
+fn a_loss_names_the_partitions_the_groups_and_the_replicas_that_are_left() {
+    let loss = four_nodes().loss_of(SHARD, &[NodeId(2), NodeId(4)]);
+    assert_eq!(loss.survivors, [NodeId(1), NodeId(3)]);
+    assert_eq!(loss.partitions, [("a".to_owned(), vec![0])].into());
+    assert!(loss.has_groups && !four_nodes().loss_of(ShardId(2), &[]).has_groups);
+}

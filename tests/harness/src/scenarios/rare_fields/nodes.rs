@@ -25,6 +25,7 @@ pub(super) async fn plan(caller: &mut FieldCaller) -> Checked {
         v1!(ChangeClusterRequest { undrain: 1, add: 1 }),
         v1!(ChangeClusterRequest { resize: -1 }),
         v1!(ChangeClusterRequest { cancel: i64::from(UNKNOWN) }),
+        v1!(ChangeClusterRequest { declare_lost: UNKNOWN }),
         v1!(ChangeClusterRequest { remove: removal }),
         v1!(ChangeClusterRequest { replication: replication }),
     ] {

@@ -1,0 +1,59 @@
+//! Lists what the loss of a node's disk costs, and declares that disk lost if an operator accepts
+//! the cost (S10). Never recovers a shard: `waymark recover` does.
+
+use waymark_node_state::catalog::{NO_JOURNAL, NodePhase};
+use waymark_node_state::command::TopologyChange;
+use waymark_node_state::{Catalog, CatalogCommand, Feature};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::NodeId;
+
+use super::planner::BalancePlan;
+use crate::Broker;
+use crate::admin::{ClusterLayout, ConfigOperation};
+use crate::refusal::failure;
+
+/// Returns the layout with the shards that lose their majority. The caller has made the local
+/// catalog the newest. This works during an upgrade too, which a waiting node would hold up.
+pub(super) async fn declare_lost(
+    broker: &Broker,
+    node: NodeId,
+    operation: ConfigOperation,
+) -> Result<ClusterLayout, Failure> {
+    let core = &broker.core;
+    let (catalog, seen) = core.survey().await?;
+    let is_empty = core.without_disk(&core.recent_reports()).contains(&node);
+    let has_its_disk = seen.live.contains_key(&node) && !is_empty;
+    check_node(&catalog, node, has_its_disk)
+        .map_err(|why| failure(FailureCode::InvalidArgument, why))?;
+    let in_use = catalog.shards_in_use_on(node);
+    let stuck = core.consensus.without_majority(in_use, operation.deadline).await;
+    let loss = |shard| {
+        let others = seen.locations.get(&shard).into_iter().flat_map(|location| &location.lost);
+        catalog.loss_of(shard, &others.copied().chain([node]).collect::<Vec<_>>())
+    };
+    let losses = stuck.into_iter().map(loss).collect();
+    if !operation.validate_only {
+        let command = match core.is_active(Feature::DeclaredDiskLoss) {
+            true => {
+                let disk = catalog.disk_of(node);
+                CatalogCommand::Topology(TopologyChange::DeclareLost { node, disk })
+            }
+            false => CatalogCommand::AdmitDisk { node, journal: NO_JOURNAL },
+        };
+        let command = broker.audited(command);
+        core.change_catalog(command, FailureCode::InvalidArgument, operation.deadline).await?;
+    }
+    Ok(ClusterLayout { losses, ..core.layout_of(&catalog, &seen, &BalancePlan::default()) })
+}
+
+fn check_node(catalog: &Catalog, node: NodeId, has_its_disk: bool) -> Result<(), String> {
+    if catalog.node_phase(node).is_none_or(|phase| phase == NodePhase::Removed) {
+        return Err(format!("the cluster has no node {node}: see `waymark cluster describe`"));
+    }
+    if has_its_disk {
+        return Err(format!(
+            "node {node} runs, and does not wait for the admission of an empty disk: `waymark cluster health` names the nodes that do"
+        ));
+    }
+    Ok(())
+}
