@@ -210,6 +210,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("page-ignored", "G10", Profile::Transactions, Breaks("G10"), 1),
     mutant("aborts-not-checkpointed", "G10", Profile::Transactions, Breaks("G10"), 1),
     mutant("late-end-accepted", "G10", Profile::Transactions, Breaks("G10"), 1),
+    mutant("transaction-starts-anywhere", "G10", Profile::KafkaFirstBatches, Breaks("G10b"), 1),
     mutant("empty-abort-uncounted", "G10", Profile::Transactions, Breaks("G10b"), 1),
     mutant("timeout-keeps-epoch", "G10", Profile::Transactions, Breaks("G10b"), 2),
     mutant("marker-skips-offsets", "G10", Profile::Transactions, Breaks("G10b"), 1),

@@ -67,6 +67,7 @@ profiles! {
     KafkaCutOff = super::kafka::cut_off::SCENARIO,
     KafkaTopicAnew = super::kafka::returning_producers::TOPIC_ANEW,
     KafkaIdleProducer = super::kafka::returning_producers::IDLE_PRODUCER,
+    KafkaFirstBatches = super::kafka::first_batches::SCENARIO,
     References = super::journal_references::SCENARIO,
     FileDamage = super::file_damage::SCENARIO,
     Compaction = super::compaction::SCENARIO,

@@ -3,6 +3,7 @@
 //! librdkafka does.
 
 pub(super) mod cut_off;
+pub(super) mod first_batches;
 pub(super) mod mixed_clients;
 pub(super) mod paused_followers;
 pub(super) mod returning_producers;

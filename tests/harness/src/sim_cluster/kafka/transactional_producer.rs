@@ -2,6 +2,7 @@
 //! as by a slow proxy, and arrive transactions after their retry.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -28,6 +29,10 @@ use super::nodes::KafkaNodes;
 
 /// The codes after which a client sends the same request again.
 const RETRIABLE: [i16; 11] = [3, 5, 6, 7, 14, 15, 16, 19, 20, 56, 74];
+/// Clients take it as a receipt without an offset.
+const DUPLICATE_SEQUENCE: i16 = 46;
+const NOT_LEADER: i16 = 6;
+const PIPELINE_PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(30);
 const LATE_ANSWER: Duration = Duration::from_secs(2);
 /// One in this many requests is held back, and each request lets one in this many of those arrive.
@@ -69,6 +74,8 @@ pub(crate) struct TransactionalProducer {
     held: Vec<(KafkaConnection, Bytes)>,
     /// Makes the first attempt of the next call a late one.
     pub(crate) holds_next: bool,
+    /// Whether no other request is held back.
+    is_punctual: bool,
     random: SmallRng,
 }
 
@@ -85,7 +92,28 @@ impl TransactionalProducer {
             coordinators,
             held,
             holds_next,
+            is_punctual: false,
             random,
+        }
+    }
+
+    /// Lets no request arrive late by chance.
+    pub(crate) fn punctual(self) -> Self {
+        Self { is_punctual: true, ..self }
+    }
+
+    /// Returns a partition whose leader is not the coordinator, and those two nodes.
+    pub(crate) async fn partition_led_elsewhere(&mut self, partitions: u32) -> (u32, (u32, u32)) {
+        let mut partition = 0;
+        loop {
+            let leader = self.node_of(Recipient::Leader(partition)).await;
+            let link = leader.zip(self.node_of(Recipient::Coordinator).await);
+            if let Some(link) = link.filter(|(leader, coordinator)| leader != coordinator) {
+                return (partition, link);
+            }
+            partition = (partition + 1) % partitions;
+            self.nodes.note_error(ApiKey::Produce, NOT_LEADER);
+            sleep(PAUSE).await;
         }
     }
 
@@ -135,8 +163,8 @@ impl TransactionalProducer {
         if !self.held.is_empty() && self.random.random_ratio(1, ARRIVES_IN) {
             self.deliver(0);
         }
-        let mut is_late =
-            std::mem::take(&mut self.holds_next) || self.random.random_ratio(1, HELD_IN);
+        let mut is_late = std::mem::take(&mut self.holds_next)
+            || (!self.is_punctual && self.random.random_ratio(1, HELD_IN));
         loop {
             if let Some(node) = self.node_of(target).await {
                 // A late first InitProducerId would only fence its own process.
@@ -220,6 +248,47 @@ impl TransactionalProducer {
             it.responses[0].partition_responses[0].error_code
         });
         stored.await.map(drop)
+    }
+
+    /// Has a batch in flight for each record, and draws librdkafka's conclusions: a receipt proves
+    /// all earlier batches, whatever they were told, and a gap fails the transaction.
+    pub(crate) async fn pipeline(&mut self, partition: u32, records: &[PlainRecord]) -> Coded {
+        let mut open: Vec<_> = records.chunks(1).map(|one| self.batch(partition, one)).collect();
+        while !open.is_empty() {
+            if let Some(node) = self.node_of(Recipient::Leader(partition)).await {
+                let codes = timeout(PIPELINE_PATIENCE, self.exchange(node, &open)).await;
+                let codes = codes.ok().and_then(Result::ok).unwrap_or_else(|| {
+                    self.nodes.note_broken(node);
+                    Vec::new()
+                });
+                let newest = codes.iter().rposition(|code| matches!(*code, 0 | DUPLICATE_SEQUENCE));
+                let proven = newest.map_or(0, |newest| newest + 1);
+                if let Some(code) = codes[proven..].iter().find(|code| !RETRIABLE.contains(code)) {
+                    return Err(*code);
+                }
+                open.drain(..proven);
+            }
+            sleep(PAUSE).await;
+        }
+        Ok(())
+    }
+
+    /// Sends all requests at once, and returns their error codes.
+    async fn exchange(&mut self, node: u32, requests: &[ProduceRequest]) -> io::Result<Vec<i16>> {
+        let version = self.version(9, 12);
+        let mut connection = self.nodes.take(node).await?;
+        for request in requests {
+            connection.send(request, version).await?;
+        }
+        let mut codes = Vec::new();
+        for _ in requests {
+            let answer = connection.answer::<ProduceRequest>(version).await?;
+            let code = answer.responses[0].partition_responses[0].error_code;
+            self.nodes.note_error(ApiKey::Produce, code);
+            codes.push(code);
+        }
+        self.nodes.put_back(node, connection);
+        Ok(codes)
     }
 
     /// Sends a batch, and does not wait for it.
