@@ -54,6 +54,13 @@ impl Wires {
         self.set(node, true);
     }
 
+    /// Silently drops all traffic between two nodes.
+    pub(crate) fn cut_between(&self, one: u32, other: u32) {
+        for pair in [(one, other), (other, one)] {
+            self.0[&pair].is_cut.send_replace(true);
+        }
+    }
+
     /// Restores the node's links for new connections.
     pub(crate) fn join(&self, node: u32) {
         self.set(node, false);

@@ -1,16 +1,21 @@
-//! Tests librdkafka against a node that is cut off from the other two, but not from its clients.
+//! Tests librdkafka against a node that is cut off from other nodes, but not from its clients.
 
+use kafka_protocol::messages::FindCoordinatorRequest;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+use kafka_protocol::protocol::StrBytes;
 use serde_json::Value;
-use tokio::time::Instant;
+use tokio::time::{Duration, Instant, sleep};
 use waymark_client::{Client, ClientConfig, NewTopic};
 
 use super::libraries::{ClientProgram, LIBRDKAFKA};
-use super::requests::{coordinator, leader, metadata};
+use super::requests::{call, coordinator, leader, metadata};
 use super::steps::{Steps, json};
 use crate::cluster::{Cluster, PATIENCE, TOPIC, described, eventually};
 
 const PARTITIONS: i32 = 3;
+const TRANSACTIONAL_ID: &str = "pipelining";
+/// Longer than one batch waits for the coordinator, and shorter than two do.
+const CUT: Duration = Duration::from_secs(7);
 
 /// Returns a client that begins with the nodes other than this one.
 async fn majority(cluster: &Cluster, without: u32) -> Client {
@@ -121,5 +126,50 @@ async fn ask_until(address: &str, is_wanted: impl Fn(&MetadataResponseTopic) -> 
             }
         }
         assert!(Instant::now() < deadline, "the node never learns the topic: {topic:?}");
+    }
+}
+
+/// Returns a partition above 0 with its leader, and the coordinator, which is another node.
+async fn led_elsewhere(cluster: &Cluster, topic: &str) -> (i32, u32, u32) {
+    let address = cluster.kafka_address(1);
+    let find = FindCoordinatorRequest::default()
+        .with_key_type(1)
+        .with_key(StrBytes::from_static_str(TRANSACTIONAL_ID));
+    eventually("a partition is led far from the coordinator", async || {
+        let coordinator = call(&address, 3, &find).await.unwrap().node_id.0;
+        let mut partitions = metadata(&address, topic).await.unwrap().topics.remove(0).partitions;
+        partitions.retain(|partition| partition.partition_index > 0 && partition.leader_id.0 > 0);
+        let far = partitions.iter().find(|partition| partition.leader_id.0 != coordinator);
+        let far = far.filter(|_| coordinator > 0).ok_or(coordinator)?;
+        Ok::<_, i32>((
+            far.partition_index,
+            far.leader_id.0.unsigned_abs(),
+            coordinator.unsigned_abs(),
+        ))
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "installs Kafka's clients; runs in .ci/run"]
+async fn a_commit_has_all_records_though_its_first_batch_found_no_coordinator() {
+    let Some(program) = ClientProgram::install(LIBRDKAFKA) else { return };
+    let (cluster, _) = Cluster::start_wired_for_kafka("").await.with_topic(9).await;
+    let mut librdkafka = Steps::start(&program, &cluster.kafka_addresses());
+    librdkafka.run(&format!("transactional {TRANSACTIONAL_ID} batch.num.messages=1")).await;
+    assert_eq!(librdkafka.ask("transact orders 0 1").await, "committed");
+    cluster.run("topic create younger --partitions 9");
+    assert_eq!(librdkafka.ask("transact younger 0 1").await, "committed");
+
+    for topic in [TOPIC, "younger"] {
+        let (partition, leader, coordinator) = led_elsewhere(&cluster, topic).await;
+        cluster.wires().cut_between(leader, coordinator);
+        let step = format!("transact {topic} {partition} 4");
+        librdkafka.begin(&step).await;
+        sleep(CUT).await;
+        cluster.wires().join(leader);
+        let outcome = librdkafka.answer(&step).await;
+        let read = cluster.run(&format!("consume {topic} -p {partition} -e"));
+        assert_eq!((outcome.as_str(), read.as_str()), ("committed", "0\n1\n2\n3\n"), "in {topic}");
     }
 }

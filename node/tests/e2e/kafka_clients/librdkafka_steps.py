@@ -54,6 +54,21 @@ class Steps:
         [(error, message)] = reports
         return error.name() if error else message.offset()
 
+    def transactional(self, name: str, *settings: str) -> None:
+        """Replaces the producer by one with this transactional id."""
+        self.producer(f"transactional.id={name}", *settings)
+        assert self._producer is not None
+        self._producer.init_transactions(TIMEOUT)
+
+    def transact(self, topic: str, partition: str, count: str) -> str:
+        """Commits so many numbers, counted from 0."""
+        assert self._producer is not None
+        self._producer.begin_transaction()
+        for number in range(int(count)):
+            self._producer.produce(topic, str(number), partition=int(partition))
+        self._producer.commit_transaction(TIMEOUT)
+        return "committed"
+
     def consumer(self, group: str, *settings: str) -> None:
         def committed(error: KafkaError | None, _: list[TopicPartition]) -> None:
             self._commits.append(error.name() if error else "stored")

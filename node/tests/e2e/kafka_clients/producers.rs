@@ -1,10 +1,12 @@
 //! Tests producers that outlive what a cluster knows of them, or start while it has no quorum.
 
 use futures::future::join_all;
-use kafka_protocol::messages::DescribeProducersRequest;
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{DescribeProducersRequest, ProduceRequest};
 use tokio::time::{Duration, sleep};
 use waymark_client::Client;
+use waymark_proto::batch::{Compression, PlainRecord, ProducerStamp, encode};
 
 use super::installed;
 use super::libraries::{
@@ -19,6 +21,9 @@ const IDEMPOTENT: [Library; 7] =
     [AIOKAFKA, KAFKA_JS, SARAMA, OLDER_SARAMA, KAFKA_PYTHON, LIBRDKAFKA, JAVA];
 /// The least `broker.producer_idle`.
 const IDLE: Duration = Duration::from_secs(60);
+const CROWDED: &str = "crowded";
+/// The expired producers that a shard keeps.
+const KEPT_EXPIRED: i64 = 10_000;
 const SHORT_IDLE: &str = "[broker]\nproducer_idle = \"60 s\"\nretention_interval = \"1 s\"\n";
 
 fn start_all(programs: &[ClientProgram], cluster: &Cluster) -> Vec<Steps> {
@@ -53,30 +58,72 @@ fn assert_stored(cluster: &Cluster, producers: &[Steps], topic: &str, numbers: &
 }
 
 /// Returns the number of producers that the partition's leader calls active.
-async fn active_producers(cluster: &Cluster, client: &Client) -> Option<usize> {
-    let topic =
-        TopicRequest::default().with_name(topic_name(TOPIC)).with_partition_indexes(vec![0]);
+async fn active_producers(cluster: &Cluster, client: &Client, name: &str) -> Option<usize> {
+    let topic = TopicRequest::default().with_name(topic_name(name)).with_partition_indexes(vec![0]);
     let request = DescribeProducersRequest::default().with_topics(vec![topic]);
-    let answer = call(&cluster.kafka_address(leader(client, TOPIC).await), 0, &request).await?;
+    let answer = call(&cluster.kafka_address(leader(client, name).await), 0, &request).await?;
     let partition = &answer.topics[0].partitions[0];
     (partition.error_code == 0).then_some(partition.active_producers.len())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "installs Kafka's clients; runs in .ci/run"]
-async fn idempotent_producers_go_on_after_they_have_expired() {
+async fn producers_go_on_after_they_have_expired_and_at_a_new_leader_after_their_eviction() {
     let programs = installed(&IDEMPOTENT);
+    let Some(librdkafka) = ClientProgram::install(LIBRDKAFKA) else { return };
     let (cluster, client) = Cluster::start_for_kafka(SHORT_IDLE).await.with_topic(1).await;
     let mut producers = start_all(&programs, &cluster);
+    let mut transactional = Steps::start(&librdkafka, &cluster.kafka_addresses());
+    cluster.run("topic create crowded --partitions 1");
+    transactional.run("transactional evicted batch.num.messages=1").await;
+    assert_eq!(transactional.ask("transact crowded 0 4").await, "committed");
+    all_send(&mut producers, CROWDED, &[0, 1]).await;
+    crowd_out(&cluster, &client).await;
     all_send(&mut producers, TOPIC, &[0, 1]).await;
     sleep(IDLE).await;
     eventually("all producers have expired", async || {
-        let active = active_producers(&cluster, &client).await;
-        if active == Some(0) { Ok(()) } else { Err(active) }
+        let active = active_producers(&cluster, &client, TOPIC).await;
+        let active = (active, active_producers(&cluster, &client, CROWDED).await);
+        if active == (Some(0), Some(0)) { Ok(()) } else { Err(active) }
     })
     .await;
     all_send(&mut producers, TOPIC, &[2, 3]).await;
     assert_stored(&cluster, &producers, TOPIC, &[0, 1, 2, 3]);
+
+    let next = leader(&client, CROWDED).await % 3 + 1;
+    cluster.run(&format!("cluster transfer crowded/0 --to {next}"));
+    all_send(&mut producers, CROWDED, &[2, 3]).await;
+    assert_stored(&cluster, &producers, CROWDED, &[0, 1, 2, 3]);
+    assert_eq!(transactional.ask("transact crowded 0 4").await, "committed");
+    let stored = cluster.run("consume crowded -e");
+    assert_eq!(stored.lines().filter(|line| line.len() == 1).collect::<String>(), "01230123");
+}
+
+/// Lets as many producers write as a shard keeps once they have expired.
+async fn crowd_out(cluster: &Cluster, client: &Client) {
+    let batch = |number| {
+        let stamp = ProducerStamp { id: (1 << 40) + number, epoch: 0, base_sequence: 0 };
+        let record =
+            PlainRecord { value: Some("crowd".into()), timestamp_ms: -1, ..PlainRecord::default() };
+        let records = encode(&[record], Compression::None, Some(stamp)).unwrap();
+        PartitionProduceData::default().with_records(Some(records))
+    };
+    for first in (0..KEPT_EXPIRED).step_by(1_000) {
+        let batches = (first..first + 1_000).map(batch).collect();
+        let topic =
+            TopicProduceData::default().with_name(topic_name(CROWDED)).with_partition_data(batches);
+        let request = ProduceRequest::default()
+            .with_acks(-1)
+            .with_timeout_ms(30_000)
+            .with_topic_data(vec![topic]);
+        eventually("the crowd has written", async || {
+            let answer =
+                call(&cluster.kafka_address(leader(client, CROWDED).await), 9, &request).await;
+            let mut told = answer.unwrap().responses.remove(0).partition_responses.into_iter();
+            told.find(|told| told.error_code != 0).map_or(Ok(()), |told| Err(told.error_code))
+        })
+        .await;
+    }
 }
 
 async fn recreate(cluster: &Cluster, client: &Client) {
