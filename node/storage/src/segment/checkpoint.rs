@@ -211,7 +211,8 @@ impl ReplicaStore {
         let turn = self.turn_to_prepare().await;
         self.write_waiting(WritePass::ALL).await?;
         let lost = usize::from(mutants::planted!("table-row-lost") && cut.rows.len() > 1);
-        let rows = self.changed_rows(cut.rows.split_off(lost)).await?;
+        cut.rows.drain(..lost);
+        let rows = self.changed_rows(std::mem::take(&mut cut.rows)).await?;
         let extents: Extents =
             rows.iter().filter_map(|(key, value)| extent_of(key, value)).collect();
         let files = self.files_of(&extents, cut.applied.index);
@@ -224,7 +225,7 @@ impl ReplicaStore {
         if mutants::planted!("unlink-before-checkpoint") {
             self.retire(&extents, cut.applied.index).await;
         }
-        let encoded = manifest::encode(self.key, &cut, &rows, &files);
+        let encoded = manifest::encode(self.key, &cut, rows, &files);
         let checkpoint = self.publish(encoded).await?;
         if !mutants::planted!("never-unlink") {
             self.retire(&extents, cut.applied.index).await;
@@ -244,7 +245,7 @@ impl ReplicaStore {
         let _turn = self.publishing.lock().await;
         self.publish_in_turn(&encoded).await?;
         let damaged = |error: manifest::Unreadable| error.at(self.checkpoint_path());
-        let checkpoint = manifest::decode(encoded).map_err(damaged)?.checkpoint;
+        let (checkpoint, ..) = manifest::decode_in_place(encoded).map_err(damaged)?;
         self.known().checkpoint = Some(checkpoint.clone());
         Ok(checkpoint)
     }

@@ -74,7 +74,7 @@ fn replica(stored: StoredReplica) -> ReplicaId {
 }
 
 /// Encodes a cut. The store knows the replica's incarnation but not its node, which is left 0.
-pub(super) fn encode(key: ReplicaKey, cut: &Cut, rows: &ManifestRows, files: &Files) -> Bytes {
+pub(super) fn encode(key: ReplicaKey, cut: &Cut, rows: ManifestRows, files: &Files) -> Bytes {
     let segment = |file: &FileExtent| StoredSegment {
         base_offset: file.base,
         bytes: i64::try_from(file.bytes).unwrap_or(i64::MAX),
@@ -85,10 +85,7 @@ pub(super) fn encode(key: ReplicaKey, cut: &Cut, rows: &ManifestRows, files: &Fi
         unfinished: file.unfinished,
     };
     let has_generations = files.values().flatten().any(|file| file.generation > 0);
-    let row = |(key, value): &(Vec<u8>, Vec<u8>)| StoredRow {
-        key: key.clone().into(),
-        value: value.clone().into(),
-    };
+    let row = |(key, value): (Vec<u8>, Vec<u8>)| StoredRow { key: key.into(), value: value.into() };
     let message = StoredCheckpoint {
         format_version: if has_generations { FORMAT_WITH_GENERATIONS } else { FORMAT },
         shard: key.shard.0,
@@ -99,7 +96,7 @@ pub(super) fn encode(key: ReplicaKey, cut: &Cut, rows: &ManifestRows, files: &Fi
             index: cut.applied.index,
         }),
         membership: cut.membership.clone(),
-        rows: rows.iter().map(row).collect(),
+        rows: rows.into_iter().map(row).collect(),
         files: files
             .iter()
             .map(|(at, segments)| StoredPartitionFiles {
@@ -114,8 +111,17 @@ pub(super) fn encode(key: ReplicaKey, cut: &Cut, rows: &ManifestRows, files: &Fi
 
 /// Decodes a checkpoint.
 pub(super) fn decode(encoded: Bytes) -> Result<Manifest, Unreadable> {
+    let (checkpoint, rows, files) = decode_in_place(encoded)?;
+    let rows = rows.into_iter().map(|row| (row.key.into(), row.value.into())).collect();
+    Ok(Manifest { checkpoint, rows, files })
+}
+
+/// Decodes a checkpoint without a copy of its rows, of which a shard may have very many.
+pub(super) fn decode_in_place(
+    encoded: Bytes,
+) -> Result<(Checkpoint, Vec<StoredRow>, Files), Unreadable> {
     let message =
-        StoredCheckpoint::decode(&encoded[..]).map_err(|_| Unreadable("not a checkpoint"))?;
+        StoredCheckpoint::decode(encoded.clone()).map_err(|_| Unreadable("not a checkpoint"))?;
     if !(FORMAT..=FORMAT_WITH_GENERATIONS).contains(&message.format_version) {
         return Err(Unreadable("a checkpoint of another version"));
     }
@@ -141,8 +147,7 @@ pub(super) fn decode(encoded: Bytes) -> Result<Manifest, Unreadable> {
         applied: LogId { term: applied.term, leader: replica(leader), index: applied.index },
         membership: message.membership,
     };
-    let rows = message.rows.into_iter().map(|row| (row.key.into(), row.value.into())).collect();
-    Ok(Manifest { checkpoint, rows, files })
+    Ok((checkpoint, message.rows, files))
 }
 
 fn extent(segment: &StoredSegment) -> Option<FileExtent> {
@@ -155,8 +160,9 @@ fn extent(segment: &StoredSegment) -> Option<FileExtent> {
 
 /// Decodes the checkpoint in a peer's manifest.
 pub(crate) fn read(encoded: Bytes) -> Result<Checkpoint, StoreError> {
-    let decoded = decode(encoded).map_err(|error| error.at("a peer's manifest".to_owned()));
-    Ok(decoded?.checkpoint)
+    let unreadable = |error: Unreadable| error.at("a peer's manifest".to_owned());
+    let (checkpoint, ..) = decode_in_place(encoded).map_err(unreadable)?;
+    Ok(checkpoint)
 }
 
 /// The content of the checkpoint's file.

@@ -134,14 +134,16 @@ impl TableEngine for SledTables {
     }
 
     fn write(&self, key: ReplicaKey, rows: &[Row]) -> Result<(), TableError> {
-        let mut batch = sled::Batch::default();
-        for row in rows {
-            match &row.value {
-                Some(value) => batch.insert(whole(key, &row.key), value.as_slice()),
-                None => batch.remove(whole(key, &row.key)),
+        // A batch would pin all its pages in memory, far beyond the size of the cache.
+        self.with(|db| {
+            for row in rows {
+                match &row.value {
+                    Some(value) => db.insert(whole(key, &row.key), value.as_slice())?,
+                    None => db.remove(whole(key, &row.key))?,
+                };
             }
-        }
-        self.with(|db| db.apply_batch(batch))
+            Ok(())
+        })
     }
 
     fn scan(&self, key: ReplicaKey, wanted: &[u8]) -> Result<Rows, TableError> {

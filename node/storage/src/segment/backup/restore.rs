@@ -80,7 +80,7 @@ impl ShardManifest {
         let mut rows: ManifestRows = rows.collect();
         rows.sort_unstable();
         let cut = Cut { applied: self.applied(), membership, rows: Vec::new() };
-        let encoded = manifest::encode(replica.key, &cut, &rows, &files);
+        let encoded = manifest::encode(replica.key, &cut, rows, &files);
         for range in replica.missing(&encoded).await? {
             let path = self.path(range.segment());
             let file = backup.open(&path, OpenMode::Read).await.map_err(io_error(&path))?;
