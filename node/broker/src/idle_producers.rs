@@ -28,12 +28,19 @@ pub(super) async fn forget(
         return;
     }
     let idle_ms = i64::try_from(idle.as_millis()).unwrap_or(i64::MAX);
-    let last_append_before_ms = now_ms.saturating_sub(idle_ms);
+    if expire(core, shard, now_ms.saturating_sub(idle_ms)).await {
+        seen.insert(shard.id(), Instant::now());
+    }
+}
+
+/// Expires the shard's producers that have been idle since a time, and returns whether it could.
+pub(super) async fn expire(core: &BrokerCore, shard: &Shard, last_append_before_ms: i64) -> bool {
     let deadline = Instant::now() + PROPOSAL_TIME;
     let keeps_sequences = core.is_active(Feature::KafkaCompatibility);
     let expire = Command::ExpireProducers { last_append_before_ms, keeps_sequences };
-    match shard.propose(expire, deadline).await {
-        Ok(_) => drop(seen.insert(shard.id(), Instant::now())),
-        Err(error) => tracing::debug!(shard = %shard.id(), %error, "cannot expire idle producers"),
+    let outcome = shard.propose(expire, deadline).await;
+    if let Err(error) = &outcome {
+        tracing::debug!(shard = %shard.id(), %error, "cannot expire idle producers");
     }
+    outcome.is_ok()
 }

@@ -26,6 +26,7 @@
 //! | `compaction` | removal of records whose keys have newer ones, and erasure |
 //! | `backup` | serving checkpoints to a backup |
 //! | `producer_ids`, `idle_producers` | new producers, and the expiry of idle ones |
+//! | `producer_limit` | the bound on the producers of a shard |
 //! | `sequence_starts` | when a producer may begin above sequence 0 |
 //! | `retention_holds` | the retention floors of groups |
 //! | `read_barrier`, `read_token` | shared read barriers and read freshness |
@@ -57,6 +58,7 @@ mod offsets;
 mod old_timestamps;
 pub mod other_nodes;
 mod producer_ids;
+mod producer_limit;
 mod read_barrier;
 mod read_token;
 mod records;
@@ -232,6 +234,7 @@ impl Broker {
             cluster::peer_reports::ask_peers(&self.core),
             cluster::peer_reports::publish_metadata_version(&self.core),
             retention::run(&self.core),
+            Box::pin(producer_limit::run(&self.core)),
             compaction::run(self),
             Box::pin(balance::controller::run(self)),
             groups::run(&self.core),

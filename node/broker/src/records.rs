@@ -106,6 +106,9 @@ impl Broker {
             return Err(unproposed(&ProposeError::NoQuorum(shard.id())));
         }
         core.check_room(&shard)?;
+        if let Some(sequence) = header.sequence {
+            core.check_producer_room(&shard, batch.at, sequence.producer_id)?;
+        }
         if i32::try_from(batch.batch.len()).map_or(true, |len| len > largest) {
             return Err(too_large(largest));
         }

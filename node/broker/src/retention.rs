@@ -39,6 +39,7 @@ pub(super) async fn run(core: &Arc<BrokerCore>) {
             }
         }
         reported.old_timestamps.publish(core);
+        reported.beyond_hold.retain(|at| core.knows(*at));
     }
 }
 

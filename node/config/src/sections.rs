@@ -160,7 +160,7 @@ section! {
         /// a warning.
         open_files: u32 = 0, derived_or_between(16, 1_000_000);
         /// Distance between two entries of a segment's index. A read scans at most this many bytes
-        /// to find its offset.
+        /// to find its offset. Before a partition's two newest segments, it is at least 256 KiB.
         index_interval_bytes: Size = Size::kib(4), between(Size::kib(1), Size::mib(1));
         /// Free disk space below which this node counts as full, until a sixteenth more is free. A
         /// leader accepts records only while a majority of the replicas is not full. The reserve is
@@ -288,6 +288,10 @@ section! {
         /// Idle time after which a producer expires in a partition. A gRPC producer must then begin
         /// a new sequence; a Kafka producer goes on.
         producer_idle: Duration = secs(24 * 3600), between(secs(60), secs(90 * 24 * 3600));
+        /// Maximum number of pairs of idempotent producer and partition in one shard. Near it,
+        /// pairs that have been idle for 15 minutes expire early; at it, new ones wait. A pair
+        /// takes up to 1 KiB of memory in each replica.
+        max_producers: u32 = 100_000, between(1, 100_000_000);
         /// Retention time of an empty group's committed offsets, counted from its last member or
         /// commit. The removal is announced a day ahead. 0 s keeps offsets as long as their topics,
         /// so that a returning consumer never starts at the wrong offset.

@@ -119,6 +119,7 @@ pub const NOT_DRAWN: &[(&str, &str)] = &[
     ("advertise.peer", "addresses name the hosts of the simulated network"),
     ("broker.auto_create_topics", "clients of a simulation speak Waymark's own protocol"),
     ("broker.client_assigned_groups", "the members of a run choose by their assignor"),
+    ("broker.max_producers", "the tests of the broker reach this limit"),
     ("cluster.id", "the scenario `grow` shows that a seed finds its cluster without it"),
     ("cluster.partitions", "every topic of a run says how many partitions it wants"),
     ("cluster.replace_after", "the scenario `shrink` sets it"),

@@ -12,6 +12,7 @@ mod full;
 mod grouping;
 mod holding;
 mod leading;
+mod many_producers;
 mod positions;
 mod reading;
 mod refusing;

@@ -178,6 +178,9 @@ impl BrokerCore {
             });
             let (rules, voters) = known?.ok_or_else(not_open)?;
             self.consensus.check_room_on(voters).map_err(|full| storage_full(&full))?;
+            if let Some(replica) = self.consensus.shard(shard) {
+                self.check_producer_room(&replica, at, request.producer.identity.id)?;
+            }
             if i32::try_from(batch.len()).map_or(true, |len| len > rules.largest) {
                 return Err(too_large(rules.largest));
             }
