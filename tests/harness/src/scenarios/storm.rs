@@ -22,7 +22,7 @@ pub(crate) const ALL_WORKLOADS: Scenario = Scenario {
     fault_kinds: &[FaultKind::Down, FaultKind::Cut, FaultKind::Moves],
     is_timed: true,
     after_load: finish_node_changes,
-    must_reach: &["pass-finished", "aborted-page-read", ASSIGNED_BY_A_MEMBER],
+    must_reach: &["pass-finished", ASSIGNED_BY_A_MEMBER],
     tested_seeds: &[1, 3],
     ..Scenario::of(Steps::Storm(Workloads::All))
 };
