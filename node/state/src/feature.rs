@@ -38,11 +38,15 @@ pub enum Feature {
     ScatteredSlots,
     /// A topic stores a `max.message.bytes` above the limit of a batch.
     LargeMessageLimit,
+    /// A coordinator at its limit forgets transactional ids by name.
+    SelectiveIdExpiry,
+    /// A recovered shard skips the epochs and versions that its lost entries may have handed out.
+    RecoveryRaisesCounters,
 }
 
 impl Feature {
     /// Every feature that this program knows, in the order of their bits.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 14] = [
         Self::ResetKeepsHandOff,
         Self::JournalReferences,
         Self::KafkaCompatibility,
@@ -55,6 +59,8 @@ impl Feature {
         Self::DeclaredDiskLoss,
         Self::ScatteredSlots,
         Self::LargeMessageLimit,
+        Self::SelectiveIdExpiry,
+        Self::RecoveryRaisesCounters,
     ];
 
     /// Returns the name that is stored on disks and in catalogs.
@@ -73,6 +79,8 @@ impl Feature {
             Self::DeclaredDiskLoss => "declared-disk-loss",
             Self::ScatteredSlots => "scattered-slots",
             Self::LargeMessageLimit => "large-message-limit",
+            Self::SelectiveIdExpiry => "selective-id-expiry",
+            Self::RecoveryRaisesCounters => "recovery-raises-counters",
         }
     }
 
@@ -104,6 +112,8 @@ impl Feature {
             Self::LargeMessageLimit => {
                 "max.message.bytes may be above the limit of a batch, as in Kafka"
             }
+            Self::SelectiveIdExpiry => "transactional ids that programs reuse are forgotten last",
+            Self::RecoveryRaisesCounters => "producers and consumers go on after `waymark recover`",
         }
     }
 
@@ -243,6 +253,8 @@ impl Command {
             {
                 return Some(Feature::Compaction);
             }
+            Self::ForgetTransactionalIds { .. } => return Some(Feature::SelectiveIdExpiry),
+            Self::SkipLostValues { .. } => return Some(Feature::RecoveryRaisesCounters),
             Self::Transaction(_) => return Some(Feature::Transactions),
             Self::Produce(it) if it.has_transactions() => return Some(Feature::Transactions),
             Self::Produce(produce) => produce.resumes(),

@@ -1,13 +1,15 @@
 //! The complete state of one shard, which changes only by applying entries. Dispatches each command
 //! to the module that owns the affected state. Never fails: any entry content gets a verdict (S17).
 
+mod recovery;
+
 use bytes::Bytes;
 use waymark_node_base::mutants;
 use waymark_proto::ids::{PartitionId, ReplicaId, ShardId, TopicPartition};
 
 use super::catalog::Catalog;
 use super::codec::DecodeError;
-use super::command::{CatalogCommand, Command, Produce, ProduceItem};
+use super::command::{CatalogCommand, Command, LogStartRise, Produce, ProduceItem};
 use super::compaction::{CompactionEntry, StepAt};
 use super::deleted::Deleted;
 use super::feature::{Features, UnknownFeature};
@@ -178,10 +180,7 @@ impl ShardState {
                 self.partitions.close(topic, effects);
                 Reply::Done
             }
-            Command::AdvanceLogStart { items } => {
-                let advance = |rise| self.partitions.advance_log_start(rise, effects);
-                Reply::LogStarts(items.into_iter().map(advance).collect())
-            }
+            Command::AdvanceLogStart { items } => self.advance_log_starts(items, effects),
             Command::SetHolds { items, lower } => {
                 let set = |hold| self.partitions.set_floor(hold, lower);
                 Reply::LogStarts(items.iter().map(set).collect())
@@ -202,6 +201,11 @@ impl ShardState {
             }
             Command::Group(entry) => self.change_group(at, entry, effects),
             Command::Transaction(entry) => self.change_transactions(at, entry, effects),
+            Command::ForgetTransactionalIds { ids, last_used_before_ms } => {
+                self.coordinator.forget(ids, last_used_before_ms);
+                Reply::Done
+            }
+            Command::SkipLostValues { skipped } => self.skip_lost_values(skipped, effects),
             Command::ForgetTopic { topic } => {
                 self.deleted.record(topic, at.index);
                 self.groups.forget_topic(topic);
@@ -223,6 +227,11 @@ impl ShardState {
             None => self.partitions.append(item, &entry, effects),
         };
         Reply::Produced(produce.items.iter().map(append).collect())
+    }
+
+    fn advance_log_starts(&mut self, rises: Vec<LogStartRise>, effects: &mut Vec<Effect>) -> Reply {
+        let advance = |rise| self.partitions.advance_log_start(rise, effects);
+        Reply::LogStarts(rises.into_iter().map(advance).collect())
     }
 
     fn compact(&mut self, at: EntryAt, entry: CompactionEntry, effects: &mut Vec<Effect>) -> Reply {

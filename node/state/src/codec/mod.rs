@@ -161,9 +161,7 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::ExpireKeepingSequences(it) => Ok(shard_commands::expire_producers(it, true)),
         Kind::SetHolds(it) => shard_commands::set_holds(it),
         Kind::CommitOffsets(entry) => commit_offsets(entry, false).map(Command::CommitOffsets),
-        Kind::CommitNegativeOffsets(entry) => {
-            commit_offsets(entry, true).map(Command::CommitOffsets)
-        }
+        Kind::CommitNegativeOffsets(body) => commit_offsets(body, true).map(Command::CommitOffsets),
         Kind::DeleteOffsets(it) => shard_commands::delete_offsets(it),
         Kind::Group(it) => group_commands::group(it, false).map(Command::Group),
         Kind::GroupWithProtocol(it) => group_commands::group(it, true).map(Command::Group),
@@ -171,6 +169,8 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::Rebalance(it) => client_assigned::entry(it).map(Command::Group),
         Kind::Coordinator(it) => transactions::coordinator(it),
         Kind::ExpireTransactionalIds(it) => Ok(transactions::expire_ids(it)),
+        Kind::ForgetTransactionalIds(stored) => Ok(transactions::forget_ids(stored)),
+        Kind::SkipLostValues(stored) => Ok(Command::SkipLostValues { skipped: stored.skipped }),
         Kind::CommitInTransaction(it) => shard_commands::commit_in_transaction(it),
         Kind::Marker(it) => transactions::marker(it),
         Kind::ForgetTopic(it) => Ok(Command::ForgetTopic { topic: values::topic(&it.topic_id)? }),
@@ -249,6 +249,10 @@ impl fmt::Display for Command {
                 write!(f, "delete {} offsets of group {group:?}", partitions.len())
             }
             Self::Transaction(_) => f.write_str("take a step of a transaction"),
+            Self::ForgetTransactionalIds { ids, .. } => {
+                write!(f, "forget {} transactional ids", ids.len())
+            }
+            Self::SkipLostValues { skipped } => write!(f, "raise the counters by {skipped}"),
             Self::ForgetTopic { topic } => write!(f, "forget the offsets of {topic}"),
             Self::Catalog(command) => command.fmt(f),
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use waymark_proto::ids::TopicPartition;
+use waymark_proto::ids::{TopicId, TopicPartition};
 use waymark_proto::stored::{self, stored_command::Kind};
 
 use super::DecodeError;
@@ -35,20 +35,7 @@ pub(super) fn to_stored(command: &Command) -> Option<Kind> {
         Command::Produce(it) if it.resumes() => Kind::ProduceResuming(stored_produce(it)),
         Command::Produce(it) => Kind::Produce(stored_produce(it)),
         Command::OpenPartitions { topic, settings, partitions, inheritance } => {
-            let Inheritance { first_epoch, first_new_producer } = inheritance.unwrap_or_default();
-            let kind = match (settings.compaction, inheritance) {
-                (Some(_), _) => Kind::OpenCompacted,
-                (None, Some(_)) => Kind::OpenSuccessors,
-                (None, None) => Kind::OpenPartitions,
-            };
-            kind(stored::OpenPartitions {
-                topic_id: topic_bytes(*topic),
-                settings: Some(stored_settings(settings)),
-                partitions: partitions.clone(),
-                first_epoch,
-                first_new_producer,
-                inherits: settings.compaction.and(*inheritance).is_some(),
-            })
+            stored_open(*topic, settings, partitions, *inheritance)
         }
         Command::AlterPartitions { topic, settings } => {
             let is_compacted = settings.compaction.is_some();
@@ -79,11 +66,39 @@ pub(super) fn to_stored(command: &Command) -> Option<Kind> {
             Kind::DeleteOffsets(stored::DeleteOffsetsEntry { time_ms: *time_ms, actor, ..entry })
         }
         Command::Transaction(entry) => stored_transaction(entry),
+        Command::ForgetTransactionalIds { ids, last_used_before_ms } => {
+            transactions::stored_forget_ids(ids, *last_used_before_ms)
+        }
+        &Command::SkipLostValues { skipped } => {
+            Kind::SkipLostValues(stored::SkipLostValues { skipped })
+        }
         Command::Group(entry) => group_commands::to_stored(entry),
         Command::ForgetTopic { topic } => {
             Kind::ForgetTopic(stored::ForgetTopic { topic_id: topic_bytes(*topic) })
         }
         Command::Catalog(command) => catalog_commands::to_stored(command)?,
+    })
+}
+
+fn stored_open(
+    topic: TopicId,
+    settings: &PartitionSettings,
+    partitions: &[i32],
+    inheritance: Option<Inheritance>,
+) -> Kind {
+    let Inheritance { first_epoch, first_new_producer } = inheritance.unwrap_or_default();
+    let kind = match (settings.compaction, inheritance) {
+        (Some(_), _) => Kind::OpenCompacted,
+        (None, Some(_)) => Kind::OpenSuccessors,
+        (None, None) => Kind::OpenPartitions,
+    };
+    kind(stored::OpenPartitions {
+        topic_id: topic_bytes(topic),
+        settings: Some(stored_settings(settings)),
+        partitions: partitions.to_vec(),
+        first_epoch,
+        first_new_producer,
+        inherits: settings.compaction.and(inheritance).is_some(),
     })
 }
 

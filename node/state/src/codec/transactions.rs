@@ -168,6 +168,19 @@ pub(super) fn expire_ids(stored: stored::ExpireTransactionalIds) -> Command {
     Command::Transaction(TransactionEntry::ExpireIds { last_used_before_ms })
 }
 
+pub(super) fn stored_forget_ids(ids: &[String], last_used_before_ms: i64) -> Kind {
+    let transactional_ids = ids.to_vec();
+    Kind::ForgetTransactionalIds(stored::ForgetTransactionalIds {
+        transactional_ids,
+        last_used_before_ms,
+    })
+}
+
+pub(super) fn forget_ids(stored: stored::ForgetTransactionalIds) -> Command {
+    let stored::ForgetTransactionalIds { transactional_ids: ids, last_used_before_ms } = stored;
+    Command::ForgetTransactionalIds { ids, last_used_before_ms }
+}
+
 pub(super) fn stored_marker(marker: &Marker) -> Kind {
     let Marker { number, commits, time_ms, limits, .. } = *marker;
     Kind::Marker(MarkerEntry {

@@ -86,6 +86,18 @@ pub enum Command {
     Group(GroupEntry),
     /// Take a step of a transaction, as its coordinator or as a participant.
     Transaction(TransactionEntry),
+    /// Make room for new transactional ids. One that was used in the meantime stays.
+    ForgetTransactionalIds {
+        /// The ids.
+        ids: Vec<String>,
+        /// Unix ms.
+        last_used_before_ms: i64,
+    },
+    /// The shard has lost entries: raise its counters, and give transactional ids new producer ids.
+    SkipLostValues {
+        /// How far each counter rises.
+        skipped: u32,
+    },
     /// A topic was deleted: forget every group's committed offsets of it.
     ForgetTopic {
         /// The topic.

@@ -110,6 +110,7 @@ impl TransactionalId {
             address: self.client.address.clone(),
             last_used_ms: self.last_used_ms,
             last: self.last.as_ref().map(last),
+            is_outdated: self.is_outdated,
         };
         stored.encode_to_vec()
     }
@@ -132,6 +133,7 @@ impl TransactionalId {
             client: Actor { member: String::new(), client_id, address },
             last_used_ms,
             last: stored.last.map(transaction).transpose().map_err(malformed)?,
+            is_outdated: stored.is_outdated,
         })
     }
 }

@@ -96,5 +96,13 @@ pub(super) fn of_transactions() -> impl Strategy<Value = Command> {
             TransactionEntry::Marker(Marker { id: "t".to_owned(), producer, number, commits, time_ms: 9, limits })
         }),
     ];
-    prop_oneof![2 => entry.prop_map(Command::Transaction), 1 => produce()]
+    let forget = (7_i64..9, 0_i64..9).prop_map(|(producer, last_used_before_ms)| {
+        Command::ForgetTransactionalIds { ids: vec![format!("t{producer}")], last_used_before_ms }
+    });
+    prop_oneof![
+        20 => entry.prop_map(Command::Transaction),
+        10 => produce(),
+        1 => forget,
+        1 => (1_u32..9).prop_map(|skipped| Command::SkipLostValues { skipped }),
+    ]
 }

@@ -1,6 +1,7 @@
 //! One test for each rule of a transaction's coordinator and participants.
 
 mod coordinator_guards;
+mod forgetting;
 mod participant_guards;
 
 use std::sync::Arc;

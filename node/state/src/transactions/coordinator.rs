@@ -76,6 +76,9 @@ pub struct TransactionalId {
     pub last_used_ms: i64,
     /// Its latest transaction.
     pub last: Option<Transaction>,
+    /// The coordinator has lost entries, so other shards may know later epochs and numbers of this
+    /// producer id. The last transaction may end, but the next one needs a new producer id.
+    pub is_outdated: bool,
 }
 
 /// The transactional ids of a shard.
@@ -101,9 +104,15 @@ impl Coordinator {
             };
             let producer =
                 ProducerIdAndEpoch { id: spare_producer_id.ok_or(StillEnding)?, epoch: 0 };
-            let (previous, last, last_used_ms) = (None, None, time_ms);
-            let new =
-                TransactionalId { producer, previous, timeout_ms, client, last_used_ms, last };
+            let new = TransactionalId {
+                producer,
+                previous: None,
+                timeout_ms,
+                client,
+                last_used_ms: time_ms,
+                last: None,
+                is_outdated: false,
+            };
             self.dirty.insert(id.clone());
             self.insert(id, new);
             return Ok(TransactionReply { producer, ..TransactionReply::default() });
@@ -125,6 +134,22 @@ impl Coordinator {
             }
             stays
         });
+    }
+
+    pub(crate) fn forget(&mut self, ids: Vec<String>, last_used_before_ms: i64) {
+        for id in ids {
+            if self.ids.get(&id).is_some_and(|known| known.is_idle_since(last_used_before_ms)) {
+                self.ids.remove(&id);
+                self.dirty.insert(id);
+            }
+        }
+    }
+
+    pub(crate) fn outdate_producer_ids(&mut self) {
+        for (id, known) in &mut self.ids {
+            known.is_outdated = true;
+            self.dirty.insert(id.clone());
+        }
     }
 
     pub(crate) fn insert(&mut self, id: String, known: TransactionalId) {
@@ -164,6 +189,17 @@ impl TransactionalId {
         self.last_used_ms < time_ms && self.unfinished().is_none()
     }
 
+    /// Returns whether its next identity has a new producer id.
+    #[must_use]
+    pub fn needs_producer_id(&self) -> bool {
+        self.producer.epoch >= LAST_EPOCH || self.is_outdated
+    }
+
+    /// Returns whether only the lost entries can have given out an identity.
+    fn has_lost(&self, producer: ProducerIdAndEpoch) -> bool {
+        self.is_outdated && producer.id == self.producer.id && producer.epoch > self.producer.epoch
+    }
+
     /// Checks that the producer's open transaction has all of `scope`.
     ///
     /// # Errors
@@ -183,6 +219,7 @@ impl TransactionalId {
         let mut known = earlier.into_iter().flatten().chain([self.producer]);
         match producer == self.producer {
             true => Ok(()),
+            false if self.has_lost(producer) => Err(UnknownProducerId),
             false if known.any(|it| it.id == producer.id) => Err(Fenced),
             false => Err(UnknownProducerId),
         }
@@ -216,10 +253,13 @@ impl TransactionalId {
         match step {
             CoordinatorStep::Init { known, .. } if known.is_some() && known == self.previous => {}
             CoordinatorStep::Init { known, timeout_ms, client } => {
-                known.map_or(Ok(()), |known| self.check_current(known).map_err(|_| Fenced))?;
+                if known.is_some_and(|known| known != self.producer && !self.has_lost(known)) {
+                    return Err(Fenced);
+                }
                 let next = self.next_identity(spare)?;
                 self.decide(Decision::Replaced);
-                (self.producer, self.previous) = (next, known);
+                self.pass_on_to(next);
+                self.previous = known;
                 (self.timeout_ms, self.client) = (timeout_ms, client);
             }
             CoordinatorStep::Register(it) => self.register(it, time_ms, entries_of_others)?,
@@ -262,16 +302,15 @@ impl TransactionalId {
     }
 
     fn next_identity(&self, spare: Option<i64>) -> Refusable<ProducerIdAndEpoch> {
-        Ok(match self.producer {
-            ProducerIdAndEpoch { id, epoch: epoch @ ..LAST_EPOCH } => {
-                ProducerIdAndEpoch { id, epoch: epoch + 1 }
-            }
-            _ => ProducerIdAndEpoch { id: spare.ok_or(StillEnding)?, epoch: 0 },
+        Ok(match self.needs_producer_id() {
+            true => ProducerIdAndEpoch { id: spare.ok_or(StillEnding)?, epoch: 0 },
+            false => ProducerIdAndEpoch { epoch: self.producer.epoch + 1, ..self.producer },
         })
     }
 
     fn pass_on_to(&mut self, next: ProducerIdAndEpoch) {
         self.previous = Some(std::mem::replace(&mut self.producer, next));
+        self.is_outdated = false;
     }
 
     /// Decides the open transaction, if there is one.
@@ -298,6 +337,7 @@ impl TransactionalId {
         let ScopeAddition { producer, mut scope, is_implicit, atomic, max_entries } = asked;
         self.check_current(producer)?;
         let mut open = match self.unfinished() {
+            None if self.is_outdated => return Err(UnknownProducerId),
             None => Transaction { atomic, ..self.next_transaction(time_ms) },
             Some(it) if it.phase == TransactionPhase::Open && atomic.is_none() => {
                 if it.scope.covers(&scope) {
