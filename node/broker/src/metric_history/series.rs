@@ -27,14 +27,14 @@ impl Resolution {
 
 /// The newest steps of one resolution. A step without a sample is NaN.
 #[derive(Debug)]
-struct Steps<const N: usize> {
+struct StepSeries<const N: usize> {
     values: VecDeque<[f32; N]>,
     newest: i64,
     /// The number of known samples of each metric in the newest step.
     samples: [u8; N],
 }
 
-impl<const N: usize> Steps<N> {
+impl<const N: usize> StepSeries<N> {
     fn new(of: Resolution) -> Self {
         Self { values: VecDeque::with_capacity(of.steps.into()), newest: 0, samples: [0; N] }
     }
@@ -76,13 +76,13 @@ impl<const N: usize> Steps<N> {
 /// The history of `N` metrics of one subject.
 #[derive(Debug)]
 pub(super) struct Series<const N: usize> {
-    fine: Steps<N>,
-    coarse: Steps<N>,
+    fine: StepSeries<N>,
+    coarse: StepSeries<N>,
 }
 
 impl<const N: usize> Default for Series<N> {
     fn default() -> Self {
-        Self { fine: Steps::new(FINE), coarse: Steps::new(COARSE) }
+        Self { fine: StepSeries::new(FINE), coarse: StepSeries::new(COARSE) }
     }
 }
 
