@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use waymark_node::coverage_marks;
+use waymark_node_base::coverage_marks;
 use waymark_sim_disk::Point;
 use waymark_sim_disk::conditions::{FileDamage, FileKind, ReferenceDamage};
 

@@ -38,7 +38,7 @@ static STEPS: AtomicU64 = AtomicU64::new(0);
 /// # Panics
 /// Propagates a panic of `body`.
 pub fn run<T: Send + 'static>(seed: u64, body: impl FnOnce() -> T + Send + 'static) -> T {
-    let inherit_planted_bugs = waymark_node::mutants::inherit();
+    let inherit_planted_bugs = waymark_node_base::mutants::inherit();
     let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(move || {
         inherit_planted_bugs();
         STREAM.set(Some(seed));

@@ -191,8 +191,8 @@ impl Drawn {
 mod tests {
     use std::collections::BTreeSet;
 
-    use waymark_node::config::Config;
-    use waymark_node::state::topic_config::TOPIC_KEYS;
+    use waymark_node_config::Config;
+    use waymark_node_state::topic_config::TOPIC_KEYS;
 
     use super::*;
 

@@ -1,8 +1,8 @@
 //! Static replica snapshots for the unit tests of the replica checkers.
 
-use waymark_node::consensus::RaftStatus;
-use waymark_node::state::ShardState;
-use waymark_node::storage::raft_record::{LogId, Vote};
+use waymark_node_consensus::RaftStatus;
+use waymark_node_state::ShardState;
+use waymark_node_storage::raft_record::{LogId, Vote};
 use waymark_proto::ids::{NodeId, ReplicaId, ShardId};
 
 use crate::replica_snapshot::ReplicaSnapshot;

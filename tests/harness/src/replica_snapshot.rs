@@ -2,9 +2,9 @@
 
 use std::fmt::Debug;
 
-use waymark_node::consensus::RaftStatus;
-use waymark_node::state::ShardState;
-use waymark_node::storage::raft_record::LogId;
+use waymark_node_consensus::RaftStatus;
+use waymark_node_state::ShardState;
+use waymark_node_storage::raft_record::LogId;
 use waymark_proto::ids::{ReplicaId, ShardId};
 
 /// The internal state of a replica at one moment.

@@ -11,8 +11,8 @@ use parking_lot::Mutex;
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
 use tracing::{Event, Level, Metadata, Subscriber, span};
-use waymark_node::consensus::replica::ack_trace;
-use waymark_node::coverage_marks;
+use waymark_node_base::coverage_marks;
+use waymark_node_consensus::replica::ack_trace;
 
 use crate::checkers::ack_checker::DurabilityClaims;
 use crate::checkers::log_lines::Unexpected;

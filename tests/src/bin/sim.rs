@@ -27,7 +27,7 @@ use waymark_harness::sim_hosts::Broken;
 use waymark_harness::swarm::FaultClass;
 use waymark_harness::trace_hash::{Fingerprint, TraceHash};
 use waymark_harness::{deterministic_libc, evidence, meta};
-use waymark_node::mutants;
+use waymark_node_base::mutants;
 
 /// The default seed range, and the end of the range for a batch with a time limit.
 const SEEDS: Range<u64> = 1..101;

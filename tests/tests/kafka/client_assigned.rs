@@ -12,7 +12,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::{Instant, sleep};
 use waymark_harness::deterministic_libc;
-use waymark_node::mutants;
+use waymark_node_base::mutants;
 
 use crate::groups::ClassicMember;
 use crate::own_cluster::OwnCluster;

@@ -6,7 +6,7 @@ use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::{ElectLeadersRequest, FindCoordinatorRequest};
 use tokio::time::sleep;
 use waymark_harness::deterministic_libc;
-use waymark_node::mutants;
+use waymark_node_base::mutants;
 
 use crate::own_cluster::OwnCluster;
 use crate::requester::{Requester, batch, from_offset, text, topic_name};

@@ -13,7 +13,7 @@ use kafka_protocol::messages::{BrokerId, CreatePartitionsRequest, ElectLeadersRe
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 use waymark_harness::deterministic_libc;
-use waymark_node::mutants;
+use waymark_node_base::mutants;
 use waymark_proto::v1::cluster_service_client::ClusterServiceClient;
 use waymark_proto::v1::offset_service_client::OffsetServiceClient;
 use waymark_proto::v1::topic_service_client::TopicServiceClient;

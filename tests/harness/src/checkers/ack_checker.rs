@@ -9,7 +9,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tracing::Event;
 use tracing::field::{Field, Visit};
-use waymark_node::storage::raft_record::LogId;
+use waymark_node_storage::raft_record::LogId;
 use waymark_proto::ids::{NodeId, ReplicaId, ShardId};
 
 use crate::replica_snapshot::ReplicaSnapshot;
@@ -121,7 +121,7 @@ impl AckedDisks {
 #[cfg(test)]
 mod tests {
     use tracing::Level;
-    use waymark_node::consensus::replica::ack_trace::acked;
+    use waymark_node_consensus::replica::ack_trace::acked;
 
     use super::*;
     use crate::checkers::log_lines::Unexpected;

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use waymark_node::consensus::RaftMembers;
-use waymark_node::state::Catalog;
-use waymark_node::storage::raft_record::LogId;
+use waymark_node_consensus::RaftMembers;
+use waymark_node_state::Catalog;
+use waymark_node_storage::raft_record::LogId;
 use waymark_proto::ids::{NodeId, ReplicaId, ShardId};
 
 use crate::oracle::Violation;

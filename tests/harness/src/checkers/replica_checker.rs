@@ -7,8 +7,8 @@
 
 use std::collections::BTreeMap;
 
-use waymark_node::consensus::RaftStatus;
-use waymark_node::storage::raft_record::{LogId, Vote};
+use waymark_node_consensus::RaftStatus;
+use waymark_node_storage::raft_record::{LogId, Vote};
 use waymark_proto::ids::{ReplicaId, ShardId};
 
 use crate::checkers::ack_checker::{Ack, AckedDisks};

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use waymark_node::storage::raft_record::LogId;
+use waymark_node_storage::raft_record::LogId;
 use waymark_proto::ids::ShardId;
 
 use crate::log_client::Clients as _;
@@ -124,7 +124,7 @@ fn where_they_differ(one: &str, other: &str) -> (String, String) {
 
 #[cfg(test)]
 mod tests {
-    use waymark_node::state::{EntryAt, ShardState};
+    use waymark_node_state::{EntryAt, ShardState};
 
     use super::*;
     use crate::replica_fixtures::{self, SHARD, entry, replica};

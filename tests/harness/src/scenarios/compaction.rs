@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use waymark_client::{ConfigChange, Erasure};
-use waymark_node::coverage_marks::STATES_OF_COMPACTION;
+use waymark_node_base::coverage_marks::STATES_OF_COMPACTION;
 
 use crate::compacted::{Clocks, CompactedTopic, SECRET, TOPIC, connect, secret_key};
 use crate::fault_kinds::FaultKind;

@@ -5,7 +5,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use waymark_node::coverage_marks::STATES_OF_REFERENCES;
+use waymark_node_base::coverage_marks::STATES_OF_REFERENCES;
 use waymark_sim_disk::conditions::ReferenceDamage;
 use waymark_sim_disk::{ArmedPoint, Point};
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use waymark_node::coverage_marks::STATES_OF_TRANSACTIONS;
+use waymark_node_base::coverage_marks::STATES_OF_TRANSACTIONS;
 
 use crate::compacted::connect;
 use crate::fault_kinds::FaultKind;

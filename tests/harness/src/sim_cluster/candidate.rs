@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use tonic::Request;
-use waymark_node::state::Features;
+use waymark_node_state::Features;
 use waymark_proto::ids::{ReplicaId, ShardId};
 use waymark_proto::peer;
 use waymark_proto::peer::peer_client::PeerClient;

@@ -9,9 +9,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::time::sleep;
-use waymark_node::env::{Compute, Env, Random};
-use waymark_node::node::{Listeners, NodeError};
-use waymark_node::storage::tables::MemoryTables;
+use waymark_node_consensus::env::{Compute, Env, Random};
+use waymark_node_server::{Listeners, NodeError};
+use waymark_node_storage::tables::MemoryTables;
 use waymark_proto::ids::{PartitionId, ShardId, TopicPartition};
 use waymark_proto::transport::{Dial as _, Purpose};
 use waymark_sim_disk::ArmedPoint;

@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use waymark_node::consensus::{Consensus, RaftStatus, Shard};
-use waymark_node::state::Catalog;
+use waymark_node_consensus::{Consensus, RaftStatus, Shard};
+use waymark_node_state::Catalog;
 use waymark_proto::ids::{ReplicaId, ShardId};
 
 /// Returns whether every replica's durable log lags its leader by at most `close` entries.

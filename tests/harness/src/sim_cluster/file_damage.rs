@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
-use waymark_node::storage::disk::BLOCK;
+use waymark_node_storage::disk::BLOCK;
 use waymark_sim_disk::SimDisk;
 use waymark_sim_disk::conditions::{FileDamage, FileKind};
 use waymark_sim_disk::reference_rows::{ROWS, parse_link};

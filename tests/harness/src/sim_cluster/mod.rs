@@ -31,7 +31,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
-use waymark_node::consensus::Consensus;
+use waymark_node_consensus::Consensus;
 use waymark_proto::transport::Purpose;
 use waymark_sim_disk::SimDisk;
 

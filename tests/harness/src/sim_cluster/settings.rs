@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-use waymark_node::config::Config;
+use waymark_node_config::Config;
 
 use super::topology::{Elasticity, rack_of};
 use super::{CLIENT_PORT, KAFKA_PORT, PEER_PORT, SASL_PORT};

@@ -19,7 +19,7 @@ pub(super) fn is_explained(disk: &SimDisk, said: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use waymark_node::storage::disk::Disk;
+    use waymark_node_storage::disk::Disk;
     use waymark_sim_disk::Faults;
 
     use super::*;

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use waymark_node::consensus::{Consensus, Shard};
-use waymark_node::state::catalog::{Move, NodePhase};
-use waymark_node::state::{Catalog, ShardState};
+use waymark_node_consensus::{Consensus, Shard};
+use waymark_node_state::catalog::{Move, NodePhase};
+use waymark_node_state::{Catalog, ShardState};
 use waymark_proto::ids::{NodeId, ReplicaId, ShardId};
 
 use super::SimCluster;

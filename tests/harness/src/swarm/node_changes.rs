@@ -4,7 +4,7 @@
 use rand::Rng;
 use rand::rngs::SmallRng;
 use waymark_client::ClusterChange;
-use waymark_node::state::catalog::NodePhase;
+use waymark_node_state::catalog::NodePhase;
 
 use super::active_faults::{ActiveFault, FaultState};
 use super::admin_ops::AdminOp;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::sleep;
-use waymark_node::consensus::Shard;
-use waymark_node::state::transactions::OpenWrites;
+use waymark_node_consensus::Shard;
+use waymark_node_state::transactions::OpenWrites;
 use waymark_proto::ids::ShardId;
 
 use super::shared::Workload;

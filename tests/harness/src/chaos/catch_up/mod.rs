@@ -21,8 +21,8 @@ use std::time::Duration;
 
 use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
 use tokio::time::{Instant, sleep};
-use waymark_node::storage::disk::Disk as _;
-use waymark_node::storage::real_disk::RealDisk;
+use waymark_node_storage::disk::Disk as _;
+use waymark_node_storage::real_disk::RealDisk;
 
 use self::catching_up::{CaughtUp, Watch};
 use self::producer::{CatchUpProducer, PARTITIONS, Trickle};

@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures::future::AbortHandle;
 use tokio::time::sleep;
 use waymark_client::ClusterChange;
-use waymark_node::state::catalog::NodePhase;
-use waymark_node::state::command::ShardEntry;
+use waymark_node_state::catalog::NodePhase;
+use waymark_node_state::command::ShardEntry;
 use waymark_proto::ids::{NodeId, ShardId};
 
 use super::{SCRIPTED, ensure};

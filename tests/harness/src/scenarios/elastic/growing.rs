@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use waymark_client::ClusterChange;
-use waymark_node::state::catalog::NodePhase;
+use waymark_node_state::catalog::NodePhase;
 
 use super::{PAUSE_BALANCE, RESUME_BALANCE, SCRIPTED, ensure};
 use crate::fault_kinds::FaultKind;

@@ -2,7 +2,7 @@
 //! it. Two consecutive seeds try each interruption at each stage.
 
 use waymark_client::ClusterChange;
-use waymark_node::state::catalog::NodePhase;
+use waymark_node_state::catalog::NodePhase;
 use waymark_proto::ids::{NodeId, ShardId};
 
 use super::{PAUSE_BALANCE, SCRIPTED};

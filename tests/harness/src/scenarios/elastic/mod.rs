@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::future::{AbortHandle, FutureExt as _, abortable};
 use waymark_client::{ClusterChange, ClusterLayout};
-use waymark_node::state::catalog::{Move, NodePhase};
+use waymark_node_state::catalog::{Move, NodePhase};
 use waymark_proto::ids::ShardId;
 
 use crate::sim_cluster::topology::{Elasticity, MoveStage};

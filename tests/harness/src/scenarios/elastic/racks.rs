@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::future::AbortHandle;
-use waymark_node::state::catalog::NodePhase;
+use waymark_node_state::catalog::NodePhase;
 
 use super::{PAUSE_BALANCE, SCRIPTED, ensure};
 use crate::fault_kinds::FaultKind;

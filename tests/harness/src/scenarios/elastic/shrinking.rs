@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use waymark_client::ClusterChange;
-use waymark_node::state::Catalog;
-use waymark_node::state::catalog::NodePhase;
+use waymark_node_state::Catalog;
+use waymark_node_state::catalog::NodePhase;
 use waymark_proto::ids::NodeId;
 
 use super::{PAUSE_BALANCE, SCRIPTED, ensure};

@@ -92,7 +92,10 @@ pub(crate) fn check_features() -> Vec<Finding> {
     let all = built(&["--workspace"]);
     let names = all.iter().filter_map(|line| line.split(' ').next());
     let mut findings = Vec::new();
-    for layer in names.filter(|name| name.starts_with("waymark-node")) {
+    let is_tested_alone = |name: &&str| {
+        name.starts_with("waymark-node") || ["waymark-tests", "waymark-tidy"].contains(name)
+    };
+    for layer in names.filter(is_tested_alone) {
         findings.extend(
             built(&["-p", layer]).difference(&all).filter(|line| !line.is_empty()).map(|other| {
                 Finding {

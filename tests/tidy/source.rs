@@ -246,7 +246,7 @@ fn character(rest: &[u8]) -> usize {
 /// The root of the tree: the folder above this crate.
 pub(crate) fn root() -> PathBuf {
     let crate_dir = Path::new(env!("CARGO_MANIFEST_DIR"));
-    crate_dir.parent().expect("the tests crate lies in the workspace").to_owned()
+    crate_dir.ancestors().nth(2).expect("this crate lies in the workspace").to_owned()
 }
 
 /// Reads every text file of the project, except names that git ignores and generated files

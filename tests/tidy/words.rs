@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use waymark_node::coverage_marks::{
+use waymark_node_base::coverage_marks::{
     STATES, STATES_AFTER_DAMAGE, STATES_OF_COMPACTION, STATES_OF_ELASTICITY, STATES_OF_REFERENCES,
     STATES_OF_TRANSACTIONS,
 };

@@ -45,7 +45,7 @@ pub(crate) fn check_manifest(file: &TextFile) -> Vec<Finding> {
     let Some(own) = own else { return Vec::new() };
     let rank = |name: &str| LAYERS.iter().position(|row| row.contains(&name));
     if rank(own).is_none() {
-        return vec![file.finding(0, "give the crate its row in tests/tests/tidy/layers.rs")];
+        return vec![file.finding(0, "give the crate its row in tests/tidy/layers.rs")];
     }
     let prefix = "\nwaymark-node-";
     let used = file
