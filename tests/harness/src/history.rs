@@ -28,6 +28,8 @@ pub enum Event {
     AppendInvoked { partition: u32, producer: u32, value: u64 },
     /// The value was acknowledged at this offset.
     AppendOk { partition: u32, offset: u64, value: u64 },
+    /// The client has concluded that the value is stored, without learning its offset.
+    AppendImplied { partition: u32, value: u64 },
     /// The value was rejected and definitely not written.
     AppendFailed { partition: u32, value: u64 },
     /// The outcome is unknown: the value may be written now or later.
@@ -152,6 +154,7 @@ impl History {
         for (value, result) in values.iter().copied().zip(results) {
             self.record(match result {
                 AppendResult::At(offset) => Event::AppendOk { partition, offset, value },
+                AppendResult::Stored => Event::AppendImplied { partition, value },
                 AppendResult::Refused => Event::AppendFailed { partition, value },
                 AppendResult::Unknown => Event::AppendUnknown { partition, value },
             });
@@ -243,6 +246,7 @@ impl History {
                 }
                 Event::AppendOk { value, .. }
                 | Event::AppendFailed { value, .. }
+                | Event::AppendImplied { value, .. }
                 | Event::AppendUnknown { value, .. } => drop(open.remove(value)),
                 _ => {}
             }

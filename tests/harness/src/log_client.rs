@@ -16,6 +16,8 @@ use crate::sim_cluster::single_calls::SingleCalls;
 pub enum AppendResult {
     /// Acknowledged at this offset.
     At(u64),
+    /// The client takes it for stored, and has no offset.
+    Stored,
     /// Refused, certainly not written.
     Refused,
     /// The record may or may not be written.

@@ -52,7 +52,7 @@ pub(super) fn value_of(record: &ConsumerRecord) -> u64 {
 pub(super) fn outcome(ended: Result<RecordReceipt, Error>) -> AppendResult {
     match ended {
         Ok(RecordReceipt { offset: Some(offset), .. }) => AppendResult::At(unsigned(offset)),
-        Ok(_) => AppendResult::Unknown,
+        Ok(_) => AppendResult::Stored,
         Err(error) => match read_by_people(error).class() {
             ErrorClass::Retryable | ErrorClass::Rejected => AppendResult::Refused,
             ErrorClass::Ambiguous | ErrorClass::Fenced | ErrorClass::Fatal => AppendResult::Unknown,

@@ -14,6 +14,9 @@ use crate::sim_cluster::kafka::{Dialect, TransactionalProducer, group_offset};
 use crate::transaction_history::{OutputRecord, TransactionEvent};
 
 pub(super) const TIMEOUT_MS: i32 = 1_500;
+/// After any other final answer to a commit, librdkafka tells its program to abort, and the program
+/// then does the work again.
+const FATAL_TO_A_COMMIT: [i16; 5] = [31, 47, 48, 53, 90];
 const STALL: Duration = Duration::from_millis(1_900);
 
 /// The habits of a client library.
@@ -161,7 +164,11 @@ impl WorkerProcess<'_> {
             recovering.identity = self.producer.identity;
             recovering.end(true).await.map_err(|_| Setback::Dies)?;
         } else {
-            self.producer.end(true).await?;
+            self.producer.end(true).await.inspect_err(|code| {
+                if !FATAL_TO_A_COMMIT.contains(code) {
+                    workload.note(TransactionEvent::Aborted { transaction });
+                }
+            })?;
         }
         workload.note(TransactionEvent::Committed { transaction });
         *next = end;

@@ -126,7 +126,10 @@ impl TopicProducer {
         let producer = sim.complete("a producer is not answered", async move {
             let results = self.client.append(0, &values).await;
             history.note_results(self.partition, &values, results.iter().copied());
-            results.iter().all(|result| matches!(result, AppendResult::At(_))).then_some(self)
+            results
+                .iter()
+                .all(|result| matches!(result, AppendResult::At(_) | AppendResult::Stored))
+                .then_some(self)
         })?;
         producer.ok_or_else(|| Broken("a producer that returns loses its records".to_owned()))
     }

@@ -1,5 +1,6 @@
 //! An idempotent producer like Kafka's, with several batches in flight to one leader. Retries a
-//! batch with the same sequence number until it learns the outcome.
+//! batch with the same sequence number until it learns the outcome, or concludes it from the
+//! receipt of a later batch, as librdkafka does.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -201,7 +202,9 @@ async fn exchange(
         connection.send(&request, PRODUCE).await?;
     }
     let (mut has_lost_its_place, mut waits) = (false, false);
-    for batch in open.iter_mut() {
+    for answered in 0..open.len() {
+        let (earlier, rest) = open.split_at_mut(answered);
+        let batch = &mut rest[0];
         let answer = connection.answer::<ProduceRequest>(PRODUCE).await?;
         let told = answer.responses.first().and_then(|topic| topic.partition_responses.first());
         let told = told.ok_or_else(|| failed("an answer without the partition"))?;
@@ -211,8 +214,12 @@ async fn exchange(
         match verdict(told.error_code) {
             Verdict::Written => {
                 batch.outcome = Some(AppendResult::At(unsigned(told.base_offset)));
+                take_for_stored(earlier);
             }
-            Verdict::WrittenSomewhere => batch.outcome = Some(AppendResult::Unknown),
+            Verdict::WrittenSomewhere => {
+                batch.outcome = Some(AppendResult::Stored);
+                take_for_stored(earlier);
+            }
             Verdict::Refused => {
                 batch.outcome = Some(AppendResult::Refused);
                 has_lost_its_place = true;
@@ -229,6 +236,13 @@ async fn exchange(
         }
     }
     Ok(has_lost_its_place)
+}
+
+/// Gives up the retries of batches before one that is stored, whatever they were told.
+fn take_for_stored(earlier: &mut [&mut Batch]) {
+    for batch in earlier {
+        batch.outcome.get_or_insert(AppendResult::Stored);
+    }
 }
 
 /// Encodes a batch of one record without using the product's code.

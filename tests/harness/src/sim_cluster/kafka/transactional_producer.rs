@@ -172,7 +172,7 @@ impl TransactionalProducer {
                     self.hold(node, request, version).await;
                 }
                 match self.nodes.call(node, request, version).await.map(|it| (code(&it), it)) {
-                    Ok((0, answer)) => return Ok(answer),
+                    Ok((0 | DUPLICATE_SEQUENCE, answer)) => return Ok(answer),
                     Ok((code, _)) if !RETRIABLE.contains(&code) => return Err(code),
                     Ok((code, _)) => self.nodes.note_error(ApiKey::Produce, code),
                     Err(_) => {}
