@@ -1,0 +1,141 @@
+"""Runs librdkafka's clients on the commands of a chaos run. tests/harness/src/chaos/kafka/library.rs lists them."""
+
+import functools
+import sys
+import threading
+from typing import Any
+
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
+
+# Three records with this key fill a batch.
+LONG_KEY = b"k" * 280
+BATCH_BYTES = 1024
+MOST_POLLED = 500
+COMMON: dict[str, Any] = {"bootstrap.servers": sys.argv[1]}
+READING = COMMON | {"enable.auto.commit": False, "auto.offset.reset": "earliest", "isolation.level": "read_committed"}
+
+
+class Client:
+    """A producer, a consumer or both. Each public method is a command."""
+
+    def __init__(self) -> None:
+        self._producer: Producer
+        self._consumer: Consumer
+        self._consumes = False
+        self._is_transactional = False
+        self._polled: list[Message] = []
+        self._membership: Any = None
+
+    def produce(self, transactional_id: str = "") -> None:
+        settings = COMMON | {"enable.idempotence": True}
+        if not self._consumes:
+            settings["batch.size"] = BATCH_BYTES
+        if transactional_id:
+            settings |= {"transactional.id": transactional_id, "transaction.timeout.ms": 30_000}
+        self._producer = Producer(settings)
+        if transactional_id:
+            self._is_transactional = True
+            self._producer.init_transactions()
+
+    def assign(self, rack: str, *starts: str) -> None:
+        self._consumer = Consumer(READING | {"group.id": "unused", "client.rack": rack})
+        self._consumes = True
+        fields = [start.split(":") for start in starts]
+        self._consumer.assign([TopicPartition(topic, int(index), int(offset)) for topic, index, offset in fields])
+
+    def join(self, group: str, topic: str, transactional_id: str = "") -> None:
+        timeouts = {"session.timeout.ms": 10_000, "heartbeat.interval.ms": 1000}
+        self._consumer = Consumer(READING | timeouts | {"group.id": group})
+        self._consumes = True
+        if transactional_id:
+            self.produce(transactional_id)
+        self._consumer.subscribe([topic], on_assign=self._assigned, on_revoke=self._revoked, on_lost=self._revoked)
+
+    def _assigned(self, consumer: Consumer, _: list[TopicPartition]) -> None:
+        # Once a session has timed out, the library's metadata names no member, and nothing would fence its commit.
+        membership = consumer.consumer_group_metadata()
+        self._membership = membership if consumer.memberid() else None
+
+    def _revoked(self, _consumer: Consumer, _: list[TopicPartition]) -> None:
+        self._polled.clear()
+
+    def send(self, *records: str) -> list[str]:
+        outcomes = ["failed"] * len(records)
+
+        def delivered(position: int, error: KafkaError | None, message: Message) -> None:
+            if error:
+                print(error, file=sys.stderr)
+            else:
+                offset = message.offset()
+                outcomes[position] = str(-1 if offset is None else offset)
+
+        key = None if self._consumes else LONG_KEY
+        for position, record in enumerate(records):
+            topic, index, value = record.split(":")
+            report = functools.partial(delivered, position)
+            self._producer.produce(topic, value, key, partition=int(index), on_delivery=report)
+        self._producer.flush()
+        return outcomes
+
+    def poll(self) -> list[str]:
+        self._polled = []
+        while len(self._polled) < MOST_POLLED:
+            if (message := self._consumer.poll(0 if self._polled else 0.5)) is None:
+                break
+            if not (error := message.error()):
+                self._polled.append(message)
+            elif error.fatal():
+                raise KafkaException(error)
+            else:
+                print(error, file=sys.stderr)
+        return [
+            f"{record.topic()}:{record.partition()}:{record.offset()}:{(record.value() or b'').decode()}"
+            for record in self._polled
+        ]
+
+    def _next_offsets(self) -> list[TopicPartition]:
+        last = {(record.topic() or "", record.partition() or 0): record.offset() or 0 for record in self._polled}
+        return [TopicPartition(topic, index, offset + 1) for (topic, index), offset in last.items()]
+
+    def begin(self) -> None:
+        self._producer.begin_transaction()
+
+    def commit(self) -> None:
+        if not self._is_transactional:
+            self._consumer.commit(offsets=self._next_offsets(), asynchronous=False)
+            return
+        if self._consumes:
+            self._producer.send_offsets_to_transaction(self._next_offsets(), self._membership)
+        self._producer.commit_transaction()
+
+    def abort(self) -> None:
+        self._producer.abort_transaction()
+        if self._consumes:
+            for committed in self._consumer.committed(self._next_offsets()):
+                if committed.error:
+                    raise KafkaException(committed.error)
+                self._consumer.seek(TopicPartition(committed.topic, committed.partition, max(committed.offset, 0)))
+
+    def close(self) -> None:
+        if self._consumes:
+            self._consumer.close()
+
+
+CLIENTS: dict[str, Client] = {}
+OUTPUT = threading.Lock()
+
+
+def obey(name: str, command: str, *arguments: str) -> None:
+    try:
+        if command in ("produce", "assign", "join"):
+            CLIENTS[name] = Client()
+        client = CLIENTS.pop(name) if command == "close" else CLIENTS[name]
+        answer = ["done", *(getattr(client, command)(*arguments) or [])]
+    except Exception as error:
+        answer = ["failed", *repr(error).split()]
+    with OUTPUT:
+        print(name, *answer, flush=True)
+
+
+for line in sys.stdin:
+    threading.Thread(target=obey, args=line.split(), daemon=True).start()
