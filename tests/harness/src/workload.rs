@@ -113,6 +113,8 @@ pub(crate) struct Pace {
 impl Pace {
     /// Records are always in flight, and readers tail them.
     pub(crate) const BUSY: Self = Self { producers: 3, pause_ms: 40, followed: true };
+    /// The same clients, slow enough to share two cores with Kafka's libraries.
+    pub(crate) const LIGHT: Self = Self { pause_ms: 400, ..Self::BUSY };
     /// For the longer group scenarios: slower, but every poll still finds new records.
     pub(crate) const STEADY: Self = Self { producers: 2, pause_ms: 120, followed: false };
 }

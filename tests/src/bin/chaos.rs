@@ -18,7 +18,7 @@ const ARRIVING: (Size, Size) = (Size::mib(16), Size::gib(100));
 /// any more.
 #[derive(Debug, Parser)]
 struct ChaosArguments {
-    /// How long harm is done, minutes
+    /// How long harm is done, minutes; longer, if that is too short for each harm to be done once
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=1440))]
     minutes: u64,
     /// Another story instead: a node is away while so much arrives, and catches up though it is
@@ -29,6 +29,15 @@ struct ChaosArguments {
     /// These harms and no other, by name, in a run of their own
     #[arg(long, value_name = "HARM,…", value_delimiter = ',', conflicts_with = "away")]
     only: Vec<ChaosFault>,
+    /// All harms but these
+    #[arg(long, value_name = "HARM,…", value_delimiter = ',')]
+    #[arg(conflicts_with_all = ["away", "only", "references"])]
+    except: Vec<ChaosFault>,
+    /// Kafka's own clients work too: franz-go, java and librdkafka, or those named. Needs Go, a JDK
+    /// with Maven, and Python 3 with venv
+    #[arg(long, value_name = "LIBRARY,…", num_args = 0..=1, value_delimiter = ',')]
+    #[arg(conflicts_with = "away")]
+    kafka_clients: Option<Vec<String>>,
     /// Nodes leave batches in journal files, and their references rot and are lost too; disks are
     /// filled only if --only asks for it
     #[arg(long, conflicts_with = "away")]
@@ -52,11 +61,28 @@ fn arriving(text: &str) -> Result<Size, String> {
 }
 
 fn main() -> ExitCode {
-    let ChaosArguments { minutes, away, only, references, seed, waymark, shared } =
-        ChaosArguments::parse();
+    let ChaosArguments {
+        minutes,
+        away,
+        mut only,
+        except,
+        kafka_clients,
+        references,
+        seed,
+        waymark,
+        shared,
+    } = ChaosArguments::parse();
+    if !except.is_empty() {
+        only = ChaosFault::ALL.into_iter().filter(|fault| !except.contains(fault)).collect();
+    }
     let story = match away {
         Some(Size(bytes)) => ChaosScenario::Away(bytes),
-        None => ChaosScenario::Faults { only, time: Duration::from_secs(60 * minutes), references },
+        None => ChaosScenario::Faults {
+            only,
+            time: Duration::from_secs(60 * minutes),
+            references,
+            kafka_clients,
+        },
     };
     Chaos { program: waymark, seed, story, shared }.run()
 }

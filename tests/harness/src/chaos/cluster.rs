@@ -9,11 +9,14 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use super::NODES;
 use super::machine::NodeHost;
 use super::network::HostNetwork;
 
 /// The size of a small file system: enough for a run's journal, checkpoint and segments.
 const SMALL_DISK_MIB: u32 = 768;
+/// A further node, which runs only while replicas move to it and back.
+pub(super) const SPARE: u32 = NODES + 1;
 
 /// A node's listen addresses.
 #[derive(Debug)]
@@ -21,6 +24,7 @@ struct Addresses {
     client: String,
     peer: String,
     metrics: String,
+    kafka: String,
 }
 
 /// The node setup of a run.
@@ -38,6 +42,8 @@ pub(super) struct Make {
 #[derive(Debug)]
 pub(super) struct ChaosCluster {
     program: PathBuf,
+    /// Holds the files of the run.
+    pub(super) folder: PathBuf,
     machines: Vec<NodeHost>,
     addresses: Vec<Addresses>,
     /// The run's private network, if it could be created.
@@ -54,33 +60,40 @@ impl ChaosCluster {
     pub(super) fn build(
         program: &Path,
         folder: &Path,
-        nodes: u32,
         make: &Make,
         is_own_ground: bool,
     ) -> io::Result<Self> {
-        let network = is_own_ground.then(|| HostNetwork::make(nodes)).transpose()?;
+        let network = is_own_ground.then(|| HostNetwork::make(SPARE)).transpose()?;
         let small = if is_own_ground { make.small_disks } else { 0 };
-        let small_disks: Vec<u32> = (1..=nodes).rev().take(small as usize).collect();
+        let small_disks: Vec<u32> = (1..=NODES).rev().take(small as usize).collect();
         let mut machines = Vec::new();
-        for node in 1..=nodes {
+        for node in 1..=SPARE {
             let own_disk = small_disks.contains(&node).then_some(SMALL_DISK_MIB);
             machines.push(NodeHost::new(folder.join(format!("node-{node}")), own_disk)?);
         }
         let addresses = match &network {
-            Some(_) => (1..=nodes).map(on_own_host).collect(),
-            None => on_loopback(nodes)?,
+            Some(_) => (1..=SPARE).map(on_own_host).collect(),
+            None => on_loopback(SPARE)?,
         };
-        let (program, references) = (program.to_owned(), make.references);
-        let cluster = Self { program, machines, addresses, network, small_disks, references };
-        for node in cluster.nodes() {
+        let cluster = Self {
+            program: program.to_owned(),
+            folder: folder.to_owned(),
+            machines,
+            addresses,
+            network,
+            small_disks,
+            references: make.references,
+        };
+        for node in 1..=SPARE {
             let text = cluster.configuration(node, &make.settings);
             fs::write(cluster.machines[node as usize - 1].config(), text)?;
         }
         Ok(cluster)
     }
 
+    /// Returns the nodes that form the cluster, without the spare one.
     pub(super) fn nodes(&self) -> RangeInclusive<u32> {
-        1..=u32::try_from(self.machines.len()).unwrap_or(0)
+        1..=NODES
     }
 
     pub(super) fn machine(&mut self, node: u32) -> &mut NodeHost {
@@ -93,7 +106,12 @@ impl ChaosCluster {
 
     /// Returns the bootstrap addresses for clients.
     pub(super) fn bootstrap(&self) -> Vec<String> {
-        self.addresses.iter().map(|node| node.client.clone()).collect()
+        self.nodes().zip(&self.addresses).map(|(_, node)| node.client.clone()).collect()
+    }
+
+    /// Returns a node's address for Kafka's clients.
+    pub(super) fn kafka(&self, node: u32) -> &str {
+        &self.addresses[node as usize - 1].kafka
     }
 
     /// Returns a node's metrics address.
@@ -119,41 +137,58 @@ impl ChaosCluster {
 
     fn configuration(&self, node: u32, settings: &str) -> String {
         let at = node as usize - 1;
-        let Addresses { client, peer, metrics } = &self.addresses[at];
+        let Addresses { client, peer, metrics, kafka } = &self.addresses[at];
         let data = self.machines[at].data();
+        let members = self.nodes().zip(&self.addresses);
+        // The other nodes find their racks in the list of nodes.
+        let own_rack = if node == SPARE { rack(node) } else { String::new() };
         let mut text = format!(
-            "[node]\nid = {node}\ndata = {data:?}\n[listen]\nclient = \"{client}\"\npeer = \"{peer}\"\n\
-             [metrics]\naddress = \"{metrics}\"\n{settings}"
+            "[node]\nid = {node}\nrack = {own_rack:?}\ndata = {data:?}\n\
+             [listen]\nclient = {client:?}\npeer = {peer:?}\nkafka = {kafka:?}\n\
+             [metrics]\naddress = {metrics:?}\n{settings}[cluster]\nsettle_time = \"1 s\"\n"
         );
-        for (id, Addresses { client, peer, .. }) in (1..).zip(&self.addresses) {
+        if node == SPARE {
+            let seeds: Vec<&String> = members.map(|(_, addresses)| &addresses.peer).collect();
+            return format!("{text}seeds = {seeds:?}\n");
+        }
+        for (id, Addresses { client, peer, kafka, .. }) in members {
             // Writing to a String cannot fail.
             let _ = write!(
                 text,
-                "[[cluster.nodes]]\nid = {id}\nclient = \"{client}\"\npeer = \"{peer}\"\n"
+                "[[cluster.nodes]]\nid = {id}\nrack = {:?}\nclient = {client:?}\npeer = {peer:?}\n\
+                 kafka = {kafka:?}\n",
+                rack(id)
             );
         }
         text
     }
 }
 
+/// Returns a node's rack, which has no other node.
+pub(super) fn rack(node: u32) -> String {
+    format!("rack-{node}")
+}
+
 fn on_own_host(node: u32) -> Addresses {
     let host = HostNetwork::address(node);
-    let [client, peer, metrics] = [7001, 7101, 7201].map(|port| format!("{host}:{port}"));
-    Addresses { client, peer, metrics }
+    let [client, peer, metrics, kafka] =
+        [7001, 7101, 7201, 9092].map(|port| format!("{host}:{port}"));
+    Addresses { client, peer, metrics, kafka }
 }
 
 /// Picks free ports. Binding them all at once keeps them distinct.
 fn on_loopback(nodes: u32) -> io::Result<Vec<Addresses>> {
     let taken: Vec<TcpListener> =
-        (0..3 * nodes).map(|_| TcpListener::bind(("127.0.0.1", 0))).collect::<Result<_, _>>()?;
+        (0..4 * nodes).map(|_| TcpListener::bind(("127.0.0.1", 0))).collect::<Result<_, _>>()?;
     let addresses: Vec<String> = taken
         .iter()
         .map(|listener| listener.local_addr().map(|at| at.to_string()))
         .collect::<Result<_, _>>()?;
-    let of_node = |three: &[String]| Addresses {
-        client: three[0].clone(),
-        peer: three[1].clone(),
-        metrics: three[2].clone(),
+    let of_node = |four: &[String]| Addresses {
+        client: four[0].clone(),
+        peer: four[1].clone(),
+        metrics: four[2].clone(),
+        kafka: four[3].clone(),
     };
-    Ok(addresses.chunks(3).map(of_node).collect())
+    Ok(addresses.chunks(4).map(of_node).collect())
 }

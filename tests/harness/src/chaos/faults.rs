@@ -13,7 +13,9 @@ use tokio::time::{sleep, timeout};
 use waymark_sim_disk::named_enum;
 
 use super::cluster::ChaosCluster;
+use super::kafka::KafkaLoad;
 use super::network::Endpoint;
+use super::operations::PlannedChange;
 use super::rot::{self, Kind, Part};
 
 /// A node with a damaged identity must refuse to start within this time.
@@ -59,6 +61,19 @@ named_enum! {
         RotReferences = "rot-references",
         /// A `.refs` file and a hard link to a journal file disappear while a node is down.
         LostReferences = "lost-references",
+        /// An operator moves all leaderships off a node.
+        Transfer = "transfer",
+        /// An operator drains a node.
+        Drain = "drain",
+        /// An operator begins to replace a node by a spare one, and moves the replicas back.
+        Move = "move",
+        /// The same, but only once the node is removed.
+        Replace = "replace",
+        /// A partition's leader is cut off from the coordinator of transactions that are just
+        /// sending it their first batches.
+        CutCoordinator = "cut-coordinator",
+        /// SIGKILL of all clients of one of Kafka's libraries.
+        KillClients = "kill-clients",
     }
 }
 
@@ -72,6 +87,8 @@ pub(super) enum Undo {
     Full(Vec<u32>),
     Rotten(Rotten),
     Removed { node: u32, files: usize },
+    Planned(PlannedChange),
+    DeadClients(String),
 }
 
 /// The number of corrupted files, by node and kind.
@@ -90,11 +107,13 @@ impl FromStr for ChaosFault {
 
 impl ChaosFault {
     /// Returns whether this cluster supports the fault.
-    pub(super) fn can_be_done(self, cluster: &ChaosCluster) -> bool {
+    pub(super) fn can_be_done(self, cluster: &ChaosCluster, kafka: &KafkaLoad) -> bool {
         match self {
             Self::Cut | Self::Mute | Self::CutLink | Self::SlowLink => cluster.network.is_some(),
             Self::FullDisk | Self::FullMajority => cluster.small_disks.len() >= 2,
             Self::RotReferences | Self::LostReferences => cluster.references,
+            Self::CutCoordinator => cluster.network.is_some() && kafka.has_clients(),
+            Self::KillClients => kafka.has_clients(),
             _ => true,
         }
     }
@@ -102,7 +121,7 @@ impl ChaosFault {
     /// Draws the fault's duration.
     pub(super) fn lasts(self, random: &mut SmallRng) -> Duration {
         let (shortest, longest) = match self {
-            Self::Kill | Self::KillMajority | Self::KillAll => (100, 3_000),
+            Self::Kill | Self::KillMajority | Self::KillAll | Self::KillClients => (100, 3_000),
             Self::Rot
             | Self::RotTwo
             | Self::LostDisk
@@ -111,8 +130,12 @@ impl ChaosFault {
             Self::Freeze | Self::Cut | Self::Mute | Self::CutLink => (300, 8_000),
             Self::SlowLink => (2_000, 8_000),
             Self::FullDisk => (3_000, 8_000),
-            // The checks during this fault already make it last long enough.
-            Self::FullMajority => (0, 1_000),
+            // The checks during these faults already make them last long enough.
+            Self::FullMajority | Self::Transfer | Self::Drain | Self::Replace => (0, 1_000),
+            // A move takes two or three seconds.
+            Self::Move => (5_000, 8_000),
+            // A leader gives a batch 5 s to reach the coordinator. The second batch must wait too.
+            Self::CutCoordinator => (7_200, 8_000),
         };
         Duration::from_millis(random.random_range(shortest..=longest))
     }
@@ -130,6 +153,7 @@ impl ChaosFault {
     pub(super) async fn strike(
         self,
         cluster: &mut ChaosCluster,
+        kafka: &KafkaLoad,
         random: &mut SmallRng,
     ) -> io::Result<Undo> {
         let node = random.random_range(cluster.nodes());
@@ -174,23 +198,24 @@ impl ChaosFault {
             }
             Self::RotReferences => rot_references(cluster, node, random),
             Self::LostReferences => lose_references(cluster, node, random),
-            Self::LostDisk => {
-                cluster.machine(node).kill()?;
-                let mut rotten = Rotten::default();
-                rotten.rot(cluster, node, &[Kind::Identity], Part::All, random)?;
-                cluster.start(node)?;
-                refuses(cluster, node, "is damaged").await?;
-                cluster.machine(node).lose_data()?;
-                cluster.start(node)?;
-                Ok(Undo::Rotten(rotten))
-            }
+            Self::LostDisk => lose_disk(cluster, node, random).await,
+            Self::Transfer => change(cluster, PlannedChange::Transfer(node)).await,
+            Self::Drain => change(cluster, PlannedChange::Drain(node)).await,
+            Self::Move => change(cluster, PlannedChange::Move(node)).await,
+            Self::Replace => change(cluster, PlannedChange::Replacement(node)).await,
+            Self::CutCoordinator => kafka.cut_coordinator(cluster, random).await.map(Undo::Lost),
+            Self::KillClients => kafka.kill(random).await.map(Undo::DeadClients),
         }
     }
 }
 
 impl Undo {
     /// Undoes the fault.
-    pub(super) fn undo(&self, cluster: &mut ChaosCluster) -> io::Result<()> {
+    pub(super) async fn undo(
+        &self,
+        cluster: &mut ChaosCluster,
+        kafka: &KafkaLoad,
+    ) -> io::Result<()> {
         match self {
             Self::Dead(nodes) => nodes.iter().try_for_each(|node| cluster.start(*node)),
             Self::Frozen(node) => cluster.machine(*node).thaw(),
@@ -202,6 +227,8 @@ impl Undo {
                 nodes.iter().try_for_each(|node| cluster.machine(*node).make_room())
             }
             Self::Rotten(_) | Self::Removed { .. } => Ok(()),
+            Self::Planned(change) => change.take_back(cluster).await,
+            Self::DeadClients(library) => kafka.restart(library).await,
         }
     }
 }
@@ -216,6 +243,8 @@ impl fmt::Display for Undo {
             Self::Full(nodes) => write!(f, "the disks of nodes {nodes:?} are full"),
             Self::Rotten(rotten) => write!(f, "bits flipped in {rotten}"),
             Self::Removed { node, files } => write!(f, "node {node} has lost {files} files"),
+            Self::Planned(change) => change.fmt(f),
+            Self::DeadClients(library) => write!(f, "the clients of {library} are killed"),
         }
     }
 }
@@ -275,7 +304,26 @@ fn lose_references(
     Ok(Undo::Removed { node, files })
 }
 
-fn another(cluster: &ChaosCluster, node: u32, random: &mut SmallRng) -> u32 {
+async fn lose_disk(
+    cluster: &mut ChaosCluster,
+    node: u32,
+    random: &mut SmallRng,
+) -> io::Result<Undo> {
+    cluster.machine(node).kill()?;
+    let mut rotten = Rotten::default();
+    rotten.rot(cluster, node, &[Kind::Identity], Part::All, random)?;
+    cluster.start(node)?;
+    refuses(cluster, node, "is damaged").await?;
+    cluster.machine(node).lose_data()?;
+    cluster.start(node)?;
+    Ok(Undo::Rotten(rotten))
+}
+
+async fn change(cluster: &mut ChaosCluster, change: PlannedChange) -> io::Result<Undo> {
+    change.make(cluster).await.map(|()| Undo::Planned(change))
+}
+
+pub(super) fn another(cluster: &ChaosCluster, node: u32, random: &mut SmallRng) -> u32 {
     let others: Vec<u32> = cluster.nodes().filter(|other| *other != node).collect();
     others[random.random_range(0..others.len())]
 }

@@ -6,7 +6,8 @@
 //! |---|---|
 //! | `namespaces` | the isolation that this machine permits |
 //! | `network`, `machine`, `cluster` | links, processes and disks of the cluster |
-//! | `faults`, `rot` | the injected faults |
+//! | `faults`, `rot`, `operations` | the injected faults, and an operator's planned changes |
+//! | `kafka` | Kafka's own client libraries: their workloads and their judge |
 //! | `detection_stats`, `metrics` | whether nodes detected the corruption |
 //! | `runner` | the sequence of a run |
 //! | `catch_up` | a second scenario: a lagging node catches up through interruptions |
@@ -15,10 +16,12 @@ mod catch_up;
 mod cluster;
 mod detection_stats;
 mod faults;
+mod kafka;
 mod machine;
 mod metrics;
 mod namespaces;
 mod network;
+mod operations;
 mod rot;
 mod runner;
 
@@ -33,6 +36,7 @@ use tokio::task::LocalSet;
 
 use self::cluster::ChaosCluster;
 pub use self::faults::ChaosFault;
+use self::kafka::LibraryPrograms;
 use self::namespaces::Namespaces;
 use crate::history::Event;
 use crate::plan::Plan;
@@ -52,6 +56,8 @@ pub enum ChaosScenario {
         time: Duration,
         /// Whether nodes leave batches in journal files.
         references: bool,
+        /// Those of Kafka's own client libraries that join the run; empty means all.
+        kafka_clients: Option<Vec<String>>,
     },
     /// A node is down while this many bytes are written, and then catches up.
     Away(u64),
@@ -96,10 +102,16 @@ impl Chaos {
     }
 
     fn try_run(&self) -> io::Result<ExitCode> {
+        let programs = match &self.story {
+            ChaosScenario::Faults { kafka_clients: Some(names), .. } => {
+                LibraryPrograms::build()?.only(names)?
+            }
+            _ => LibraryPrograms::default(),
+        };
         let namespaces = if self.shared {
             Namespaces::Shared("as asked for".to_owned())
         } else {
-            namespaces::enter()?
+            namespaces::enter(programs.variable())?
         };
         let is_own = match namespaces {
             Namespaces::Ran(status) => {
@@ -121,6 +133,11 @@ impl Chaos {
                 false
             }
         };
+        self.run_here(is_own, &programs.paths)
+    }
+
+    /// Runs the scenario in this process, which has namespaces of its own if `is_own` is set.
+    fn run_here(&self, is_own: bool, kafka_clients: &[PathBuf]) -> io::Result<ExitCode> {
         let folder = tempfile::tempdir()?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let make = match self.story {
@@ -134,10 +151,10 @@ impl Chaos {
             Some(program) => program.clone(),
             None => build()?,
         };
-        let mut cluster = ChaosCluster::build(&program, folder.path(), NODES, &make, is_own)?;
+        let mut cluster = ChaosCluster::build(&program, folder.path(), &make, is_own)?;
         let ended = LocalSet::new().block_on(&runtime, async {
             tokio::select! {
-                ended = self.run_scenario(&mut cluster) => ended,
+                ended = self.run_scenario(&mut cluster, kafka_clients) => ended,
                 _ = tokio::signal::ctrl_c() => Err(io::Error::new(io::ErrorKind::Interrupted, "interrupted")),
             }
         });
@@ -158,10 +175,14 @@ impl Chaos {
         }
     }
 
-    async fn run_scenario(&self, cluster: &mut ChaosCluster) -> io::Result<ChaosEnded> {
+    async fn run_scenario(
+        &self,
+        cluster: &mut ChaosCluster,
+        kafka_clients: &[PathBuf],
+    ) -> io::Result<ChaosEnded> {
         match &self.story {
             ChaosScenario::Faults { only, time, .. } => {
-                runner::run(cluster, self.seed, only, *time).await
+                runner::run(cluster, self.seed, only, *time, kafka_clients).await
             }
             ChaosScenario::Away(bytes) => catch_up::run(cluster, self.seed, *bytes).await,
         }

@@ -3,6 +3,7 @@
 
 use std::env;
 use std::io;
+use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 
 /// Set for the process that runs inside.
@@ -23,11 +24,11 @@ pub(super) enum Namespaces {
 }
 
 /// Runs this program again inside namespaces, if this process is not inside yet and some can be
-/// made.
+/// made. That process gets the variable.
 ///
 /// # Errors
 /// When the program cannot be started again.
-pub(super) fn enter() -> io::Result<Namespaces> {
+pub(super) fn enter(variable: Option<(&str, &Path)>) -> io::Result<Namespaces> {
     if env::var_os(INSIDE).is_some() {
         return Ok(Namespaces::Own);
     }
@@ -42,6 +43,7 @@ pub(super) fn enter() -> io::Result<Namespaces> {
         .arg(env::current_exe()?)
         .args(env::args_os().skip(1))
         .env(INSIDE, "1")
+        .envs(variable)
         .status()?;
     Ok(Namespaces::Ran(inside))
 }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,9 +13,10 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::ChaosEnded;
-use super::cluster::{ChaosCluster, Make};
+use super::cluster::{ChaosCluster, Make, SPARE};
 use super::detection_stats::{Before, DetectionStats};
 use super::faults::{ChaosFault, Undo};
+use super::kafka::{KafkaLoad, KafkaVerdict};
 use crate::checkers::final_read::read_back;
 use crate::context::around;
 use crate::history::History;
@@ -29,7 +31,7 @@ use crate::workload::{LastError, Load, Pace, prepare};
 /// previous one are over.
 const CALM_MS: (u64, u64) = (200, 5_000);
 /// Even a debug build on a busy machine bootstraps and recovers in a fraction of this time.
-const PATIENCE: Duration = Duration::from_secs(120);
+pub(super) const PATIENCE: Duration = Duration::from_secs(120);
 /// The polling interval while waiting for the clients to finish.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The polling interval while waiting for the cluster to recover.
@@ -92,19 +94,22 @@ pub(super) async fn run(
     seed: u64,
     only: &[ChaosFault],
     time: Duration,
+    kafka_clients: &[PathBuf],
 ) -> io::Result<ChaosEnded> {
-    let possible = possible(cluster, only)?;
     let mut random = SmallRng::seed_from_u64(seed);
     let real = Arc::new(RealClients { bootstrap: cluster.bootstrap() });
     let clients: Arc<dyn Clients> = real.clone();
     cluster.nodes().try_for_each(|node| cluster.start(node))?;
     let mut operator = clients.client(random.random());
     in_time("the cluster did not bootstrap", prepare(&mut operator, &LastError::default())).await?;
+    let kafka = KafkaLoad::start(cluster, kafka_clients, &mut random).await?;
+    let possible = possible(cluster, &kafka, only)?;
     let history = History::real();
     let mut tasks = Tasks(SmallRng::seed_from_u64(random.random()));
-    let load = Load::start(&mut tasks, &clients, &history, &Names::default(), Pace::BUSY);
+    let pace = if kafka.has_clients() { Pace::LIGHT } else { Pace::BUSY };
+    let load = Load::start(&mut tasks, &clients, &history, &Names::default(), pace);
     let (fault_counts, stats) =
-        inject_faults(cluster, time, &possible, &history, &mut random).await?;
+        inject_faults(cluster, &kafka, time, &possible, &history, &mut random).await?;
     println!("all faults have ended");
     sleep(Duration::from_secs(2)).await;
     load.end();
@@ -114,47 +119,53 @@ pub(super) async fn run(
         }
     })
     .await?;
+    // The records to read grow with the length of the run.
+    let patience = PATIENCE + time / 4;
+    let verdict = kafka.finish(patience, &mut random).await?;
     let (partitions, copies) = (clients.partitions(), clients.replicas());
     let (client, seen) = (real.patient(random.random(), PATIENCE), history.clone());
     let trouble = LastError::default();
     let reading = read_back(client, partitions, copies, seen, Arc::default(), trouble.clone());
-    // The records to read grow with the length of the run.
-    let patience = PATIENCE + time / 4;
     timeout(patience, reading).await.map_err(|_| {
         let what = "not every partition can be read on all replicas";
         io::Error::other(format!("after {patience:?}: {what}; last error: {}", trouble.reported()))
     })?;
     who_ended(cluster)?;
-    Ok(ended(&history, &fault_counts, &stats))
+    Ok(ended(&history, &fault_counts, &stats, verdict))
 }
 
 fn ended(
     history: &History,
     fault_counts: &BTreeMap<&'static str, u32>,
     stats: &DetectionStats,
+    kafka: KafkaVerdict,
 ) -> ChaosEnded {
     let (violations, events) = (judge(&history.snapshot()), history.stamped());
     let fault_counts: Vec<String> =
         fault_counts.iter().map(|(fault, times)| format!("{fault} {times}")).collect();
     let (acknowledged, unseen) = (history.acknowledged(), stats.unseen_damage());
-    let broken = violations.len() + usize::from(unseen.is_some());
-    let mut summary = vec![
-        format!("done: {}", fault_counts.join(", ")),
-        stats.to_string(),
-        format!("{acknowledged} records acknowledged, {broken} promises broken"),
-    ];
-    summary.extend(violations.iter().map(|violation| format!("violated {violation}")));
+    let broken = violations.len() + kafka.violations.len() + usize::from(unseen.is_some());
+    let mut summary = vec![format!("done: {}", fault_counts.join(", ")), stats.to_string()];
+    summary.extend(kafka.summary);
+    summary.push(format!("{acknowledged} records acknowledged, {broken} promises broken"));
+    let all = kafka.violations.iter().chain(&violations);
+    summary.extend(all.map(|violation| format!("violated {violation}")));
     summary.extend(unseen.iter().map(|damage| format!("violated G6: {damage}")));
     summary
         .extend(violations.first().into_iter().flat_map(|first| around(&events, &first.evidence)));
-    ChaosEnded { summary, is_broken: !violations.is_empty() || unseen.is_some(), events }
+    ChaosEnded { summary, is_broken: broken > 0, events }
 }
 
 /// Returns the requested faults that this cluster supports.
-fn possible(cluster: &ChaosCluster, only: &[ChaosFault]) -> io::Result<Vec<ChaosFault>> {
+fn possible(
+    cluster: &ChaosCluster,
+    kafka: &KafkaLoad,
+    only: &[ChaosFault],
+) -> io::Result<Vec<ChaosFault>> {
     let wanted = |fault: &ChaosFault| only.is_empty() || only.contains(fault);
-    let all =
-        ChaosFault::ALL.into_iter().filter(|fault| wanted(fault) && fault.can_be_done(cluster));
+    let all = ChaosFault::ALL
+        .into_iter()
+        .filter(|fault| wanted(fault) && fault.can_be_done(cluster, kafka));
     let possible: Vec<ChaosFault> = all.collect();
     match possible.is_empty() {
         true => Err(io::Error::other("none of these faults can be injected here")),
@@ -162,9 +173,10 @@ fn possible(cluster: &ChaosCluster, only: &[ChaosFault]) -> io::Result<Vec<Chaos
     }
 }
 
-/// Injects faults for the given time, undoing each before the next.
+/// Injects faults for the given time, and each at least once. Undoes each before the next.
 async fn inject_faults(
     cluster: &mut ChaosCluster,
+    kafka: &KafkaLoad,
     time: Duration,
     possible: &[ChaosFault],
     history: &History,
@@ -174,7 +186,7 @@ async fn inject_faults(
     let (mut fault_counts, mut stats) = (BTreeMap::new(), DetectionStats::default());
     // Inject each fault once, in an order that the seed determines, then choose at random.
     let mut first = possible.to_vec();
-    while begun.elapsed() < time {
+    while begun.elapsed() < time || !first.is_empty() {
         sleep(Duration::from_millis(random.random_range(CALM_MS.0..CALM_MS.1))).await;
         let fault = match first.len() {
             0 => possible[random.random_range(0..possible.len())],
@@ -182,15 +194,18 @@ async fn inject_faults(
         };
         who_ended(cluster)?;
         let before = Before::scrape(cluster).await;
-        let done = fault.strike(cluster, random).await?;
+        let done = fault.strike(cluster, kafka, random).await?;
         *fault_counts.entry(fault.name()).or_default() += 1;
         println!("{:>6.1} s  {done}", begun.elapsed().as_secs_f64());
         if fault == ChaosFault::FullMajority {
             refuses_records(cluster, history).await?;
             println!("{:>6.1} s  no record is taken, offsets are", begun.elapsed().as_secs_f64());
         }
+        if let Undo::Planned(change) = &done {
+            kafka.await_progress(&format!("while {change}")).await?;
+        }
         sleep(fault.lasts(random)).await;
-        done.undo(cluster)?;
+        done.undo(cluster, kafka).await?;
         if fault.takes_a_copy() {
             wait_until_whole(cluster, PATIENCE).await?;
             println!("{:>6.1} s  everything is whole again", begun.elapsed().as_secs_f64());
@@ -268,7 +283,7 @@ pub(super) async fn in_time<T>(otherwise: &str, what: impl Future<Output = T>) -
 
 /// Fails if a node has exited without being killed. Not even a full disk justifies that.
 pub(super) fn who_ended(cluster: &mut ChaosCluster) -> io::Result<()> {
-    for node in cluster.nodes() {
+    for node in cluster.nodes().chain([SPARE]) {
         let machine = cluster.machine(node);
         if let Some(how) = machine.ended()? {
             let words = machine.last_words(LAST_WORDS);
