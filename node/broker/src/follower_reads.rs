@@ -6,7 +6,7 @@ use waymark_node_base::mutants;
 use waymark_node_consensus::Shard;
 use waymark_node_state::catalog::{Catalog, NodePhase};
 use waymark_proto::failure::{Failure, FailureCode};
-use waymark_proto::ids::{NodeId, ReplicaId, ShardId};
+use waymark_proto::ids::{NodeId, ReplicaId, ShardId, TopicPartition};
 
 use super::committed_reads::nothing_at;
 use super::logs::{Batches, ReadAt};
@@ -36,6 +36,26 @@ impl BrokerCore {
         // Several followers in one rack share the partitions.
         let turn = usize::try_from(read.at.partition.0).ok()?.checked_rem(near.len())?;
         (leader_is_near == Ok(false)).then(|| near[turn].node)
+    }
+
+    /// See [`ClusterAdmin::next_node_for_reader`](super::admin::ClusterAdmin::next_node_for_reader).
+    pub(super) fn next_node_for_reader(&self, at: TopicPartition) -> Option<NodeId> {
+        let shard = self.shard_of(at).ok()?;
+        let leader = self.serving(shard).err().and_then(|refusal| refusal.leader);
+        let leader = leader.map(|hint| hint.node).filter(|node| *node != self.node);
+        // A lease outlasts this silence, so the readers of a dead leader's follower stay with it.
+        let just_now = self.consensus.election_timeout() / 2;
+        if leader.and_then(|node| self.silent_for(node)).is_some_and(|silence| silence < just_now) {
+            return leader;
+        }
+        let voters = self.catalog(|catalog| catalog.voters_of(shard)).ok()?;
+        let mut others = voters.into_iter().filter(|node| *node != self.node);
+        if !self.hears_majority() {
+            return leader.or_else(|| others.next());
+        }
+        // Nobody has replaced a silent leader, so the other voters may still hear it.
+        leader.filter(|node| !self.is_alive(*node))?;
+        others.find(|node| self.is_alive(*node))
     }
 
     /// Returns the local replica, if it follows a known leader and stays.

@@ -229,12 +229,6 @@ impl KafkaService {
         PartitionRead::Done(at, self.logs().read(wanted).await)
     }
 
-    /// Returns whether to send the reader to the follower that the broker prefers.
-    fn redirects(&self, at: TopicPartition, offset: i64, read: &Batches) -> bool {
-        read.preferred_replica.is_some_and(|node| !self.endpoints(vec![node]).is_empty())
-            && self.connection.redirects.admit(at, offset, Instant::now())
-    }
-
     /// Builds a partition's entry in the response and schedules its next read.
     async fn finish_read(
         &self,
@@ -282,6 +276,10 @@ impl KafkaService {
                 let mut refused = failed(index, &failure, version);
                 if failure.code == FailureCode::LogDiverged {
                     refused = self.diverging(at, asked).await.unwrap_or(refused);
+                }
+                if session.rack.is_some() {
+                    let epoch = asked.current_leader_epoch;
+                    refused = self.sent_away(at, epoch, &refused).unwrap_or(refused);
                 }
                 if refused.must_be_sent() {
                     session.read_next_time(number);

@@ -1,14 +1,21 @@
-//! Decides when a connection's reader is sent to a follower (KIP-392). Such a response has no
-//! records, so a reader that cannot use the follower would otherwise go back and forth for ever.
+//! Decides when a connection's reader is sent to a follower (KIP-392), and away from one. Such a
+//! response has no records, so a reader that cannot follow it would otherwise get it for ever.
 
 use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 use tokio::time::{Duration, Instant};
+use waymark_node_broker::logs::Batches;
 use waymark_proto::ids::TopicPartition;
+
+use super::KafkaService;
+use super::error_codes::{NONE, NOT_LEADER_OR_FOLLOWER};
+use super::fetch_response::FetchedPartition;
 
 /// How long the leader serves a reader that the follower has failed.
 const PAUSE: Duration = Duration::from_secs(30);
+/// How long a reader that ignores where it was sent gets errors, which make it ask for Metadata.
+const REFUSING: Duration = Duration::from_secs(1);
 /// The most partitions that a connection remembers. At the limit, it forgets them all.
 const MOST_PARTITIONS: usize = 10_000;
 
@@ -16,6 +23,7 @@ const MOST_PARTITIONS: usize = 10_000;
 enum Redirect {
     Sent { at: Instant, offset: i64 },
     Paused { until: Instant },
+    SentAway { at: Instant },
 }
 
 /// The latest redirect of each partition on one connection.
@@ -34,11 +42,54 @@ impl FollowerRedirects {
             }
             _ => Redirect::Sent { at: now, offset: wanted },
         };
-        if all.len() >= MOST_PARTITIONS {
-            all.clear();
-        }
-        all.insert(partition, next);
+        remember(&mut all, partition, next);
         matches!(next, Redirect::Sent { .. })
+    }
+
+    /// Returns whether to name another node to a reader that this one cannot serve.
+    pub(super) fn sends_away(&self, partition: TopicPartition, now: Instant) -> bool {
+        let mut all = self.0.lock();
+        if matches!(all.get(&partition), Some(Redirect::SentAway { at }) if now < *at + REFUSING) {
+            return false;
+        }
+        remember(&mut all, partition, Redirect::SentAway { at: now });
+        true
+    }
+}
+
+fn remember(all: &mut BTreeMap<TopicPartition, Redirect>, at: TopicPartition, latest: Redirect) {
+    if all.len() >= MOST_PARTITIONS {
+        all.clear();
+    }
+    all.insert(at, latest);
+}
+
+impl KafkaService {
+    /// Returns whether to send the reader to the follower that the broker prefers.
+    pub(super) fn redirects(&self, at: TopicPartition, offset: i64, read: &Batches) -> bool {
+        read.preferred_replica.is_some_and(|node| self.listener.address(node).is_some())
+            && self.connection.redirects.admit(at, offset, Instant::now())
+    }
+
+    /// Replaces the refusal for a reader with a rack by the name of another node. After an error,
+    /// franz-go and KafkaJS stay with the replica that they were sent to until the leader changes.
+    pub(super) fn sent_away(
+        &self,
+        at: TopicPartition,
+        known_epoch: i32,
+        refused: &FetchedPartition,
+    ) -> Option<FetchedPartition> {
+        // Only an error makes a reader with an old epoch learn the new one.
+        let is_outdated = refused.leader.is_some_and(|(_, epoch)| (0..epoch).contains(&known_epoch));
+        if refused.error_code != NOT_LEADER_OR_FOLLOWER || is_outdated {
+            return None;
+        }
+        let next = self.admin().next_node_for_reader(at)?;
+        self.listener.address(next)?;
+        self.connection.redirects.sends_away(at, Instant::now()).then(|| FetchedPartition {
+            preferred_replica: Some(next),
+            ..FetchedPartition::refused(refused.index, NONE)
+        })
     }
 }
 

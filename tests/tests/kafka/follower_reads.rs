@@ -50,6 +50,11 @@ fn outcome(data: PartitionData) -> (i16, Option<u32>, bool) {
 }
 
 const SERVED: (i16, Option<u32>, bool) = (0, None, true);
+const REFUSED: (i16, Option<u32>, bool) = (NOT_LEADER, None, false);
+
+fn sent_to(node: u32) -> (i16, Option<u32>, bool) {
+    (0, Some(node), false)
+}
 
 #[test]
 fn a_leader_sends_a_reader_to_its_rack_and_serves_it_if_it_returns() {
@@ -65,8 +70,32 @@ fn a_leader_sends_a_reader_to_its_rack_and_serves_it_if_it_returns() {
             let near = read(client, follower, follower, 0).await;
             assert_eq!(near, read(client, leader, follower, 0).await);
             assert_eq!(outcome(near), SERVED);
-            assert_eq!(read(client, follower, leader, 0).await.error_code, NOT_LEADER);
         });
+    });
+}
+
+#[test]
+fn a_follower_names_the_leader_to_a_reader_of_another_rack_and_refuses_it_if_it_stays() {
+    in_three_racks(|mut own, leader, follower| {
+        own.ask(async move |mut client| {
+            assert_eq!(outcome(read(&mut client, follower, leader, 0).await), sent_to(leader));
+            assert_eq!(outcome(read(&mut client, follower, leader, 0).await), REFUSED);
+            sleep(SETTLING).await;
+            assert_eq!(outcome(read(&mut client, follower, leader, 0).await), sent_to(leader));
+        });
+    });
+}
+
+#[test]
+fn a_follower_sends_no_reader_to_a_leader_that_has_just_fallen_silent() {
+    in_three_racks(|mut own, leader, follower| {
+        own.ask(async move |mut client| read(&mut client, follower, follower, 0).await);
+        own.hosts.cut_from_peers(leader);
+        let waiting = own.ask(async move |mut client| read(&mut client, follower, follower, 1).await);
+        assert_ne!(outcome(waiting), sent_to(leader));
+        own.hosts.run_for(SETTLING).unwrap();
+        let left = own.ask(async move |mut client| read(&mut client, leader, leader, 1).await);
+        assert!(outcome(left).1.is_some_and(|node| node != leader), "its own readers move on");
     });
 }
 
@@ -98,14 +127,15 @@ fn only_the_leader_says_that_an_offset_is_out_of_range() {
         let mut codes = |node| {
             [0, 2].map(|offset| {
                 own.ask(async move |mut client| {
-                    read(&mut client, node, follower, offset).await.error_code
+                    sleep(SETTLING).await;
+                    outcome(read(&mut client, node, follower, offset).await)
                 })
             })
         };
-        assert_eq!(codes(leader), [OUT_OF_RANGE; 2]);
-        assert_eq!(codes(follower), [NOT_LEADER; 2]);
+        assert_eq!(codes(leader), [(OUT_OF_RANGE, None, false); 2]);
+        assert_eq!(codes(follower), [sent_to(leader); 2]);
         let _planted = mutants::plant("follower-out-of-range");
-        assert_eq!(codes(follower), [OUT_OF_RANGE; 2]);
+        assert_eq!(codes(follower), [(OUT_OF_RANGE, None, false); 2]);
     });
 }
 
@@ -121,7 +151,7 @@ fn a_follower_that_is_cut_off_has_no_readers_until_it_returns() {
         own.hosts.cut_from_peers(follower);
         assert_eq!(ask(&mut own, follower, 1).0, NOT_LEADER, "a waiting reader is sent away");
         own.hosts.run_for(SETTLING).unwrap();
-        assert_eq!(ask(&mut own, follower, 0).0, NOT_LEADER);
+        assert_eq!(ask(&mut own, follower, 0), sent_to(leader));
         assert_eq!(ask(&mut own, leader, 0), SERVED);
         let planted = mutants::plant("follower-serves-without-leader");
         assert_eq!(ask(&mut own, follower, 1), (0, None, false), "the reader would wait for ever");

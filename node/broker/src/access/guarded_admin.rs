@@ -307,6 +307,10 @@ impl ClusterAdmin for Guard {
         self.parts().admin.hears_majority()
     }
 
+    fn next_node_for_reader(&self, at: TopicPartition) -> Option<NodeId> {
+        self.parts().admin.next_node_for_reader(at)
+    }
+
     fn may_be_alive_at(&self, address: &str) -> bool {
         self.parts().admin.may_be_alive_at(address)
     }

@@ -317,6 +317,10 @@ pub trait ClusterAdmin: Send + Sync + Debug + 'static {
     /// Returns whether a majority of the nodes, this one included, has been in contact recently.
     fn hears_majority(&self) -> bool;
 
+    /// Returns the node at which a reader should go on that this node cannot serve. Returns `None`
+    /// while the leader may just have died, because some readers keep to that node for minutes.
+    fn next_node_for_reader(&self, at: TopicPartition) -> Option<NodeId>;
+
     /// Returns whether the node with this client address has been in contact recently. An unknown
     /// address counts as alive.
     fn may_be_alive_at(&self, address: &str) -> bool;

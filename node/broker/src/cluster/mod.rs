@@ -95,6 +95,10 @@ impl ClusterAdmin for Broker {
         self.core.hears_majority()
     }
 
+    fn next_node_for_reader(&self, at: TopicPartition) -> Option<NodeId> {
+        self.core.next_node_for_reader(at)
+    }
+
     fn may_be_alive_at(&self, address: &str) -> bool {
         // A node that replaces a dead one may have its address.
         let mut there =

@@ -1,7 +1,7 @@
 // A program on KafkaJS: client.mjs produce ADDRESS TOPIC COUNT, consume ADDRESS TOPIC GROUP, or steps ADDRESS.
 // The consumer leaves its group at SIGTERM. steps.rs describes the steps.
 // compaction.rs describes the command read, and exactly_once.rs the command copy.
-// secured/cluster.rs describes the variables of a login.
+// secured/cluster.rs describes the variables of a login. The variable CLIENT_RACK may name the rack of a consumer.
 
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
@@ -41,7 +41,8 @@ async function produce(topic, count) {
  * @param {string} groupId
  */
 async function consume(topic, groupId) {
-  const consumer = kafka.consumer({ groupId, sessionTimeout: 6000, heartbeatInterval: 500, maxWaitTimeInMs: 500 });
+  const rackId = process.env.CLIENT_RACK ?? "";
+  const consumer = kafka.consumer({ groupId, rackId, sessionTimeout: 6000, heartbeatInterval: 500, maxWaitTimeInMs: 500 });
   await consumer.connect();
   await consumer.subscribe({ topic, fromBeginning: true });
   await consumer.run({

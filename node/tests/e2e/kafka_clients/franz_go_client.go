@@ -1,6 +1,6 @@
 // A program on franz-go: client produce ADDRESS TOPIC COUNT, or client consume ADDRESS TOPIC GROUP.
 // The consumer leaves its group at SIGTERM. compaction.rs describes the command read, and exactly_once.rs the command copy.
-// secured/cluster.rs describes the variables of a login.
+// secured/cluster.rs describes the variables of a login. The variable CLIENT_RACK may name the rack of a consumer.
 package main
 
 import (
@@ -107,6 +107,7 @@ func read(addresses []string, topic string, last int64, starts []string) {
 func consume(addresses []string, topic, group string) {
 	client, err := newClient(
 		kgo.SeedBrokers(addresses...), kgo.ConsumeTopics(topic), kgo.ConsumerGroup(group), kgo.DisableAutoCommit(),
+		kgo.Rack(os.Getenv("CLIENT_RACK")),
 		// No partition is given up between a record and its commit.
 		kgo.BlockRebalanceOnPoll(), kgo.SessionTimeout(6*time.Second), kgo.HeartbeatInterval(500*time.Millisecond),
 	)

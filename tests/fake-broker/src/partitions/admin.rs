@@ -224,6 +224,10 @@ impl ClusterAdmin for Fake {
         true
     }
 
+    fn next_node_for_reader(&self, _: TopicPartition) -> Option<NodeId> {
+        None
+    }
+
     fn may_be_alive_at(&self, _: &str) -> bool {
         !self.contents.lock().isolated
     }

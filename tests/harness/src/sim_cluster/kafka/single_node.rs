@@ -57,6 +57,7 @@ pub(crate) async fn probe_ends(cluster: Arc<SimCluster>, node: u32, history: His
                 OUT_OF_RANGE => {
                     tracing::error!(node, partition, "a reader in a rack was sent back")
                 }
+                0 if data.preferred_read_replica.0 >= 0 => {}
                 0 if cluster.leader(partition) != Some(node) => reached(SERVED_BY_A_FOLLOWER),
                 _ => {}
             }
