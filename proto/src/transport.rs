@@ -9,6 +9,7 @@ use std::fmt::{self, Debug};
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -48,6 +49,24 @@ pub struct BoxedIo {
     stream: Box<dyn Io>,
     remote: Option<std::net::SocketAddr>,
     tls: Option<Arc<TlsPeer>>,
+    narrowing: Narrowing,
+}
+
+/// Asks a socket to keep few unread bytes from now on. Clones share the request.
+#[derive(Debug, Clone, Default)]
+pub struct Narrowing(Arc<AtomicBool>);
+
+impl Narrowing {
+    /// Makes the request.
+    pub fn request(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether the request was made.
+    #[must_use]
+    pub fn is_requested(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
 }
 
 /// The other end of a TLS connection, as its verified certificate names it.
@@ -78,7 +97,19 @@ impl BoxedIo {
     /// Wraps a stream.
     #[must_use]
     pub fn new(stream: impl Io, remote: Option<std::net::SocketAddr>) -> Self {
-        Self { stream: Box::new(stream), remote, tls: None }
+        Self { stream: Box::new(stream), remote, tls: None, narrowing: Narrowing::default() }
+    }
+
+    /// Names the request that the wrapped socket obeys.
+    #[must_use]
+    pub fn with_narrowing(self, narrowing: Narrowing) -> Self {
+        Self { narrowing, ..self }
+    }
+
+    /// Returns the request for a small receive buffer. A stream that is no socket ignores it.
+    #[must_use]
+    pub fn narrowing(&self) -> &Narrowing {
+        &self.narrowing
     }
 
     /// Marks the stream as protected by TLS.

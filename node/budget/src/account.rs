@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncRead as _, AsyncWrite as _, ReadBuf};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use waymark_proto::transport::{BoxedIo, TlsPeer};
+use waymark_proto::transport::{BoxedIo, Narrowing, TlsPeer};
 
 use super::lanes::{Holdings, LANES, Lanes, POOLS};
 use super::shares::CountedConnection;
@@ -58,6 +58,8 @@ pub struct Account {
     pub(super) principals: Mutex<Vec<CountedConnection<Arc<str>>>>,
     /// Held while a credential is checked, until one has been right.
     pub(super) logins: tokio::sync::Mutex<()>,
+    /// That of the plain socket, which TLS hides.
+    narrowing: Narrowing,
     socket: Mutex<SocketState>,
     closed: CancellationToken,
 }
@@ -81,6 +83,7 @@ impl Account {
     pub(super) fn new(lanes: Arc<Lanes>, stream: BoxedIo) -> Arc<Self> {
         let remote = stream.remote();
         let is_write_vectored = stream.is_write_vectored();
+        let narrowing = stream.narrowing().clone();
         let socket = SocketState {
             tls: stream.tls().cloned(),
             stream: Some(stream),
@@ -102,6 +105,7 @@ impl Account {
             is_write_vectored,
             logins: tokio::sync::Mutex::default(),
             principals: Mutex::default(),
+            narrowing,
             socket: Mutex::new(socket),
             closed: CancellationToken::new(),
         })
@@ -137,6 +141,11 @@ impl Account {
         let mut socket = self.socket.lock();
         socket.tls = stream.tls().cloned();
         socket.stream = Some(stream).filter(|_| !self.closed.is_cancelled());
+    }
+
+    /// Shrinks the socket's receive buffer for good, before its next read.
+    pub fn narrow(&self) {
+        self.narrowing.request();
     }
 
     /// Returns the other end, if TLS protects the connection.

@@ -56,7 +56,7 @@ pub(super) async fn serve(
                 in_flight -= cost;
                 write(&mut stream, answer?).await?;
             }
-            frame = service.next_unthrottled(&mut frames, &mut stream), if is_open && has_room => match frame? {
+            frame = service.next_unthrottled(account, &mut frames, &mut stream), if is_open && has_room => match frame? {
                 Some(ReadFrame { bytes: frame, room }) => {
                     let cost = cost(&frame);
                     in_flight += cost;
@@ -171,16 +171,16 @@ async fn answer(
     };
     let client_id = client.map(|id| id.to_string()).unwrap_or_default();
     tracing::trace!(?key, version, client_id, "a request of Kafka's protocol");
+    if service.caller().client_id != client_id {
+        let caller = Caller { client_id: client_id.clone(), ..service.caller().clone() };
+        service.guard = service.parts.access.guard(caller);
+    }
     if key == ApiKey::ApiVersions {
         *from.software = software(frame, version);
         service.connection.transactions.note_versions_answered();
         return Ok(ready(Some(encoded(&all(), version)?.framed(correlation))));
     }
     service.stats.asked(key);
-    if service.caller().client_id != client_id {
-        let caller = Caller { client_id: client_id.clone(), ..service.caller().clone() };
-        service.guard = service.parts.access.guard(caller);
-    }
     let (session, next) = (from.session.clone(), from.requests.subscribe());
     let account = Arc::clone(from.account);
     let mut work = account.lease(if key == ApiKey::Produce { Pool::Batches } else { Pool::Work });

@@ -2,7 +2,9 @@
 
 use std::sync::atomic::AtomicBool;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use waymark_node_broker::access::Login;
 
@@ -23,8 +25,10 @@ pub(super) struct ConnectionState {
     pub(super) closing: CancellationToken,
     /// The latest login, whose revocation ends the connection.
     pub(super) login: watch::Sender<Login>,
-    /// A request has exceeded a quota, so the next one is read only after a pause.
+    /// A request has exceeded the quota of requests, so the next one is read only after a pause.
     pub(super) is_throttled: AtomicBool,
+    /// The latest end of the pause before the next request with records.
+    pub(super) records_resume_at: Mutex<Option<Instant>>,
 }
 
 impl ConnectionState {

@@ -1,18 +1,17 @@
 //! Fetch: reads the partitions that changed and, if that yields too little data, waits for the next
 //! change. The session tracks which partitions to read.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::FutureExt as _;
 use futures::future::join_all;
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::FetchPartition;
-use tokio::time::{Duration, Instant, sleep, timeout, timeout_at};
+use tokio::time::{Duration, Instant, sleep, timeout_at};
 use waymark_node_broker::access::Rate;
 use waymark_node_broker::limits::reader_rack;
 use waymark_node_broker::logs::{Batches, Isolation, ReadAt, ReadView};
-use waymark_node_budget::{Account, Lease, POLL_CHECK, Pool, RECORDS_WAIT};
+use waymark_node_budget::{Account, POLL_CHECK, Pool};
 use waymark_node_storage::pieces::Pieces;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{PartitionId, TopicPartition};
@@ -22,6 +21,7 @@ use super::error_codes::{
     code_of,
 };
 use super::fetch_response::{FetchResponse, FetchedPartition, PartitionName};
+use super::fetch_round::Round;
 use super::fetch_session::{ConnectionSession, FetchSession, ReadPartition};
 use super::offsets::isolation;
 use super::response::Response;
@@ -44,23 +44,9 @@ struct FetchLimits {
     least: usize,
     most: usize,
     until: Instant,
+    is_throttled: bool,
     version: i16,
     isolation: Isolation,
-}
-
-/// The results that one request has gathered so far.
-struct Round {
-    /// Results, keyed by the partition's number in the session.
-    read: BTreeMap<usize, FetchedPartition>,
-    bytes: usize,
-    /// An error, a redirect or a log divergence must be reported at once.
-    is_urgent: bool,
-    /// The memory of `bytes`, and of the reads in flight.
-    lease: Lease,
-    /// The first partition whose records found no memory, and their size.
-    unserved: Option<(usize, usize)>,
-    /// Memory is scarce, so the response does not wait for more records.
-    is_cut_short: bool,
 }
 
 /// A partition's number in the session, with the limit of its read.
@@ -95,13 +81,15 @@ impl KafkaService {
                 return FetchResponse { error_code, ..FetchResponse::default() }.encode(version);
             }
         };
-        self.guard.until_paid(Rate::Consume).await;
+        let until = after(asked.max_wait_ms);
+        let is_throttled = !self.may_consume_by(until).await;
         let limits = FetchLimits {
             least: usize::try_from(asked.min_bytes).unwrap_or(0),
             most: self
                 .guard
                 .fetch_limit(usize::try_from(asked.max_bytes).unwrap_or(0).min(LARGEST)),
-            until: after(asked.max_wait_ms),
+            until,
+            is_throttled,
             version,
             isolation: isolation(asked.isolation_level),
         };
@@ -129,7 +117,7 @@ impl KafkaService {
         account: &Arc<Account>,
         limits: FetchLimits,
     ) -> Round {
-        let mut round = Round::new(account.lease(Pool::Responses));
+        let mut round = Round::new(account.lease(Pool::Responses), limits.is_throttled);
         let mut check_at = Instant::now() + POLL_CHECK;
         loop {
             self.read_due(session, &mut round, limits).await;
@@ -312,47 +300,6 @@ impl KafkaService {
         let mut fetched = FetchedPartition::at(asked.partition, marks, Pieces::default());
         fetched.diverging = Some((end.epoch, end.end_offset));
         Some(fetched)
-    }
-}
-
-impl Round {
-    fn new(lease: Lease) -> Self {
-        let read = BTreeMap::new();
-        Self { read, bytes: 0, is_urgent: false, lease, unserved: None, is_cut_short: false }
-    }
-
-    /// Whether a read of this size fits into a response of `most` bytes. The first one always does,
-    /// unless memory has run out.
-    fn admits(&self, room: usize, most: usize) -> bool {
-        self.unserved.is_none() && (self.bytes == 0 || (room > 0 && self.bytes + room <= most))
-    }
-
-    /// Whether there is memory for a read, whose first batch may have exceeded its limit.
-    fn keeps(&mut self, number: usize, read: &Batches) -> bool {
-        let bytes = self.bytes + read.bytes.len();
-        if bytes > self.lease.bytes() && !self.lease.try_resize(bytes) {
-            self.unserved = Some((number, read.bytes.len()));
-            self.is_cut_short = true;
-        }
-        self.unserved.is_none()
-    }
-
-    /// If no records at all have found memory, waits for it. Returns the partition to read again.
-    async fn memory_for_first_batch(&mut self) -> Option<usize> {
-        let (number, bytes) =
-            self.unserved.take().filter(|_| self.bytes == 0 && !self.is_urgent)?;
-        timeout(RECORDS_WAIT, self.lease.resize(bytes)).await.ok().map(|()| number)
-    }
-
-    /// Discards a partition's result before it is read again.
-    fn forget(&mut self, number: usize) {
-        self.bytes -= self.read.remove(&number).map_or(0, |read| read.records.len());
-    }
-
-    fn take(&mut self, number: usize, read: FetchedPartition) {
-        self.bytes += read.records.len();
-        self.is_urgent |= read.records.is_empty() && read.must_be_sent();
-        self.read.insert(number, read);
     }
 }
 

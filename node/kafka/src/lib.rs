@@ -33,8 +33,8 @@
 //! | `transactions`, `transactional_offsets`, `transaction_admin` | a producer's transactions and their offsets; listing them |
 //! | `transaction_order` | what tells a late request of a transaction from a current one |
 //! | `pipelined_batches` | a batch that follows a pending or failed one |
-//! | `fetch`, `fetch_session`, `fetch_response` | reading records; fetch sessions |
-//! | `follower_redirects` | when a reader is sent to a follower in its rack |
+//! | `fetch`, `fetch_round`, `fetch_session`, `fetch_response` | reading records; fetch sessions |
+//! | `follower_redirects` | when a reader is sent to a follower in its rack, or away from one |
 //! | `offsets` | offset lookups |
 //!
 //! Only elections and reads of committed offsets are forwarded. Any other request to the wrong node
@@ -61,6 +61,7 @@ mod elect_leaders;
 mod error_codes;
 mod fetch;
 mod fetch_response;
+mod fetch_round;
 mod fetch_session;
 mod follower_redirects;
 mod frames;

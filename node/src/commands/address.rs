@@ -4,13 +4,17 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::pin::Pin;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::stream::unfold;
-use tokio::net::{TcpListener, TcpSocket, lookup_host};
+use socket2::SockRef;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
 use tokio::time::sleep;
 use waymark_node::node::Incoming;
-use waymark_proto::transport::BoxedIo;
+use waymark_proto::transport::{BoxedIo, Narrowing};
 
 use super::CommandFailure;
 
@@ -18,6 +22,8 @@ use super::CommandFailure;
 const BACKLOG: u32 = 1024;
 /// Backoff after a failed `accept`, which is usually caused by a lack of file descriptors.
 const PAUSE: Duration = Duration::from_millis(50);
+/// The receive buffer of a throttled client's socket, which is that of all of Kafka's sockets.
+const NARROW_BUFFER: usize = 100 << 10;
 
 enum SocketState {
     Bound(TcpSocket),
@@ -62,7 +68,7 @@ async fn accept(socket: SocketState) -> Option<(io::Result<BoxedIo>, Option<Sock
             Ok((stream, remote)) => {
                 // Send small responses immediately. A failure here only costs latency.
                 let _ = stream.set_nodelay(true);
-                let connection = BoxedIo::new(stream, Some(remote));
+                let connection = AcceptedStream::boxed(stream, remote);
                 return Some((Ok(connection), Some(SocketState::Open(listener))));
             }
             Err(error) => {
@@ -70,5 +76,64 @@ async fn accept(socket: SocketState) -> Option<(io::Result<BoxedIo>, Option<Sock
                 sleep(PAUSE).await;
             }
         }
+    }
+}
+
+/// A client's socket, whose receive buffer grows with the traffic until it is narrowed.
+struct AcceptedStream {
+    stream: TcpStream,
+    /// `None` once the buffer is narrow.
+    narrowing: Option<Narrowing>,
+}
+
+impl AcceptedStream {
+    fn boxed(stream: TcpStream, remote: SocketAddr) -> BoxedIo {
+        let narrowing = Narrowing::default();
+        let accepted = Self { stream, narrowing: Some(narrowing.clone()) };
+        BoxedIo::new(accepted, Some(remote)).with_narrowing(narrowing)
+    }
+}
+
+impl AsyncRead for AcceptedStream {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if self.narrowing.take_if(|narrowing| narrowing.is_requested()).is_some() {
+            // A failure only lets more requests wait in the socket.
+            let _ = SockRef::from(&self.stream).set_recv_buffer_size(NARROW_BUFFER);
+        }
+        Pin::new(&mut self.stream).poll_read(cx, buf)
+    }
+}
+
+impl AsyncWrite for AcceptedStream {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(cx, buf)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bufs: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write_vectored(cx, bufs)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 }

@@ -55,10 +55,16 @@ impl Guard {
         self.control.read_local(|state| state.quotas.limit(user, client_id, rate)).ok()?
     }
 
+    /// Returns the caller's quota for a second, if it has one.
+    #[must_use]
+    pub fn rate_limit(&self, rate: Rate) -> Option<u64> {
+        self.quota(rate).map(|(_, limit)| limit)
+    }
+
     /// Returns the most bytes that one response to a fetch may have: a second's quota.
     #[must_use]
     pub fn fetch_limit(&self, asked: usize) -> usize {
-        let limit = self.quota(Rate::Consume).and_then(|(_, limit)| usize::try_from(limit).ok());
+        let limit = self.rate_limit(Rate::Consume).and_then(|limit| usize::try_from(limit).ok());
         limit.map_or(asked, |limit| limit.min(asked))
     }
 
