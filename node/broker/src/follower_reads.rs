@@ -41,7 +41,7 @@ impl BrokerCore {
     /// See [`ClusterAdmin::next_node_for_reader`](super::admin::ClusterAdmin::next_node_for_reader).
     pub(super) fn next_node_for_reader(&self, at: TopicPartition) -> Option<NodeId> {
         let shard = self.shard_of(at).ok()?;
-        let leader = self.serving(shard).err().and_then(|refusal| refusal.leader);
+        let leader = self.serving(shard).err().and_then(|mut refusal| refusal.leader.take());
         let leader = leader.map(|hint| hint.node).filter(|node| *node != self.node);
         // A lease outlasts this silence, so the readers of a dead leader's follower stay with it.
         let just_now = self.consensus.election_timeout() / 2;

@@ -27,13 +27,23 @@ pub(super) struct Round {
 
 impl Round {
     pub(super) fn new(lease: Lease, is_throttled: bool) -> Self {
-        Self { read: BTreeMap::new(), is_throttled, bytes: 0, is_urgent: false, lease, unserved: None, is_cut_short: false }
+        Self {
+            read: BTreeMap::new(),
+            is_throttled,
+            bytes: 0,
+            is_urgent: false,
+            lease,
+            unserved: None,
+            is_cut_short: false,
+        }
     }
 
     /// Whether a read of this size fits into a response of `most` bytes. The first one always does,
     /// unless memory or the quota has run out.
     pub(super) fn admits(&self, room: usize, most: usize) -> bool {
-        !self.is_throttled && self.unserved.is_none() && (self.bytes == 0 || (room > 0 && self.bytes + room <= most))
+        !self.is_throttled
+            && self.unserved.is_none()
+            && (self.bytes == 0 || (room > 0 && self.bytes + room <= most))
     }
 
     /// Whether there is memory for a read, whose first batch may have exceeded its limit.
@@ -64,4 +74,3 @@ impl Round {
         self.read.insert(number, read);
     }
 }
-

@@ -80,7 +80,8 @@ impl KafkaService {
         refused: &FetchedPartition,
     ) -> Option<FetchedPartition> {
         // Only an error makes a reader with an old epoch learn the new one.
-        let is_outdated = refused.leader.is_some_and(|(_, epoch)| (0..epoch).contains(&known_epoch));
+        let is_outdated =
+            refused.leader.is_some_and(|(_, epoch)| (0..epoch).contains(&known_epoch));
         if refused.error_code != NOT_LEADER_OR_FOLLOWER || is_outdated {
             return None;
         }

@@ -91,7 +91,8 @@ fn a_follower_sends_no_reader_to_a_leader_that_has_just_fallen_silent() {
     in_three_racks(|mut own, leader, follower| {
         own.ask(async move |mut client| read(&mut client, follower, follower, 0).await);
         own.hosts.cut_from_peers(leader);
-        let waiting = own.ask(async move |mut client| read(&mut client, follower, follower, 1).await);
+        let waiting =
+            own.ask(async move |mut client| read(&mut client, follower, follower, 1).await);
         assert_ne!(outcome(waiting), sent_to(leader));
         own.hosts.run_for(SETTLING).unwrap();
         let left = own.ask(async move |mut client| read(&mut client, leader, leader, 1).await);

@@ -21,6 +21,7 @@ pub(crate) mod member;
 mod moves;
 mod offsets;
 mod producers;
+mod quotas;
 mod racks;
 mod rebalances;
 pub(crate) mod requests;
