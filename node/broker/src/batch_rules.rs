@@ -43,8 +43,9 @@ impl BrokerCore {
         }
         let now_ms = self.env.clock.now_ms();
         let checked = self.catalog(|catalog| check_time(catalog, topic, version, times, now_ms))?;
-        if let Err(failure) = checked {
+        if let Err(mut failure) = checked {
             if failure.code == FailureCode::InvalidTimestamp {
+                batch_validation::name_untimely_records(&batch, &mut failure);
                 self.log_refused_timestamp(topic, &failure);
             }
             return Err(failure);

@@ -9,13 +9,17 @@ use waymark_proto::batch::header::{
     CODEC_BITS, HEADER_LEN, LENGTH_EXCLUDES, LOG_APPEND_TIME, MAGIC, ReceivedBatch, TRANSACTIONAL,
     checksum, field, renumber, seal,
 };
-use waymark_proto::batch::{Timestamps, scan, scan_keyed};
+use waymark_proto::batch::{RawRecord, Timestamps, UnpackedBatch, scan, scan_keyed};
 use waymark_proto::failure::{Failure, FailureCode};
 
 use super::refusal::failure;
 
 /// The highest known compression codec; codecs are numbered from 0.
 const LAST_COMPRESSION: i16 = 4;
+/// The most records that a refusal names. One request can have thousands of refused batches.
+const MOST_CULPRITS: usize = 16;
+/// The timestamp of a record that has none.
+const NO_TIMESTAMP: i64 = -1;
 
 fn attributes(batch: &[u8]) -> i16 {
     let at = field::ATTRIBUTES.start;
@@ -73,9 +77,39 @@ pub(super) fn check_records(batch: &Bytes, is_compacted: bool) -> Result<Timesta
             FailureCode::BatchTooLarge,
             "more than 64 MiB once decompressed: send smaller batches",
         ),
-        false if bad.lacks_key() => invalid("the topic is compacted, so every record needs a key"),
+        false if bad.lacks_key() => {
+            let mut refusal = invalid("the topic is compacted, so every record needs a key");
+            refusal.records = culprits(batch, "no key", |record, _| record.key.is_none());
+            refusal
+        }
         false => invalid(&bad.to_string()),
     })
+}
+
+/// Returns the indexes of the records for which their batch is refused, so that a program can send
+/// the others again. Returns none if there are too many: clients take a record that is not named for
+/// a good one.
+fn culprits(
+    batch: &Bytes,
+    why: &str,
+    is_culprit: impl Fn(&RawRecord<'_>, i64) -> bool,
+) -> Vec<(i32, String)> {
+    let Ok(received) = ReceivedBatch::split_from(&mut batch.clone(), false) else { return vec![] };
+    let base_ms = received.header.base_timestamp;
+    let Ok(unpacked) = UnpackedBatch::new(received) else { return vec![] };
+    let records = (0..).zip(unpacked.records());
+    let found = records.filter(|(_, record)| is_culprit(record, record.timestamp_ms(base_ms)));
+    let named: Vec<_> =
+        found.take(MOST_CULPRITS + 1).map(|(index, _)| (index, why.to_owned())).collect();
+    if named.len() > MOST_CULPRITS { vec![] } else { named }
+}
+
+/// Adds to a refusal of [`check_time`] the records that lie beyond its limit.
+pub(super) fn name_untimely_records(batch: &Bytes, refusal: &mut Failure) {
+    let Some((actual, limit)) = refusal.actual.zip(refusal.limit) else { return };
+    refusal.records = culprits(batch, &refusal.message, |_, timestamp_ms| {
+        timestamp_ms != NO_TIMESTAMP && timestamp_ms.cmp(&limit) == actual.cmp(&limit)
+    });
 }
 
 /// How far the timestamps of a topic's records may lie behind and ahead of the leader's clock, ms.
@@ -185,6 +219,37 @@ mod tests {
     fn a_good_batch_passes_and_every_changed_covered_byte_is_corrupt() {
         assert_eq!(code(&batch()), None);
         assert_eq!(first_covered_byte_that_may_change(), None);
+    }
+
+    fn named(refusal: &Failure) -> Vec<i32> {
+        refusal.records.iter().map(|(index, _)| *index).collect()
+    }
+
+    #[test]
+    fn a_refusal_names_all_records_without_a_key_or_none() {
+        let keyed = PlainRecord { key: Some(Bytes::new()), ..PlainRecord::default() };
+        let refusal = |keyless: usize| {
+            let records = [vec![keyed.clone()], vec![PlainRecord::default(); keyless]].concat();
+            check_records(&encode(&records, Compression::Lz4, None).unwrap(), true).unwrap_err()
+        };
+        assert_eq!(named(&refusal(2)), [1, 2]);
+        assert_eq!(named(&refusal(MOST_CULPRITS + 1)), [0; 0]);
+    }
+
+    #[test]
+    fn a_refusal_names_the_records_beyond_the_limit_of_time() {
+        let untimely = |times: [i64; 4]| {
+            let records =
+                times.map(|timestamp_ms| PlainRecord { timestamp_ms, ..Default::default() });
+            let batch = encode(&records, Compression::None, None).unwrap();
+            let limits = TimeLimits { before_ms: 10, after_ms: 10 };
+            let mut refusal =
+                check_time(check_records(&batch, false).unwrap(), 100, limits).unwrap_err();
+            name_untimely_records(&batch, &mut refusal);
+            named(&refusal)
+        };
+        assert_eq!(untimely([100, 111, 110, 500]), [1, 3]);
+        assert_eq!(untimely([89, 90, NO_TIMESTAMP, 100]), [0]);
     }
 
     #[test]

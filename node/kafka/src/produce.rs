@@ -10,7 +10,8 @@ use futures::FutureExt as _;
 use futures::future::join_all;
 use kafka_protocol::messages::produce_request::TopicProduceData;
 use kafka_protocol::messages::produce_response::{
-    LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
+    BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse,
+    TopicProduceResponse,
 };
 use kafka_protocol::messages::{ProduceRequest, ProduceResponse, TopicName, TransactionalId};
 use kafka_protocol::protocol::StrBytes;
@@ -29,7 +30,7 @@ use waymark_proto::ids::{NodeId, PartitionId, TopicId, TopicPartition};
 
 use super::error_codes::{
     Family, INVALID_RECORD, INVALID_REQUEST, INVALID_REQUIRED_ACKS, KAFKA_STORAGE_ERROR, NONE,
-    NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_ID, UNSUPPORTED_COMPRESSION_TYPE, code_of,
+    NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_ID, UNSUPPORTED_COMPRESSION_TYPE, code_of, message_of,
 };
 use super::metadata::broker;
 use super::pipelined_batches::BatchLink;
@@ -329,7 +330,14 @@ fn failed_as(
     };
     let is_unknown = code == KAFKA_STORAGE_ERROR && version < STORAGE_ERROR;
     let code = if is_unknown { NOT_LEADER_OR_FOLLOWER } else { code };
+    // Java and librdkafka give the other records of the batch an error of their own.
+    let culprits = failure.records.iter().map(|(record, _)| {
+        BatchIndexAndErrorMessage::default()
+            .with_batch_index(*record)
+            .with_batch_index_error_message(message_of(failure))
+    });
     let refused = refusal(index, code)
+        .with_record_errors(culprits.collect())
         .with_error_message(Some(StrBytes::from_string(failure.message.clone())))
         // Without the log start, clients retry the batch of an unknown producer forever.
         .with_log_start_offset(failure.log_start_offset.unwrap_or(-1));

@@ -25,6 +25,14 @@ pub struct RawRecord<'a> {
     pub(super) content: &'a [u8],
 }
 
+impl RawRecord<'_> {
+    /// Returns the producer's timestamp, given the base timestamp of the record's batch.
+    #[must_use]
+    pub fn timestamp_ms(&self, base_timestamp: i64) -> i64 {
+        base_timestamp.wrapping_add(self.timestamp_delta)
+    }
+}
+
 /// Returns a batch's codec and its decompressed records.
 pub(super) fn unpack(batch: &ReceivedBatch) -> Result<(Compression, Bytes), BadBatch> {
     let codec = Compression::from_bits(batch.header.attributes & CODEC_BITS);
