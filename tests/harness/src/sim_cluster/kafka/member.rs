@@ -6,6 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::future::ready;
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -42,6 +44,8 @@ pub(in super::super) struct KafkaMember {
     coordinator: GroupCoordinator,
     heartbeat_due: Instant,
     commit_due: Instant,
+    /// Set once a commit of the present generation has been told that the member is gone.
+    is_disowned: Arc<AtomicBool>,
     /// The partitions assigned by the coordinator.
     assigned: BTreeSet<u32>,
     /// The owned partitions, with the fencing epoch derived from the generation.
@@ -80,6 +84,7 @@ impl KafkaMember {
             membership: KafkaMembership::new(protocol, terms, format!("kafka-{seed:x}")),
             heartbeat_due: now,
             commit_due: now,
+            is_disowned: Arc::default(),
             assigned: BTreeSet::new(),
             owned: BTreeMap::new(),
             positions: Positions::new(),
@@ -89,7 +94,8 @@ impl KafkaMember {
     /// Sends a heartbeat if due, updates the assignment, and releases revoked partitions.
     async fn heartbeat_if_due(&mut self) -> io::Result<()> {
         let now = Instant::now();
-        if self.membership.is_member() && now - self.membership.heard >= self.membership.session() {
+        let is_silent = now - self.membership.heard >= self.membership.session();
+        if self.membership.is_member() && (is_silent || self.is_disowned.load(Ordering::Relaxed)) {
             self.lose_all();
         }
         if now < self.heartbeat_due {
@@ -106,6 +112,9 @@ impl KafkaMember {
                 return Err(failed("the group went on without the member"));
             }
             HeartbeatOutcome::Member(assigned) => {
+                if assigned.is_some() {
+                    self.is_disowned = Arc::default();
+                }
                 self.heartbeat_due = now + HEARTBEAT_INTERVAL;
                 self.assigned = assigned.unwrap_or_else(|| std::mem::take(&mut self.assigned));
             }
@@ -204,7 +213,13 @@ impl KafkaMember {
         }
         let offsets = offsets.into_iter().map(|(partition, next)| (partition, next.cast_signed()));
         let code = self.coordinator.commit(self.membership.committer(), offsets);
-        Box::pin(async move { matches!(code.await, Ok(0)) })
+        let fatal = self.membership.fatal_to_commits();
+        let is_disowned = Arc::clone(&self.is_disowned);
+        Box::pin(async move {
+            let Ok(code) = code.await else { return false };
+            is_disowned.fetch_or(fatal.contains(&code), Ordering::Relaxed);
+            code == 0
+        })
     }
 
     /// Commits automatically if the commit mode requires it.

@@ -319,6 +319,12 @@ impl KafkaMembership {
         if code == 0 { Ok(()) } else { Err(failed(format!("it cannot leave: error {code}"))) }
     }
 
+    /// Returns the error codes of a commit after which Java and librdkafka take all partitions of
+    /// that generation for lost. In the newer protocol only a heartbeat tells them so.
+    pub(super) fn fatal_to_commits(&self) -> &'static [i16] {
+        if self.protocol == GroupProtocol::Classic { &GONE } else { &[] }
+    }
+
     /// Returns a commit request that names the member and its generation, and no offsets yet.
     pub(super) fn committer(&self) -> OffsetCommitRequest {
         OffsetCommitRequest::default()

@@ -13,6 +13,7 @@ mod metadata;
 mod nodes;
 mod pipeline;
 mod producer;
+mod read_epochs;
 mod reader;
 mod reader_session;
 mod single_node;

@@ -16,6 +16,7 @@ use super::super::translation::failed;
 use super::connection::KafkaConnection;
 use super::metadata::metadata;
 use super::pipeline::Pipeline;
+use super::read_epochs::ReadEpochs;
 use crate::net::SimDial;
 
 /// A client waits for so many attempts' time for an answer that any node can give, because nodes
@@ -50,6 +51,8 @@ pub(crate) struct KafkaNodes {
     leaders: BTreeMap<u32, u32>,
     /// The highest leader epoch of each partition. It outlives the leader, and the topic too.
     epochs: BTreeMap<u32, i32>,
+    /// The leader epochs of what the client has read.
+    pub(super) read_epochs: ReadEpochs,
     /// Whether the cached leaders need a refresh.
     is_outdated: bool,
     connections: BTreeMap<u32, KafkaConnection>,
@@ -95,6 +98,7 @@ impl KafkaNodes {
             next_asked: first,
             leaders: BTreeMap::new(),
             epochs: BTreeMap::new(),
+            read_epochs: ReadEpochs::default(),
             is_outdated: true,
             connections: BTreeMap::new(),
             used: BTreeMap::new(),

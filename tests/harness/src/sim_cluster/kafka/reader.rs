@@ -13,10 +13,12 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use kafka_protocol::messages::{ApiKey, BrokerId, FetchRequest, FetchResponse, ListOffsetsRequest};
 use tokio::time::timeout;
 use waymark_proto::batch::decode;
+use waymark_proto::batch::header::{ReceivedBatch, last_leader_epoch};
 
 use super::super::translation::{failed, number, unsigned};
 use super::connection::KafkaConnection;
 use super::nodes::{KafkaNodes, Leader};
+use super::read_epochs::confirm_position;
 use crate::log_client::Read;
 
 pub(super) const FETCH: i16 = 12;
@@ -48,6 +50,9 @@ pub(super) async fn follow(
     let mut by_leader: BTreeMap<u32, BTreeMap<i32, FetchPartition>> = BTreeMap::new();
     for (partition, offset) in &*positions {
         let Some(leader) = nodes.cached_leader(*partition) else { continue };
+        if !confirm_position(nodes, *partition, *offset, leader).await {
+            continue;
+        }
         let wanted = wanted(*partition, *offset, leader);
         by_leader.entry(leader.node).or_default().insert(wanted.partition, wanted);
     }
@@ -107,8 +112,17 @@ async fn apply_response(
             return Ok(Vec::new());
         }
     }
-    let records = records(data.records.unwrap_or_default(), *position)?;
-    *position = records.last().map_or(*position, |(offset, _)| offset + 1);
+    let mut batches = data.records.unwrap_or_default();
+    let records = records(batches.clone(), *position)?;
+    // Clients go on behind the last offset of a batch, whichever of its records are left.
+    let epoch = last_leader_epoch(&batches);
+    while !batches.is_empty() {
+        let batch = ReceivedBatch::split_from(&mut batches, false).map_err(failed)?;
+        *position = unsigned(batch.last_offset() + 1).max(*position);
+    }
+    if let Some(epoch) = epoch {
+        nodes.read_epochs.note(partition, *position, epoch);
+    }
     Ok(records.into_iter().map(|(offset, value)| Read { partition, offset, value }).collect())
 }
 
