@@ -42,7 +42,8 @@ pub(super) async fn confirm_position(
     leader: Leader,
 ) -> bool {
     // A position that no fetch has led to has no epoch.
-    let is_due = |last: &LastBatch| last.next_offset == position && last.confirmed_in < leader.epoch;
+    let is_due =
+        |last: &LastBatch| last.next_offset == position && last.confirmed_in < leader.epoch;
     let Some(last) = nodes.read_epochs.0.get(&partition).copied().filter(is_due) else {
         return true;
     };
@@ -50,10 +51,12 @@ pub(super) async fn confirm_position(
         .with_partition(number(partition))
         .with_current_leader_epoch(leader.epoch)
         .with_leader_epoch(last.epoch);
-    let topic =
-        OffsetForLeaderTopic::default().with_topic(nodes.topic.clone()).with_partitions(vec![wanted]);
-    let request =
-        OffsetForLeaderEpochRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic]);
+    let topic = OffsetForLeaderTopic::default()
+        .with_topic(nodes.topic.clone())
+        .with_partitions(vec![wanted]);
+    let request = OffsetForLeaderEpochRequest::default()
+        .with_replica_id(BrokerId(-1))
+        .with_topics(vec![topic]);
     let Ok(answer) = nodes.call(leader.node, &request, OFFSET_FOR_LEADER_EPOCH).await else {
         return false;
     };
