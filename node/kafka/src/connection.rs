@@ -177,7 +177,7 @@ async fn answer(
     }
     if key == ApiKey::ApiVersions {
         *from.software = software(frame, version);
-        service.connection.transactions.note_versions_answered();
+        service.connection.transactions.note_versions_answered(!from.software.is_empty());
         return Ok(ready(Some(encoded(&all(), version)?.framed(correlation))));
     }
     service.stats.asked(key);

@@ -130,7 +130,7 @@ use self::response::Response;
 pub use self::stats::KafkaStats;
 use self::topic_names::TopicNames;
 use self::topics::UnconfirmedTopics;
-use self::transaction_order::NewestCommitters;
+use self::transaction_order::NewestConnections;
 
 /// The dependencies of the listener.
 #[derive(Debug, Clone)]
@@ -208,7 +208,9 @@ struct KafkaService {
     /// Members of the newer protocol.
     consumers: Arc<RememberedMembers<MemberView>>,
     sessions: Arc<FetchSessions>,
-    committers: Arc<NewestCommitters>,
+    /// The connections that commit offsets in transactions, and those that add to transactions.
+    committers: Arc<NewestConnections>,
+    adders: Arc<NewestConnections>,
     refusals: Arc<RefusalLog>,
     stats: Arc<KafkaStats>,
     /// The listener and the connection that this clone serves.
@@ -273,6 +275,7 @@ impl KafkaService {
             consumers: Arc::default(),
             sessions: Arc::default(),
             committers: Arc::default(),
+            adders: Arc::default(),
             refusals: Arc::default(),
             stats: Arc::default(),
             connection: Arc::default(),

@@ -10,10 +10,13 @@ use tokio::time::Instant;
 use waymark_node_broker::admin::TransactionStatus;
 use waymark_node_budget::Repeats;
 use waymark_node_state::transactions::{Decision, Scope, TransactionPhase};
-use waymark_proto::failure::FailureCode;
+use waymark_proto::failure::{Failure, FailureCode};
 
 use super::KafkaService;
-use super::error_codes::{Family, INVALID_REGULAR_EXPRESSION, TRANSACTIONAL_ID_NOT_FOUND, code_of};
+use super::error_codes::{
+    COORDINATOR_LOAD_IN_PROGRESS, Family, INVALID_REGULAR_EXPRESSION, TRANSACTIONAL_ID_NOT_FOUND,
+    code_of, is_retriable_commit,
+};
 use super::transactions::WITHIN;
 use super::turns::in_turns;
 
@@ -47,6 +50,14 @@ fn state(status: &TransactionStatus) -> StrBytes {
     )
 }
 
+/// Java's client repeats the call only for a loading coordinator.
+fn code_of_list(failure: &Failure) -> i16 {
+    match code_of(failure, Family::Transactions) {
+        code if is_retriable_commit(code) => COORDINATOR_LOAD_IN_PROGRESS,
+        code => code,
+    }
+}
+
 impl KafkaService {
     pub(super) async fn list_transactions(
         &self,
@@ -63,7 +74,7 @@ impl KafkaService {
         };
         let all = match self.admin().list_transactions(true, Instant::now() + WITHIN).await {
             Ok(all) => all,
-            Err(failure) => return answer.with_error_code(code_of(&failure, Family::Transactions)),
+            Err(failure) => return answer.with_error_code(code_of_list(&failure)),
         };
         let takes_any_state = asked.state_filters.is_empty();
         let (mut states, unknown): (Vec<_>, _) =
@@ -133,5 +144,17 @@ impl KafkaService {
             )
         });
         topics.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_that_fails_for_a_moment_gets_the_code_that_java_retries() {
+        for code in [FailureCode::NotCoordinator, FailureCode::NoQuorum, FailureCode::NoLeader] {
+            assert_eq!(code_of_list(&Failure::new(code, "")), COORDINATOR_LOAD_IN_PROGRESS);
+        }
     }
 }

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -13,6 +15,8 @@ use super::group_order::GroupOrder;
 /// Producers that one connection remembers, and that a node does; one more evicts the oldest.
 const OF_CONNECTION: usize = 1_024;
 const OF_NODE: usize = 100_000;
+/// The newest version of `EndTxn` that KafkaJS speaks.
+const END_OF_KAFKA_JS: i16 = 1;
 
 /// What one connection has done for transactions.
 #[derive(Debug)]
@@ -22,14 +26,21 @@ pub(super) struct TransactionOrder {
     accepted: Instant,
     /// Clients send nothing else before this answer, however long a proxy has held the connection.
     versions_answered: OnceLock<Instant>,
+    /// The client has named its library, as all do that speak `ApiVersions` from version 3 on.
+    has_name: AtomicBool,
     /// The transaction to which each producer id has added last.
     added_to: Mutex<BTreeMap<i64, u64>>,
 }
 
 impl Default for TransactionOrder {
     fn default() -> Self {
-        let (calls, versions_answered, added_to) = Default::default();
-        Self { calls, accepted: Instant::now(), versions_answered, added_to }
+        Self {
+            calls: GroupOrder::default(),
+            accepted: Instant::now(),
+            versions_answered: OnceLock::new(),
+            has_name: AtomicBool::new(false),
+            added_to: Mutex::default(),
+        }
     }
 }
 
@@ -41,8 +52,14 @@ fn remember<T>(all: &mut BTreeMap<i64, T>, most: usize, producer_id: i64, value:
 }
 
 impl TransactionOrder {
-    pub(super) fn note_versions_answered(&self) {
+    pub(super) fn note_versions_answered(&self, has_name: bool) {
         self.versions_answered.get_or_init(Instant::now);
+        self.has_name.fetch_or(has_name, Relaxed);
+    }
+
+    /// Returns whether the client may be KafkaJS, which never repeats an `EndTxn`.
+    pub(super) fn may_never_retry(&self, end_version: i16) -> bool {
+        end_version <= END_OF_KAFKA_JS && !self.has_name.load(Relaxed)
     }
 
     pub(super) fn note_added(&self, producer_id: i64, number: u64) {
@@ -55,12 +72,12 @@ impl TransactionOrder {
     }
 }
 
-/// When the newest connection began on which each producer id has committed offsets.
+/// When the newest connection began on which each producer id has made a certain call.
 #[derive(Debug, Default)]
-pub(super) struct NewestCommitters(Mutex<BTreeMap<i64, Instant>>);
+pub(super) struct NewestConnections(Mutex<BTreeMap<i64, Instant>>);
 
-impl NewestCommitters {
-    /// Returns whether the producer has committed on no newer connection.
+impl NewestConnections {
+    /// Returns whether the producer has made the call on no newer connection, and notes this one.
     pub(super) fn admit(&self, producer_id: i64, began: Instant) -> bool {
         let mut all = self.0.lock();
         let is_newest = all.get(&producer_id).is_none_or(|newest| *newest <= began);

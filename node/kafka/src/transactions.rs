@@ -8,9 +8,9 @@ use kafka_protocol::messages::{
     AddPartitionsToTxnResponse, EndTxnRequest, EndTxnResponse, InitProducerIdRequest,
     InitProducerIdResponse, ProducerId, TransactionalId,
 };
-use tokio::time::{Duration, Instant};
+use tokio::time::{Duration, Instant, timeout};
 use waymark_node_broker::access::{Operation, Resource};
-use waymark_node_broker::admin::{EndRequest, InitRequest, TransactionalProducer};
+use waymark_node_broker::admin::{ConnectionAge, EndRequest, InitRequest, TransactionalProducer};
 use waymark_node_broker::limits::group_id;
 use waymark_node_state::transactions::ProducerIdAndEpoch;
 use waymark_proto::failure::Failure;
@@ -24,6 +24,8 @@ use super::{KafkaService, Unanswerable};
 
 /// A call that waits longer is retried by its client.
 pub(super) const WITHIN: Duration = Duration::from_secs(5);
+/// The time within which the end of a connection arrives behind its last request.
+const CLOSE_FOLLOWS: Duration = Duration::from_millis(500);
 /// The first versions that know `PRODUCER_FENCED`.
 const FENCED_IN_INIT: i16 = 4;
 const FENCED: i16 = 2;
@@ -81,10 +83,13 @@ impl KafkaService {
         version: i16,
     ) -> i16 {
         let deadline = Instant::now() + WITHIN;
+        let order = &self.connection.transactions;
+        let producer_id = producer.identity.id;
         match self.admin().add_to_transaction(producer, partitions, group, deadline).await {
-            Ok(number) => self.connection.transactions.note_added(producer.identity.id, number),
+            Ok(number) => order.note_added(producer_id, number),
             Err(failure) => return self.coordinator_code(&failure, version >= FENCED),
         }
+        self.adders.admit(producer_id, order.age_for(producer_id).began);
         NONE
     }
 
@@ -144,6 +149,15 @@ impl KafkaService {
         AddOffsetsToTxnResponse::default().with_error_code(code)
     }
 
+    /// Returns whether an `EndTxn` on an old connection is that of KafkaJS at a new coordinator. It
+    /// would take a closed connection for a failure. A client that has retried the call instead has
+    /// added on a newer connection, or else has closed this one right behind the request.
+    async fn follows_coordinator(&self, request: &EndRequest, version: i16) -> bool {
+        self.connection.transactions.may_never_retry(version)
+            && timeout(CLOSE_FOLLOWS, self.connection.closing.cancelled()).await.is_err()
+            && self.adders.admit(request.producer.identity.id, request.connection.began)
+    }
+
     pub(super) async fn end_transaction(
         &self,
         asked: EndTxnRequest,
@@ -155,8 +169,15 @@ impl KafkaService {
             raises_epoch: version >= RAISES_EPOCH,
             connection: self.connection.transactions.age_for(asked.producer_id.0),
         };
+        let mut ended =
+            self.admin().end_transaction(request.clone(), Instant::now() + WITHIN).await;
+        if matches!(ended, Ok(None)) && self.follows_coordinator(&request, version).await {
+            let connection = ConnectionAge { began: Instant::now(), added_to: None };
+            let request = EndRequest { connection, ..request };
+            ended = self.admin().end_transaction(request, Instant::now() + WITHIN).await;
+        }
         let answer = EndTxnResponse::default();
-        match self.admin().end_transaction(request, Instant::now() + WITHIN).await {
+        match ended {
             Ok(Some(next)) if version >= RAISES_EPOCH => {
                 Ok(answer.with_producer_id(next.id.into()).with_producer_epoch(next.epoch))
             }

@@ -10,6 +10,7 @@ mod fetch;
 mod first_batches;
 mod follower_reads;
 mod groups;
+mod handovers;
 mod heartbeats;
 mod lost_majority;
 mod metadata;

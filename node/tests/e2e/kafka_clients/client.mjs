@@ -122,8 +122,29 @@ async function steps() {
   const producer = kafka.producer({ createPartitioner, idempotent: true, maxInFlightRequests: 1 });
   const admin = kafka.admin();
   await Promise.all([producer.connect(), admin.connect()]);
+  /** The producers by their transactional id, which is also their group. @type {Record<string, kafkajs.Producer>} */
+  const transactional = {};
+  /** @type {kafkajs.Transaction} */
+  let transaction;
   /** @type {Record<string, (...words: string[]) => Promise<string | undefined>>} */
   const known = {
+    begin: async (topic, name) => {
+      if (!transactional[name]) {
+        transactional[name] = kafka.producer({ createPartitioner, transactionalId: name, idempotent: true, maxInFlightRequests: 1 });
+        await transactional[name].connect();
+      }
+      transaction = await transactional[name].transaction();
+      // A record for each partition opens a connection to each node.
+      const [{ partitions }] = (await admin.fetchTopicMetadata({ topics: [topic] })).topics;
+      for (const { partitionId } of partitions) {
+        await transaction.send({ topic, messages: [{ value: name, partition: partitionId }] });
+      }
+      await transaction.sendOffsets({ consumerGroupId: name, topics: [{ topic, partitions: [{ partition: 0, offset: "1" }] }] });
+      return "done";
+    },
+    commit: () => transaction.commit().then(() => "done"),
+    abort: () => transaction.abort().then(() => "done"),
+    transact: (topic, name) => known.begin(topic, name).then(() => known.commit()),
     send: async (topic, value) => (await producer.send({ topic, messages: [{ value }] }))[0].baseOffset,
     committed: async (topic, groupId) => {
       const [{ partitions }] = await admin.fetchOffsets({ groupId, topics: [topic] });

@@ -16,6 +16,7 @@ mod compaction;
 mod connect;
 mod cut_off;
 pub(crate) mod exactly_once;
+mod handovers;
 pub(crate) mod libraries;
 pub(crate) mod member;
 mod moves;

@@ -16,7 +16,7 @@ use crate::metrics::scrape;
 const ALL_FOUR: [Library; 4] = [JAVA, LIBRDKAFKA, FRANZ_GO, KAFKA_JS];
 const PER_ROUND: u32 = 5;
 /// On a busy machine, each needless election or late lease keeps consumers at the leader for 30 s.
-const PATIENT: &str = "[consensus]\nelection_min = '2 s'\nelection_max = '3 s'\n";
+pub(super) const PATIENT: &str = "[consensus]\nelection_min = '2 s'\nelection_max = '3 s'\n";
 
 /// Starts our consumer and those of the libraries in a rack, each in a group of its own.
 fn consumers(
