@@ -1,9 +1,9 @@
 //! Tests consumers with `client.rack` against a follower in their rack that fails or is drained.
 
 use std::process::Command;
-use std::time::Instant;
 
 use tempfile::NamedTempFile;
+use tokio::time::Instant;
 
 use super::installed;
 use super::libraries::{FRANZ_GO, JAVA, KAFKA_JS, LIBRDKAFKA, Library};
