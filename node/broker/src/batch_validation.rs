@@ -87,8 +87,8 @@ pub(super) fn check_records(batch: &Bytes, is_compacted: bool) -> Result<Timesta
 }
 
 /// Returns the indexes of the records for which their batch is refused, so that a program can send
-/// the others again. Returns none if there are too many: clients take a record that is not named for
-/// a good one.
+/// the others again. Returns none if there are too many: clients take a record that is not named
+/// for a good one.
 fn culprits(
     batch: &Bytes,
     why: &str,

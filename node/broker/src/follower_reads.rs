@@ -38,7 +38,7 @@ impl BrokerCore {
         (leader_is_near == Ok(false)).then(|| near[turn].node)
     }
 
-    /// See [`ClusterAdmin::next_node_for_reader`](super::admin::ClusterAdmin::next_node_for_reader).
+    /// See [`next_node_for_reader`](super::admin::ClusterAdmin::next_node_for_reader).
     pub(super) fn next_node_for_reader(&self, at: TopicPartition) -> Option<NodeId> {
         let shard = self.shard_of(at).ok()?;
         let leader = self.serving(shard).err().and_then(|mut refusal| refusal.leader.take());

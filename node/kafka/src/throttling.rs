@@ -75,11 +75,11 @@ impl KafkaService {
         frames.next(stream).await
     }
 
-    /// Waits for as long as the client was told, however much its other connections have sent since.
+    /// Waits for as long as the client was told, whatever its other connections have sent since.
     async fn pause_records(&self, account: &Account) {
         let Some(limit) = self.guard.rate_limit(Rate::Produce) else { return };
-        // librdkafka sends on during a pause, and repeats the requests that wait in the socket for a
-        // minute. A window that the socket has offered cannot be taken back, so this comes early.
+        // librdkafka sends on during a pause, and repeats the requests that wait in the socket for
+        // a minute. A window that the socket has offered cannot be taken back, so this comes early.
         if limit < LOW_QUOTA || self.guard.pause(Rate::Produce) > LONG_PAUSE {
             account.narrow();
         }
