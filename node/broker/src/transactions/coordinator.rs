@@ -8,8 +8,8 @@ use tokio::time::{Instant, sleep};
 use waymark_node_base::mutants;
 use waymark_node_consensus::{Committed, ProposeError, Shard};
 use waymark_node_state::transactions::{
-    CoordinatorEntry, CoordinatorStep, Decision, LAST_EPOCH, Marker, MarkerLimits,
-    ProducerIdAndEpoch, TransactionEntry, TransactionPhase, TransactionReply, TransactionalId,
+    CoordinatorEntry, CoordinatorStep, Decision, Marker, MarkerLimits, ProducerIdAndEpoch,
+    TransactionEntry, TransactionPhase, TransactionReply, TransactionalId,
 };
 use waymark_node_state::{Command, Feature, Reply};
 use waymark_proto::failure::{Failure, FailureCode};
@@ -90,9 +90,10 @@ impl BrokerCore {
         step: CoordinatorStep,
         deadline: Instant,
     ) -> Result<TransactionReply, Failure> {
-        let epoch = shard.read(|state| state.transactional_id(id).map(|it| it.producer.epoch));
+        let needs_id =
+            shard.read(|state| state.transactional_id(id).map(TransactionalId::needs_producer_id));
         let is_init = matches!(step, CoordinatorStep::Init { .. });
-        let spare = match epoch.map_or(is_init, |epoch| epoch >= LAST_EPOCH) {
+        let spare = match needs_id.unwrap_or(is_init) {
             true => {
                 Some(Box::pin(self.new_producer_id(deadline)).await.map_err(moved_coordinator)?)
             }

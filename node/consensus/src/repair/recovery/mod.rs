@@ -8,6 +8,7 @@
 //! log, so the survivors elect a leader, which then replaces every lost replica
 //! (`membership`).
 
+mod counters;
 pub(crate) mod held_checkpoint;
 mod replay;
 pub(crate) mod restore;
@@ -185,6 +186,8 @@ pub struct Recovery {
     log: ShardLog,
     /// The last entry of the local replica's checkpoint.
     checkpoint: Option<LogId>,
+    /// The commands that follow the new membership.
+    commands: Vec<Bytes>,
 }
 
 impl Recovery {
@@ -230,7 +233,8 @@ impl Recovery {
         let kept = kept(&state);
         let mut missing = open_partitions(parts, shard).await;
         missing.retain(|partition| !kept.iter().any(|kept| kept.at == *partition));
-        let recovery = Self { shard, last, voters, kept, missing, here, log, checkpoint };
+        let commands = counters::skipping_commands(parts.identity, shard);
+        let recovery = Self { shard, last, voters, kept, missing, here, log, checkpoint, commands };
         // The nodes that responded may already form a majority.
         recovery.check_stuck(&configs)?;
         if let Some(error) = unasked {
@@ -313,14 +317,15 @@ impl Recovery {
         let blank = LogEntry { id: self.last, kind: EntryKind::Blank, payload: Bytes::new() };
         let first = self.log.last().is_none().then_some(blank);
         let membership = RaftMembership::new_with_defaults(vec![self.members()], []);
-        let entry = LogEntry {
-            id: LogId { term, leader: self.here, index: self.last.index + 1 },
-            kind: EntryKind::Membership,
-            payload: encode_membership(&membership),
-        };
+        let commands = self.commands.iter().map(|command| (EntryKind::Command, command.clone()));
+        let contents = [(EntryKind::Membership, encode_membership(&membership))].into_iter();
+        let entries =
+            contents.chain(commands).zip(self.last.index + 1..).map(|((kind, payload), index)| {
+                LogEntry { id: LogId { term, leader: self.here, index }, kind, payload }
+            });
         let (done, written) = tokio::sync::oneshot::channel();
         let tell = move |outcome| drop(done.send(outcome));
-        self.log.append(first.into_iter().chain([entry]).collect(), Box::new(tell))?;
+        self.log.append(first.into_iter().chain(entries).collect(), Box::new(tell))?;
         let unwritten = |why| RecoveryError::Unwritten { shard: self.shard, why };
         let outcome = written.await.map_err(|error| unwritten(error.into()))?;
         outcome.map_err(|error| unwritten(error.into()))
