@@ -12,10 +12,11 @@ section! {
     TransactionSection = "transaction" {
         /// Maximum `transaction.timeout.ms` of a producer. The default admits Flink's default.
         max_timeout: Duration = HOUR, between(Duration::from_secs(1), 168 * HOUR);
-        /// Idle time after which a transactional id is forgotten; at most an hour while a shard has
-        /// `max_ids`. The default is the same as in Kafka.
+        /// Idle time after which a transactional id is forgotten. The default is the same as in
+        /// Kafka.
         id_expiry: Duration = 168 * HOUR, between(Duration::from_secs(1), 8760 * HOUR);
-        /// Maximum number of transactional ids. A further producer retries until one has expired.
+        /// Maximum number of transactional ids. A further one replaces one that has been idle for
+        /// an hour, and its producer retries until there is one.
         max_ids: u32 = 50_000, between(1, 1_000_000);
         /// Maximum number of partitions and groups in open transactions, and of pending offsets.
         /// Further writes are retried until transactions have ended.

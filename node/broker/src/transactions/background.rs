@@ -18,7 +18,7 @@ use waymark_node_state::transactions::{
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::ShardId;
 
-use super::overdue;
+use super::{id_limit, overdue};
 use crate::BrokerCore;
 use crate::retention::PROPOSAL_TIME;
 
@@ -26,8 +26,6 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The log learns a transaction's age this often, so a new leader loses at most so much of it.
 const AGE_INTERVAL_MS: i64 = 10_000;
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
-/// The idle time after which an id expires while its shard has the most ids.
-const CROWDED_EXPIRY: Duration = Duration::from_secs(3600);
 const CONCURRENT_LOOKUPS: usize = 16;
 
 /// A transaction by its producer id and number.
@@ -118,21 +116,14 @@ impl BrokerCore {
     }
 
     async fn expire_ids(&self, shard: &Shard) {
-        let (Some(now_ms), settings) = (self.agreed_clock(), &self.options.transaction) else {
-            return;
-        };
-        let due = shard.read(|state| {
-            let mut all = state.transactional_ids();
-            let is_crowded = all.len() >= settings.max_ids as usize;
-            let expiry = if is_crowded {
-                settings.id_expiry.min(CROWDED_EXPIRY)
-            } else {
-                settings.id_expiry
-            };
-            let before_ms = now_ms.saturating_sub(millis(expiry));
-            all.any(|(_, known)| known.is_idle_since(before_ms)).then_some(before_ms)
+        let Some(now_ms) = self.agreed_clock() else { return };
+        let last_used_before_ms = now_ms.saturating_sub(millis(self.options.transaction.id_expiry));
+        let is_due = shard.read(|state| {
+            state.transactional_ids().any(|(_, known)| known.is_idle_since(last_used_before_ms))
         });
-        let Some(last_used_before_ms) = due else { return };
+        if !is_due {
+            return;
+        }
         let entry = Command::Transaction(TransactionEntry::ExpireIds { last_used_before_ms });
         if let Err(error) = shard.propose(entry, Instant::now() + PROPOSAL_TIME).await {
             tracing::debug!(shard = %shard.id(), %error, "cannot expire transactional ids yet");
@@ -194,6 +185,7 @@ async fn sweep(core: &BrokerCore) {
             });
         }
         open_before = open;
+        id_limit::warn(core);
         let check =
             |(shard, writes)| async move { _ = core.abort_if_orphaned(shard, writes).await };
         stream::iter(old).for_each_concurrent(CONCURRENT_LOOKUPS, check).await;

@@ -21,11 +21,11 @@ use waymark_proto::ids::TopicPartition;
 
 use super::atomic_write::LONGEST;
 use super::coordinator::{known, when_free};
+use super::id_limit;
 use crate::admin::{
     AtomicOutcome, AtomicRequest, ConnectionAge, EndRequest, InitRequest, LOOKUP_TIME, NodeView,
     TransactionAdmin, TransactionStatus, TransactionalProducer,
 };
-use crate::admission::overloaded;
 use crate::refusal::{failure, refused, unexpected, unproposed};
 use crate::{Broker, BrokerCore};
 
@@ -131,12 +131,7 @@ impl TransactionAdmin for Broker {
         let of_writer = LONGEST.as_millis().try_into().unwrap_or(i32::MAX);
         let timeout_ms = timeout_ms.map_or(Ok(of_writer), |it| core.check_timeout(it))?;
         let shard = core.coordinating_transactions(&id)?;
-        let most = core.options.transaction.max_ids as usize;
-        if shard
-            .read(|it| it.transactional_id(&id).is_none() && it.transactional_ids().len() >= most)
-        {
-            return Err(overloaded("the coordinator has transaction.max_ids transactional ids"));
-        }
+        id_limit::make_room(core, &shard, &id, deadline).await?;
         let step = CoordinatorStep::Init { known, timeout_ms, client };
         Ok(when_free(deadline, || core.decide(&shard, &id, step.clone(), deadline)).await?.producer)
     }

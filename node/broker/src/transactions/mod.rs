@@ -9,6 +9,7 @@
 //! | `background` | timeouts, markers that nobody waits for, expiry, and writes without a coordinator |
 //! | `coordinator` | the coordinator's entries, and the markers |
 //! | `ages` | how long transactions have been open |
+//! | `id_limit` | which ids make room for new ones |
 //! | `overdue` | what health says of transactions that outlive their timeout |
 
 mod ages;
@@ -16,6 +17,7 @@ mod atomic_write;
 mod background;
 mod calls;
 mod coordinator;
+mod id_limit;
 mod overdue;
 #[cfg(test)]
 mod tests;

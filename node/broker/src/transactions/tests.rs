@@ -1,19 +1,21 @@
-//! Tests of one coordinator of transactions with paused time: who is fenced, and whose offsets a
-//! group takes.
+//! Tests of one coordinator of transactions with paused time: who is fenced, whose offsets a group
+//! takes, and which ids make room.
 
 use tokio::time::Instant;
+use waymark_node_state::ShardState;
 use waymark_node_state::command::{CommitOffsets, Committer};
 use waymark_node_state::groups::{Actor, Limits, Subscription};
-use waymark_proto::failure::FailureCode::{self, ProducerFenced, UnknownMember};
+use waymark_proto::failure::FailureCode::{self, Overloaded, ProducerFenced, UnknownMember};
 
 use crate::admin::{
     AtomicRequest, ConnectionAge, EndRequest, InitRequest, TransactionAdmin as _,
     TransactionalProducer,
 };
 use crate::groups::coordinator::{GroupCoordinator as _, MemberUpdate};
-use crate::tests::fixture::{BrokerFixture, MOMENT, PATIENCE, at, batch, position};
+use crate::tests::fixture::{BrokerFixture, MOMENT, NOON, PATIENCE, at, batch, limits, position};
 
 const TIMEOUT_MS: i32 = 60_000;
+const HOUR_MS: i64 = 3_600_000;
 
 fn deadline() -> Instant {
     Instant::now() + PATIENCE
@@ -123,4 +125,44 @@ async fn offsets_of_an_unknown_member_need_a_negative_generation_and_an_empty_gr
     };
     fixture.broker.update(join, deadline()).await.unwrap();
     assert_eq!(commit(-1).await, Err(UnknownMember));
+}
+
+#[tokio::test(start_paused = true)]
+async fn at_the_limit_one_idle_id_makes_room_and_those_of_several_transactions_go_last() {
+    let mut options = limits();
+    options.transaction.max_ids = 5;
+    let fixture = BrokerFixture::with(options, &[]).await;
+    let warnings = async || {
+        tokio::time::sleep(PATIENCE).await;
+        let notes = fixture.consensus.notes().into_iter();
+        notes.filter(|note| note.message.contains("transaction.max_ids is 5")).count()
+    };
+    let ids = || {
+        let names =
+            |state: &ShardState| state.transactional_ids().map(|(id, _)| id).collect::<String>();
+        fixture.shard().read(names)
+    };
+    // Each id is used later than the one before it, and `e` has two transactions.
+    for (minute, (id, transactions)) in
+        (0..).zip([("e", 2), ("d", 1), ("c", 0), ("b", 1), ("a", 1)])
+    {
+        assert_eq!(warnings().await, usize::from(minute == 4));
+        fixture.clock.set(NOON + minute * 60_000);
+        let producer = fixture.take_id(id).await.unwrap();
+        for _ in 0..transactions {
+            fixture.open_transaction(&producer).await;
+            fixture.end(&producer, true).await.unwrap();
+        }
+    }
+    fixture.clock.set(NOON + HOUR_MS);
+    assert_eq!(fixture.take_id("v").await, Err(Overloaded));
+    fixture.take_id("a").await.expect("a known id needs no room");
+
+    fixture.clock.set(NOON + 2 * HOUR_MS);
+    assert_eq!((warnings().await, &*ids()), (1, "abcde"), "none goes without a need");
+    for (id, left) in [("v", "abcev"), ("w", "abevw"), ("x", "aevwx"), ("y", "avwxy")] {
+        fixture.take_id(id).await.unwrap();
+        assert_eq!(ids(), left);
+    }
+    assert_eq!(fixture.take_id("z").await, Err(Overloaded));
 }
