@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::Parser;
 use waymark_harness::chaos::{Chaos, ChaosFault, ChaosScenario};
-use waymark_node::config::Size;
+use waymark_node_config::Size;
 
 /// Bounds on the data written while a node is down: enough to interrupt its catch-up, and no more
 /// than a disk holds.

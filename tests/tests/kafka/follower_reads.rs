@@ -10,7 +10,7 @@ use kafka_protocol::messages::fetch_response::PartitionData;
 use tokio::time::sleep;
 use waymark_harness::deterministic_libc;
 use waymark_harness::sim_cluster::SimCluster;
-use waymark_node::mutants;
+use waymark_node_base::mutants;
 
 use crate::own_cluster::OwnCluster;
 use crate::requester::{NOT_LEADER, Requester, fetch, from_offset, text, topic_name};

@@ -208,6 +208,7 @@ fn build() -> io::Result<PathBuf> {
         .args(["build", "--release", "--locked"])
         .current_dir(&root)
         .status()?;
-    let built = root.join("target/release/waymark");
+    let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
+    let built = root.join(target).join("release/waymark");
     if status.success() { Ok(built) } else { Err(io::Error::other("the node cannot be built")) }
 }
