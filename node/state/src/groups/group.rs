@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use waymark_proto::ids::{PartitionId, TopicId, TopicPartition};
 
-use super::assign::{Assignor, MemberId, TopicFacts};
+use super::assign::{Assignor, MemberId, PartitionRacks, TopicFacts};
 use super::client_assigned::{ClassicMember, ClientAssigned, RebalancePhase};
 use super::events::Events;
 use super::holdings::Holdings;
@@ -37,6 +37,8 @@ pub struct Group {
     /// The topics that members may read or have not yet released, as last reported by the leader.
     /// Names and partition counts come from the log (S16).
     pub topics: BTreeMap<TopicId, TopicFacts>,
+    /// The racks of the partitions, as last reported by the leader; empty unless they matter.
+    pub racks: PartitionRacks,
     /// The partition owners. Where the cluster assigns, every subscribed partition of `topics` has
     /// an owner, and a partition without subscribers keeps its owner until the owner releases it.
     pub holdings: Holdings,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use waymark_proto::ids::TopicPartition;
 
-use super::assign::{AssignmentInput, Candidate, MemberId, assign};
+use super::assign::{AssignmentInput, Candidate, Locality, MemberId, assign, assign_by_rack};
 use super::events::{Event, EventKind};
 use super::group::{Actor, Group, Holding, Member, Reason, Revoke};
 use crate::command::OffsetCommit;
@@ -74,7 +74,7 @@ impl Group {
 
     /// Returns the assignor's target assignment. A partition in hand-off counts as belonging to its
     /// next owner.
-    fn assignment(&self) -> BTreeMap<TopicPartition, MemberId> {
+    pub(super) fn assignment(&self) -> BTreeMap<TopicPartition, MemberId> {
         let candidate = |(id, member): (&MemberId, &Member)| {
             let (instance, topics) = (member.instance.clone(), member.topics.clone());
             (Arc::clone(id), Candidate { instance, topics })
@@ -86,7 +86,12 @@ impl Group {
         };
         let owners = self.holdings.iter().map(|(at, held)| (*at, owner(held))).collect();
         let (members, owners) = (&members, &owners);
-        assign(self.assignor, &AssignmentInput { members, topics: &self.topics, owners })
+        let input = AssignmentInput { members, topics: &self.topics, owners };
+        let member_racks = self.members.iter().map(|(id, member)| (id, member.rack.as_str()));
+        match Locality::of(member_racks, &self.racks) {
+            Some(locality) => assign_by_rack(self.assignor, &input, &locality),
+            None => assign(self.assignor, &input),
+        }
     }
 
     fn assign_owner(&mut self, at: TopicPartition, to: Option<MemberId>) {

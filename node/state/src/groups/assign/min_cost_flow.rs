@@ -12,6 +12,11 @@ pub(super) const SINK: usize = 1;
 
 const UNREACHED: usize = usize::MAX;
 
+/// Converts a count to a capacity or a cost.
+pub(super) fn amount(count: usize) -> i64 {
+    i64::try_from(count).unwrap_or(i64::MAX)
+}
+
 /// A network and the flow in it.
 pub(super) struct Flow {
     /// An arc and its reverse are adjacent: the reverse of `i` is `i ^ 1`.
@@ -66,6 +71,11 @@ impl Flow {
     /// Returns the flow on an arc.
     pub(super) fn carried(&self, arc: usize) -> i64 {
         self.arcs[arc ^ 1].left
+    }
+
+    /// Returns the flow on an arc as a count.
+    pub(super) fn count(&self, arc: usize) -> usize {
+        usize::try_from(self.carried(arc)).unwrap_or_default()
     }
 
     /// Augments to a maximum flow, cheapest paths first. Returns the flow added.

@@ -7,22 +7,26 @@
 //! | `subscribers` | subscribers by topic, in Kafka's order of members and topics |
 //! | `range`, `round_robin` | Kafka's assignors, partition by partition the same |
 //! | `sticky` | the default: balanced first, then the least movement |
+//! | `locality`, `range_by_rack`, `sticky_by_rack` | both assignors for members with racks |
 //! | `subscription_classes`, `current_owners` | sticky's input: equivalent members and topics, and current ownership |
 //! | `load_bounds` | the best achievable balance |
 //! | `retain` | the number of partitions that each member keeps |
 //! | `distribute` | owners for the remaining partitions |
-//! | `min_cost_flow` | the minimum-cost flow solver for `load_bounds` and `retain` |
+//! | `min_cost_flow` | the minimum-cost flow solver |
 //!
 //! Every assignor gives each partition of a subscribed topic to exactly one of its subscribers.
 
 mod current_owners;
 mod distribute;
 mod load_bounds;
+mod locality;
 mod min_cost_flow;
 mod range;
+mod range_by_rack;
 mod retain;
 mod round_robin;
 mod sticky;
+mod sticky_by_rack;
 mod subscribers;
 mod subscription_classes;
 
@@ -32,6 +36,9 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+pub(super) use locality::Locality;
+pub use locality::{PartitionRacks, is_partial_rack};
+use waymark_node_base::mutants;
 use waymark_proto::ids::{TopicId, TopicPartition};
 
 /// A member's id; shared because every partition names its owner.
@@ -110,5 +117,20 @@ pub fn assign(
         Assignor::Range => range::assign(input),
         Assignor::RoundRobin => round_robin::assign(input),
         Assignor::Sticky => sticky::assign(input),
+    }
+}
+
+/// Like [`assign`], and prefers subscribers in a rack that has a replica of the partition.
+pub(super) fn assign_by_rack(
+    assignor: Assignor,
+    input: &AssignmentInput<'_>,
+    locality: &Locality<'_>,
+) -> BTreeMap<TopicPartition, MemberId> {
+    match assignor {
+        _ if mutants::planted!("assignor-ignores-racks") => assign(assignor, input),
+        Assignor::Range => range_by_rack::assign(input, locality),
+        // As in Kafka: programs choose it for its fixed order.
+        Assignor::RoundRobin => round_robin::assign(input),
+        Assignor::Sticky => sticky_by_rack::assign(input, locality),
     }
 }

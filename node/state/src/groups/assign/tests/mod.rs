@@ -3,6 +3,7 @@
 
 mod kafka;
 mod optimum;
+mod racks;
 mod scenes;
 
 use std::collections::{BTreeMap, BTreeSet};
