@@ -85,6 +85,11 @@ impl ChangeNotifier {
         self.groups.lock().subscribe(group)
     }
 
+    /// Wakes those who wait for a change of a group that no entry makes.
+    pub(super) fn wake_group(&self, group: &str) {
+        self.notify_groups(&[Effect::GroupChanged(group.to_owned())]);
+    }
+
     fn notify_groups(&self, effects: &[Effect]) {
         let changed = effects.iter().filter_map(|effect| match effect {
             Effect::GroupChanged(group) => Some(group),

@@ -19,6 +19,7 @@ use waymark_proto::ids::TopicPartition;
 use super::admin::{
     Commits, EpochEnd, FoundOffset, GroupCommit, OffsetAdmin, OffsetSpec, WantedOffsets,
 };
+use super::groups::CommitAttempt;
 use super::logs::{Isolation, Watermarks};
 use super::read_token::ReadToken;
 use super::refusal::{failure, not_open, refused, unexpected, unproposed, unread};
@@ -131,7 +132,9 @@ impl OffsetAdmin for Broker {
         commit: CommitOffsets,
         deadline: Instant,
     ) -> Result<Commits, Failure> {
+        let attempt = CommitAttempt::of(&commit);
         let outcome = self.core.commit_group_offsets(commit, deadline).await;
+        attempt.note(&self.core, outcome.as_ref().map(|commits| commits.verdicts.as_slice()));
         self.core.stats.committed(&outcome);
         outcome
     }

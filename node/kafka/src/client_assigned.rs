@@ -117,9 +117,10 @@ impl KafkaService {
 
     /// Logs the cause of a failure that no retry cures, for the response has only a code.
     pub(super) fn log_refused_member(&self, call: &str, group: &str, failure: &Failure) {
-        use FailureCode::{BatchTooLarge, GroupKindMismatch, RequestTooLarge, Unsupported};
-        if matches!(failure.code, GroupKindMismatch | RequestTooLarge | BatchTooLarge | Unsupported)
-        {
+        use FailureCode as Is;
+        let is_beyond_a_limit =
+            matches!(failure.code, Is::RequestTooLarge | Is::BatchTooLarge | Is::GroupFull);
+        if is_beyond_a_limit || matches!(failure.code, Is::GroupKindMismatch | Is::Unsupported) {
             let why = format!("{call} for {group:?} failed, because {failure}");
             self.log_unsupported(&why);
         }

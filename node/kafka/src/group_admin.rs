@@ -44,6 +44,7 @@ fn state(group: &GroupSummary) -> &'static str {
     let phase = group.rebalance.as_ref().map(|rebalance| rebalance.phase);
     match group.phase {
         GroupPhase::Empty => "Empty",
+        GroupPhase::Stable if group.awaits_members => "PreparingRebalance",
         GroupPhase::Stable => "Stable",
         GroupPhase::Reconciling if phase == Some(RebalancePhase::Completing) => {
             "CompletingRebalance"

@@ -38,10 +38,10 @@ const OF_GROUPS: i8 = 0;
 const OF_TRANSACTIONS: i8 = 1;
 const NO_SHARE_GROUPS: &str = "there are no share groups: use a consumer group";
 
-/// Whether a member of this generation must rejoin, because it gains or loses partitions or their
-/// offsets were reset.
+/// Whether a member of this generation must rejoin, because it gains or loses partitions, their
+/// offsets were reset, or it has missed the end of a rebalance.
 fn must_join_again(reported: &MemberAssignment, generation: i32) -> bool {
-    kept(reported, generation).count() < reported.assigned.len()
+    reported.must_rejoin || kept(reported, generation).count() < reported.assigned.len()
 }
 
 impl KafkaService {

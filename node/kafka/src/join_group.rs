@@ -2,8 +2,9 @@
 //! member and learns which partitions it has released; `client_assigned` serves the other groups.
 //!
 //! An eager member takes its first assignment for the real one, so its response waits until the
-//! other members have released its partitions. A cooperative member does not wait for them, and is
-//! told that it leads, because librdkafka rejoins after a new subscription only as the leader.
+//! other members have released its partitions and, if all are eager, have joined for their own. A
+//! cooperative member does not wait for them, and is told that it leads, because librdkafka rejoins
+//! after a new subscription only as the leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -91,6 +92,18 @@ fn why_not_its_own(asked: &JoinGroupRequest, assigner: Assigner) -> String {
     format!("the cluster assigns, and cannot follow {first:?} of the type {kind:?}: {cure}")
 }
 
+/// Returns whether a member stops reading when it joins. Java's does if any of its assignors is
+/// eager, whichever the group uses.
+fn is_eager(request: &JoinGroupRequest) -> bool {
+    let mut names = request.protocols.iter().map(|offer| offer.name.as_str());
+    names.any(|name| name != COOPERATIVE && assignor(name).is_some())
+}
+
+/// Returns the member's `client.rack`. One that is too long to store is the name of no rack.
+fn rack(said: &ConsumerProtocolSubscription) -> String {
+    said.rack_id.as_deref().filter(|rack| rack.len() <= MAX_ID).unwrap_or_default().to_owned()
+}
+
 /// Returns the member's partitions, except revoked ones that it no longer reads. An eager member
 /// stops reading everything on each join, but keeps all that was not revoked.
 fn owned(
@@ -115,6 +128,10 @@ impl KafkaService {
             return answer.with_error_code(code_of(&failure, Family::Groups));
         }
         if !SESSIONS.contains(&asked.session_timeout_ms) {
+            let (group, least, most) = (asked.group_id.as_str(), SESSIONS.start(), SESSIONS.end());
+            self.log_unsupported(&format!(
+                "JoinGroup for {group:?} failed: set session.timeout.ms between {least} and {most}"
+            ));
             return answer.with_error_code(INVALID_SESSION_TIMEOUT);
         }
         let assigner = self.groups().assigner(&asked.group_id);
@@ -167,6 +184,8 @@ impl KafkaService {
             group: asked.group_id.to_string(),
             member: member.to_string(),
             instance: instance.map(ToString::to_string),
+            rack: rack(&said),
+            is_eager: Some(is_eager(asked)),
             // A restarted process does not know its previous member id.
             replaces: is_new,
             subscription: Some(Subscription {
@@ -180,7 +199,7 @@ impl KafkaService {
             actor: self.caller().actor(&member),
             ..MemberUpdate::default()
         };
-        let held_until = (&*offer.name != COOPERATIVE).then(|| held_until(asked));
+        let held_until = is_eager(asked).then(|| held_until(asked));
         let generation = self.joined(update, &said, held_until).await?;
         Ok(admitted(asked, offer, member).with_generation_id(generation))
     }
@@ -230,8 +249,8 @@ impl KafkaService {
         Ok(generation)
     }
 
-    /// Waits until the other members have released the partitions that a member gets. Sends its
-    /// heartbeats meanwhile, and releases at once what it loses, for it reads nothing.
+    /// Waits until the coordinator lets a member's join be answered. Sends its heartbeats meanwhile,
+    /// and at once releases what it loses and adopts what it gains, for it reads nothing.
     async fn hold(
         &self,
         join: &MemberUpdate,
@@ -240,9 +259,10 @@ impl KafkaService {
     ) -> MemberAssignment {
         let (groups, group, member) = (&self.groups(), &join.group, &join.member);
         let mut changes = groups.changes(group);
+        let mut adopted = None;
         loop {
             // In this order, so that the assignment includes what is no longer awaited.
-            let awaits = groups.awaits_partitions(group, member);
+            let awaits = groups.join_must_wait(group, member);
             // After a failure the member has joined all the same, and its next request meets it.
             let Ok(now) = groups.assignment(group, member).await else { break };
             known = now;
@@ -250,7 +270,7 @@ impl KafkaService {
             if !(awaits || must_release) || Instant::now() >= until {
                 break;
             }
-            if !must_release {
+            if !must_release && adopted == Some(known.generation) {
                 tokio::select! {
                     biased;
                     () = self.connection.closing.cancelled() => break,
@@ -258,8 +278,9 @@ impl KafkaService {
                     () = sleep_until(until.min(Instant::now() + HELD_HEARTBEAT)) => {}
                 }
             }
+            adopted = Some(known.generation);
             let heartbeat = MemberUpdate {
-                member_epoch: Some(known.generation),
+                member_epoch: adopted,
                 owned: Some(owned(&known, &BTreeSet::new())),
                 ..join.clone()
             };

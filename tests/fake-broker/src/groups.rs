@@ -89,6 +89,7 @@ impl FakeGroups {
             heartbeat_ms: 4,
             final_offsets: Vec::new(),
             rebalance: None,
+            must_rejoin: false,
         })
     }
 
@@ -103,6 +104,7 @@ impl FakeGroups {
             assignor: Assignor::Sticky,
             protocol: None,
             rebalance: None,
+            awaits_members: false,
             coordinator: self.node,
         }
     }
@@ -126,7 +128,7 @@ impl GroupCoordinator for FakeGroups {
         self.reported(member)
     }
 
-    fn awaits_partitions(&self, _: &str, _: &str) -> bool {
+    fn join_must_wait(&self, _: &str, _: &str) -> bool {
         false
     }
 
@@ -171,6 +173,7 @@ impl GroupCoordinator for FakeGroups {
             empty_since_ms: None,
             expires_ms: None,
             unowned: Vec::new(),
+            refusals: Vec::new(),
         })
     }
 

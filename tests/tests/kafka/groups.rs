@@ -32,6 +32,7 @@ pub(crate) struct ClassicMember {
     assignor: &'static str,
     id: StrBytes,
     instance: Option<StrBytes>,
+    rack: Option<&'static str>,
     generation: i32,
     owned: Vec<i32>,
 }
@@ -54,10 +55,11 @@ impl ClassicMember {
         let said = ConsumerProtocolSubscription::default()
             .with_topics(vec![text(self.topic)])
             .with_owned_partitions(vec![owned])
-            .with_generation_id(self.generation);
+            .with_generation_id(self.generation)
+            .with_rack_id(self.rack.map(text));
         let mut metadata = BytesMut::new();
-        metadata.put_i16(2);
-        said.encode(&mut metadata, 2).unwrap();
+        metadata.put_i16(3);
+        said.encode(&mut metadata, 3).unwrap();
         let protocol = JoinGroupRequestProtocol::default()
             .with_name(text(self.assignor))
             .with_metadata(metadata.freeze());
@@ -323,6 +325,28 @@ fn an_eager_member_hands_a_partition_over_at_its_last_commit() {
         let moved = 1 - first.owned[0];
         assert_eq!(second.owned, [moved]);
         assert_eq!(committed(&mut client, "eager", "eager", moved).await, 5);
+    });
+}
+
+#[test]
+fn a_group_of_eager_members_is_stable_only_once_each_has_joined_for_its_partitions() {
+    on_one_node_and_on_three(async |mut client| {
+        client.create_topic("settled", 2, &[]).await;
+        let eager = || ClassicMember { assignor: "range", ..ClassicMember::new("settled") };
+        let (mut first, mut second, mut other) = (eager(), eager(), client.another());
+        tokio::join!(first.join(&mut client), second.join(&mut other));
+        let mut state = async || {
+            let coordinator = other.coordinator("settled").await;
+            let groups = vec![GroupId(text("settled"))];
+            let describe = DescribeGroupsRequest::default().with_groups(groups);
+            other.ask(coordinator, describe, 5).await.groups.remove(0).group_state
+        };
+        assert_eq!(&*state().await, "Stable");
+        second.leave(&mut client).await;
+        assert_eq!(&*state().await, "PreparingRebalance");
+        first.owned.clear();
+        first.join(&mut client).await;
+        assert_eq!((&*state().await, first.owned.len()), ("Stable", 2));
     });
 }
 

@@ -13,8 +13,8 @@ use waymark_proto::ids::TopicPartition;
 use super::guard::{Guard, denied_type};
 use crate::groups::coordinator::{
     Actor, Assigner, ClassicJoin, ClassicSync, EventsPage, GroupCoordinator, GroupDescription,
-    GroupLag, GroupSummary, JoinedGeneration, MemberAssignment, MemberId, MemberUpdate,
-    OffsetHistory, PartitionReset, PastOffset, ResetOutcome, ResetRequest,
+    GroupLag, GroupRefusalKind, GroupSummary, JoinedGeneration, MemberAssignment, MemberId,
+    MemberUpdate, OffsetHistory, PartitionReset, PastOffset, ResetOutcome, ResetRequest,
 };
 
 /// The offsets that were taken out of a request, by their positions in it.
@@ -100,8 +100,8 @@ impl GroupCoordinator for Guard {
         self.parts().groups.assignment(group, member).await
     }
 
-    fn awaits_partitions(&self, group: &str, member: &str) -> bool {
-        self.parts().groups.awaits_partitions(group, member)
+    fn join_must_wait(&self, group: &str, member: &str) -> bool {
+        self.parts().groups.join_must_wait(group, member)
     }
 
     fn assigner(&self, group: &str) -> Result<Assigner, Failure> {
@@ -144,7 +144,13 @@ impl GroupCoordinator for Guard {
 
     async fn describe(&self, group: &str, deadline: Instant) -> Result<GroupDescription, Failure> {
         self.check(Describe, Resource::group(group))?;
-        self.parts().groups.describe(group, deadline).await
+        let mut described = self.parts().groups.describe(group, deadline).await?;
+        // A refused commit may name a topic that no member has.
+        described.refusals.retain(|refusal| {
+            refusal.kind == GroupRefusalKind::Unreadable
+                || self.may(Describe, Resource::topic(&refusal.topic)) == Ok(true)
+        });
+        Ok(described)
     }
 
     async fn delete(&self, group: &str, actor: Actor, deadline: Instant) -> Result<(), Failure> {

@@ -21,6 +21,8 @@ use waymark_proto::ids::{NodeId, TopicPartition};
 pub use super::classic_calls::{
     Assigner, ClassicSync, GenerationMember, JoinedGeneration, RebalanceView, SentShare,
 };
+pub use super::lag::{GroupLag, PartitionLag};
+pub use super::refusals::{GroupRefusal, GroupRefusalKind};
 
 /// The protocol that a member speaks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,6 +59,8 @@ pub struct MemberUpdate {
     pub assignor_only_if_first: bool,
     /// How a Kafka member joins; `None` for any other member.
     pub protocol: Option<GroupProtocol>,
+    /// In the join of a classic member, whether it stops reading everything whenever it joins.
+    pub is_eager: Option<bool>,
     /// The protocol in which the request came, which operators see.
     pub speaks: Option<ClientProtocol>,
     /// The member's timeouts; required for a join.
@@ -119,6 +123,8 @@ pub struct MemberAssignment {
     pub final_offsets: Vec<Result<(), Failure>>,
     /// Set if the group is client-assigned.
     pub rebalance: Option<RebalanceView>,
+    /// An eager member must join again to learn that the group's rebalance has ended.
+    pub must_rejoin: bool,
 }
 
 /// The rebalancing phase of a group.
@@ -151,6 +157,8 @@ pub struct GroupSummary {
     pub protocol: Option<GroupProtocol>,
     /// Set if the group is client-assigned.
     pub rebalance: Option<RebalanceView>,
+    /// All members are eager, and not all of them have joined for their partitions yet.
+    pub awaits_members: bool,
     /// The group's coordinator.
     pub coordinator: NodeId,
 }
@@ -203,52 +211,8 @@ pub struct GroupDescription {
     pub expires_ms: Option<i64>,
     /// Subscribed partitions without an owner.
     pub unowned: Vec<TopicPartition>,
-}
-
-/// The lag of a group.
-#[derive(Debug, Clone)]
-pub struct GroupLag {
-    /// The group.
-    pub group: String,
-    /// The group's phase.
-    pub phase: GroupPhase,
-    /// How many members it has.
-    pub members: usize,
-    /// Its generation.
-    pub generation: i32,
-    /// The partitions that have a committed offset or an owner.
-    pub partitions: Vec<PartitionLag>,
-    /// When the leaders were queried, Unix ms.
-    pub measured_ms: i64,
-}
-
-/// The lag of a group in one partition.
-#[derive(Debug, Clone, Default)]
-pub struct PartitionLag {
-    /// The partition.
-    pub at: TopicPartition,
-    /// The next offset to read; `None`: never committed.
-    pub committed: Option<i64>,
-    /// The owning member; empty if there is none.
-    pub owner: String,
-    /// The owner's client id.
-    pub client_id: String,
-    /// The log's first offset.
-    pub log_start: i64,
-    /// The log's end.
-    pub high_watermark: i64,
-    /// The number of unread records, by the committed offset; `None` if the leader did not respond.
-    pub records: Option<i64>,
-    /// The age of the oldest unread record, ms; 0 if there is none.
-    pub behind_ms: Option<i64>,
-    /// The rate at which the lag shrinks, in records per second; `None` until measured.
-    pub catching_up: Option<f64>,
-    /// The time until retention removes the oldest unread record, ms; `None` if never or unknown.
-    pub loss_in_ms: Option<i64>,
-    /// Unread records that retention has removed.
-    pub lost_records: i64,
-    /// Whether this group holds back retention in this partition.
-    pub held: bool,
+    /// What the group's clients are refused.
+    pub refusals: Vec<GroupRefusal>,
 }
 
 /// The target of a reset for one partition.
@@ -305,8 +269,9 @@ pub trait GroupCoordinator: Send + Sync + Debug + 'static {
     /// Returns a member's current assignment.
     async fn assignment(&self, group: &str, member: &str) -> Result<MemberAssignment, Failure>;
 
-    /// Returns whether a member gets more partitions once their owners have released them.
-    fn awaits_partitions(&self, group: &str, member: &str) -> bool;
+    /// Returns whether the response to a member's join should wait: for partitions that others
+    /// release or, if all members are eager, for the end of the group's rebalance.
+    fn join_must_wait(&self, group: &str, member: &str) -> bool;
 
     /// Returns who would assign for a member that joins now.
     ///

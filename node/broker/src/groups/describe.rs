@@ -5,6 +5,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use waymark_node_base::mutants;
 use waymark_node_consensus::Shard;
 use waymark_node_state::groups::{
     Actor, ChangeKind, ClassicJoin, ExpelCause, Group, GroupChange, GroupReset, Member, MemberId,
@@ -21,6 +22,7 @@ use super::coordinator::{
 };
 use super::liveness::{GroupLiveness, millis};
 use super::session::{assigned, count_down};
+use super::{eager, refusals};
 use crate::refusal::{failure, refused};
 use crate::{Broker, BrokerCore};
 
@@ -39,9 +41,13 @@ impl GroupCoordinator for Broker {
         self.core.assignment(&shard, group, member)
     }
 
-    fn awaits_partitions(&self, group: &str, member: &str) -> bool {
+    fn join_must_wait(&self, group: &str, member: &str) -> bool {
         let Ok(shard) = self.core.coordinating(group) else { return false };
-        shard.read(|state| state.group(group).is_some_and(|group| group.awaits_partitions(member)))
+        shard.read(|state| {
+            state.group(group).is_some_and(|group| group.awaits_partitions(member))
+                || eager::is_rebalancing(&self.core, state, group)
+                    && !mutants::planted!("eager-member-answered-early")
+        })
     }
 
     fn assigner(&self, group: &str) -> Result<Assigner, Failure> {
@@ -223,6 +229,7 @@ impl BrokerCore {
             assignor: group.assignor,
             protocol: group.protocol.clone(),
             rebalance: RebalanceView::of(group),
+            awaits_members: eager::is_rebalancing(self, state, name),
             coordinator: self.node,
         }
     }
@@ -270,12 +277,15 @@ impl BrokerCore {
                 empty_since_ms: group.empty_since_ms,
                 expires_ms: group.expires_ms,
                 unowned: unowned.collect(),
+                refusals: Vec::new(),
             })
         })?;
+        described.refusals = refusals::unreadable_topics(self, &described);
         let present = self.coordination.present.lock();
         if let Some(group) = present.get(&shard.id()).and_then(|groups| groups.get(name)) {
             let now = Instant::now();
             described.members.iter_mut().for_each(|member| add_presence(member, group, now));
+            described.refusals.extend(group.refused.recent(now));
         }
         Ok(described)
     }

@@ -20,6 +20,8 @@ use waymark_node_state::groups::{Assignor, ExpelCause, Group, Limits, MemberId, 
 use waymark_proto::ids::TopicPartition;
 
 use super::coordinator::ClientProtocol;
+use super::eager::Joins;
+use super::refusals::RefusedCommits;
 
 /// How long the liveness state of an empty group is kept, since a member may be about to join.
 const STALE: Duration = Duration::from_secs(10);
@@ -45,6 +47,7 @@ pub(super) struct GroupLiveness {
     phase: Option<(i32, Instant)>,
     /// The deadline computed by the last check; `None` forces the next check.
     calm: Option<NextDeadline>,
+    pub(super) refused: RefusedCommits,
 }
 
 /// The time before which nothing is due in a group, provided that its generation is unchanged.
@@ -82,6 +85,7 @@ pub(super) struct MemberLiveness {
     assignor: Option<Assignor>,
     /// The protocol of its last request.
     pub(super) speaks: Option<ClientProtocol>,
+    pub(super) joins: Joins,
 }
 
 /// Timeouts that have expired and must be written to the log.
@@ -104,6 +108,7 @@ impl MemberLiveness {
             away: None,
             assignor: None,
             speaks: None,
+            joins: Joins::default(),
         }
     }
 
@@ -158,7 +163,8 @@ impl GroupLiveness {
     /// Creates the state of a new coordinator, in which all timers start afresh.
     pub(super) fn new(now: Instant) -> Self {
         let (members, revoked) = (BTreeMap::new(), BTreeMap::new());
-        Self { since: now, looked: now, members, revoked, phase: None, calm: None }
+        let refused = RefusedCommits::default();
+        Self { since: now, looked: now, members, revoked, phase: None, calm: None, refused }
     }
 
     /// Returns whether the group has been deleted or empty for a while, and has no open session.
@@ -219,6 +225,10 @@ impl GroupLiveness {
 
     pub(super) fn get(&self, member: &str) -> Option<&MemberLiveness> {
         self.members.get(member)
+    }
+
+    pub(super) fn joins_mut(&mut self, member: &str) -> Option<&mut Joins> {
+        self.members.get_mut(member).map(|presence| &mut presence.joins)
     }
 
     /// Restarts all timers after a process pause, during which no heartbeat could be received.

@@ -7,6 +7,8 @@
 //! | `coordinator` | the interface for the group service |
 //! | `session` | a member request and its response |
 //! | `client_assigned`, `classic_calls` | the members of groups in which a member assigns |
+//! | `eager` | the end of a rebalance, for members that stop reading when they join |
+//! | `refusals` | the trace of refused commits and unreadable topics |
 //! | `repeated_calls` | responses to retried requests |
 //! | `liveness` | heartbeats, progress and their timeouts |
 //! | `expulsion` | silent members, late hand-offs and late rebalances |
@@ -20,10 +22,12 @@ mod classic_calls;
 mod client_assigned;
 pub mod coordinator;
 mod describe;
+mod eager;
 mod expulsion;
 mod lag;
 mod liveness;
 mod offset_expiration;
+mod refusals;
 mod repeated_calls;
 mod session;
 mod topic_changes;
@@ -36,7 +40,9 @@ pub(super) use expulsion::run;
 pub(super) use lag::measure;
 use liveness::Present;
 use parking_lot::Mutex;
+pub(super) use refusals::CommitAttempt;
 use tokio::time::Instant;
+use waymark_node_base::refusal_log::RefusalLog;
 use waymark_node_consensus::Shard;
 use waymark_node_state::groups::{Actor, Changed, GroupChange, GroupEntry};
 use waymark_node_state::{Command, Reply};
@@ -62,6 +68,8 @@ pub(super) struct Coordination {
     beat: Mutex<Instant>,
     /// The latest lag measurements.
     measured: Mutex<lag::Measured>,
+    /// Limits the log lines about refused commits.
+    refusal_log: RefusalLog,
 }
 
 impl Default for Coordination {
@@ -71,6 +79,7 @@ impl Default for Coordination {
             confirmed: Mutex::default(),
             beat: Mutex::new(Instant::now()),
             measured: Mutex::default(),
+            refusal_log: RefusalLog::default(),
         }
     }
 }

@@ -14,7 +14,9 @@ use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
 
 use super::coordinator::{Assigned, MemberAssignment, MemberUpdate, RebalanceView, Revoked};
+use super::eager::JoinSignal;
 use super::liveness::{GroupLiveness, millis};
+use super::refusals::name_the_other;
 use super::repeated_calls::{left_before, verdicts};
 use super::topics::{check_pattern, inherited_topics};
 use crate::BrokerCore;
@@ -42,6 +44,7 @@ impl BrokerCore {
         let shard = self.coordinating(&update.group)?;
         let (group, member) = (update.group.clone(), update.member.clone());
         let (leaves, speaks) = (update.leave.is_some(), update.speaks);
+        let signal = JoinSignal::of(&update);
         let final_offsets = if update.member_epoch.is_none() && !leaves {
             self.join(&shard, update, deadline).await?;
             Vec::new()
@@ -52,7 +55,9 @@ impl BrokerCore {
             return Ok(MemberAssignment { final_offsets, ..gone() });
         }
         self.note_protocol(&shard, &group, &member, speaks);
-        Ok(MemberAssignment { final_offsets, ..self.assignment(&shard, &group, &member)? })
+        let must_rejoin = signal.note(self, &shard, &group, &member);
+        let assignment = self.assignment(&shard, &group, &member)?;
+        Ok(MemberAssignment { final_offsets, must_rejoin, ..assignment })
     }
 
     /// Adds a member to its group. The state machine ignores a retry of an applied join.
@@ -284,6 +289,7 @@ impl BrokerCore {
                 heartbeat_ms: heartbeat_ms(it.limits),
                 final_offsets: Vec::new(),
                 rebalance: RebalanceView::of(known),
+                must_rejoin: false,
             })
         })?;
         if reported.assigned.iter().any(|partition| partition.revoked.is_some()) {
@@ -375,24 +381,6 @@ fn gone() -> MemberAssignment {
         heartbeat_ms: 0,
         final_offsets: Vec::new(),
         rebalance: None,
+        must_rejoin: false,
     }
-}
-
-/// Adds the current holder's client id and address to an instance conflict, so that an operator can
-/// find the duplicate process.
-fn name_the_other(shard: &Shard, group: &str, instance: &str, mut refused: Failure) -> Failure {
-    if refused.code != FailureCode::InstanceInUse {
-        return refused;
-    }
-    let actor = shard.read(|state| {
-        let group = state.group(group)?;
-        let member = group.members.get(group.static_member(instance)?)?;
-        Some(Arc::clone(&member.actor))
-    });
-    if let Some(actor) = actor {
-        let (client, address) = (&actor.client_id, &actor.address);
-        refused.message =
-            format!("instance {instance:?} is in use by client {client:?} at {address}");
-    }
-    refused
 }

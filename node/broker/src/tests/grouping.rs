@@ -1,6 +1,9 @@
 //! Tests of groups on one coordinator with paused time: membership, expulsions, the event recorded
 //! for each cause, and that a coordinator change loses no member.
 
+mod eager;
+mod refusals;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -115,6 +115,7 @@ pub(crate) fn update(
     Ok(MemberUpdate {
         speaks: Some(ClientProtocol::Grpc),
         protocol: None,
+        is_eager: None,
         replaces: false,
         assignor_only_if_first: false,
         member_epoch,

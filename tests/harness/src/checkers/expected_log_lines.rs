@@ -146,6 +146,10 @@ pub(super) const EXPECTED: &[(&str, &[Expected])] = &[
         ],
     ),
     (
+        "waymark_node_broker::groups::refusals",
+        &[expected("a commit was refused", ALWAYS, "clients commit what they should not")],
+    ),
+    (
         "waymark_node_broker::groups::offset_expiration",
         &[expected("expiring the offsets of a group without members", SHORT, "its offsets expire")],
     ),

@@ -1,0 +1,255 @@
+//! Leaves a trace of what a group's clients are refused, in the log and in the group's description.
+//! Kafka's clients get only an error code, which names no cause and which many never show.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use waymark_node_base::mutants;
+use waymark_node_consensus::Shard;
+use waymark_node_state::command::{CommitOffsets, Committer};
+use waymark_node_state::groups::{Actor, Group};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::{PartitionId, TopicId, TopicPartition};
+
+use super::coordinator::GroupDescription;
+use super::liveness::GroupLiveness;
+use crate::BrokerCore;
+use crate::access::may_be_assigned;
+
+/// The most refused commits, and the most unreadable topics, in a group's description.
+const MOST_REFUSALS: usize = 16;
+/// The most partitions that one refusal names.
+const MOST_PARTITIONS: usize = 8;
+/// How long a refusal stays in the description after its last occurrence.
+const KEPT: Duration = Duration::from_secs(300);
+
+/// Why a client of a group is refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum GroupRefusalKind {
+    /// A member commits for partitions that it was told are not its own.
+    NotOwner,
+    /// A client that has not joined commits while the group has members.
+    NotMember,
+    /// A member subscribes to a topic that it may not read.
+    Unreadable,
+}
+
+/// The refusals of one kind, client and topic.
+#[derive(Debug, Clone)]
+pub struct GroupRefusal {
+    /// The reason.
+    pub kind: GroupRefusalKind,
+    /// The client.
+    pub actor: Actor,
+    /// The topic's name.
+    pub topic: String,
+    /// The first partitions of the last refused commit.
+    pub partitions: Vec<PartitionId>,
+    /// The number of refused commits.
+    pub count: u64,
+    /// The time of the last refused commit, Unix ms.
+    pub last_ms: Option<i64>,
+}
+
+/// A group's newest refused commits, oldest first. A new coordinator begins without any.
+#[derive(Debug, Default)]
+pub(super) struct RefusedCommits(VecDeque<(GroupRefusal, Instant)>);
+
+impl RefusedCommits {
+    fn record(&mut self, mut refusal: GroupRefusal, now: Instant) {
+        let is_same = |known: &GroupRefusal| {
+            (known.kind, &known.actor.member, &known.actor.client_id, &known.topic)
+                == (refusal.kind, &refusal.actor.member, &refusal.actor.client_id, &refusal.topic)
+        };
+        let position = self.0.iter().position(|(known, _)| is_same(known));
+        if let Some((known, _)) = position.and_then(|position| self.0.remove(position)) {
+            refusal.count += known.count;
+        }
+        if self.0.len() == MOST_REFUSALS {
+            self.0.pop_front();
+        }
+        self.0.push_back((refusal, now));
+    }
+
+    pub(super) fn recent(&self, now: Instant) -> Vec<GroupRefusal> {
+        let recent = self.0.iter().filter(|(_, last)| now.saturating_duration_since(*last) < KEPT);
+        recent.map(|(refusal, _)| refusal.clone()).collect()
+    }
+}
+
+/// What the trace needs of a commit, which its entry consumes.
+#[derive(Debug)]
+pub(crate) struct CommitAttempt {
+    group: String,
+    actor: Actor,
+    /// The generation that the committer has adopted, if it is a member.
+    epoch: Option<i32>,
+    partitions: Vec<TopicPartition>,
+}
+
+impl CommitAttempt {
+    pub(crate) fn of(commit: &CommitOffsets) -> Self {
+        let (member, epoch) = match &commit.committer {
+            Committer::Member { id, epoch, .. } => (id.clone(), Some(*epoch)),
+            _ => (String::new(), None),
+        };
+        Self {
+            group: commit.group.clone(),
+            actor: Actor { member, ..commit.actor.clone() },
+            epoch,
+            partitions: commit.items.iter().map(|item| item.at).collect(),
+        }
+    }
+
+    /// Records the refusals that only a change of the program can end.
+    pub(crate) fn note(self, core: &BrokerCore, outcome: Result<&[Result<(), Failure>], &Failure>) {
+        let is_not_owner = |verdict: &Result<(), Failure>| {
+            verdict.as_ref().is_err_and(|failure| failure.code == FailureCode::NotOwner)
+        };
+        let (kind, mut refused): (_, Vec<&TopicPartition>) = match outcome {
+            Err(failure) if failure.code == FailureCode::GroupNotEmpty => {
+                (GroupRefusalKind::NotMember, self.partitions.iter().collect())
+            }
+            Ok(verdicts) if verdicts.iter().any(is_not_owner) => {
+                let items = self.partitions.iter().zip(verdicts);
+                let refused = items.filter(|(_, verdict)| is_not_owner(verdict));
+                (GroupRefusalKind::NotOwner, refused.map(|(at, _)| at).collect())
+            }
+            _ => return,
+        };
+        let Ok(shard) = core.coordinating(&self.group) else { return };
+        if kind == GroupRefusalKind::NotOwner {
+            shard.read(|state| {
+                let group = state.group(&self.group);
+                refused.retain(|at| group.is_some_and(|group| self.should_know(group, at)));
+            });
+        }
+        let mut by_topic: BTreeMap<TopicId, BTreeSet<PartitionId>> = BTreeMap::new();
+        for at in refused.into_iter().filter(|_| !mutants::planted!("refusal-leaves-no-trace")) {
+            by_topic.entry(at.topic).or_default().insert(at.partition);
+        }
+        for (id, partitions) in by_topic.into_iter().take(MOST_REFUSALS) {
+            let name = core.catalog(|catalog| Some(catalog.topic(id)?.name.clone()));
+            let Ok(Some(topic)) = name else { continue };
+            let refusal = GroupRefusal {
+                kind,
+                actor: self.actor.clone(),
+                topic,
+                partitions: partitions.into_iter().take(MOST_PARTITIONS).collect(),
+                count: 1,
+                last_ms: Some(core.env.clock.now_ms()),
+            };
+            self.log(core, &refusal);
+            let mut present = core.coordination.present.lock();
+            let now = Instant::now();
+            let group = present.entry(shard.id()).or_default().entry(self.group.clone());
+            group.or_insert_with(|| GroupLiveness::new(now)).refused.record(refusal, now);
+        }
+    }
+
+    /// Returns whether the member's own generation has told it that the partition is not its own.
+    /// A commit that a hand-off or a reset has overtaken is no fault of the program.
+    fn should_know(&self, group: &Group, at: &TopicPartition) -> bool {
+        let Some(epoch) = self.epoch else { return false };
+        let holding = group.holdings.get(at);
+        holding.is_none_or(|held| *held.owner != *self.actor.member && held.since <= epoch)
+    }
+
+    fn log(&self, core: &BrokerCore, refusal: &GroupRefusal) {
+        let (group, Actor { member, client_id, address }) = (&self.group, &self.actor);
+        let host = self.actor.network_address().parse().ok().map(|from: SocketAddr| from.ip());
+        let cause = format!("{group} {member} {}", refusal.topic);
+        if !core.coordination.refusal_log.is_new(host, &cause, Instant::now()) {
+            return;
+        }
+        let numbers: Vec<String> = refusal.partitions.iter().map(ToString::to_string).collect();
+        let partitions = format!("{}/{}", refusal.topic, numbers.join(","));
+        let cure = match refusal.kind {
+            GroupRefusalKind::NotOwner => {
+                "the member does not own these partitions: commit only assigned partitions, and \
+                 forget the offsets of revoked ones"
+            }
+            _ => "the client has not joined the group: subscribe, or use another group id",
+        };
+        tracing::warn!(group, member, client_id, address, partitions, cure, "a commit was refused");
+    }
+}
+
+/// Returns the topics that members name, but get no partition of for want of the right to read.
+pub(super) fn unreadable_topics(core: &BrokerCore, group: &GroupDescription) -> Vec<GroupRefusal> {
+    if group.summary.rebalance.is_some() {
+        return Vec::new();
+    }
+    let found = core.catalog(|catalog| {
+        let named = group
+            .members
+            .iter()
+            .flat_map(|member| member.subscription.names.iter().map(move |topic| (member, topic)));
+        let denied = named.filter(|(member, topic)| {
+            !may_be_assigned(&core.options.auth, catalog.access(), member.actor.principal(), topic)
+        });
+        let refusals = denied.take(MOST_REFUSALS).map(|(member, topic)| GroupRefusal {
+            kind: GroupRefusalKind::Unreadable,
+            actor: Actor { member: member.member.clone(), ..member.actor.clone() },
+            topic: topic.clone(),
+            partitions: Vec::new(),
+            count: 0,
+            last_ms: None,
+        });
+        refusals.collect()
+    });
+    found.unwrap_or_default()
+}
+
+/// Adds the current holder's client id and address to an instance conflict, so that an operator can
+/// find the duplicate process.
+pub(super) fn name_the_other(
+    shard: &Shard,
+    group: &str,
+    instance: &str,
+    mut refused: Failure,
+) -> Failure {
+    if refused.code != FailureCode::InstanceInUse {
+        return refused;
+    }
+    let actor = shard.read(|state| {
+        let group = state.group(group)?;
+        let member = group.members.get(group.static_member(instance)?)?;
+        Some(Arc::clone(&member.actor))
+    });
+    if let Some(actor) = actor {
+        let (client, address) = (&actor.client_id, &actor.address);
+        refused.message =
+            format!("instance {instance:?} is in use by client {client:?} at {address}");
+    }
+    refused
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_group_counts_repeated_refusals_and_keeps_the_newest_for_a_while() {
+        let refusal = |member: usize| GroupRefusal {
+            kind: GroupRefusalKind::NotOwner,
+            actor: Actor { member: member.to_string(), ..Actor::default() },
+            topic: "orders".to_owned(),
+            partitions: Vec::new(),
+            count: 1,
+            last_ms: None,
+        };
+        let now = Instant::now();
+        let mut refused = RefusedCommits::default();
+        for member in (0..=MOST_REFUSALS).chain([1]) {
+            refused.record(refusal(member), now);
+        }
+        let kept = refused.recent(now);
+        assert_eq!((kept.len(), &*kept[0].actor.member), (MOST_REFUSALS, "2"));
+        assert_eq!(kept.last().map(|last| (&*last.actor.member, last.count)), Some(("1", 2)));
+        assert!(refused.recent(now + KEPT).is_empty());
+    }
+}
