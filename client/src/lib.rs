@@ -77,8 +77,9 @@ pub use admin::{
     BlockingTransaction, TransactionDescription, TransactionListings, TransactionState,
 };
 pub use admin::{
-    ClientProtocol, GroupProtocols, Metric, MetricHistory, MetricSelection, MetricSeries,
-    PartitionStatus, RecordsRead, TopicRates, TopicSetting, TopicSettings,
+    ClientProtocol, GroupProtocols, GroupRefusal, GroupRefusalKind, Metric, MetricHistory,
+    MetricSelection, MetricSeries, PartitionStatus, RecordsRead, TopicRates, TopicSetting,
+    TopicSettings,
 };
 pub use admin::{
     ClusterChange, ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeLayout, NodePhase,

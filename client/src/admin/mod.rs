@@ -50,10 +50,10 @@ pub use explain::{
 };
 pub use groups::{
     Actor, ClientProtocol, ExpelCause, GroupDescription, GroupEvent, GroupEventKind, GroupFilter,
-    GroupLag, GroupListing, GroupListings, GroupMember, GroupProtocols, GroupReset,
-    GroupResetResult, GroupRestore, GroupState, MemberPartition, MemberRemoval, MembersToRemove,
-    OffsetChange, OffsetChangeKind, OffsetHistory, OffsetResetResult, PartitionLag, ResetScope,
-    ResetTo, Revocation,
+    GroupLag, GroupListing, GroupListings, GroupMember, GroupProtocols, GroupRefusal,
+    GroupRefusalKind, GroupReset, GroupResetResult, GroupRestore, GroupState, MemberPartition,
+    MemberRemoval, MembersToRemove, OffsetChange, OffsetChangeKind, OffsetHistory,
+    OffsetResetResult, PartitionLag, ResetScope, ResetTo, Revocation,
 };
 pub use layout::{
     ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeLayout, NodePhase, PoolLayout,

@@ -42,11 +42,13 @@ pub enum Feature {
     SelectiveIdExpiry,
     /// A recovered shard skips the epochs and versions that its lost entries may have handed out.
     RecoveryRaisesCounters,
+    /// Groups prefer members in a rack that has a replica of the partition.
+    RackAwareAssignment,
 }
 
 impl Feature {
     /// Every feature that this program knows, in the order of their bits.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::ResetKeepsHandOff,
         Self::JournalReferences,
         Self::KafkaCompatibility,
@@ -61,6 +63,7 @@ impl Feature {
         Self::LargeMessageLimit,
         Self::SelectiveIdExpiry,
         Self::RecoveryRaisesCounters,
+        Self::RackAwareAssignment,
     ];
 
     /// Returns the name that is stored on disks and in catalogs.
@@ -81,6 +84,7 @@ impl Feature {
             Self::LargeMessageLimit => "large-message-limit",
             Self::SelectiveIdExpiry => "selective-id-expiry",
             Self::RecoveryRaisesCounters => "recovery-raises-counters",
+            Self::RackAwareAssignment => "rack-aware-assignment",
         }
     }
 
@@ -114,6 +118,7 @@ impl Feature {
             }
             Self::SelectiveIdExpiry => "transactional ids that programs reuse are forgotten last",
             Self::RecoveryRaisesCounters => "producers and consumers go on after `waymark recover`",
+            Self::RackAwareAssignment => "groups give a partition to a member in one of its racks",
         }
     }
 
@@ -290,6 +295,7 @@ impl GroupChange {
         match self {
             Self::ResetInPlace(_) => Some(Feature::ResetKeepsHandOff),
             Self::Rebalance(_) => Some(Feature::ClientAssignedGroups),
+            Self::Racks(_) => Some(Feature::RackAwareAssignment),
             Self::Join(join) => join.protocol.as_ref().map(|_| Feature::KafkaCompatibility),
             Self::Release(_)
             | Self::Leave { .. }

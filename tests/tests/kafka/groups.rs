@@ -1,5 +1,7 @@
 //! Consumer groups over Kafka's classic protocol: membership, assignment and offset commits.
 
+mod racks;
+
 use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes, BytesMut};

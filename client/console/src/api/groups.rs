@@ -213,7 +213,9 @@ pub(super) async fn explain(call: &ApiCall) -> ApiResult {
     let blocking = admin.blocking_transactions(&group, &partitions).await.unwrap_or_default();
     let (description, lag) = (description.as_ref(), lag.as_ref());
     let facts = Facts { group: &group, events: &events, description, lag };
-    let mut explained = Explanation::of(facts).with_transactions(&blocking);
+    let refusals = admin.group_refusals(&group).await.unwrap_or_default();
+    let mut explained =
+        Explanation::of(facts).with_transactions(&blocking).with_refusals(&refusals);
     let earlier =
         explained.rounds.drain(..explained.rounds.len().saturating_sub(MOST_ROUNDS)).count();
     let moved: Vec<usize> = explained.rounds.iter().map(|it| it.moved.len()).collect();

@@ -77,6 +77,12 @@ pub enum Cause {
     RebalanceAsked,
     /// The group waits for an open transaction.
     OpenTransaction,
+    /// A member commits for partitions that it does not own.
+    CommitOfNonOwner,
+    /// A client that has not joined commits while the group has members.
+    CommitOfNonMember,
+    /// A member subscribes to a topic that it may not read.
+    UnreadableTopic,
 }
 
 /// The severity of a finding. The most severe sorts first.
@@ -131,6 +137,9 @@ impl Cause {
             Self::LagUnknown => "lag_unknown",
             Self::RebalanceAsked => "rebalance_asked",
             Self::OpenTransaction => "open_transaction",
+            Self::CommitOfNonOwner => "commit_of_non_owner",
+            Self::CommitOfNonMember => "commit_of_non_member",
+            Self::UnreadableTopic => "unreadable_topic",
         }
     }
 
@@ -210,6 +219,9 @@ impl Cause {
             | Self::ExpiryAnnounced
             | Self::OffsetsExpired
             | Self::OpenTransaction
+            | Self::CommitOfNonOwner
+            | Self::CommitOfNonMember
+            | Self::UnreadableTopic
             | Self::LagUnknown => Severity::Warning,
             _ => Severity::Note,
         }
@@ -333,6 +345,15 @@ impl Cause {
             }
             Self::OpenTransaction => {
                 "see whether its producer still runs; if it is gone for good, end the wait now with: waymark transaction abort ID"
+            }
+            Self::CommitOfNonOwner => {
+                "commit only assigned partitions, and forget the offsets of revoked ones: a Kafka client joins again after each such refusal"
+            }
+            Self::CommitOfNonMember => {
+                "let the client subscribe, or give it another group.id; move a running group's offsets with: waymark group reset GROUP"
+            }
+            Self::UnreadableTopic => {
+                "the member gets none of its partitions; allow it with: waymark acl allow USER read --topic TOPIC"
             }
             Self::LagUnknown => "leaders did not answer; see: waymark cluster health",
             _ => return None,

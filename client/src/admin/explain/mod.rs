@@ -5,12 +5,13 @@
 //! - `rounds` groups the events into changes: trigger, moved partitions, slowest member
 //! - `sentence` describes one event
 //! - `findings` draws conclusions from the rounds, `present` from members and lag
-//! - `transactions` names the transactions that hold the group up
+//! - `transactions` names the transactions that hold the group up, `refusals` the refused clients
 //! - `text` renders the result, using `words` for durations, times and lists
 
 mod cause;
 mod findings;
 mod present;
+mod refusals;
 mod rounds;
 mod sentence;
 mod text;

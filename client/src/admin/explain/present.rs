@@ -13,6 +13,9 @@ const LOSS_WARNING: Duration = Duration::from_secs(24 * 3600);
 /// A growing lag is reported only from this age on: shorter lags fluctuate with each batch.
 const BEHIND: Duration = Duration::from_secs(10);
 
+/// What the summary of a stable group says after its name.
+pub(super) const IS_STABLE: &str = "is stable";
+
 /// Summarizes the group's state in one sentence.
 pub(super) fn summary(facts: &Facts<'_>, rounds: &[Round]) -> String {
     let group = facts.group;
@@ -26,7 +29,7 @@ pub(super) fn summary(facts: &Facts<'_>, rounds: &[Round]) -> String {
             format!("{group} has no members{}; its offsets are kept", since.unwrap_or_default())
         }
         GroupState::Stable => format!(
-            "{group} is stable: {members}, generation {}; every partition is with the member that should have it",
+            "{group} {IS_STABLE}: {members}, generation {}; every partition is with the member that should have it",
             now.generation
         ),
         GroupState::Moving if now.members.iter().all(|member| member.revoking.is_empty()) => {

@@ -427,3 +427,26 @@ fn an_expiry_that_a_member_made_void_is_not_a_warning() {
     let findings = log.with(Some(&now), None).findings;
     assert!(findings.iter().all(|finding| finding.cause != Cause::ExpiryAnnounced));
 }
+
+#[test]
+fn a_group_with_a_refused_client_is_not_called_stable_and_the_clients_text_stays_text() {
+    let refusal = crate::GroupRefusal {
+        kind: crate::GroupRefusalKind::NotOwner,
+        member_id: Some("a\u{1b}".to_owned()),
+        client_id: "billing".to_owned(),
+        address: "10.0.0.7:40112".to_owned(),
+        topic: "orders".to_owned(),
+        partitions: vec![1],
+        count: 18,
+        last_time_ms: Some(NOON),
+    };
+    let now = group(GroupState::Stable, vec![member("a", &[0])]);
+    let stable = Timeline::default().with(Some(&now), None);
+    assert_eq!(stable.clone().with_refusals(&[]), stable);
+    let text = stable.with_refusals(&[refusal]).to_string();
+    assert!(text.starts_with("g has clients that are refused: 1 member"), "{text}");
+    assert!(
+        text.contains(r"a\u{1b} at 10.0.0.7:40112 was refused a commit for orders/1"),
+        "{text}"
+    );
+}

@@ -3,6 +3,7 @@
 //!
 //! - `members` lists, describes and deletes groups and expels members; `model` has its types
 //! - `protocols` tells which protocols the members speak, and who assigns
+//! - `refusals` tells what the coordinator refuses the group's clients
 //! - `moves` resets committed offsets, or restores earlier ones
 //! - `history` reads the offset ledger, `events` the group's events, and `lag` its lag
 
@@ -13,6 +14,7 @@ mod members;
 mod model;
 mod moves;
 mod protocols;
+mod refusals;
 
 pub use events::{Actor, ExpelCause, GroupEvent, GroupEventKind};
 pub use history::{OffsetChange, OffsetChangeKind, OffsetHistory};
@@ -27,6 +29,7 @@ pub use moves::{
 };
 
 pub use protocols::{ClientProtocol, GroupProtocols};
+pub use refusals::{GroupRefusal, GroupRefusalKind};
 use tonic::transport::Channel;
 use waymark_proto::ids::TopicId;
 use waymark_proto::v1 as wire;

@@ -33,8 +33,8 @@ pub(super) async fn run(
     let partitions: Vec<_> =
         lag.iter().flat_map(|it| &it.partitions).map(|it| it.at.clone()).collect();
     let blocking = admin.blocking_transactions(group, &partitions).await.unwrap_or_default();
-    context
-        .out
-        .either(&Explanation::of(facts).with_transactions(&blocking), ToString::to_string)?;
+    let refusals = admin.group_refusals(group).await.unwrap_or_default();
+    let explained = Explanation::of(facts).with_transactions(&blocking).with_refusals(&refusals);
+    context.out.either(&explained, ToString::to_string)?;
     Ok(Exit::Done)
 }

@@ -9,6 +9,7 @@
 //! | `client_assigned`, `classic_calls` | the members of groups in which a member assigns |
 //! | `eager` | the end of a rebalance, for members that stop reading when they join |
 //! | `refusals` | the trace of refused commits and unreadable topics |
+//! | `racks` | the racks of a group's partitions |
 //! | `repeated_calls` | responses to retried requests |
 //! | `liveness` | heartbeats, progress and their timeouts |
 //! | `expulsion` | silent members, late hand-offs and late rebalances |
@@ -27,6 +28,7 @@ mod expulsion;
 mod lag;
 mod liveness;
 mod offset_expiration;
+mod racks;
 mod refusals;
 mod repeated_calls;
 mod session;

@@ -49,7 +49,7 @@ pub struct GroupRefusal {
     /// The first partitions of the last refused commit.
     pub partitions: Vec<PartitionId>,
     /// The number of refused commits.
-    pub count: u64,
+    pub count: i64,
     /// The time of the last refused commit, Unix ms.
     pub last_ms: Option<i64>,
 }

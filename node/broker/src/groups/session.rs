@@ -16,6 +16,7 @@ use waymark_proto::ids::TopicPartition;
 use super::coordinator::{Assigned, MemberAssignment, MemberUpdate, RebalanceView, Revoked};
 use super::eager::JoinSignal;
 use super::liveness::{GroupLiveness, millis};
+use super::racks;
 use super::refusals::name_the_other;
 use super::repeated_calls::{left_before, verdicts};
 use super::topics::{check_pattern, inherited_topics};
@@ -103,6 +104,7 @@ impl BrokerCore {
         joined.map_err(|refused| name_the_other(shard, group, &instance, refused))?;
         self.note_heartbeat(shard, group, &member, update.working_on);
         self.note_assignor(shard, group, &member, update.assignor);
+        racks::update(self, shard, group, deadline).await;
         Ok(())
     }
 
@@ -160,6 +162,7 @@ impl BrokerCore {
             self.catalog_barrier(deadline).await?;
             let again = Join { assignor, ..self.subscribed_anew(shard, &id, &update)? };
             self.change_group(shard, group, actor, GroupChange::Join(again), deadline).await?;
+            racks::update(self, shard, group, deadline).await;
         } else if !gives_up {
             self.confirm_lately(shard, deadline).await?;
         }

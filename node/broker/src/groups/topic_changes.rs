@@ -10,7 +10,7 @@ use waymark_node_state::ShardState;
 use waymark_node_state::groups::{Group, GroupChange, Holding, Member, Subscription, TopicFacts};
 use waymark_proto::ids::TopicId;
 
-use super::PROPOSAL_TIME;
+use super::{PROPOSAL_TIME, racks};
 use crate::BrokerCore;
 
 /// A subscription, and the principal whose rights limit it.
@@ -51,6 +51,7 @@ impl BrokerCore {
                 return false;
             }
         }
+        racks::update_all(self, shard).await;
         true
     }
 

@@ -17,6 +17,7 @@ use waymark_proto::ids::{ShardId, TopicPartition};
 use super::coordinator::{reply_of, when_free};
 use crate::BrokerCore;
 use crate::admin::TransactionalProducer;
+use crate::groups::CommitAttempt;
 use crate::refusal::{failure, refused, unexpected};
 use crate::routing::moved_coordinator;
 
@@ -161,11 +162,15 @@ impl BrokerCore {
             scope.groups.insert(commit.group.clone());
         }
         let asked = self.ask_coordinator(producer, scope, is_implicit, deadline).await;
+        let attempt = CommitAttempt::of(&commit);
         let entry = self.pending_entry(before.write(producer, &asked)?, commit);
         let done = shard.propose(entry, deadline).await;
         match done.map_err(|error| moved_coordinator(self.unwritten(&error)))?.reply {
             Reply::Committed(verdicts) => {
-                Ok(verdicts.into_iter().map(|it| it.map_err(|refusal| refused(&refusal))).collect())
+                let verdict = |done: Result<(), _>| done.map_err(|refusal| refused(&refusal));
+                let verdicts: Vec<_> = verdicts.into_iter().map(verdict).collect();
+                attempt.note(self, Ok(&verdicts));
+                Ok(verdicts)
             }
             Reply::Refused(refusal) => Err(refused(&refusal)),
             _ => Err(unexpected()),

@@ -2,7 +2,7 @@
 
 use waymark_node_broker::groups::coordinator::{
     Actor, ChangeKind, ClientProtocol, Event, EventKind, ExpelCause, GroupDescription, GroupLag,
-    GroupSummary, LedgerFact, MemberState, PartitionLag,
+    GroupRefusal, GroupRefusalKind, GroupSummary, LedgerFact, MemberState, PartitionLag,
 };
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
@@ -65,7 +65,24 @@ pub(crate) fn description(
         empty_since_ms: it.empty_since_ms,
         expires_time_ms: it.expires_ms,
         unowned: it.unowned.into_iter().map(|at| location(at, name_of)).collect(),
+        refusals: it.refusals.into_iter().map(refusal).collect(),
         failure: None,
+    }
+}
+
+fn refusal(refusal: GroupRefusal) -> v1::GroupRefusal {
+    let kind = match refusal.kind {
+        GroupRefusalKind::NotOwner => v1::GroupRefusalKind::NotOwner,
+        GroupRefusalKind::NotMember => v1::GroupRefusalKind::NotMember,
+        GroupRefusalKind::Unreadable => v1::GroupRefusalKind::Unreadable,
+    };
+    v1::GroupRefusal {
+        kind: kind.into(),
+        actor: Some(actor(&refusal.actor)),
+        topic: refusal.topic,
+        partitions: refusal.partitions.iter().map(|partition| partition.0).collect(),
+        count: refusal.count,
+        last_time_ms: refusal.last_ms,
     }
 }
 

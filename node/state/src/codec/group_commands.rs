@@ -6,7 +6,7 @@ use std::fmt;
 use waymark_proto::ids::{TopicId, TopicPartition};
 use waymark_proto::stored::{self, group_entry::Change, stored_command::Kind};
 
-use super::group_values::{limits, stored_limits, stored_topics, topics};
+use super::group_values::{limits, racks, stored_limits, stored_racks, stored_topics, topics};
 use super::shard_commands::{position, stored_position};
 use super::values::{actor, stored_actor, topic, topic_bytes, topic_partition};
 use super::{DecodeError, client_assigned};
@@ -28,6 +28,10 @@ pub(super) fn to_stored(entry: &GroupEntry) -> Kind {
         }
         GroupChange::Rebalance(step) => {
             return Kind::Rebalance(client_assigned::to_stored(entry, step));
+        }
+        GroupChange::Racks(racks) => {
+            let sets = stored_racks(racks);
+            return Kind::GroupRacks(stored::GroupRacksEntry { group_id, time_ms, actor, sets });
         }
         GroupChange::Join(it) => Change::Join(stored_join(it)),
         GroupChange::Release(it) => Change::Release(stored_release(it)),
@@ -149,6 +153,15 @@ pub(super) fn reset_in_place(stored: stored::ResetInPlace) -> Result<GroupEntry,
         time_ms: stored.time_ms,
         actor: actor(stored.actor),
         change: GroupChange::ResetInPlace(moved),
+    })
+}
+
+pub(super) fn group_racks(stored: stored::GroupRacksEntry) -> Result<GroupEntry, DecodeError> {
+    Ok(GroupEntry {
+        group: stored.group_id,
+        time_ms: stored.time_ms,
+        actor: actor(stored.actor),
+        change: GroupChange::Racks(racks(stored.sets)?),
     })
 }
 
@@ -298,6 +311,7 @@ impl fmt::Display for GroupChange {
             Self::Reset(it) | Self::ResetInPlace(it) => {
                 write!(f, "move {} offsets", it.items.len())
             }
+            Self::Racks(sets) => write!(f, "its partitions are in {} sets of racks", sets.len()),
             Self::Rebalance(step) => step.fmt(f),
             Self::Delete => f.write_str("delete it"),
             Self::AnnounceExpiry { at_ms: Some(at) } => write!(f, "offsets expire at {at}"),

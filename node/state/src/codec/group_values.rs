@@ -1,12 +1,13 @@
-//! The stored form of a member's timeouts and of a group's topics, which both kinds of groups have.
+//! The stored form of a member's timeouts, and of a group's topics and their racks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use waymark_proto::ids::TopicId;
+use waymark_proto::ids::{TopicId, TopicPartition};
 use waymark_proto::stored;
 
 use super::DecodeError;
-use super::values::{topic, topic_bytes};
+use super::values::{topic, topic_bytes, topic_partition};
+use crate::groups::assign::PartitionRacks;
 use crate::groups::{Limits, TopicFacts};
 
 pub(crate) fn stored_limits(limits: Limits) -> stored::StoredLimits {
@@ -41,6 +42,34 @@ pub(crate) fn topics(
         Ok((topic(&item.topic_id)?, TopicFacts { name: item.name, partitions: item.partitions }))
     };
     stored.into_iter().map(item).collect()
+}
+
+pub(crate) fn stored_racks(racks: &PartitionRacks) -> Vec<stored::StoredRackSet> {
+    let set = |(names, partitions): (&BTreeSet<String>, &BTreeSet<TopicPartition>)| {
+        let mut by_topic: BTreeMap<TopicId, Vec<i32>> = BTreeMap::new();
+        for at in partitions {
+            by_topic.entry(at.topic).or_default().push(at.partition.0);
+        }
+        let topics = by_topic.into_iter().map(|(id, partitions)| stored::stored_rack_set::Topic {
+            topic_id: topic_bytes(id),
+            partitions,
+        });
+        stored::StoredRackSet { racks: names.iter().cloned().collect(), topics: topics.collect() }
+    };
+    racks.iter().map(set).collect()
+}
+
+pub(crate) fn racks(stored: Vec<stored::StoredRackSet>) -> Result<PartitionRacks, DecodeError> {
+    let mut racks = PartitionRacks::new();
+    for set in stored {
+        let partitions = racks.entry(set.racks.into_iter().collect()).or_default();
+        for of_topic in set.topics {
+            for number in of_topic.partitions {
+                partitions.insert(topic_partition(&of_topic.topic_id, number)?);
+            }
+        }
+    }
+    Ok(racks)
 }
 
 /// Above any topic's limit. Keeps a corrupt count from making a group assign billions of

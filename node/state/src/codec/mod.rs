@@ -166,6 +166,7 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::Group(it) => group_commands::group(it, false).map(Command::Group),
         Kind::GroupWithProtocol(it) => group_commands::group(it, true).map(Command::Group),
         Kind::ResetInPlace(it) => group_commands::reset_in_place(it).map(Command::Group),
+        Kind::GroupRacks(entry) => group_commands::group_racks(entry).map(Command::Group),
         Kind::Rebalance(it) => client_assigned::entry(it).map(Command::Group),
         Kind::Coordinator(it) => transactions::coordinator(it),
         Kind::ExpireTransactionalIds(it) => Ok(transactions::expire_ids(it)),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use waymark_proto::ids::{TopicId, TopicPartition};
 
-use super::assign::{Assignor, MemberId, TopicFacts};
+use super::assign::{Assignor, MemberId, PartitionRacks, TopicFacts};
 use super::client_assigned::RebalanceStep;
 use super::events::ExpelCause;
 use super::group::{Actor, GroupProtocol, Limits, Subscription};
@@ -61,6 +61,9 @@ pub enum GroupChange {
         /// The topics that each member may read.
         members: Vec<(MemberId, BTreeSet<TopicId>)>,
     },
+    /// Says which racks have the replicas of the group's partitions. From then on the group prefers
+    /// members in those racks, until it is empty.
+    Racks(PartitionRacks),
     /// Resets offsets, even if the group has members. A partition in hand-off moves to its next
     /// owner immediately, while the previous owner may still be processing it.
     Reset(GroupReset),
@@ -101,6 +104,7 @@ impl GroupChange {
             | Self::Leave { .. }
             | Self::Expel { .. }
             | Self::Overdue { .. }
+            | Self::Racks(_)
             | Self::Delete
             | Self::AnnounceExpiry { .. }
             | Self::Expire => {}

@@ -32,14 +32,15 @@ impl Group {
         self.client_assigned = None;
         let instance = join.instance.as_deref();
         let mut event = change.event(EventKind::Joined).of(&join.member, instance);
-        let mut same_subscription = false;
+        let mut is_as_before = false;
         if let Some(old) = &replaced
             && let Some(before) = self.members.remove(old)
         {
             // The new process inherits the partitions under new fencing epochs, which fences the
             // old process.
             self.holdings.pass_on(old, &join.member, self.generation);
-            same_subscription = before.subscription == join.subscription;
+            let same_rack = self.racks.is_empty() || before.rack == join.rack;
+            is_as_before = before.subscription == join.subscription && same_rack;
             let took_ms = before.away_since_ms.map(|since| change.time_ms.saturating_sub(since));
             event = Event { kind: EventKind::Returned, from: old.to_string(), took_ms, ..event };
         }
@@ -60,8 +61,8 @@ impl Group {
         self.expires_ms = None;
         self.events.push(event);
         let new_assignor = self.set_assignor(join.assignor, change);
-        // A static member that returns with the same subscription causes no rebalance.
-        if !same_subscription || new_assignor {
+        // A static member that returns with the same subscription and rack causes no rebalance.
+        if !is_as_before || new_assignor {
             self.rebalance(Reason::Joined, change);
         }
         self.reason = Reason::Joined;
@@ -196,6 +197,7 @@ impl Group {
         if self.members.is_empty() {
             self.empty_since_ms = Some(change.time_ms);
             self.topics.clear();
+            self.racks.clear();
         }
         match self.client_assigned {
             Some(_) => self.rebalance_the_rest(reason, change),

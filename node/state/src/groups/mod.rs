@@ -10,6 +10,7 @@
 //! | `membership` | joining, leaving, being expelled |
 //! | `handoff` | how partitions change hands, and who may commit |
 //! | `assign` | the target assignment |
+//! | `racks` | the racks that have the replicas of the group's partitions |
 //! | `client_assigned` | groups in which a member computes the assignment |
 //! | `offset_changes` | commits, resets, undo, expiry, and their facts |
 //! | `pending` | the offsets of open transactions, and the hand-offs that wait for them |
@@ -28,6 +29,7 @@ pub mod ledger;
 mod membership;
 mod offset_changes;
 mod pending;
+mod racks;
 mod repeated_requests;
 
 use std::collections::btree_map::Entry;
@@ -234,6 +236,7 @@ impl Group {
             GroupChange::Topics { seen, topics, members } => {
                 changed.notifies = self.set_topics(seen, topics, members, change);
             }
+            GroupChange::Racks(racks) => changed.notifies = self.set_racks(racks, change),
             GroupChange::Reset(reset) => {
                 changed.before = self.reset(name, &reset, Self::restart, change, offsets)?;
                 changed.notifies = true;
@@ -266,6 +269,7 @@ impl Group {
             | GroupChange::Release(_)
             | GroupChange::Leave { to_return: true, .. }
             | GroupChange::Overdue { .. }
+            | GroupChange::Racks(_)
             | GroupChange::Topics { .. } => Err(Refusal::InconsistentProtocol(
                 "the group's members assign partitions themselves, by Kafka's classic protocol: \
                  use that too, or another group id"

@@ -13,7 +13,9 @@ use crate::codec::group_commands::{
     assignor, named_in, number_in, protocol, stored_protocol, stored_subscription, subscription,
     topic_set,
 };
-use crate::codec::group_values::{limits, stored_limits, stored_topics, topics};
+use crate::codec::group_values::{
+    limits, racks, stored_limits, stored_racks, stored_topics, topics,
+};
 use crate::codec::values::{
     actor, replica, stored_actor, stored_replica, topic_bytes, topic_partition,
 };
@@ -70,6 +72,7 @@ fn to_stored(group: &Group) -> GroupRow {
         assignor: group.assignor.name().to_owned(),
         members: group.members.iter().map(|(id, member)| stored_member(id, member)).collect(),
         topics: stored_topics(&group.topics),
+        racks: stored_racks(&group.racks),
         holdings: group.holdings.iter().map(|(at, held)| stored_holding(*at, held)).collect(),
         created_ms: group.created_ms,
         empty_since_ms: group.empty_since_ms,
@@ -166,6 +169,7 @@ fn from_stored(stored: GroupRow) -> Result<Group, DecodeError> {
     group.client_assigned = stored.client_assigned.map(client_assigned).transpose()?;
     group.assignor = assignor(&stored.assignor)?;
     group.topics = topics(stored.topics)?;
+    group.racks = racks(stored.racks)?;
     group.empty_since_ms = stored.empty_since_ms;
     group.expires_ms = stored.expires_ms;
     let term = stored.leader_term;

@@ -175,14 +175,14 @@ fn join() -> impl Strategy<Value = GroupChange> {
     let assignor =
         prop_oneof![Just(Assignor::Range), Just(Assignor::RoundRobin), Just(Assignor::Sticky)];
     let static_membership = (option::weighted(0.3, word()), any::<bool>());
-    (member(), static_membership, facts(), option::weighted(0.2, assignor)).prop_map(
-        |(member, (instance, takes_over), topics, assignor)| {
+    (member(), static_membership, facts(), option::weighted(0.2, assignor), word()).prop_map(
+        |(member, (instance, takes_over), topics, assignor, rack)| {
             let names = topics.values().map(|topic| topic.name.clone()).collect();
             GroupChange::Join(Join {
                 member,
                 instance,
                 takes_over,
-                rack: String::new(),
+                rack,
                 subscription: Subscription { names, pattern: String::new() },
                 topics,
                 assignor,
@@ -274,6 +274,8 @@ pub(crate) fn group_change() -> impl Strategy<Value = GroupChange> {
             .prop_map(|(seen, topics, members)| GroupChange::Topics { seen, topics, members }),
         2 => reset().prop_map(GroupChange::Reset),
         2 => reset().prop_map(GroupChange::ResetInPlace),
+        2 => btree_map(btree_set(word(), 0..3), btree_set(partition(), 0..3), 0..3)
+            .prop_map(GroupChange::Racks),
         1 => Just(GroupChange::Delete),
         1 => option::of(0_i64..200_000).prop_map(|at_ms| GroupChange::AnnounceExpiry { at_ms }),
         1 => Just(GroupChange::Expire),

@@ -3,7 +3,7 @@
 use super::*;
 use crate::groups::coordinator::GroupRefusalKind::{self, NotMember, NotOwner};
 
-async fn trace(fixture: &BrokerFixture) -> Vec<(GroupRefusalKind, String, u64)> {
+async fn trace(fixture: &BrokerFixture) -> Vec<(GroupRefusalKind, String, i64)> {
     let refusals = fixture.broker.describe(GROUP, deadline()).await.expect("described").refusals;
     refusals
         .into_iter()
@@ -11,7 +11,7 @@ async fn trace(fixture: &BrokerFixture) -> Vec<(GroupRefusalKind, String, u64)> 
         .collect()
 }
 
-async fn trace_of_stray_commits() -> Vec<(GroupRefusalKind, String, u64)> {
+async fn trace_of_stray_commits() -> Vec<(GroupRefusalKind, String, i64)> {
     let fixture = BrokerFixture::start().await;
     let before = join(&fixture, "a").await.generation;
     join(&fixture, "b").await;

@@ -498,6 +498,7 @@ fn random_lives_of_a_group_keep_every_promise() {
 }
 
 mod pending;
+mod racks;
 mod rules;
 mod settled;
 

@@ -1,0 +1,58 @@
+//! Names the clients that a group's coordinator refuses.
+
+use super::super::groups::{GroupRefusal, GroupRefusalKind};
+use super::present::IS_STABLE;
+use super::words::partitions;
+use super::{Cause, Explanation, Finding};
+use crate::record::TopicPartition;
+
+fn finding(refusal: &GroupRefusal) -> Option<Finding> {
+    let GroupRefusal { topic, client_id, .. } = refusal;
+    let member = refusal.member_id.as_deref().unwrap_or_default().escape_debug();
+    let address = refusal.address.escape_debug();
+    let named = refusal.partitions.iter().map(|number| TopicPartition::new(&**topic, *number));
+    let named = partitions(&named.collect::<Vec<_>>());
+    let (cause, text) = match refusal.kind {
+        GroupRefusalKind::NotOwner => (
+            Cause::CommitOfNonOwner,
+            format!(
+                "{member} at {address} was refused a commit for {named}, which it does not own"
+            ),
+        ),
+        GroupRefusalKind::NotMember => (
+            Cause::CommitOfNonMember,
+            format!(
+                "client {client_id:?} at {address} was refused a commit for {named}: it has not joined"
+            ),
+        ),
+        GroupRefusalKind::Unreadable => (
+            Cause::UnreadableTopic,
+            format!("{member} at {address} subscribes to {topic}, which it may not read"),
+        ),
+        GroupRefusalKind::Unknown => return None,
+    };
+    Some(Finding {
+        count: usize::try_from(refusal.count).unwrap_or_default().max(1),
+        last_time_ms: refusal.last_time_ms,
+        ..Finding::new(cause, refusal.member_id.clone(), text)
+    })
+}
+
+impl Explanation {
+    /// Adds what [`Admin::group_refusals`](crate::Admin::group_refusals) has found.
+    #[must_use]
+    pub fn with_refusals(mut self, refusals: &[GroupRefusal]) -> Self {
+        let findings: Vec<Finding> = refusals.iter().filter_map(finding).collect();
+        let stable = format!("{} {IS_STABLE}", self.group);
+        if let Some(rest) = self.summary.strip_prefix(&stable).filter(|_| !findings.is_empty()) {
+            self.summary = format!("{} has clients that are refused{rest}", self.group);
+        }
+        // More partitions would not help a member that may not read them.
+        if findings.iter().any(|finding| finding.cause == Cause::UnreadableTopic) {
+            self.findings.retain(|finding| finding.cause != Cause::IdleMembers);
+        }
+        self.findings.extend(findings);
+        self.findings.sort_by_key(|finding| finding.gravity);
+        self
+    }
+}
