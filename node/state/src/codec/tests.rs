@@ -22,7 +22,7 @@ proptest! {
         let DecodeError::UnknownKind(kind) = unknown_kind(&command.to_bytes()[1..]) else {
             panic!("every kind is a message");
         };
-        prop_assert_eq!(command.feature().is_some(), !matches!(kind, 1..=10 | 30..=45));
+        prop_assert_eq!(command.feature().is_some(), !matches!(kind, 1..=10 | 30 | 32..=45));
     }
 
     #[test]
