@@ -249,8 +249,8 @@ impl KafkaService {
         Ok(generation)
     }
 
-    /// Waits until the coordinator lets a member's join be answered. Sends its heartbeats meanwhile,
-    /// and at once releases what it loses and adopts what it gains, for it reads nothing.
+    /// Waits until the coordinator lets a member's join be answered. Meanwhile sends its
+    /// heartbeats, releases what it loses and adopts what it gains, for it reads nothing.
     async fn hold(
         &self,
         join: &MemberUpdate,

@@ -21,8 +21,8 @@ use waymark_proto::ids::{NodeId, TopicPartition};
 pub use super::classic_calls::{
     Assigner, ClassicSync, GenerationMember, JoinedGeneration, RebalanceView, SentShare,
 };
-pub use super::lag::{GroupLag, PartitionLag};
-pub use super::refusals::{GroupRefusal, GroupRefusalKind};
+pub use super::progress::{GroupLag, GroupPhase, PartitionLag};
+pub use super::refused_commits::{GroupRefusal, GroupRefusalKind};
 
 /// The protocol that a member speaks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -125,17 +125,6 @@ pub struct MemberAssignment {
     pub rebalance: Option<RebalanceView>,
     /// An eager member must join again to learn that the group's rebalance has ended.
     pub must_rejoin: bool,
-}
-
-/// The rebalancing phase of a group.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum GroupPhase {
-    /// No members.
-    Empty,
-    /// Every partition is with its intended owner.
-    Stable,
-    /// Some partitions are being handed off, or a client-assigned group is rebalancing.
-    Reconciling,
 }
 
 /// An entry in a list of groups.

@@ -1,6 +1,6 @@
 //! Follows the rebalances of groups whose members all stop reading when they join (Kafka's eager
 //! protocol). Programs on it take an assignment for the end of the whole group's rebalance, so such
-//! a group is *settled* only when no partition moves and every member has joined for all of its own.
+//! a group is *settled* only when no partition moves and each member has joined for all its own.
 
 use waymark_node_consensus::Shard;
 use waymark_node_state::ShardState;
@@ -10,18 +10,7 @@ use super::coordinator::{ClientProtocol, MemberUpdate};
 use super::liveness::GroupLiveness;
 use crate::BrokerCore;
 
-/// What this coordinator has heard from a member about its joins.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Joins {
-    /// A member counts as eager until it shows otherwise, for a new coordinator has seen no join.
-    is_incremental: bool,
-    /// The newest generation whose partitions the member has, or gets with a held response.
-    adopted: Option<i32>,
-    /// No heartbeat has found the group settled since the member's last join.
-    is_unconfirmed: bool,
-}
-
-/// The part of a member's request that bears on [`Joins`].
+/// The part of a member's request that bears on its joins.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct JoinSignal {
     is_classic: bool,

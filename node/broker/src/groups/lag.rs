@@ -13,7 +13,7 @@ use waymark_node_state::groups::Group;
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::TopicPartition;
 
-use super::coordinator::GroupPhase;
+use super::progress::{GroupLag, PartitionLag};
 use crate::BrokerCore;
 use crate::cluster::Position;
 
@@ -29,52 +29,6 @@ const ANSWER_TIME: Duration = Duration::from_secs(2);
 /// compared with most retentions. A group that keeps up with a topic of shorter retention is still
 /// safe, so the warning also requires the time lag to have reached the time left.
 const WARN_WITHIN_MS: i64 = 3_600_000;
-
-/// The lag of a group.
-#[derive(Debug, Clone)]
-pub struct GroupLag {
-    /// The group.
-    pub group: String,
-    /// The group's phase.
-    pub phase: GroupPhase,
-    /// How many members it has.
-    pub members: usize,
-    /// Its generation.
-    pub generation: i32,
-    /// The partitions that have a committed offset or an owner.
-    pub partitions: Vec<PartitionLag>,
-    /// When the leaders were queried, Unix ms.
-    pub measured_ms: i64,
-}
-
-/// The lag of a group in one partition.
-#[derive(Debug, Clone, Default)]
-pub struct PartitionLag {
-    /// The partition.
-    pub at: TopicPartition,
-    /// The next offset to read; `None`: never committed.
-    pub committed: Option<i64>,
-    /// The owning member; empty if there is none.
-    pub owner: String,
-    /// The owner's client id.
-    pub client_id: String,
-    /// The log's first offset.
-    pub log_start: i64,
-    /// The log's end.
-    pub high_watermark: i64,
-    /// The number of unread records, by the committed offset; `None` if the leader did not respond.
-    pub records: Option<i64>,
-    /// The age of the oldest unread record, ms; 0 if there is none.
-    pub behind_ms: Option<i64>,
-    /// The rate at which the lag shrinks, in records per second; `None` until measured.
-    pub catching_up: Option<f64>,
-    /// The time until retention removes the oldest unread record, ms; `None` if never or unknown.
-    pub loss_in_ms: Option<i64>,
-    /// Unread records that retention has removed.
-    pub lost_records: i64,
-    /// Whether this group holds back retention in this partition.
-    pub held: bool,
-}
 
 /// Two samples of a partition's lag, from which the catch-up rate is computed.
 #[derive(Debug, Clone, Copy)]
@@ -335,7 +289,7 @@ mod tests {
         let nothing = PartitionLag { committed: Some(0), ..PartitionLag::default() };
         GroupLag {
             group: "g".to_owned(),
-            phase: GroupPhase::Empty,
+            phase: super::super::progress::GroupPhase::Empty,
             members: 0,
             generation: 0,
             partitions: vec![PartitionLag { loss_in_ms, behind_ms, ..nothing }],

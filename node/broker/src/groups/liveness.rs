@@ -20,8 +20,8 @@ use waymark_node_state::groups::{Assignor, ExpelCause, Group, Limits, MemberId, 
 use waymark_proto::ids::TopicPartition;
 
 use super::coordinator::ClientProtocol;
-use super::eager::Joins;
-use super::refusals::RefusedCommits;
+use super::joins::Joins;
+use super::refused_commits::RefusedCommits;
 
 /// How long the liveness state of an empty group is kept, since a member may be about to join.
 const STALE: Duration = Duration::from_secs(10);

@@ -7,15 +7,15 @@
 //! | `coordinator` | the interface for the group service |
 //! | `session` | a member request and its response |
 //! | `client_assigned`, `classic_calls` | the members of groups in which a member assigns |
-//! | `eager` | the end of a rebalance, for members that stop reading when they join |
-//! | `refusals` | the trace of refused commits and unreadable topics |
+//! | `eager`, `joins` | the end of a rebalance, for members that stop reading when they join |
+//! | `refusals`, `refused_commits` | the trace of refused commits and unreadable topics |
 //! | `racks` | the racks of a group's partitions |
 //! | `repeated_calls` | responses to retried requests |
 //! | `liveness` | heartbeats, progress and their timeouts |
 //! | `expulsion` | silent members, late hand-offs and late rebalances |
 //! | `topic_changes` | created, deleted and grown topics |
 //! | `offset_expiration` | offsets of groups without members |
-//! | `lag` | how far groups are behind |
+//! | `lag`, `progress` | how far groups are behind |
 //! | `topics` | resolving names and patterns |
 //! | `describe` | groups, their history and their members, as operators see them |
 
@@ -25,11 +25,14 @@ pub mod coordinator;
 mod describe;
 mod eager;
 mod expulsion;
+mod joins;
 mod lag;
 mod liveness;
 mod offset_expiration;
+mod progress;
 mod racks;
 mod refusals;
+mod refused_commits;
 mod repeated_calls;
 mod session;
 mod topic_changes;

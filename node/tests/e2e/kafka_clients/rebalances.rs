@@ -1,5 +1,7 @@
 //! Tests how the members of several libraries subscribe, join, and change their subscriptions.
 
+pub(super) mod java_members;
+
 use tokio::time::Instant;
 
 use super::installed;

@@ -1,0 +1,60 @@
+//! How far a group is with its rebalance and with its records, as operators see it.
+
+use waymark_proto::ids::TopicPartition;
+
+/// The rebalancing phase of a group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum GroupPhase {
+    /// No members.
+    Empty,
+    /// Every partition is with its intended owner.
+    Stable,
+    /// Some partitions are being handed off, or a client-assigned group is rebalancing.
+    Reconciling,
+}
+
+/// The lag of a group.
+#[derive(Debug, Clone)]
+pub struct GroupLag {
+    /// The group.
+    pub group: String,
+    /// The group's phase.
+    pub phase: GroupPhase,
+    /// How many members it has.
+    pub members: usize,
+    /// Its generation.
+    pub generation: i32,
+    /// The partitions that have a committed offset or an owner.
+    pub partitions: Vec<PartitionLag>,
+    /// When the leaders were queried, Unix ms.
+    pub measured_ms: i64,
+}
+
+/// The lag of a group in one partition.
+#[derive(Debug, Clone, Default)]
+pub struct PartitionLag {
+    /// The partition.
+    pub at: TopicPartition,
+    /// The next offset to read; `None`: never committed.
+    pub committed: Option<i64>,
+    /// The owning member; empty if there is none.
+    pub owner: String,
+    /// The owner's client id.
+    pub client_id: String,
+    /// The log's first offset.
+    pub log_start: i64,
+    /// The log's end.
+    pub high_watermark: i64,
+    /// The number of unread records, by the committed offset; `None` if the leader did not respond.
+    pub records: Option<i64>,
+    /// The age of the oldest unread record, ms; 0 if there is none.
+    pub behind_ms: Option<i64>,
+    /// The rate at which the lag shrinks, in records per second; `None` until measured.
+    pub catching_up: Option<f64>,
+    /// The time until retention removes the oldest unread record, ms; `None` if never or unknown.
+    pub loss_in_ms: Option<i64>,
+    /// Unread records that retention has removed.
+    pub lost_records: i64,
+    /// Whether this group holds back retention in this partition.
+    pub held: bool,
+}
