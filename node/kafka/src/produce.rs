@@ -266,16 +266,19 @@ impl KafkaService {
         }
     }
 
-    /// Returns the addresses of the leaders named in a response.
+    /// Returns the leaders named in a response as Metadata describes them, rack included. Java's
+    /// consumer would otherwise count one node as two, and discard all that it fetches there.
     pub(super) fn endpoints(&self, mut leaders: Vec<NodeId>) -> Vec<NodeEndpoint> {
         leaders.sort_unstable();
         leaders.dedup();
         let known = leaders.iter().filter_map(|node| Some((node, self.listener.address(*node)?)));
         let endpoint = known.map(|(node, at)| {
+            let rack = self.listener.directory.info(*node, |info| info.rack.clone());
             NodeEndpoint::default()
                 .with_node_id(broker(*node))
                 .with_host(StrBytes::from_string(at.host))
                 .with_port(at.port)
+                .with_rack(rack.filter(|rack| !rack.is_empty()).map(StrBytes::from_string))
         });
         endpoint.collect()
     }
