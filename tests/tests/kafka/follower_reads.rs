@@ -165,7 +165,7 @@ fn a_follower_that_is_cut_off_has_no_readers_until_it_returns() {
 }
 
 #[test]
-fn a_refused_fetch_carries_the_address_of_the_leader() {
+fn a_refused_fetch_carries_the_address_and_the_rack_of_the_leader() {
     in_three_racks(|mut own, leader, follower| {
         let answer = own.ask(async move |mut client| {
             let mut request = fetch("", vec![from_offset(0, 0)]);
@@ -174,5 +174,6 @@ fn a_refused_fetch_carries_the_address_of_the_leader() {
         });
         let named = answer.node_endpoints.iter().map(|it| (it.node_id.0.unsigned_abs(), it.port));
         assert_eq!(named.collect::<Vec<_>>(), [(leader, 9092)]);
+        assert_eq!(answer.node_endpoints[0].rack, Some(text(&format!("rack-{leader}"))));
     });
 }
