@@ -187,6 +187,8 @@ impl ShardState {
             partition.floors.clear();
             true
         });
+        let producers = self.partitions.by_id.values().flat_map(|kept| kept.producers.values());
+        self.partitions.active_producers = producers.filter(|producer| !producer.expired).count();
     }
 
     /// Expels all members, so that new ones need not wait for them, and lowers the committed
