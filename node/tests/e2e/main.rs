@@ -67,4 +67,5 @@ mod startup;
 mod transactions;
 mod unreachable;
 mod upgrade;
+mod usual_names;
 mod wires;

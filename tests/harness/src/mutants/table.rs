@@ -39,6 +39,13 @@ pub const TABLE: &[Mutant] = &[
     mutant("grants-every-vote", "G1", Profile::Chaos, Breaks("R2"), 69),
     mutant("votes-for-stale-log", "G1", Profile::LeaderPartition, Breaks("R4"), 13),
     mutant("ack-counts-everyone", "G1", Profile::LeaderPartition, Breaks("R9"), 1),
+    mutant(
+        "empty-disk-costs-a-majority",
+        "G1",
+        Profile::DiskReplaced,
+        Says("an empty disk has replaced"),
+        1,
+    ),
     mutant("joins-before-identity", "G1", Profile::Grow, Breaks("S25"), 1),
     mutant("joiner-bootstraps", "G1", Profile::Grow, Says("formed a second cluster"), 1),
     mutant("incarnation-reused", "G1", Profile::Grow, Breaks("S26"), 1),

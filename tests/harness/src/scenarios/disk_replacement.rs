@@ -7,6 +7,7 @@ use std::ops::Range;
 use crate::fault_kinds::FaultKind;
 use crate::group_history::GroupEvent;
 use crate::scenarios::declaration::{Scenario, Steps};
+use crate::scenarios::elastic::unmounted_disks;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::workload::SETTLE;
@@ -14,8 +15,10 @@ use crate::workload::SETTLE;
 pub(crate) const SCENARIO: Scenario = Scenario {
     name: "disk-replaced",
     description: "A node loses its disk under load and comes back with an empty one. Then the next \
-        node does.",
+        node does. Two nodes start on empty mount points, and must go on with their old disks. A \
+        disk with the only replica of a partition waits until an operator declares it lost.",
     fault_kinds: &[FaultKind::Down, FaultKind::Cut, FaultKind::DiskLost],
+    after_load: |sim, _| unmounted_disks::lose_the_only_replica(sim),
     ..Scenario::of(Steps::Fixed(run))
 };
 
@@ -32,7 +35,8 @@ fn run(sim: &mut SimRun) -> Result<(), Broken> {
         sim.wait_until_whole()?;
         damage_disk(sim, node, |sim| sim.hosts.lose_disk(node))?;
     }
-    sim.wait_until_whole()
+    sim.wait_until_whole()?;
+    unmounted_disks::unmount_two(sim)
 }
 
 /// Cuts a node's power and applies `damage` while a second node lags. Restarts the node with only

@@ -33,6 +33,11 @@ impl SimCluster {
         copies.push(machine.disk.fork());
     }
 
+    /// Mounts the files of `other` on a stopped node, and leaves the node's own files in `other`.
+    pub(crate) fn exchange_disk(&self, node: u32, other: &SimDisk) {
+        self.machine(node).disk.exchange(other);
+    }
+
     /// Damages a file or folder of a stopped node. Returns whether one of this kind qualified.
     pub fn damage_file(&self, node: u32, kind: FileKind, damage: FileDamage, seed: u64) -> bool {
         let machine = self.machine(node);

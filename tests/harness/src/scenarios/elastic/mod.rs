@@ -5,6 +5,7 @@ pub(super) mod growing;
 pub(super) mod interrupted_moves;
 pub(super) mod racks;
 pub(super) mod shrinking;
+pub(super) mod unmounted_disks;
 
 use std::time::Duration;
 
