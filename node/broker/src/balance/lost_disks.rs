@@ -1,6 +1,7 @@
 //! Lists what the loss of a node's disk costs, and declares that disk lost if an operator accepts
 //! the cost (S10). Never recovers a shard: `waymark recover` does.
 
+use tokio::time::Instant;
 use waymark_node_state::catalog::{NO_JOURNAL, NodePhase};
 use waymark_node_state::command::TopologyChange;
 use waymark_node_state::{Catalog, CatalogCommand, Feature};
@@ -23,21 +24,25 @@ pub(super) async fn declare_lost(
     let (catalog, seen) = core.survey().await?;
     let is_empty = core.without_disk(&core.recent_reports()).contains(&node);
     let has_its_disk = seen.live.contains_key(&node) && !is_empty;
-    check_node(&catalog, node, has_its_disk)
+    // A repeated call may find the node on its new disk already, and must leave that one alone.
+    let disk = catalog.disk_of(node);
+    let is_repeated =
+        has_its_disk && catalog.swaps().any(|(_, of, swap)| of == node && swap.new == disk);
+    check_node(&catalog, node, has_its_disk && !is_repeated)
         .map_err(|why| failure(FailureCode::InvalidArgument, why))?;
     let in_use = catalog.shards_in_use_on(node);
-    let stuck = core.consensus.without_majority(in_use, operation.deadline).await;
+    // A shard without a majority uses up all the time that it gets, and the entry needs some too.
+    let now = Instant::now();
+    let halfway = now + operation.deadline.saturating_duration_since(now) / 2;
+    let stuck = core.consensus.without_majority(in_use, halfway).await;
     let loss = |shard| {
         let others = seen.locations.get(&shard).into_iter().flat_map(|location| &location.lost);
         catalog.loss_of(shard, &others.copied().chain([node]).collect::<Vec<_>>())
     };
     let losses = stuck.into_iter().map(loss).collect();
-    if !operation.validate_only {
+    if !operation.validate_only && !is_repeated {
         let command = match core.is_active(Feature::DeclaredDiskLoss) {
-            true => {
-                let disk = catalog.disk_of(node);
-                CatalogCommand::Topology(TopologyChange::DeclareLost { node, disk })
-            }
+            true => CatalogCommand::Topology(TopologyChange::DeclareLost { node, disk }),
             false => CatalogCommand::AdmitDisk { node, journal: NO_JOURNAL },
         };
         let command = broker.audited(command);

@@ -94,6 +94,7 @@ async fn a_disk_with_the_only_replica_of_a_partition_is_given_up_by_an_operator_
 
     cluster.expect("cluster declare-lost 3 --accept-loss", 0, "shard 6: LOST");
     cluster.logs(3, "this disk replaces the lost disk").await;
+    cluster.expect("cluster declare-lost 3 --accept-loss", 0, "shard 6: LOST");
     cluster.expect("cluster history", 0, "declare the disk of node 3 lost");
     cluster.run("topic delete single");
     cluster.run("cluster health --wait 1m");
