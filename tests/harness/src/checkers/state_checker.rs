@@ -57,10 +57,11 @@ impl StateChecker {
 
 /// Waits until every shard had all its replicas at one entry, and compares them there.
 pub(crate) fn compare_all(sim: &mut SimRun) -> Result<Vec<Violation>, Broken> {
-    let (nodes, copies) =
-        (|| sim.cluster.catalog().nodes().count(), sim.cluster.replicas() as usize);
-    // Every node has a replica of the catalog.
-    let copies = |shard| if shard == ShardId::CATALOG { nodes() } else { copies };
+    let copies = |shard| {
+        let catalog = sim.cluster.catalog();
+        // Every node has a replica of the catalog, which no entry lists.
+        catalog.shard(shard).map_or(catalog.nodes().count(), |entry| entry.replication as usize)
+    };
     let mut last = Last::default();
     let why = format!("{SETTLE:?} after all was read, replicas do not stand at the same entry");
     sim.hosts.wait_until(SETTLE, &why, || last.compare(&sim.cluster.snapshots(), copies))?;
