@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use waymark_node_storage::raft_record::LogId;
 use waymark_proto::ids::ShardId;
 
-use crate::log_client::Clients as _;
 use crate::oracle::Violation;
 use crate::replica_snapshot::ReplicaSnapshot;
 use crate::sim_hosts::Broken;
