@@ -4,6 +4,8 @@
 //! `TO`, as a member of the group `TO` with the transactional id `NAME`. After an error it may
 //! simply end.
 
+mod setbacks;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
