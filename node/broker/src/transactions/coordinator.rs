@@ -166,7 +166,10 @@ impl BrokerCore {
     /// catalog also lacks a shard that is newer than itself, so the newest one must agree.
     async fn is_dropped(&self, shard: ShardId, deadline: Instant) -> bool {
         let is_missing = || self.catalog(|catalog| catalog.shard(shard).is_none()).unwrap_or(false);
-        is_missing() && Box::pin(self.catalog_barrier(deadline)).await.is_ok() && is_missing()
+        is_missing()
+            && !mutants::planted!("marker-awaits-dropped-shard")
+            && Box::pin(self.catalog_barrier(deadline)).await.is_ok()
+            && is_missing()
     }
 
     /// Repeats a marker until its shard has applied it, or is gone. A repeat changes nothing.

@@ -75,6 +75,7 @@ profiles! {
     Revocation = super::revocation::SCENARIO,
     Grow = super::elastic::growing::SCENARIO,
     Shrink = super::elastic::shrinking::SCENARIO,
+    DroppedShard = super::elastic::shrinking::dropped_shard::SCENARIO,
     InterruptedMoves = super::elastic::interrupted_moves::SCENARIO,
     Balance = super::elastic::balance::SCENARIO,
     RackLost = super::elastic::racks::RACK_LOST,

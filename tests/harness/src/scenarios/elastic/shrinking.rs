@@ -1,6 +1,8 @@
 //! Scenario: of five nodes, one is drained, two leave while a disk is lost, one of those returns,
 //! and the cluster removes a dead one by itself.
 
+pub(crate) mod dropped_shard;
+
 use std::sync::Arc;
 use std::time::Duration;
 
