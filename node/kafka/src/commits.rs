@@ -26,6 +26,7 @@ use waymark_node_state::command::{CommitOffsets, Committer, OffsetCommit};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{PartitionId, TopicPartition};
 
+use super::denied_topics::STAND_IN;
 use super::error_codes::{
     COORDINATOR_NOT_AVAILABLE, Family, GROUP_AUTHORIZATION_FAILED, GROUP_ID_NOT_FOUND,
     ILLEGAL_GENERATION, NONE, OFFSET_METADATA_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION,
@@ -145,6 +146,8 @@ impl KafkaService {
         let indexes: Vec<i32> = topic.partitions.iter().map(|row| row.partition_index).collect();
         let known = async {
             self.guard.check(Operation::Read, Resource::group(group))?;
+            // Before the partitions are looked up: clients retry a commit for an unknown one.
+            self.guard.check(Operation::Read, Resource::topic(&topic.name))?;
             self.names.topic_with(&self.guard, &topic.name, &indexes).await
         };
         let known = known.await;
@@ -299,6 +302,7 @@ impl KafkaService {
             let found = indexes.into_iter().map(|index| {
                 let at = id.map(|topic| TopicPartition { topic, partition: PartitionId(index) });
                 let found = committed_or_none(index, at.and_then(|at| stored.get(&at).copied()));
+                let code = if index == STAND_IN { self.code_of_stand_in(&name) } else { code };
                 if code == NONE { found } else { Committed { code, ..found } }
             });
             all.push((name, found.collect()));

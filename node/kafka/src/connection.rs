@@ -177,6 +177,7 @@ async fn answer(
     }
     if key == ApiKey::ApiVersions {
         *from.software = software(frame, version);
+        service.connection.denied_topics.note_software(from.software);
         service.connection.transactions.note_versions_answered(!from.software.is_empty());
         return Ok(ready(Some(encoded(&all(), version)?.framed(correlation))));
     }

@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use waymark_node_broker::access::Login;
 
+use super::denied_topics::DeniedTopics;
 use super::follower_redirects::FollowerRedirects;
 use super::group_order::GroupOrder;
 use super::pipelined_batches::PipelinedBatches;
@@ -18,6 +19,7 @@ use super::transaction_order::TransactionOrder;
 pub(super) struct ConnectionState {
     pub(super) batches: PipelinedBatches,
     pub(super) group_order: GroupOrder,
+    pub(super) denied_topics: DeniedTopics,
     pub(super) transactions: TransactionOrder,
     pub(super) redirects: FollowerRedirects,
     /// Fires once no more requests are read: the client has closed the connection, the node stops,

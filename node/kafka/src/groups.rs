@@ -118,8 +118,10 @@ impl KafkaService {
             }
             Ok(reported) => {
                 self.generations.record(group, member, asked.generation_id);
+                let stand_in = self.connection.denied_topics.assign();
+                let partitions = kept(&reported, asked.generation_id).chain(&stand_in);
                 return SyncGroupResponse::default()
-                    .with_assignment(assignment(kept(&reported, asked.generation_id)))
+                    .with_assignment(assignment(partitions))
                     .with_protocol_type(asked.protocol_type)
                     .with_protocol_name(asked.protocol_name);
             }
@@ -167,7 +169,8 @@ impl KafkaService {
             }
             Ok(reported) => {
                 self.generations.record(&asked.group_id, &asked.member_id, asked.generation_id);
-                let again = must_join_again(&reported, asked.generation_id);
+                let again = must_join_again(&reported, asked.generation_id)
+                    || self.connection.denied_topics.must_rejoin();
                 if again { REBALANCE_IN_PROGRESS } else { NONE }
             }
             Err(failure) => code_of(&failure, Family::Groups),

@@ -14,8 +14,6 @@ use kafka_protocol::messages::{ConsumerProtocolSubscription, JoinGroupRequest, J
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::{Duration, Instant, sleep, sleep_until};
 use waymark_node_base::mutants;
-use waymark_node_broker::access::Operation::Read;
-use waymark_node_broker::access::Resource;
 use waymark_node_broker::groups::coordinator::{
     Assigned, Assigner, ClientProtocol, GroupProtocol, MemberAssignment, MemberUpdate, Subscription,
 };
@@ -159,8 +157,8 @@ impl KafkaService {
     ) -> Result<JoinGroupResponse, Failure> {
         let known = known_offer(asked, assigner)?;
         let (is_new, instance) = (asked.member_id.is_empty(), asked.group_instance_id.as_ref());
-        if is_new && let Some((_, said)) = &known {
-            self.check_any_readable(said)?;
+        if let Some((_, said)) = &known {
+            self.check_any_readable(said, is_new)?;
         }
         let member = match is_new {
             true => self.issued_ids.issue(&self.caller().client_id),
@@ -202,13 +200,6 @@ impl KafkaService {
         let held_until = is_eager(asked).then(|| held_until(asked));
         let generation = self.joined(update, &said, held_until).await?;
         Ok(admitted(asked, offer, member).with_generation_id(generation))
-    }
-
-    /// Refuses a member that may read none of its topics. It would get no partition, and so never
-    /// meet the denial of a fetch, by which Kafka tells it.
-    fn check_any_readable(&self, said: &ConsumerProtocolSubscription) -> Result<(), Failure> {
-        let checks = said.topics.iter().map(|name| self.guard.check(Read, Resource::topic(name)));
-        checks.reduce(Result::or).unwrap_or(Ok(()))
     }
 
     /// Adds a member, or records the partitions it has released. Returns its new generation.

@@ -24,6 +24,7 @@
 //! | `groups`, `join_group`, `consumer_group_heartbeat` | members of the classic and of the newer protocol |
 //! | `client_assigned`, `issued_ids` | members that assign themselves; the ids of new members |
 //! | `members`, `remembered_members` | rules shared by both protocols; in-memory state of active members |
+//! | `denied_topics` | how a classic member learns that it may not read |
 //! | `commits` | offsets that groups commit and read |
 //! | `consumer_protocol` | the encoding of subscriptions and assignments |
 //! | `group_admin`, `consumer_group_describe` | listing, describing and deleting groups |
@@ -54,6 +55,7 @@ mod consumer_group_heartbeat;
 mod consumer_protocol;
 mod credentials;
 mod decoding;
+mod denied_topics;
 mod describe_topic_partitions;
 mod dispatch;
 mod duplicates;

@@ -81,7 +81,6 @@ async fn a_wrong_password_and_a_missing_right_are_the_librarys_own_errors() {
         |topic| ["produce", &address, topic, "1"],
         |topic, group| ["consume", &address, topic, group],
     );
-    // Java knows no exception for the last refusal, which Kafka leaves to the first fetch.
     let attempts = [
         ("wrong", produce("orders"), "SaslAuthenticationException", "code=_AUTHENTICATION"),
         (PASSWORD, produce("salaries"), "TopicAuthorizationException", "code=TOPIC_AUTHORIZATION"),
@@ -94,7 +93,7 @@ async fn a_wrong_password_and_a_missing_right_are_the_librarys_own_errors() {
         (
             PASSWORD,
             consume("audit", "orders"),
-            "Topic authorization failed",
+            "TopicAuthorizationException",
             "code=TOPIC_AUTHORIZATION",
         ),
     ];
