@@ -231,6 +231,13 @@ pub const TABLE: &[Mutant] = &[
     mutant("forgotten-ignored", "G10", Profile::Transactions, Breaks("G10e"), 35),
     mutant("markers-not-resent", "G10", Profile::Transactions, Breaks("G10e"), 2),
     mutant("age-restarts", "G10", Profile::Transactions, Breaks("G10e"), 1),
+    mutant(
+        "marker-awaits-dropped-shard",
+        "G10",
+        Profile::DroppedShard,
+        Says("still waits for a dropped shard"),
+        1,
+    ),
     mutant("restart-revives-acl", "T4", Profile::Revocation, Says("after a revocation"), 1),
     mutant("stream-keeps-rights", "T4", Profile::Revocation, Says("after a revocation"), 2),
     mutant("deny-loses", "T4", Profile::Revocation, Says("after a revocation"), 1),
