@@ -104,6 +104,20 @@ impl BrokerCore {
         self.consensus.shards().into_iter().filter(|shard| shard.leadership().ready)
     }
 
+    /// Returns the local replicas whose groups and transactional ids this node lists. A client asks
+    /// each node at another moment, so it may have asked a new leader before that took over.
+    pub(super) fn listed_shards(&self) -> impl Iterator<Item = Shard> {
+        self.consensus.shards().into_iter().filter(|shard| {
+            shard.leadership().ready
+                || (shard.has_just_handed_over() && !mutants::planted!("handed-over-is-forgotten"))
+        })
+    }
+
+    /// Returns the coordinator to name for what a listed replica holds.
+    pub(super) fn coordinator_of(&self, shard: &Shard) -> NodeId {
+        shard.leadership().leader.unwrap_or(self.node)
+    }
+
     pub(super) fn serving_partition(&self, at: TopicPartition) -> Result<Shard, Failure> {
         let shard = self.shard_of(at)?;
         self.serving(shard).map_err(|failure| self.with_epoch(shard, at, failure))

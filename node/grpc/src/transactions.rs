@@ -44,6 +44,16 @@ fn aborted_by(outcome: Option<Decision>) -> &'static str {
     }
 }
 
+/// While an id's coordinator changes, two nodes report it. Returns the number of dropped entries.
+fn drop_repeats(all: &mut Vec<TransactionDescription>) -> i64 {
+    let reported = all.len();
+    all.sort_by(|a, b| {
+        (&a.transactional_id, Reverse(a.number)).cmp(&(&b.transactional_id, Reverse(b.number)))
+    });
+    all.dedup_by(|a, b| a.transactional_id == b.transactional_id);
+    (reported - all.len()).try_into().unwrap_or(0)
+}
+
 fn keep_oldest(all: &mut Vec<TransactionDescription>) {
     all.sort_by(|a, b| {
         (Reverse(a.age_ms), &a.transactional_id).cmp(&(Reverse(b.age_ms), &b.transactional_id))
@@ -53,7 +63,7 @@ fn keep_oldest(all: &mut Vec<TransactionDescription>) {
 
 impl Api {
     fn description(&self, status: TransactionStatus, most_names: usize) -> TransactionDescription {
-        let TransactionStatus { id, known, age } = status;
+        let TransactionStatus { id, known, age, coordinator } = status;
         let unfinished = known.unfinished();
         let producer = unfinished.map_or(known.producer, |it| it.producer);
         let timeout_ms =
@@ -73,7 +83,7 @@ impl Api {
             producer_epoch: producer.epoch.into(),
             client_id: known.client.client_id,
             address: known.client.address,
-            coordinator: node_number(self.parts.node),
+            coordinator: node_number(coordinator),
             timeout_ms,
             state: state(phase).into(),
             number: number.unwrap_or(0).cast_signed(),
@@ -124,6 +134,7 @@ impl TransactionService for Api {
                 answer.total += other.total;
             }
         }
+        answer.total -= drop_repeats(&mut answer.transactions);
         keep_oldest(&mut answer.transactions);
         Ok(Response::new(answer))
     }

@@ -26,7 +26,7 @@ use waymark_node_state::command::{CommitOffsets, Committer, OffsetCommit};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{PartitionId, TopicPartition};
 
-use super::denied_topics::STAND_IN;
+use super::denied_topics::PLACEHOLDER;
 use super::error_codes::{
     COORDINATOR_NOT_AVAILABLE, Family, GROUP_AUTHORIZATION_FAILED, GROUP_ID_NOT_FOUND,
     ILLEGAL_GENERATION, NONE, OFFSET_METADATA_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION,
@@ -302,10 +302,11 @@ impl KafkaService {
             let found = indexes.into_iter().map(|index| {
                 let at = id.map(|topic| TopicPartition { topic, partition: PartitionId(index) });
                 let found = committed_or_none(index, at.and_then(|at| stored.get(&at).copied()));
-                let code = if index == STAND_IN { self.code_of_stand_in(&name) } else { code };
+                let code = if index == PLACEHOLDER { self.code_of_placeholder(&name) } else { code };
                 if code == NONE { found } else { Committed { code, ..found } }
             });
-            all.push((name, found.collect()));
+            let found = found.collect();
+            all.push((name, found));
         }
         Ok(all)
     }

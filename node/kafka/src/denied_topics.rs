@@ -3,7 +3,7 @@
 //!
 //! Most libraries understand a denied `JoinGroup`. Java's consumer does not, but it raises its
 //! `TopicAuthorizationException` when it may not read a partition's committed offset. So it is
-//! admitted, and assigned a *stand-in*: a partition number that no topic has. The group does not
+//! admitted, and assigned a *placeholder*: a partition number that no topic has. The group does not
 //! know of it, and it keeps no record from any other member.
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,14 +21,14 @@ use super::KafkaService;
 use super::error_codes::{Family, NONE, code_of};
 use super::members::legal_names;
 
-/// The partition number of a stand-in.
-pub(super) const STAND_IN: i32 = i32::MAX;
+/// The partition number of a placeholder.
+pub(super) const PLACEHOLDER: i32 = i32::MAX;
 /// How Java's clients name their library.
 const JAVA: &str = "apache-kafka-java ";
-/// A member that has not asked for its stand-in's offset by then has set a position itself.
+/// A member that has not asked for its placeholder's offset by then has set a position itself.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// The stand-in of a connection's member. Java's consumer has a connection of its own for its group.
+/// The placeholder of a connection's member. Java's consumer has a connection of its own for its group.
 #[derive(Debug, Default)]
 pub(super) struct DeniedTopics {
     is_java: AtomicBool,
@@ -37,16 +37,16 @@ pub(super) struct DeniedTopics {
 
 #[derive(Debug, Default)]
 enum Stage {
-    /// The member needs no stand-in, or has met the denial.
+    /// The member needs no placeholder, or has met the denial.
     #[default]
     Idle,
-    /// The next assignment has a stand-in for this topic.
+    /// The next assignment has a placeholder for this topic.
     Due(String),
-    /// The member was assigned a stand-in at this time.
+    /// The member was assigned a placeholder at this time.
     Assigned(Instant),
-    /// The member has ignored its stand-in, so its next join is refused after all.
+    /// The member has ignored its placeholder, so its next join is refused after all.
     Ignored,
-    /// The member may read by now, and must join again to lose its stand-in.
+    /// The member may read by now, and must join again to lose its placeholder.
     Outdated,
 }
 
@@ -56,12 +56,12 @@ impl DeniedTopics {
         self.is_java.store(software.starts_with(JAVA), Ordering::Relaxed);
     }
 
-    /// Returns the stand-in to add to an assignment, if one is due.
+    /// Returns the placeholder to add to an assignment, if one is due.
     pub(super) fn assign(&self) -> Option<Assigned> {
         let mut stage = self.stage.lock();
         let Stage::Due(topic) = std::mem::take(&mut *stage) else { return None };
         *stage = Stage::Assigned(Instant::now());
-        let at = TopicPartition { partition: PartitionId(STAND_IN), ..TopicPartition::default() };
+        let at = TopicPartition { partition: PartitionId(PLACEHOLDER), ..TopicPartition::default() };
         Some(Assigned { at, topic, fencing_epoch: 0, committed: None, revoked: None })
     }
 
@@ -76,7 +76,7 @@ impl DeniedTopics {
 }
 
 impl KafkaService {
-    /// Refuses a joining member that may read none of its topics, or prepares its stand-in.
+    /// Refuses a joining member that may read none of its topics, or prepares its placeholder.
     pub(super) fn check_any_readable(
         &self,
         said: &ConsumerProtocolSubscription,
@@ -99,8 +99,8 @@ impl KafkaService {
         Ok(())
     }
 
-    /// Returns the error code for the committed offset of a stand-in.
-    pub(super) fn code_of_stand_in(&self, topic: &str) -> i16 {
+    /// Returns the error code for the committed offset of a placeholder.
+    pub(super) fn code_of_placeholder(&self, topic: &str) -> i16 {
         let (stage, code) = match self.guard.check(Read, Resource::topic(topic)) {
             Err(denial) if denial.code == FailureCode::PermissionDenied => {
                 (Stage::Idle, code_of(&denial, Family::Groups))
@@ -109,7 +109,7 @@ impl KafkaService {
         };
         let denied = &self.connection.denied_topics;
         let mut present = denied.stage.lock();
-        // A late request must not cancel the stand-in of a join that is under way.
+        // A late request must not cancel the placeholder of a join that is under way.
         if denied.is_java.load(Ordering::Relaxed) && !matches!(*present, Stage::Due(_)) {
             *present = stage;
         }

@@ -118,8 +118,8 @@ impl KafkaService {
             }
             Ok(reported) => {
                 self.generations.record(group, member, asked.generation_id);
-                let stand_in = self.connection.denied_topics.assign();
-                let partitions = kept(&reported, asked.generation_id).chain(&stand_in);
+                let placeholder = self.connection.denied_topics.assign();
+                let partitions = kept(&reported, asked.generation_id).chain(&placeholder);
                 return SyncGroupResponse::default()
                     .with_assignment(assignment(partitions))
                     .with_protocol_type(asked.protocol_type)

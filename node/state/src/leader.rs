@@ -20,3 +20,21 @@ pub(super) struct Leaders {
     pub(super) seen: i64,
     pub(super) dirty: bool,
 }
+
+/// The start offset of a leader epoch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct EpochStart {
+    /// The epoch.
+    pub leader_epoch: i32,
+    /// The first offset appended under it.
+    pub start_offset: i64,
+}
+
+/// The end offset of a leader epoch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct EpochEnd {
+    /// The greatest epoch with records that is not above the one asked for.
+    pub leader_epoch: i32,
+    /// The offset after its last record.
+    pub end_offset: i64,
+}

@@ -11,28 +11,11 @@ use super::FRAME_OVERHEAD;
 use super::batch::{BatchHeader, BatchSequence, STAMP_LEN, stamp};
 use super::command::{Inheritance, PartitionSettings, ProduceItem};
 use super::compaction::Compaction;
+pub use super::leader::{EpochEnd, EpochStart};
 use super::producer::{Producer, RememberedBatch, SequenceRule, SequenceVerdict, check, forward};
 use super::reply::{Receipt, Refusal, StampedBatch};
 use super::retention_holds::Floor;
 use super::transactions::PartitionTransactions;
-
-/// The start offset of a leader epoch.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct EpochStart {
-    /// The epoch.
-    pub leader_epoch: i32,
-    /// The first offset appended under it.
-    pub start_offset: i64,
-}
-
-/// The end offset of a leader epoch.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct EpochEnd {
-    /// The greatest epoch with records that is not above the one asked for.
-    pub leader_epoch: i32,
-    /// The offset after its last record.
-    pub end_offset: i64,
-}
 
 /// The state of the active segment, which determines when it rolls.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

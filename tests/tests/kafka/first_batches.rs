@@ -16,12 +16,12 @@ use crate::shared_cluster::on_one_node_and_on_three;
 const OUT_OF_ORDER: i16 = 45;
 
 /// A producer of the older protocol, whose sequences go on from one transaction to the next.
-struct Producer {
+struct OlderProtocolProducer {
     id: TransactionalId,
     identity: Sequenced,
 }
 
-impl Producer {
+impl OlderProtocolProducer {
     async fn start(client: &mut Requester, id: &str) -> Self {
         let id = TransactionalId(text(id));
         let request = InitProducerIdRequest::default()
@@ -110,7 +110,7 @@ fn a_later_transaction_begins_at_zero_in_a_partition_that_is_new_to_its_producer
         for topic in ["written-first", "written-later"] {
             client.create_topic(topic, 1, &[]).await;
         }
-        let producer = Producer::start(&mut client, "younger-than-its-topics").await;
+        let producer = OlderProtocolProducer::start(&mut client, "younger-than-its-topics").await;
         producer.commit_one(&mut client, "written-first").await;
         producer.add(&mut client, "written-later").await;
         for (sequence, outcome) in
@@ -125,7 +125,7 @@ fn a_later_transaction_begins_at_zero_in_a_partition_that_is_new_to_its_producer
 fn a_transaction_overtakes_nothing_in_a_topic_that_is_younger_than_its_producer() {
     on_one_node_and_on_three(async |mut client| {
         client.create_topic("older", 1, &[]).await;
-        let producer = Producer::start(&mut client, "older-than-its-topic").await;
+        let producer = OlderProtocolProducer::start(&mut client, "older-than-its-topic").await;
         producer.commit_one(&mut client, "older").await;
         client.create_topic("younger", 1, &[]).await;
         producer.add(&mut client, "younger").await;
@@ -144,7 +144,7 @@ fn a_transaction_overtakes_nothing_in_a_topic_that_is_younger_than_its_producer(
 fn a_forgotten_transactional_producer_goes_on_with_the_first_batch_of_its_retries() {
     on_one_node_and_on_three(async |mut client| {
         client.create_topic("forgetting", 1, &[]).await;
-        let producer = Producer::start(&mut client, "forgotten").await;
+        let producer = OlderProtocolProducer::start(&mut client, "forgotten").await;
         producer.commit_one(&mut client, "forgetting").await;
         client.delete_topic("forgetting").await;
         client.create_topic("forgetting", 1, &[]).await;

@@ -1,4 +1,4 @@
-//! Calls that reach a coordinator's new node after a planned move (S31).
+//! Calls that reach a coordinator's old and new node just after a planned move (S31).
 
 use std::time::Duration;
 
@@ -7,10 +7,12 @@ use kafka_protocol::messages::txn_offset_commit_request::{
 };
 use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, ApiVersionsRequest, DescribeTransactionsRequest, EndTxnRequest,
-    GroupId, InitProducerIdRequest, TransactionalId, TxnOffsetCommitRequest,
+    GroupId, InitProducerIdRequest, ListGroupsRequest, ListTransactionsRequest, TransactionalId,
+    TxnOffsetCommitRequest,
 };
 use tokio::time::{sleep, timeout};
 use waymark_harness::deterministic_libc;
+use waymark_node_base::mutants;
 use waymark_proto::v1::ChangeClusterRequest;
 use waymark_proto::v1::node_service_client::NodeServiceClient;
 
@@ -20,8 +22,9 @@ use crate::requester::{Requester, text, topic_name};
 const SEED: u64 = 1;
 /// The topic, the group and the transactional id. The last two have one coordinator.
 const NAME: &str = "moving";
-/// Longer than a move or the end of a transaction takes.
+/// Longer than a node relays calls to its successor.
 const SETTLING: Duration = Duration::from_secs(5);
+const NOT_COORDINATOR: i16 = 16;
 
 /// A producer of the old protocol in its second transaction, with a connection to each node.
 struct MovingProducer {
@@ -71,6 +74,14 @@ impl MovingProducer {
         self.client.ask(node, request, 0).await.transaction_states[0].transaction_state.to_string()
     }
 
+    /// Returns the numbers of groups and of transactional ids that a node lists.
+    async fn listed(&mut self, node: u32) -> (usize, usize) {
+        let groups = self.client.ask(node, ListGroupsRequest::default(), 4).await;
+        let ids = self.client.ask(node, ListTransactionsRequest::default(), 0).await;
+        assert_eq!((groups.error_code, ids.error_code), (0, 0));
+        (groups.groups.len(), ids.transaction_states.len())
+    }
+
     /// Drains the first coordinator, and returns the next one as soon as there is one.
     async fn move_coordinator(&mut self) -> u32 {
         let drain = Some(self.first.cast_signed());
@@ -111,6 +122,35 @@ fn with_open_transaction<T: Send + 'static>(
             test(producer).await
         })
     })
+}
+
+#[test]
+fn a_node_that_has_just_handed_over_still_takes_the_calls_of_a_transaction() {
+    with_open_transaction(async |mut producer| {
+        let old = producer.first;
+        producer.move_coordinator().await;
+        assert_eq!((producer.add(old).await, producer.send_offset(old).await), (0, 0));
+        assert_eq!(producer.client.ask(old, producer.commit(), 1).await.error_code, 0);
+        assert_eq!(producer.state().await, "CompleteCommit");
+        assert_eq!(producer.add(old).await, NOT_COORDINATOR);
+    });
+}
+
+#[test]
+fn a_list_is_whole_although_the_new_coordinator_was_asked_before_the_move() {
+    let listed_by_old = |is_planted: bool| {
+        with_open_transaction(async move |mut producer| {
+            let _planted = is_planted.then(|| mutants::plant("handed-over-is-forgotten"));
+            let new = producer.move_coordinator().await;
+            let at_once = producer.listed(producer.first).await;
+            sleep(SETTLING).await;
+            assert_eq!(producer.listed(producer.first).await, (0, 0));
+            assert_eq!(producer.listed(new).await, (1, 1));
+            at_once
+        })
+    };
+    assert_eq!(listed_by_old(false), (1, 1));
+    assert_eq!(listed_by_old(true), (0, 0));
 }
 
 #[test]

@@ -12,7 +12,7 @@ use waymark_node_state::command::CommitOffsets;
 use waymark_node_state::groups::Actor;
 use waymark_node_state::transactions::{ProducerIdAndEpoch, TransactionalId, TransactionalWrite};
 use waymark_proto::failure::Failure;
-use waymark_proto::ids::TopicPartition;
+use waymark_proto::ids::{NodeId, TopicPartition};
 
 use super::NodeView;
 
@@ -89,9 +89,12 @@ pub struct TransactionStatus {
     pub known: TransactionalId,
     /// The age of its unfinished transaction.
     pub age: Option<Duration>,
+    /// The node that coordinates it.
+    pub coordinator: NodeId,
 }
 
 /// Transactions. A call needs the coordinator of its transactional id unless it says otherwise.
+/// A producer's calls also succeed at a node that has just handed that role over.
 #[async_trait]
 pub trait TransactionAdmin: Send + Sync + Debug + 'static {
     /// Returns `false` only if the newest catalog says that no upgrade has activated transactions.
@@ -152,7 +155,8 @@ pub trait TransactionAdmin: Send + Sync + Debug + 'static {
         deadline: Instant,
     ) -> Result<AtomicOutcome, Failure>;
 
-    /// Returns the ids that this node coordinates: all, or those with an unfinished transaction.
+    /// Returns the ids that this node coordinates or has just handed over: all, or those with an
+    /// unfinished transaction.
     async fn list_transactions(
         &self,
         all: bool,

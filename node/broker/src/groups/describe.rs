@@ -87,13 +87,16 @@ impl GroupCoordinator for Broker {
 
     fn led(&self) -> Vec<GroupSummary> {
         let summaries = |shard: Shard| {
+            let coordinator = self.core.coordinator_of(&shard);
             shard.read(|state| {
-                let groups = state.groups();
-                let each = groups.map(|(name, group)| self.core.summary(state, name, group));
+                let each = state.groups().map(|(name, group)| GroupSummary {
+                    coordinator,
+                    ..self.core.summary(state, name, group)
+                });
                 each.collect::<Vec<_>>()
             })
         };
-        let mut all: Vec<GroupSummary> = self.core.led_shards().flat_map(summaries).collect();
+        let mut all: Vec<GroupSummary> = self.core.listed_shards().flat_map(summaries).collect();
         all.sort_by(|a, b| a.group.cmp(&b.group));
         all
     }

@@ -42,7 +42,7 @@ impl Broker {
 impl BrokerCore {
     fn status_of(&self, shard: &Shard, id: &str, known: TransactionalId) -> TransactionStatus {
         let age = known.unfinished().map(|it| self.transaction_ages.of(shard.id(), it).age());
-        TransactionStatus { id: id.to_owned(), known, age }
+        TransactionStatus { id: id.to_owned(), known, age, coordinator: self.coordinator_of(shard) }
     }
 
     fn statuses_of(&self, shard: &Shard, all: bool) -> Vec<TransactionStatus> {
@@ -144,7 +144,8 @@ impl TransactionAdmin for Broker {
         deadline: Instant,
     ) -> Result<u64, Failure> {
         let (core, id) = (&self.core, &*producer.id);
-        let (shard, mut scope) = (core.coordinating_transactions(id)?, Scope::default());
+        let shard = core.coordinating_or_relaying(core.coordinator_shard(id)?, deadline).await?;
+        let mut scope = Scope::default();
         for at in partitions {
             scope.shards.insert(Box::pin(core.known_shard_of(*at)).await?);
             scope.partitions.insert(*at);
@@ -170,7 +171,7 @@ impl TransactionAdmin for Broker {
         deadline: Instant,
     ) -> Result<Option<ProducerIdAndEpoch>, Failure> {
         let (core, id, identity) = (&self.core, &*producer.id, producer.identity);
-        let shard = core.coordinating_transactions(id)?;
+        let shard = core.coordinating_or_relaying(core.coordinator_shard(id)?, deadline).await?;
         let end = || async {
             let open = shard.read(|state| {
                 let open =
@@ -208,10 +209,12 @@ impl TransactionAdmin for Broker {
         is_implicit: bool,
         deadline: Instant,
     ) -> Result<Vec<Result<(), Failure>>, Failure> {
-        if has_never_joined(&self.core.coordinating(&commit.group)?, &commit) {
+        let shard = self.core.group_shard(&commit.group)?;
+        let shard = self.core.coordinating_or_relaying(shard, deadline).await?;
+        if has_never_joined(&shard, &commit) {
             commit.committer = Committer::default();
         }
-        self.core.commit_in_transaction(producer, commit, is_implicit, deadline).await
+        self.core.commit_in_transaction(&shard, producer, commit, is_implicit, deadline).await
     }
 
     async fn write_atomically(
@@ -230,8 +233,14 @@ impl TransactionAdmin for Broker {
         deadline: Instant,
     ) -> Result<Vec<TransactionStatus>, Failure> {
         let has_ids = |shard: &Shard| shard.read(|state| state.transactional_ids().len() > 0);
-        let shards: Vec<Shard> = self.core.led_shards().filter(has_ids).collect();
-        try_join_all(shards.iter().map(|it| self.core.confirm_coordinator(it, deadline))).await?;
+        let shards: Vec<Shard> = self.core.listed_shards().filter(has_ids).collect();
+        let confirmed = shards.iter().map(async |shard| {
+            match self.core.confirm_coordinator(shard, deadline).await {
+                Err(_) if self.core.may_relay(shard, deadline).await => Ok(()),
+                confirmed => confirmed,
+            }
+        });
+        try_join_all(confirmed).await?;
         Ok(shards.iter().flat_map(|shard| self.core.statuses_of(shard, all)).collect())
     }
 

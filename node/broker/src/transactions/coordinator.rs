@@ -99,7 +99,13 @@ impl BrokerCore {
             }
             false => None,
         };
-        let done = Box::pin(shard.propose(self.coordinator_entry(id, step, spare), deadline)).await;
+        let is_of_producer =
+            matches!(step, CoordinatorStep::Register(_) | CoordinatorStep::End { .. });
+        let entry = self.coordinator_entry(id, step, spare);
+        if is_of_producer {
+            return reply_of(self.propose_across_handover(shard, entry, deadline).await?);
+        }
+        let done = Box::pin(shard.propose(entry, deadline)).await;
         reply_of(done.map_err(|error| moved_coordinator(self.unwritten(&error)))?)
     }
 

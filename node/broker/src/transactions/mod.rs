@@ -8,6 +8,7 @@
 //! | `writes` | the number under which a shard may write |
 //! | `background` | timeouts, markers that nobody waits for, expiry, and writes without a coordinator |
 //! | `coordinator` | the coordinator's entries, and the markers |
+//! | `handover` | the calls that reach a node just after it has handed the coordinator over |
 //! | `ages` | how long transactions have been open |
 //! | `id_limit` | which ids make room for new ones |
 //! | `overdue` | what health says of transactions that outlive their timeout |
@@ -17,6 +18,7 @@ mod atomic_write;
 mod background;
 mod calls;
 mod coordinator;
+mod handover;
 mod id_limit;
 mod overdue;
 #[cfg(test)]

@@ -19,7 +19,6 @@ use crate::BrokerCore;
 use crate::admin::TransactionalProducer;
 use crate::groups::CommitAttempt;
 use crate::refusal::{failure, refused, unexpected};
-use crate::routing::moved_coordinator;
 
 /// The write's own shard is fine, so its client must not look for another leader.
 fn unanswered(error: &ProposeError) -> Failure {
@@ -148,14 +147,14 @@ impl BrokerCore {
 
     pub(super) async fn commit_in_transaction(
         &self,
+        shard: &Shard,
         producer: &TransactionalProducer,
         commit: CommitOffsets,
         is_implicit: bool,
         deadline: Instant,
     ) -> Result<Vec<Result<(), Failure>>, Failure> {
-        let shard = self.coordinating(&commit.group)?;
-        self.check_pending_room(&shard, &commit)?;
-        let before = Before::of(&shard, producer, |open| open.groups.contains(&commit.group));
+        self.check_pending_room(shard, &commit)?;
+        let before = Before::of(shard, producer, |open| open.groups.contains(&commit.group));
         let mut scope = Scope::default();
         if before.number.is_none() {
             scope.shards.insert(shard.id());
@@ -164,8 +163,7 @@ impl BrokerCore {
         let asked = self.ask_coordinator(producer, scope, is_implicit, deadline).await;
         let attempt = CommitAttempt::of(&commit);
         let entry = self.pending_entry(before.write(producer, &asked)?, commit);
-        let done = shard.propose(entry, deadline).await;
-        match done.map_err(|error| moved_coordinator(self.unwritten(&error)))?.reply {
+        match self.propose_across_handover(shard, entry, deadline).await?.reply {
             Reply::Committed(verdicts) => {
                 let verdict = |done: Result<(), _>| done.map_err(|refusal| refused(&refusal));
                 let verdicts: Vec<_> = verdicts.into_iter().map(verdict).collect();

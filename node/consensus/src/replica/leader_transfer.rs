@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use waymark_node_base::coverage_marks::mark;
 use waymark_proto::ids::{NodeId, ReplicaId};
 
@@ -17,8 +17,17 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Maximum lag of the target, in entries, at which proposals are paused for it. Allows for the
 /// entries in flight under load.
 const ON_THE_WAY: u64 = 256;
+/// How long clients may still take a replica for the leader after it has handed over. A node without
+/// a replica learns of the next one within a second.
+const STILL_NAMED: Duration = Duration::from_secs(3);
 
 impl Shard {
+    /// Returns whether this replica hands its leadership over now, or has done so moments ago.
+    #[must_use]
+    pub fn has_just_handed_over(&self) -> bool {
+        self.core.handed_over_at.lock().is_some_and(|at| at.elapsed() < STILL_NAMED)
+    }
+
     /// Hands the leadership to a replica that is up to date (S13). Proposals wait meanwhile.
     ///
     /// # Errors
@@ -39,12 +48,14 @@ impl Shard {
             return Err(self.not_leader());
         }
         tracing::info!(shard = %self.id(), to = %to, "transferring the leadership");
+        *core.handed_over_at.lock() = Some(Instant::now());
         let asked = core.raft.trigger().transfer_leader(RaftNode(to)).await;
         asked.map_err(|_| ProposeError::NotHere(self.id()))?;
         let mut leadership = core.leadership.subscribe();
         let moved = leadership.wait_for(|now| now.leader != Some(self.replica().node));
         match timeout(core.transfer_patience, moved).await {
             Ok(_) => {
+                *core.handed_over_at.lock() = Some(Instant::now());
                 mark!("leader-handed-over");
                 Ok(())
             }

@@ -64,6 +64,8 @@ pub(crate) struct ReplicaCore {
     /// follow the one that the new leader must have (S13).
     pub(crate) gate: RwLock<()>,
     pub(crate) transfer_patience: Duration,
+    /// When this replica last began to hand its leadership over, or saw that done.
+    pub(crate) handed_over_at: Mutex<Option<Instant>>,
     /// The last leader whose connection ended, and until when its successor is awaited (S32).
     pub(crate) disconnected_leader: Mutex<Option<(NodeId, Instant)>>,
     /// Leader changes that this replica has observed.
@@ -84,6 +86,7 @@ impl Shard {
             followed: watch::Sender::new(true),
             gate: RwLock::new(()),
             transfer_patience,
+            handed_over_at: Mutex::new(None),
             disconnected_leader: Mutex::new(None),
             leader_changes: Counter::default(),
         };

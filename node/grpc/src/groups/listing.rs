@@ -1,7 +1,7 @@
 //! Paginated listings: the groups of all nodes, and the events and ledger of one group. Owns the
 //! pagination.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use waymark_node_broker::access::{Operation, Resource};
 use waymark_node_broker::limits::group_id;
@@ -42,8 +42,12 @@ impl Api {
         self.guard.may(Operation::Describe, Resource::CLUSTER)?;
         let mut own = self.groups().led();
         own.retain(|it| it.group > after);
-        let this_node = own.first().and_then(|group| self.node_view(group));
-        let own = own.iter().map(|group| summary(group, this_node.clone()));
+        let mut views = BTreeMap::new();
+        let own = own.iter().map(|group| {
+            let coordinator =
+                views.entry(group.coordinator).or_insert_with(|| self.node_view(group));
+            summary(group, coordinator.clone())
+        });
         // One more shows that the list goes on.
         let mut groups: Vec<v1::GroupSummary> = own.filter(wanted).take(size + 1).collect();
         let (mut silent_nodes, mut others_go_on) = (Vec::new(), false);
