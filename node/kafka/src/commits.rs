@@ -302,7 +302,8 @@ impl KafkaService {
             let found = indexes.into_iter().map(|index| {
                 let at = id.map(|topic| TopicPartition { topic, partition: PartitionId(index) });
                 let found = committed_or_none(index, at.and_then(|at| stored.get(&at).copied()));
-                let code = if index == PLACEHOLDER { self.code_of_placeholder(&name) } else { code };
+                let code =
+                    if index == PLACEHOLDER { self.code_of_placeholder(&name) } else { code };
                 if code == NONE { found } else { Committed { code, ..found } }
             });
             let found = found.collect();

@@ -28,7 +28,8 @@ const JAVA: &str = "apache-kafka-java ";
 /// A member that has not asked for its placeholder's offset by then has set a position itself.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// The placeholder of a connection's member. Java's consumer has a connection of its own for its group.
+/// The placeholder of a connection's member. Java's consumer has a connection of its own for its
+/// group.
 #[derive(Debug, Default)]
 pub(super) struct DeniedTopics {
     is_java: AtomicBool,
@@ -61,7 +62,8 @@ impl DeniedTopics {
         let mut stage = self.stage.lock();
         let Stage::Due(topic) = std::mem::take(&mut *stage) else { return None };
         *stage = Stage::Assigned(Instant::now());
-        let at = TopicPartition { partition: PartitionId(PLACEHOLDER), ..TopicPartition::default() };
+        let at =
+            TopicPartition { partition: PartitionId(PLACEHOLDER), ..TopicPartition::default() };
         Some(Assigned { at, topic, fencing_epoch: 0, committed: None, revoked: None })
     }
 

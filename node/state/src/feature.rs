@@ -32,7 +32,8 @@ pub enum Feature {
     Elastic,
     /// Transactions, their markers and their pending offsets (S31).
     Transactions,
-    /// The declaration of a lost disk names that disk, so a late one never hits its successor (S10).
+    /// The declaration of a lost disk names that disk, so a late one never hits its successor
+    /// (S10).
     DeclaredDiskLoss,
     /// A new cluster permutes the slots of groups and transactional ids.
     ScatteredSlots,

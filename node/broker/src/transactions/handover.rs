@@ -1,6 +1,7 @@
-//! Lets a node relay calls to its successor just after a planned move of a coordinator. KafkaJS looks
-//! the coordinator up and then makes each call once, so a refusal would end its producer. Never
-//! decides anything: the node proposes through the new leader, and reads only what is committed.
+//! Lets a node relay calls to its successor just after a planned move of a coordinator. KafkaJS
+//! looks the coordinator up and then makes each call once, so a refusal would end its producer.
+//! Never decides anything: the node proposes through the new leader, and reads only what is
+//! committed.
 
 use tokio::time::{Instant, timeout_at};
 use waymark_node_consensus::{Committed, ProposeError, Shard};

@@ -1,6 +1,6 @@
-//! Writes the first entries of a catalog: the cluster's id and nodes, its initial features, the order
-//! of its slots, and its first pool. The leader of shard 0 proposes each missing entry and retries until it is applied,
-//! so a crash in between leaves nothing half done.
+//! Writes the first entries of a catalog: the cluster's id and nodes, its initial features, the
+//! order of its slots, and its first pool. The leader of shard 0 proposes each missing entry and
+//! retries until it is applied, so a crash in between leaves nothing half done.
 
 use std::time::Duration;
 

@@ -21,8 +21,8 @@ use crate::repair::lost_disk;
 
 const ASK_AGAIN: Duration = Duration::from_millis(500);
 const PROPOSAL_TIME: Duration = Duration::from_secs(5);
-/// An empty disk waits so long before it asks. Nodes that restart one right after the other on empty
-/// mount points then find each other's replicas missing, and none of them is admitted.
+/// An empty disk waits so long before it asks. Nodes that restart one right after the other on
+/// empty mount points then find each other's replicas missing, and none of them is admitted.
 const EMPTY_DISK_PAUSE: Duration = Duration::from_secs(2);
 const LOGGED_AGAIN: Duration = Duration::from_secs(30);
 

@@ -17,8 +17,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Maximum lag of the target, in entries, at which proposals are paused for it. Allows for the
 /// entries in flight under load.
 const ON_THE_WAY: u64 = 256;
-/// How long clients may still take a replica for the leader after it has handed over. A node without
-/// a replica learns of the next one within a second.
+/// How long clients may still take a replica for the leader after it has handed over. A node
+/// without a replica learns of the next one within a second.
 const STILL_NAMED: Duration = Duration::from_secs(3);
 
 impl Shard {

@@ -203,7 +203,8 @@ impl Catalog {
         }
     }
 
-    /// Returns whether so many voters of a shard are being replaced that the others are no majority.
+    /// Returns whether so many voters of a shard are being replaced that the others are no
+    /// majority.
     #[must_use]
     pub fn has_lost_majority(&self, shard: ShardId) -> bool {
         let voters = self.voters_of(shard);

@@ -32,7 +32,8 @@ pub enum KeySet {
     Kafka,
     /// The policy `compact` too, from the feature `compaction` on.
     Compaction,
-    /// A `max.message.bytes` above [`MAX_BATCH_BYTES`] too, from the feature `large-message-limit` on.
+    /// A `max.message.bytes` above [`MAX_BATCH_BYTES`] too, from the feature `large-message-limit`
+    /// on.
     LargeMessageLimit,
 }
 

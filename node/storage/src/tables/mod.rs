@@ -46,8 +46,8 @@ pub trait TableEngine: Send + Sync + Debug + 'static {
     /// # Errors
     /// If the engine fails.
     fn clear_shard(&self, key: ReplicaKey) -> Result<(), TableError>;
-    /// Applies changes to a shard's rows. After an error some may be applied, and the caller repeats
-    /// all of them.
+    /// Applies changes to a shard's rows. After an error some may be applied, and the caller
+    /// repeats all of them.
     ///
     /// # Errors
     /// If the engine fails.
