@@ -4,8 +4,7 @@
 //!
 //! ```sh
 //! waymark dev                                                          # a cluster to talk to
-//! cargo run -p waymark-client --example log_aggregation [FILE…]        # without files: generated
-//! lines
+//! cargo run -p waymark-client --example log_aggregation [FILE…]        # without files: generated lines
 //! ```
 //!
 //! The example shows that a key (here the file name) keeps the lines of one source in order, that

@@ -4,8 +4,7 @@
 //!
 //! ```sh
 //! waymark dev                                                      # a cluster to talk to
-//! cargo run -p waymark-client --example orders [EVENTS]            # events between one change and
-//! the next
+//! cargo run -p waymark-client --example orders [EVENTS]            # events between one change and the next
 //! ```
 //!
 //! The example shows that the order id as the key keeps an order's events in sequence. A planned

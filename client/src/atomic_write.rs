@@ -29,16 +29,19 @@ const MAX_BYTES: usize = 4 << 20;
 /// ```no_run
 /// # async fn example(client: waymark_client::Client) -> waymark_client::Result<()> {
 /// use waymark_client::{ConsumerConfig, ErrorClass, ProducerRecord};
-/// let consumer =
-/// client.consumer(ConsumerConfig::default().group_id("billing").enable_auto_commit(false))?;
-/// consumer.subscribe(["orders"]).await?; let mut writer =
-/// client.atomic_writer("billing-1").await?; loop {     let orders =
-/// consumer.poll(std::time::Duration::from_secs(1)).await?;     let bills = orders.iter().map(|it|
-/// ProducerRecord::new("bills").value(format!("for {}", it.offset)));     match
-/// writer.write().records(bills).offsets(&consumer, &orders).commit().await {         Ok(_) => {}
-/// // The next poll returns what is not done.         Err(error) if matches!(error.class(),
-/// ErrorClass::Retryable | ErrorClass::Ambiguous) => {}         Err(error) => return Err(error),
-/// } }
+/// let consumer = client.consumer(ConsumerConfig::default().group_id("billing").enable_auto_commit(false))?;
+/// consumer.subscribe(["orders"]).await?;
+/// let mut writer = client.atomic_writer("billing-1").await?;
+/// loop {
+///     let orders = consumer.poll(std::time::Duration::from_secs(1)).await?;
+///     let bills = orders.iter().map(|it| ProducerRecord::new("bills").value(format!("for {}", it.offset)));
+///     match writer.write().records(bills).offsets(&consumer, &orders).commit().await {
+///         Ok(_) => {}
+///         // The next poll returns what is not done.
+///         Err(error) if matches!(error.class(), ErrorClass::Retryable | ErrorClass::Ambiguous) => {}
+///         Err(error) => return Err(error),
+///     }
+/// }
 /// # }
 /// ```
 #[derive(Debug)]

@@ -54,8 +54,8 @@ impl Header {
 ///
 /// ```
 /// use waymark_client::ProducerRecord;
-/// let record = ProducerRecord::new("orders").key("customer-7").value("3 apples").header("trace",
-/// "af01"); assert_eq!(record.topic(), "orders");
+/// let record = ProducerRecord::new("orders").key("customer-7").value("3 apples").header("trace", "af01");
+/// assert_eq!(record.topic(), "orders");
 /// ```
 #[derive(Debug, Clone)]
 pub struct ProducerRecord {

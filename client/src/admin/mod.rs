@@ -87,9 +87,10 @@ use crate::retry::{Repeat, RetryDecision, decide};
 /// # async fn example(client: waymark_client::Client) -> waymark_client::Result<()> {
 /// use waymark_client::NewTopic;
 /// let admin = client.admin();
-/// admin.create_topic(NewTopic::new("orders").partitions(3).config("retention.ms",
-/// "86400000")).await?; for topic in admin.list_topics().await? {     println!("{} has {}
-/// partitions", topic.name, topic.partitions); }
+/// admin.create_topic(NewTopic::new("orders").partitions(3).config("retention.ms", "86400000")).await?;
+/// for topic in admin.list_topics().await? {
+///     println!("{} has {} partitions", topic.name, topic.partitions);
+/// }
 /// # Ok(())
 /// # }
 /// ```

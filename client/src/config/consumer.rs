@@ -89,8 +89,7 @@ const KAFKA_CLASSES: &str = "org.apache.kafka.clients.consumer.";
 ///
 /// ```
 /// use waymark_client::{ConsumerConfig, OffsetReset};
-/// let config =
-/// ConsumerConfig::default().group_id("billing").auto_offset_reset(OffsetReset::Earliest);
+/// let config = ConsumerConfig::default().group_id("billing").auto_offset_reset(OffsetReset::Earliest);
 /// assert_eq!(config.group_id.as_deref(), Some("billing"));
 /// ```
 #[derive(Debug, Clone)]

@@ -83,12 +83,14 @@ use state::SharedState;
 /// ```no_run
 /// # async fn example(client: waymark_client::Client) -> waymark_client::Result<()> {
 /// use waymark_client::{ConsumerConfig, OffsetReset};
-/// let config =
-/// ConsumerConfig::default().group_id("billing").auto_offset_reset(OffsetReset::Earliest); let
-/// consumer = client.consumer(config.enable_auto_commit(false))?;
-/// consumer.subscribe(["orders"]).await?; loop {     let record = consumer.recv().await?;
-/// println!("{}/{} {}: {:?}", record.topic, record.partition, record.offset, record.value);
-/// consumer.commit_async(); }
+/// let config = ConsumerConfig::default().group_id("billing").auto_offset_reset(OffsetReset::Earliest);
+/// let consumer = client.consumer(config.enable_auto_commit(false))?;
+/// consumer.subscribe(["orders"]).await?;
+/// loop {
+///     let record = consumer.recv().await?;
+///     println!("{}/{} {}: {:?}", record.topic, record.partition, record.offset, record.value);
+///     consumer.commit_async();
+/// }
 /// # }
 /// ```
 #[derive(Debug)]

@@ -56,10 +56,12 @@ use shared::ProducerShared;
 /// let producer = client.producer(ProducerConfig::default()).await?;
 /// let mut acks = Vec::new();
 /// for i in 0..1000 {
-///     let record =
-/// ProducerRecord::new("orders").key(format!("key{i}")).value(format!("value{i}"));
-/// acks.push(producer.send(record).await?); // waits only while the buffer is full } for ack in
-/// acks {     println!("offset {:?}", ack.await?.offset); }
+///     let record = ProducerRecord::new("orders").key(format!("key{i}")).value(format!("value{i}"));
+///     acks.push(producer.send(record).await?); // waits only while the buffer is full
+/// }
+/// for ack in acks {
+///     println!("offset {:?}", ack.await?.offset);
+/// }
 /// # Ok(())
 /// # }
 /// ```

@@ -5,9 +5,9 @@
 //! Layout, little-endian, `HEAD` bytes and then the payload:
 //!
 //! ```text
-//!  0 u32 CRC32C over everything behind it     12 u32 shard        20 u64 term             36 u64
-//! index  4 u32 payload length                       16 u32 incarnation  28 u32 leader's node  8 u8
-//! fact, u8 entry kind, u8 flags, u8 0                       32 u32 leader's incarnation
+//!  0 u32 CRC32C over everything behind it     12 u32 shard        20 u64 term             36 u64 index
+//!  4 u32 payload length                       16 u32 incarnation  28 u32 leader's node
+//!  8 u8 fact, u8 entry kind, u8 flags, u8 0                       32 u32 leader's incarnation
 //! ```
 
 use bytes::Bytes;

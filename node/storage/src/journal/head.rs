@@ -3,8 +3,7 @@
 //! the journal's folder, so that an older copy of that folder is noticed too.
 //!
 //! ```text
-//! CRC32C of the rest 4 │ version 4 │ journal id 8 │ file number 8 │ length 8 │ slot 4
-//! little-endian
+//! CRC32C of the rest 4 │ version 4 │ journal id 8 │ file number 8 │ length 8 │ slot 4   little-endian
 //! ```
 //!
 //! The record fits one sector and is overwritten in place, which takes one sync and no free space.

@@ -3,9 +3,9 @@
 //! never decides what may be purged.
 //!
 //! ```text
-//! ShardLog ── memory and queue under one lock ──► flusher ── one write, one sync ──► file 7 │ file
-//! 8 │ spare    ▲                                              │    └── cache, or disk with the
-//! frame's checksum   └── then: locations, callbacks, recycling of the oldest file
+//! ShardLog ── memory and queue under one lock ──► flusher ── one write, one sync ──► file 7 │ file 8 │ spare
+//!    ▲                                              │
+//!    └── cache, or disk with the frame's checksum   └── then: locations, callbacks, recycling of the oldest file
 //! ```
 //!
 //! | file | owns |

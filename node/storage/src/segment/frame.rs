@@ -2,9 +2,8 @@
 //! (S8). Never touches a file.
 //!
 //! ```text
-//! length of the batch 4 │ CRC32C 4 │ index 8 │ term 8 │ append time 8 │ stamp 21 │ body …
-//! little-endian                                                                      └──── batch
-//! ────┘
+//! length of the batch 4 │ CRC32C 4 │ index 8 │ term 8 │ append time 8 │ stamp 21 │ body …      little-endian
+//!                                                                      └──── batch ────┘
 //! ```
 //!
 //! The frame's checksum covers the frame's own fields and the batch's first 21 bytes, its stamp.
