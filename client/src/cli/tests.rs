@@ -161,7 +161,7 @@ fn help_of_every_command_ends_with_the_exit_codes() {
     }
     let mut leaves = 0;
     walk(&mut CommandLine::command(), "", &mut leaves);
-    assert_eq!(leaves, 49);
+    assert_eq!(leaves, 50);
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn the_list_of_commands_stays_as_it_is() {
             "consume ",
             "offsets list|show|commit",
             "group list|describe|members|lag|reset|undo|explain|history|delete|seek|remove-member|watch",
-            "cluster describe|health|verify|info|transfer|upgrade|history|drain|undrain|remove|replace|add|resize|replication|balance|moves|cancel",
+            "cluster describe|health|verify|info|transfer|upgrade|history|drain|undrain|remove|replace|add|resize|replication|balance|moves|cancel|declare-lost",
             "bench throughput|latency|rate|read|commit|rebalance|failover|disk",
         ]
     );
