@@ -8,6 +8,8 @@
 //! which may also be at another node. So it must follow a receipt on this connection, or be the
 //! first of a round of retries: clients begin each round with their oldest batch.
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+
 use kafka_protocol::indexmap::IndexMap;
 use kafka_protocol::messages::TopicName;
 use parking_lot::Mutex;
@@ -48,8 +50,8 @@ impl LastBatches {
     /// each round of a client's retries, and those could never begin.
     fn evict_one(&mut self) {
         self.evictions += 1;
-        let scattered = crc32c::crc32c(&self.evictions.to_le_bytes()) as usize;
-        self.by_target.swap_remove_index(scattered % MOST);
+        let scattered = BuildHasherDefault::<DefaultHasher>::default().hash_one(self.evictions);
+        self.by_target.swap_remove_index(usize::try_from(scattered % MOST as u64).unwrap_or(0));
     }
 }
 
