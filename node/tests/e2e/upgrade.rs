@@ -248,7 +248,14 @@ async fn one_node_and_three_nodes_of_a_release_grow_after_the_upgrade() {
         let (ledger, producer) = Ledger::with_producer(&client).await;
         ledger.send(&producer, 0..10_000).await;
         assert!(cluster.run("cluster describe").contains("alive"));
-        assert!(cluster.fail("cluster drain 1").contains("upgrade every node"));
+        let version =
+            Command::new(Program::Released.path()).arg("--version").output().await.unwrap();
+        if [&b"waymark 0.1.0"[..], b"waymark 0.2.0"]
+            .iter()
+            .any(|old| version.stdout.starts_with(old))
+        {
+            assert!(cluster.fail("cluster drain 1").contains("upgrade every node"));
+        }
 
         cluster.settings += "[cluster]\nsettle_time = '1 s'\n";
         replace_each(&mut cluster, Program::Current).await;
