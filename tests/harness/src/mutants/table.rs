@@ -17,7 +17,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("token-unread", "G1", Profile::LeaderReplaced, Breaks("G1d"), 3),
     mutant("consistency-ignored", "G1", Profile::LeaderReplaced, Breaks("G1d"), 3),
     mutant("stale-catalog-read", "G1", Profile::CatalogCut, Breaks("S14"), 1),
-    mutant("reopened-before-sync", "G1", Profile::Swarm, Breaks("R6"), 62),
+    mutant("reopened-before-sync", "G1", Profile::Swarm, Breaks("R6"), 68),
     mutant("replaced-keeps-its-id", "G1", Profile::DiskReplaced, Breaks("R5"), 1),
     mutant("ack-of-another-offset", "G1", Profile::Calm, Breaks("G1"), 1),
     mutant("kafka-answers-the-last-first", "G1", Profile::KafkaClients, Breaks("G1"), 1),
@@ -36,7 +36,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("failed-sync-is-done", "G1", Profile::Chaos, Breaks("R6"), 1),
     mutant("retention-keeps-nothing", "G1", Profile::Swarm, Breaks("G2d"), 15)
         .in_storm_of(FaultClass::Retention),
-    mutant("grants-every-vote", "G1", Profile::Chaos, Breaks("R2"), 69),
+    mutant("grants-every-vote", "G1", Profile::Chaos, Breaks("R2"), 73),
     mutant("votes-for-stale-log", "G1", Profile::LeaderPartition, Breaks("R4"), 13),
     mutant("ack-counts-everyone", "G1", Profile::LeaderPartition, Breaks("R9"), 1),
     mutant(
@@ -73,7 +73,7 @@ pub const TABLE: &[Mutant] = &[
         "G8",
         Profile::KafkaClients,
         Says("do not give what they took"),
-        12,
+        14,
     ),
     mutant("kafka-unread-is-none", "G4", Profile::KafkaClients, Breaks("G4"), 9),
     mutant("kafka-group-requests-overtake", "G4", Profile::KafkaCommits, Breaks("G4f"), 1),
