@@ -9,8 +9,10 @@ mod fuzz;
 pub mod ids;
 pub mod names;
 pub mod partitioner;
+pub mod printable;
 pub mod rpc_status;
 pub mod secret;
+pub mod suggested_command;
 pub mod tls;
 pub mod transport;
 
