@@ -40,7 +40,8 @@ def output(*words: object, **options: object) -> str:
 
 
 def block_of_manual(heading: str, language: str) -> str:
-    section = (DEPLOY.parent / "docs/operating.md").read_text().split(f"\n### {heading}\n")[1]
+    pages = "".join((DEPLOY.parent / "docs" / page).read_text() for page in ["install.md", "kubernetes.md"])
+    section = pages.split(f"\n## {heading}\n")[1]
     return re.search(rf"```{language}\n(.*?)```", section, re.DOTALL)[1]
 
 

@@ -1,4 +1,4 @@
-//! Runs the commands of `docs/operating.md` as they are printed. Only host names and the path of
+//! Runs the commands of the operator's pages as they are printed. Only host names and the path of
 //! the configuration are replaced.
 
 use std::path::Path;
@@ -11,7 +11,12 @@ use waymark_node::config::Config;
 use crate::cluster::{Cluster, POLL_INTERVAL, Program, assert_replicas_identical, eventually};
 use crate::commands::waymark;
 
-const PAGE: &str = include_str!("../../../docs/operating.md");
+const PAGE: &str = concat!(
+    include_str!("../../../docs/install.md"),
+    include_str!("../../../docs/kubernetes.md"),
+    include_str!("../../../docs/production.md"),
+    include_str!("../../../docs/operating.md"),
+);
 const PAGE_CONFIG: &str = "/etc/waymark/node.toml";
 const PAGE_BOOTSTRAP: &str = "waymark-1:7001,waymark-2:7001,waymark-3:7001";
 const LOST_DISKS: &str = "Two of three disks lost at once";
@@ -23,7 +28,14 @@ const RUN: [(&str, usize); 4] =
 
 /// The first lines of the blocks that are not run, and the commands in the text that are not, each
 /// with the reason.
-const NOT_RUN: [(&str, &str); 5] = [
+const NOT_RUN: [(&str, &str); 9] = [
+    (
+        "helm install waymark deploy/helm/waymark --set image.repository=REGISTRY/waymark,antiAffinity=required",
+        "it needs Kubernetes; deploy/checks installs the chart",
+    ),
+    ("waymark bench disk FOLDER --writers 1", "it needs an idle machine; tests/bench.sh runs it"),
+    ("waymark bench throughput", "it needs an idle machine; tests/bench.sh runs it"),
+    ("waymark bench rate", "it needs an idle machine; tests/bench.sh runs it"),
     (
         "waymark cert init certs --config /etc/waymark/node.toml",
         "it changes the machine; deploy/checks runs it",
