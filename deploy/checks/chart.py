@@ -48,7 +48,7 @@ def until(what, condition):
 class Kubernetes:
     """A control plane. Its processes end with the namespaces of this script."""
 
-    def __init__(self, programs):
+    def __init__(self, programs, *server_options):
         self.programs = programs
         self.folder = folder = pathlib.Path(tempfile.mkdtemp())
         self.certificate = folder / "apiserver.crt"
@@ -68,6 +68,7 @@ class Kubernetes:
             f"--service-account-key-file={key}",
             f"--service-account-signing-key-file={key}",
             "--disable-admission-plugins=ServiceAccount,TaintNodesByCondition",
+            *server_options,
         )
         until("the API server", self.is_ready)
         config = self.write_config()
@@ -115,9 +116,9 @@ class Kubernetes:
         listed = lambda kind: self.get(f"/api/v1/namespaces/default/{kind.lower()}s")["items"]
         return {(kind, it["metadata"]["name"]): it for kind in ["Secret", "ConfigMap"] for it in listed(kind)}
 
-    def add_machine(self, name):
+    def add_machine(self, name, labels=None):
         room = {"cpu": "64", "memory": "256Gi", "pods": "100"}
-        metadata = {"name": name, "labels": {"kubernetes.io/hostname": name}}
+        metadata = {"name": name, "labels": {"kubernetes.io/hostname": name, **(labels or {})}}
         self.call("POST", "/api/v1/nodes", {"metadata": metadata, "status": {"capacity": room, "allocatable": room}})
 
     def add_volume(self, name):
@@ -198,7 +199,7 @@ def check_values(helm):
     assert container["image"] == "waymark:20261226", container["image"]
     assert list(pod["affinity"]["podAntiAffinity"]) == ["preferredDuringSchedulingIgnoredDuringExecution"], pod["affinity"]
     # As `--reuse-values` gives them for a release of the first chart.
-    first = dict.fromkeys(["seeds", "antiAffinity", "upgradeCheck", "tls", "auth", "kafka"])
+    first = dict.fromkeys(["seeds", "antiAffinity", "upgradeCheck", "tls", "auth", "kafka", "racks", "extraVolumes", "extraVolumeMounts"])
     assert rendered(first, "--is-upgrade") == rendered({}, "--is-upgrade")
     assert "Job" not in rendered({}) and "Job" not in rendered({"upgradeCheck": False}, "--is-upgrade")
     assert len(rendered({}, "--is-upgrade", release="w" * 52)["Job"]["metadata"]["name"]) <= 63

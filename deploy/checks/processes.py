@@ -36,6 +36,7 @@ PATIENCE = 60
 # Where the C library and its loader are.
 LIBRARIES = ["lib", "lib64", "usr/lib", "usr/lib64"]
 LOOPBACK = "127.0.0.1"
+ZONE = "topology.kubernetes.io/zone"
 # Objects of Kubernetes by kind and name.
 Objects = dict[tuple[str, str], dict]
 
@@ -309,24 +310,34 @@ def compose(program):
     serve_and_restart("compose.yaml", network, hosts, of_image["command"], is_ready, of_image["signal"])
 
 
-def configure(host: Host, pod: dict, objects: Objects, index: int = 0) -> None:
+def expanded(text: str, environment: dict[str, str]) -> str:
+    """Replaces $(NAME) and $$, as the kubelet does in variables and arguments."""
+    return re.sub(r"\$\$|\$\((\w+)\)", lambda found: environment[found[1]] if found[1] else "$", text)
+
+
+def configure(host: Host, pod: dict, objects: Objects, index: int = 0, zone: str = "") -> None:
     """As the kubelet: gives a host the environment of a pod, and the files of its Secrets and ConfigMaps."""
     [container] = pod["containers"]
-    known = {"metadata.namespace": "default", "metadata.labels['apps.kubernetes.io/pod-index']": str(index)}
+    known = {
+        "metadata.namespace": "default",
+        "metadata.labels['apps.kubernetes.io/pod-index']": str(index),
+        f"metadata.labels['{ZONE}']": zone,
+    }
     # What Kubernetes tells of a service that somebody has called waymark-node.
     environment = {**image()["environment"], "WAYMARK_NODE_SERVICE_HOST": "10.0.0.1", "WAYMARK_NODE_PORT": "tcp://10.0.0.1:7001"}
     for variable in container.get("env", []):
         value = variable.get("value") or known[variable["valueFrom"]["fieldRef"]["fieldPath"]]
-        environment[variable["name"]] = re.sub(r"\$\$|\$\((\w+)\)", lambda it: environment[it[1]] if it[1] else "$", value)
+        environment[variable["name"]] = expanded(value, environment)
     host.environment = environment
     for volume in pod.get("volumes", []):
         [mount] = [it for it in container["volumeMounts"] if it["name"] == volume["name"]]
         assert "subPath" not in mount, "the kubelet would never update these files"
         folder = pathlib.Path(tempfile.mkdtemp(prefix="projected-"))
         folder.chmod(0o755)
-        for name, content in projected_files(volume["projected"], objects).items():
+        projected = volume.get("projected") or {"defaultMode": 0o644, "sources": [{"configMap": volume["configMap"]}]}
+        for name, content in projected_files(projected, objects).items():
             (folder / name).write_bytes(content)
-            (folder / name).chmod(volume["projected"]["defaultMode"])
+            (folder / name).chmod(projected["defaultMode"])
             os.chown(folder / name, 0, pod["securityContext"].get("fsGroup", 0))
         host.mount(folder, mount["mountPath"])
 

@@ -85,6 +85,7 @@ if [ -x "$helm" ]; then
         fail "deploy/kubernetes/waymark.yaml is not what the chart renders: write the output of render.sh into it"
     if has openssl openssl && from_conda kube-apiserver kubernetes-server=1.34.3 etcd=3.4.16; then
         "$tools/bin/python" deploy/checks/chart.py "$helm" "$tools/kube-apiserver/bin" "$program"
+        "$tools/bin/python" deploy/checks/zones.py "$helm" "$tools/kube-apiserver/bin" "$program"
     else
         echo "Skipped: the chart's installation and upgrades need Kubernetes from conda-forge."
     fi

@@ -35,6 +35,14 @@ antiAffinity: preferred
 # may join another node on its machine, unless antiAffinity is required.
 sharedMachine: DoNotSchedule
 
+# The replicas of a partition go to different racks. With seeds, on Kubernetes 1.35 or newer, each pod takes its zone as its rack.
+# Otherwise, list the zones in which pod 1, pod 2 and so on run. The list places no pod, and a change of it restarts every pod.
+racks: []
+
+# Further volumes of each pod, and where to mount them, in Kubernetes' own form: for example a CA that `settings` names.
+extraVolumes: []
+extraVolumeMounts: []
+
 # `helm upgrade` refuses a cluster that is not healthy, and a change of `nodes` without seeds. `--no-hooks` skips the health check
 # once, but never pass it while `nodes` changes: pods would go before their replicas have moved.
 upgradeCheck: true
@@ -45,6 +53,7 @@ tls:
   # Add the new ids to it before `nodes` rises.
   secretName: ""
   # An issuer of cert-manager, such as {name: waymark-ca, kind: Issuer}. It fills the Secret, by default RELEASE-tls.
+  # Its CA needs a long life, such as ten years: cert-manager's default is 90 days, and nodes and clients must get each new CA first.
   issuerRef: {}
   # With issuerRef: the label that tells this cluster's nodes from others of the same CA. Empty: a hash of namespace and release.
   clusterLabel: ""

@@ -28,7 +28,11 @@ const RUN: [(&str, usize); 4] =
 
 /// The first lines of the blocks that are not run, and the commands in the text that are not, each
 /// with the reason.
-const NOT_RUN: [(&str, &str); 9] = [
+const NOT_RUN: [(&str, &str); 10] = [
+    (
+        "kubectl get pods --selector app.kubernetes.io/instance=waymark --output wide",
+        "it needs Kubernetes; deploy/checks lists the racks",
+    ),
     (
         "helm install waymark deploy/helm/waymark --set image.repository=REGISTRY/waymark,antiAffinity=required",
         "it needs Kubernetes; deploy/checks installs the chart",

@@ -6,7 +6,9 @@
 {{- $nodes := list -}}
 {{- range $id := untilStep 1 (add1 .Values.nodes | int) 1 -}}
 {{- $host := printf "%s-%d.%s-nodes.$(POD_NAMESPACE).svc" $name $id $name -}}
-{{- $nodes = append $nodes (printf "{ id = %d, client = \"%s:7001\", peer = \"%s:7101\" }" $id $host $host) -}}
+{{- $rack := include "waymark.listedRack" (list $ $id) -}}
+{{- $rack = ternary "" (printf ", rack = %q" $rack) (empty $rack) -}}
+{{- $nodes = append $nodes (printf "{ id = %d%s, client = \"%s:7001\", peer = \"%s:7101\" }" $id $rack $host $host) -}}
 {{- end -}}
 [{{ join ", " $nodes }}]
 {{- end }}

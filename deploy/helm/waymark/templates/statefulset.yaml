@@ -1,5 +1,6 @@
 {{- include "waymark.checkSecurity" . -}}
 {{- $seeds := include "waymark.seeds" . | int -}}
+{{- $rackSource := include "waymark.rackSource" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -27,6 +28,11 @@ spec:
     metadata:
       labels:
         {{- include "waymark.labels" . | nindent 8 }}
+      {{- if eq $rackSource "files" }}
+      annotations:
+        # A node reads its rack when it starts, so a change must restart the pods.
+        waymark.io/racks: {{ toJson .Values.racks | quote }}
+      {{- end }}
     spec:
       # Two minutes for the others, and one to hand over and write checkpoints.
       terminationGracePeriodSeconds: 180
@@ -72,7 +78,11 @@ spec:
         - name: waymark
           image: {{ include "waymark.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- if eq $rackSource "files" }}
+          args: [node, --config, /etc/waymark/racks/$(WAYMARK_NODE_ID).toml]
+          {{- else }}
           args: [node]
+          {{- end }}
           env:
             - name: POD_NAMESPACE
               valueFrom:
@@ -82,6 +92,16 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+            {{- if eq $rackSource "zone" }}
+            # Empty before Kubernetes 1.35, and on a machine without a zone.
+            - name: POD_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            # With quotes, a zone such as 1 stays text.
+            - name: WAYMARK_NODE_RACK
+              value: '"$(POD_ZONE)"'
+            {{- end }}
             {{- if $seeds }}
             - name: WAYMARK_CLUSTER_SEEDS
               value: {{ include "waymark.addresses" (list . $seeds "$(POD_NAMESPACE)" 7101) | replace "," ";" }}
@@ -158,12 +178,24 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /data
-      {{- with include "waymark.secretName" . }}
+            {{- if include "waymark.secretName" . }}
             # Without subPath, so that the node sees renewed files.
             - name: tls
               mountPath: /etc/waymark/tls
               readOnly: true
+            {{- end }}
+            {{- if eq $rackSource "files" }}
+            - name: racks
+              mountPath: /etc/waymark/racks
+              readOnly: true
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      {{- if or (include "waymark.secretName" .) (eq $rackSource "files") .Values.extraVolumes }}
       volumes:
+      {{- end }}
+      {{- with include "waymark.secretName" . }}
         - name: tls
           projected:
             defaultMode: 0440
@@ -181,6 +213,17 @@ spec:
                     - {key: ca.crt, path: ca.crt}
               - configMap:
                   name: {{ $.Release.Name }}-profile
+      {{- end }}
+      {{- if eq $rackSource "files" }}
+        - name: racks
+          configMap:
+            name: {{ .Release.Name }}-racks
+      {{- end }}
+      {{- range .Values.extraVolumes }}
+      {{- if has .name (list "data" "tls" "racks") }}
+      {{- fail (printf "extraVolumes has the name %q, which the chart uses itself: choose another" .name) }}
+      {{- end }}
+        - {{ toJson . }}
       {{- end }}
   volumeClaimTemplates:
     - metadata:
