@@ -25,6 +25,7 @@ mod console;
 mod defaults;
 mod demo;
 mod dev;
+mod help;
 mod local;
 mod log_filter;
 mod log_targets;
@@ -47,7 +48,7 @@ const LAST_CALLS: Duration = Duration::from_secs(2);
 
 /// A replicated log cluster: topics, partitions, offsets, producers and consumers, on Raft.
 #[derive(Debug, Parser)]
-#[command(name = "waymark", version, about, max_term_width = 100, after_help = cli::EXIT_CODES)]
+#[command(name = "waymark", version)]
 struct Arguments {
     #[command(subcommand)]
     command: NodeCommand,
@@ -83,9 +84,14 @@ impl CommandFailure {
     }
 }
 
+/// Returns the whole command line.
+fn grammar() -> clap::Command {
+    help::laid_out(console::added_to(backup::added_to(Arguments::command())))
+}
+
 /// Runs the command that the process was started with.
 pub(crate) fn run() -> ExitCode {
-    let mut grammar = console::added_to(backup::added_to(Arguments::command()));
+    let mut grammar = grammar();
     let matches = grammar.get_matches_mut();
     if let Some(exit) = backup::run(&matches) {
         return exit;

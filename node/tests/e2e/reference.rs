@@ -1,7 +1,6 @@
 //! Generates the pages of `docs/reference` from the program, and fails if a page differs.
 //! `WAYMARK_REWRITE_REFERENCE=1 cargo test --workspace reference` writes them.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 use std::process::Command;
@@ -49,46 +48,40 @@ fn setting_row(name: &str, default: &str, legal: &str, meaning: &str) -> String 
     format!("| `{name}` | {default} | {} | {} |\n", cell(legal), cell(meaning))
 }
 
-fn help(command: &[String], flag: &str) -> String {
+fn help(command: &[String]) -> String {
     let mut program = Command::new(Program::Current.path());
-    let shown = program.args(command).arg(flag).env_clear().output().unwrap();
+    let shown = program.args(command).arg("-h").env_clear().output().unwrap();
     let text = String::from_utf8(shown.stdout).unwrap();
     text.lines().flat_map(|line| [line.trim_end(), "\n"]).collect()
 }
 
-/// Describes a command and its subcommands. Blocks that many share go to `shared`, by heading.
-fn describe(command: &[String], page: &mut String, shared: &mut BTreeMap<String, String>) {
-    let (short, long) = (help(command, "-h"), help(command, "--help"));
-    let mut blocks = Vec::new();
-    for block in short[short.find("Usage:").unwrap()..].split("\n\n").map(str::trim_end) {
-        let heading = block.lines().next().unwrap();
-        let is_shared = ["Shared options:", "Exit codes:"].contains(&heading);
-        if !is_shared || shared.entry(heading.to_owned()).or_insert(block.to_owned()) != block {
-            blocks.push(block);
-        }
-    }
+/// Describes a command and its subcommands, without the reminders of what they all share.
+fn describe(command: &[String], page: &mut String) {
+    let help = help(command);
+    let (introduction, usage) = help.split_at(help.find("Usage:").unwrap());
+    let mut paragraphs: Vec<&str> = introduction.trim_end().split("\n\n").collect();
+    let examples = paragraphs.remove(1);
+    let is_reminder =
+        |block: &str| block.starts_with("Shared options, ") || block.starts_with("Exit codes: ");
+    let mut blocks = vec![examples];
+    blocks.extend(usage.trim_end().split("\n\n").filter(|block| !is_reminder(block)));
     let name = [&["waymark".to_owned()], command].concat().join(" ");
-    let about = long.split("Usage:").next().unwrap().replace('<', "&lt;");
+    let about = paragraphs.join("\n\n").replace('<', "&lt;");
     let level = "#".repeat(1 + command.len().max(1));
-    write!(page, "{level} {name}\n\n{about}```text\n{}\n```\n\n", blocks.join("\n\n")).unwrap();
+    write!(page, "{level} {name}\n\n{about}\n\n```text\n{}\n```\n\n", blocks.join("\n\n")).unwrap();
     let listed = blocks.iter().filter_map(|block| block.strip_prefix("Commands:\n"));
     let rows = listed.flat_map(str::lines).filter(|line| !line.starts_with("   "));
     for name in rows.filter_map(|row| row.split_whitespace().next()).filter(|name| *name != "help")
     {
-        describe(&[command, &[name.to_owned()]].concat(), page, shared);
+        describe(&[command, &[name.to_owned()]].concat(), page);
     }
 }
 
 #[test]
 fn the_page_of_commands_is_their_help() {
-    let (mut commands, mut shared) = (String::new(), BTreeMap::new());
-    describe(&[], &mut commands, &mut shared);
-    let shared = shared.into_values().rev().collect::<Vec<_>>().join("\n\n");
-    let text = format!(
-        "`--help` prints the same for each command. All commands that call a cluster share these:\n\n\
-         ```text\n{shared}\n```\n\n{}\n",
-        commands.trim_end()
-    );
+    let mut commands = String::new();
+    describe(&[], &mut commands);
+    let text = format!("`--help` prints the same for each command.\n\n{}\n", commands.trim_end());
     assert_current("commands.md", "Commands", &text);
 }
 
@@ -186,7 +179,7 @@ async fn the_page_of_metrics_has_every_metric() {
     })
     .await;
     let text = format!(
-        "Each node serves these at `GET /metrics` on `metrics.address`. [Operating](../operating.md) describes the dashboard and the\n\
+        "Each node serves these at `GET /metrics` on `metrics.address`. [Operating](../operating.md#monitor) describes the dashboard and the\n\
          alerts.\n\n| metric | type | labels | meaning |\n|---|---|---|---|\n{rows}"
     );
     assert_current("metrics.md", "Metrics", &text);

@@ -1,0 +1,118 @@
+//! The examples that the help shows. Each belongs to the command that it runs.
+
+/// What a newcomer types first.
+pub(super) const FIRST_STEPS: [&str; 3] = [
+    "waymark dev                            # runs three nodes here; go on in another terminal",
+    "waymark topic create orders",
+    "echo hello | waymark produce orders    # `waymark consume orders` prints the record",
+];
+
+/// A command's most ordinary use comes first.
+pub(super) const ALL: &[&str] = &[
+    "waymark node --config /etc/waymark/node.toml",
+    "waymark node --print-defaults > node.toml",
+    "waymark dev",
+    "waymark dev --secure --data secured",
+    "waymark demo",
+    "waymark console --bootstrap waymark-1:7001 --read-only",
+    "waymark recover --config /etc/waymark/node.toml --gone 2 --gone 3",
+    "waymark probe ready --config /etc/waymark/node.toml",
+    "waymark cert init certs --config node-1.toml --config node-2.toml --config node-3.toml",
+    "waymark cert node certs 4 --host waymark-4",
+    "waymark cert user certs reports",
+    "waymark cert renew certs",
+    "waymark cert rotate certs",
+    "waymark cert show certs/node-1",
+    "waymark topic create orders --partitions 12",
+    "waymark topic create customers --config cleanup.policy=compact",
+    "waymark topic list --pattern 'orders.*'",
+    "waymark topic describe orders",
+    "waymark topic alter orders --set retention.ms=86400000",
+    "waymark topic alter orders --partitions 24",
+    "waymark topic delete orders",
+    "waymark topic delete-records orders --partition 0 --before 1000",
+    "waymark topic erase customers --key alice",
+    "echo hello | waymark produce orders",
+    "echo alice:book | waymark produce orders --key-separator :",
+    "waymark produce orders orders.jsonl --input json",
+    "waymark consume orders --exit-at-end",
+    "waymark consume orders --from 15m --format '%p@%o %k %v\\n'",
+    "waymark consume orders --group billing",
+    "waymark offsets list orders --at 1h",
+    "waymark offsets show billing",
+    "waymark offsets commit billing orders --to end",
+    "waymark group list",
+    "waymark group describe billing",
+    "waymark group members billing",
+    "waymark group lag billing",
+    "waymark group reset billing --to 90m --dry-run",
+    "waymark group reset billing --topic orders:0,1 --to earliest",
+    "waymark group undo billing --to 10m --dry-run",
+    "waymark group explain billing --since 1h",
+    "waymark group history billing --topic orders --limit 20",
+    "waymark group delete billing",
+    "waymark group seek billing --to start --topics orders",
+    "waymark group remove-member billing --instance worker-3",
+    "waymark group watch billing",
+    "waymark cluster describe",
+    "waymark cluster health --wait 1m",
+    "waymark cluster verify",
+    "waymark cluster info",
+    "waymark cluster transfer --from 1",
+    "waymark cluster transfer orders/0 --to 2",
+    "waymark cluster upgrade",
+    "waymark cluster upgrade --finish",
+    "waymark cluster history --limit 20",
+    "waymark cluster drain 1",
+    "waymark cluster undrain 1",
+    "waymark cluster remove 4 --dry-run",
+    "waymark cluster remove 4 --wait",
+    "waymark cluster replace 3 --with 4 --wait",
+    "waymark cluster add 4",
+    "waymark cluster resize 3 --wait",
+    "waymark cluster replication 1 --to 3 --wait",
+    "waymark cluster balance --rate 64MiB",
+    "waymark cluster balance --pause",
+    "waymark cluster moves --watch",
+    "waymark cluster cancel 17",
+    "waymark cluster declare-lost 2",
+    "waymark cluster backup /mnt/backup/monday --rate 64MiB",
+    "waymark cluster restore /mnt/backup/monday --config node-1.toml --dry-run",
+    "waymark cluster restore /mnt/backup/monday --config node-1.toml --name first-attempt",
+    "waymark bench throughput --size 200 --secs 30",
+    "waymark bench latency",
+    "waymark bench rate --rate 5000 --end-to-end",
+    "waymark bench read",
+    "waymark bench commit --groups 16",
+    "waymark bench rebalance --changes 20 --kills 2",
+    "waymark bench failover --secs 60    # stop a node meanwhile",
+    "waymark bench disk /mnt/disk --writers 1",
+    "waymark transaction list",
+    "waymark transaction describe etl-7",
+    "waymark transaction abort etl-7",
+    "waymark user add billing",
+    "waymark user list",
+    "waymark user password billing --password-file password.txt",
+    "waymark user remove billing",
+    "waymark acl allow billing read,write --topic 'orders*'",
+    "waymark acl allow billing read --group billing",
+    "waymark acl deny billing write --topic orders-audit",
+    "waymark acl list billing",
+    "waymark acl remove billing --topic orders-audit",
+    "waymark acl test billing write --topic orders",
+    "waymark quota set --user billing --producer-byte-rate 10MiB",
+    "waymark quota list",
+];
+
+/// Returns what follows the program's name in an example.
+pub(super) fn arguments(example: &str) -> &str {
+    example.split_once("waymark ").map_or("", |(_, arguments)| arguments)
+}
+
+/// Returns the examples of a command. In `path`, a space follows each of its names.
+pub(super) fn of(path: &str) -> impl Iterator<Item = &'static str> {
+    ALL.iter().copied().filter(move |example| {
+        let arguments = arguments(example);
+        arguments.starts_with(path) || arguments == path.trim_end()
+    })
+}

@@ -1,0 +1,75 @@
+//! Checks the help of every command, and parses its examples.
+
+use clap::error::ErrorKind;
+
+use super::*;
+use crate::commands::grammar;
+
+/// Returns the names of each command that has no subcommands, with a space after each name.
+fn paths(command: &Command, path: &str) -> Vec<String> {
+    if !command.has_subcommands() {
+        return vec![path.to_owned()];
+    }
+    let below = |inner: &Command| paths(inner, &format!("{path}{} ", inner.get_name()));
+    command.get_subcommands().flat_map(below).collect()
+}
+
+/// Parses an example, in which no quoted word has a space.
+fn parse(example: &str) -> Result<clap::ArgMatches, clap::Error> {
+    let words = examples::arguments(example).split_whitespace();
+    let words = words.take_while(|word| !["#", ">", "<", "|"].contains(word));
+    let words = words.map(|word| word.trim_matches('\''));
+    grammar().term_width(WIDTH).try_get_matches_from(["waymark"].into_iter().chain(words))
+}
+
+fn help(path: &str) -> String {
+    let shown = parse(&["waymark ", path, " --help"].concat()).unwrap_err();
+    assert_eq!(shown.kind(), ErrorKind::DisplayHelp, "{path}");
+    shown.to_string()
+}
+
+#[test]
+fn every_example_is_accepted_and_fits_its_line() {
+    for example in examples::ALL.iter().chain(&examples::FIRST_STEPS) {
+        if let Err(error) = parse(example) {
+            panic!("{example}: {error}");
+        }
+        assert!(example.len() + 2 <= WIDTH, "{example} is too long");
+        assert!(!example.contains('{'), "a template would drop a part of {example}");
+    }
+    assert!(parse("waymark topic create orders --partitons 3").is_err());
+}
+
+#[test]
+fn every_command_shows_an_example_right_after_its_summary() {
+    for path in paths(&grammar(), "") {
+        let example = examples::of(&path).next();
+        let example = example.unwrap_or_else(|| panic!("add an example of {path}to examples.rs"));
+        let help = help(&path);
+        let second_block = help.split("\n\n").nth(1).unwrap();
+        assert!(second_block.starts_with("Example") && second_block.contains(example), "{help}");
+    }
+}
+
+#[test]
+fn the_help_of_the_program_introduces_it_and_explains_what_commands_share() {
+    let help = help("");
+    assert!(help.starts_with("Waymark is a replicated log cluster"), "{help}");
+    assert!(help.split("\n\n").nth(1).unwrap().starts_with("First steps:\n  waymark dev "));
+    assert!(help.contains("WAYMARK_BOOTSTRAP") && help.trim_end().ends_with(EXIT_CODES), "{help}");
+}
+
+#[test]
+fn a_command_keeps_its_details_and_only_names_what_it_shares() {
+    let backup = help("cluster backup");
+    assert!(backup.contains("--rate <SIZE>") && backup.contains("cluster-action"), "{backup}");
+    let ending = format!("{BRIEF_SHARED_OPTIONS}\n\n{BRIEF_EXIT_CODES}");
+    assert!(backup.trim_end().ends_with(&ending), "{backup}");
+    assert!(!backup.contains("WAYMARK_BOOTSTRAP"), "{backup}");
+    assert!(!help("cert init").contains("--bootstrap"));
+    let shared = HostCommand::with_shared_options(&Command::new("options"));
+    for option in shared.get_arguments() {
+        let name = option.get_long().map(str::to_owned).or(option.get_short().map(String::from));
+        assert!(BRIEF_SHARED_OPTIONS.contains(&format!("-{} <", name.unwrap())), "{option:?}");
+    }
+}
