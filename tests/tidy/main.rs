@@ -3,6 +3,7 @@
 
 mod dependencies;
 mod layers;
+mod links;
 mod names;
 mod requests;
 mod shape;
@@ -96,6 +97,14 @@ fn pages_name_files_that_exist() {
     let pages = text_files().into_iter().filter(|file| file.path.ends_with(".md"));
     let exists = |path: &str| root().join(path).exists();
     report(&pages.flat_map(|page| words::check_paths(&page, exists)).collect::<Vec<_>>());
+}
+
+#[test]
+fn links_lead_to_files_and_headings_that_exist() {
+    let pages: Vec<_> =
+        text_files().into_iter().filter(|file| file.path.ends_with(".md")).collect();
+    let exists = |path: &std::path::Path| root().join(path).exists();
+    report(&pages.iter().flat_map(|page| links::check(page, &pages, exists)).collect::<Vec<_>>());
 }
 
 #[test]
