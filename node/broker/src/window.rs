@@ -1,4 +1,4 @@
-//! Adapts the number of a shard's entries in flight to the time that they take to commit (S4).
+//! Adapts the number of a shard's entries in flight to the time that they take to commit.
 //! Never holds a batch.
 //!
 //! Heartbeats, votes and offset commits wait behind these entries in the journals of all replicas.

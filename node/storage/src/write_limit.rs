@@ -1,4 +1,4 @@
-//! Adapts the size of a write that is waited for to the disk (S4). A busy disk makes every such
+//! Adapts the size of a write that is waited for to the disk. A busy disk makes every such
 //! write wait, so a backlog needs few large ones. But on a slow disk a large one would delay the
 //! next sync of the journal, which would look like a hung disk.
 

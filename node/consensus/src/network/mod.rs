@@ -116,7 +116,7 @@ pub struct HelloAnswer {
 }
 
 /// Node status piggybacked on heartbeats: the clock for retention by age (S18), disk space for
-/// admitting produce requests (S19), and the journal's speed for choosing leaders (S13).
+/// admitting produce requests (S19), and the journal's speed for choosing leaders.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HeartbeatInfo {
     /// Unix time in milliseconds, on the sender's clock.

@@ -1,6 +1,6 @@
 //! Scenario: a dead leader is replaced before the election timeout, and a living one never is
 //! (S32). Slow disks on all nodes cause no election, and leaderships return to their preferred
-//! nodes only once the disks allow it (S13).
+//! nodes only once the disks allow it.
 
 use std::time::Duration;
 
