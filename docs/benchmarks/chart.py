@@ -11,8 +11,8 @@ Rounds = dict[str, list[float]]
 
 # The measures that the chart shows, with their titles.
 PANELS = {
-    "max-12": "Throughput, MB/s (more is better)",
-    "one-p50": "One record, p50, ms (less is better)",
+    "throughput-12": "Throughput, MB/s (more is better)",
+    "latency-p50": "One record, p50, ms (less is better)",
     "read": "Reading, MB/s (more is better)",
     "rate-p99": "20,000 records/s, p99, ms (less is better)",
     "commits": "Commits/s, 64 groups (more is better)",
