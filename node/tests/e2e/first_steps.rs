@@ -37,3 +37,15 @@ async fn the_first_steps_print_what_the_page_shows() {
         assert_eq!(words(&printed), words(shown), "{command}: {printed}");
     }
 }
+
+#[test]
+fn the_programs_on_the_page_of_clients_are_examples_that_the_build_compiles() {
+    let page = include_str!("../../../docs/client.md");
+    for example in [
+        include_str!("../../../client/examples/produce.rs"),
+        include_str!("../../../client/examples/consume.rs"),
+    ] {
+        let (_header, program) = example.split_once("\n\n").unwrap();
+        assert!(page.contains(&format!("```rust\n{program}```")), "the page lacks {program}");
+    }
+}
