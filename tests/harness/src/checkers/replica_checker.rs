@@ -19,15 +19,12 @@ use crate::replica_snapshot::ReplicaSnapshot;
 /// Each rule's id and description. `membership_checker` checks the last three.
 pub const RULES: [(&str, &str); 12] = [
     ("R1", "a leader that restarts never reuses its term, so no log id is given twice"),
-    ("R2", "what is applied at an index is the same entry on every replica, for ever"),
+    ("R2", "all replicas apply the same entry at an index, for ever"),
     ("R3", "logs that share an entry share the one before it"),
-    ("R4", "who comes to lead has everything that was committed in earlier terms"),
-    (
-        "R5",
-        "no vote and no entry that a replica was believed to have on disk is gone after a restart",
-    ),
-    ("R6", "what is believed to be durable is on the disk, in every step"),
-    ("R7", "what waits for a disk, and the files that are open on it, stay within their bounds"),
+    ("R4", "a new leader has every entry that was committed in earlier terms"),
+    ("R5", "a restart loses no vote and no entry that counted as durable"),
+    ("R6", "everything that counts as durable is on the disk, in every step"),
+    ("R7", "the bytes that wait for a disk, and its open files, stay within their bounds"),
     ("R8", "replicas that have applied the same entries have the same state"),
     ("R9", "an ack counts no replica that does not have its entry on disk"),
     ("S25", "a node runs no replica before its identity is durable"),

@@ -48,14 +48,10 @@ pub const TABLE: [Invariant; 38] = [
     promise("G1", "an acknowledged record is readable at its offset", lost_ack::check),
     promise(
         "G1b",
-        "where a partition ends is told as of the moment of the question",
+        "a request for a partition's end offset returns a current one",
         end_offset::check,
     ),
-    promise(
-        "G1d",
-        "who shows the token of an acknowledged record is shown the record",
-        read_token::check,
-    ),
+    promise("G1d", "a read with a record's token returns that record", read_token::check),
     promise(
         "G2",
         "an offset holds one value for every reader at every time, and nothing read is undone",
@@ -63,23 +59,27 @@ pub const TABLE: [Invariant; 38] = [
     ),
     promise(
         "G2b",
-        "what is stored was sent, and what was refused is not stored",
+        "every stored record was sent, and no refused record is stored",
         no_phantom::check,
     ),
     promise(
         "G2c",
-        "what retention has removed is refused, and nothing is given instead",
+        "a read of an offset that retention has removed fails, and returns no other record",
         deleted_records::check,
     ),
     promise(
         "G2d",
-        "a log begins where its limit lets it at the latest, and keeps its newest records",
+        "retention brings a log within its limit, and keeps its newest records",
         log_start::check,
     ),
-    promise("G2e", "no node denies a reader the place where it was", denied_read::check),
+    promise(
+        "G2e",
+        "no node refuses a read at a position that the reader has reached",
+        denied_read::check,
+    ),
     promise(
         "G2f",
-        "what was sent for one offset alone is stored there or nowhere",
+        "a batch with an expected offset is stored at that offset or not at all",
         conditional_append::check,
     ),
     promise("G3", "offsets of a partition have no gaps", contiguous::check),
@@ -91,7 +91,7 @@ pub const TABLE: [Invariant; 38] = [
     promise("G3c", "one producer's records keep their order", producer_order::check),
     promise(
         "G3d",
-        "a reader is given a partition's records one after the other, from where it sought",
+        "a reader gets a partition's records in order and without gaps, from the offset that it sought",
         reading::check,
     ),
     promise(
@@ -99,16 +99,16 @@ pub const TABLE: [Invariant; 38] = [
         "a committed offset never moves back unless somebody asked for it",
         committed_offset::check,
     ),
-    promise("G4b", "the ledger tells of every move of a committed offset", groups::ledger::check),
+    promise("G4b", "the ledger records every change of a committed offset", groups::ledger::check),
     promise("G4c", "after a reset the group goes on at its target", groups::reset_target::check),
     promise(
         "G4d",
-        "who asks for a committed offset is told the latest commit",
+        "a read of a committed offset returns the latest commit",
         offset_register::check,
     ),
     promise(
         "G4e",
-        "where the ledger says that an offset stood exactly, it stood",
+        "a past offset that the ledger calls exact was the committed offset at that time",
         groups::exact_past::check,
     ),
     promise(
@@ -129,7 +129,7 @@ pub const TABLE: [Invariant; 38] = [
     promise("G5c", "every record is finished by some member", groups::nothing_missed::check),
     promise(
         "G5d",
-        "who is gone is expelled, nobody else is, and a change of coordinator costs no member",
+        "a group expels the members that are gone and no others, also when its coordinator changes",
         groups::expulsion::check,
     ),
     promise(
@@ -139,12 +139,12 @@ pub const TABLE: [Invariant; 38] = [
     ),
     promise(
         "G5f",
-        "what was done is told again when it is asked for again, and not denied",
+        "the retry of a request that has taken effect gets the original result",
         repeated::check,
     ),
     promise(
         "G5g",
-        "partitions change hands because something has happened, and come to rest",
+        "every change of a partition's owner has a cause, and the assignment comes to rest",
         groups::needless_rebalance::check,
     ),
     promise(
@@ -152,7 +152,7 @@ pub const TABLE: [Invariant; 38] = [
         "a generation of a client-assigned group has one leader and one assignment, and only its owners commit",
         rebalances::check,
     ),
-    promise("G6", "nobody is given damaged bytes for a record", damage::check),
+    promise("G6", "no read returns damaged bytes", damage::check),
     promise(
         "G7",
         "after the faults all replicas of a partition hold the same bytes",
@@ -186,7 +186,11 @@ pub const TABLE: [Invariant; 38] = [
     ),
     promise("G10d", "each input has one committed output", transactions::check_repeats),
     promise("G10e", "every transaction ends, and readers go on", transactions::check_endings),
-    promise("S14", "a look at the catalog that asks for it is as of now", catalog::check),
+    promise(
+        "S14",
+        "a read of the catalog that asks for the newest state returns it",
+        catalog::check,
+    ),
 ];
 
 const fn promise(

@@ -251,12 +251,9 @@ pub const NOT_SHOWN: &[(&str, &str)] = &[
     ("R1", "it takes a vote that is lost, which R5 and R6 notice first"),
     (
         "R3",
-        "the journal refuses what does not follow before it is there to be seen, as `truncation-forgotten` shows",
+        "the journal refuses an entry that does not follow its log before this check runs, as `truncation-forgotten` shows",
     ),
-    (
-        "R7",
-        "the bounds are for the worst that may happen, and what was tried let in more and stayed within",
-    ),
+    ("R7", "the bounds are for the worst case, and a bug that admits more still stays within them"),
 ];
 
 const fn mutant(
