@@ -16,6 +16,8 @@ use crate::{coverage_table, drawn_settings, mutants};
 const RAREST: usize = 5;
 /// The number of faults in a row of their table.
 const FAULTS_PER_ROW: usize = 3;
+/// The number of failed runs that the page names.
+const NAMED_FAILURES: usize = 5;
 
 /// Renders the whole file.
 #[must_use]
@@ -34,6 +36,7 @@ Every run repeats from its seed. See [how to run them](../docs/testing.md),
 "
     );
     totals(&mut text, &runs);
+    failures(&mut text, &runs);
     faults(&mut text, &runs);
     coverage(&mut text, &runs);
     planted_bugs(&mut text, done);
@@ -42,6 +45,8 @@ Every run repeats from its seed. See [how to run them](../docs/testing.md),
 
 /// A run determined by its seed alone: no planted bug, no manually selected or excluded faults.
 struct PlainCounts<'a> {
+    /// The arguments that repeat the run.
+    plan: &'a str,
     profile: &'a str,
     seed: u64,
     /// The duration of the storm, if the run was one.
@@ -64,7 +69,7 @@ impl<'a> PlainCounts<'a> {
         let seed = value_of("--seed")?.parse().ok()?;
         let seconds = value_of("--seconds").map_or(Ok(STORM_SECONDS), str::parse).ok()?;
         let storm_seconds = (profile == Profile::Swarm.name()).then_some(seconds);
-        Some(Self { profile, seed, storm_seconds, outcome })
+        Some(Self { plan, profile, seed, storm_seconds, outcome })
     }
 }
 
@@ -103,6 +108,18 @@ fn row(text: &mut String, kind: &str, runs: &[&PlainCounts<'_>]) {
         sum(|outcome| outcome.acknowledged),
         sum(|outcome| outcome.read)
     );
+}
+
+/// Names the first runs that failed, each with its cause.
+fn failures(text: &mut String, runs: &[PlainCounts<'_>]) {
+    let failed = runs.iter().filter_map(|run| Some((run.plan, run.outcome.signature()?)));
+    let mut failed = failed.take(NAMED_FAILURES).peekable();
+    if failed.peek().is_some() {
+        text.push_str("\n| first failed runs | cause |\n|---|---|\n");
+    }
+    for (plan, cause) in failed {
+        let _ = writeln!(text, "| `{plan}` | {} |", cause.lines().next().unwrap_or_default());
+    }
 }
 
 fn count(runs: &[PlainCounts<'_>], name: &str) -> u64 {
@@ -215,6 +232,7 @@ mod tests {
             "| storms of 60 s | 1 to 2 | 2 | 1 | 30 | 70 | 210 |",
             "| storms of 20 s | 1 to 1 | 1 | 0 | 30 | 70 | 210 |",
             " scenarios | 1 to 1 | 1 | 0 | 30 | 70 | 210 |",
+            "--seed 2` | a panic |",
             "| crash | 9 |",
             "CRC-32C `notes`",
         ] {
