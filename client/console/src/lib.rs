@@ -11,6 +11,7 @@
 //! | `api` | the answers, with a file for each page |
 //! | `search` | reading, filtering and showing records |
 //! | `login`, `request_checks`, `assets` | who may ask, from where, and the files of the pages |
+//! | `failed_logins`, `stream_limit` | the delay of guesses; each user's share of searches and tails |
 //! | `session`, `cache` | a user's client, and the lists that it has read |
 //! | `mask`, `json_fields` | hiding and finding the fields of a JSON value |
 //! | `options`, `response` | the settings; answers and errors |
@@ -18,6 +19,7 @@
 mod api;
 mod assets;
 mod cache;
+mod failed_logins;
 mod json_fields;
 mod login;
 mod mask;
@@ -28,6 +30,7 @@ mod routes;
 mod search;
 mod server;
 mod session;
+mod stream_limit;
 
 pub use options::{ConsoleOptions, Credentials};
 pub use server::{Console, ConsoleError};

@@ -2,7 +2,7 @@
 //! random cookie.
 
 use std::cell::{Cell, RefCell};
-use std::collections::HashMap;
+use std::cmp::Reverse;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
@@ -17,6 +17,7 @@ use subtle::ConstantTimeEq as _;
 use tokio::time::Instant;
 use waymark_client::{AclOperation, AclResource, ErrorCode};
 
+use crate::failed_logins::{Applicant, FailedLogins};
 use crate::options::{ConsoleOptions, Credentials};
 use crate::response::{ApiError, ApiResult};
 use crate::session::Session;
@@ -25,10 +26,6 @@ const MOST_LOGINS: usize = 64;
 const LOGIN_TIME: Duration = Duration::from_secs(12 * 3600);
 /// A login that was not used for so long yields its room to a new one.
 const IDLE_TIME: Duration = Duration::from_secs(300);
-const FREE_ATTEMPTS: u32 = 5;
-const LONGEST_DELAY: Duration = Duration::from_secs(60);
-const FAILURES_KEPT: Duration = Duration::from_secs(900);
-const MOST_ADDRESSES: usize = 4_096;
 
 #[derive(Deserialize)]
 #[serde(untagged)]
@@ -102,22 +99,25 @@ impl Logins {
         from: IpAddr,
         options: &ConsoleOptions,
     ) -> ApiResult<String> {
-        self.failures.borrow_mut().begin_attempt(from)?;
+        let name = match &request {
+            LoginRequest::Password { user, .. } => user.as_str(),
+            LoginRequest::Token { .. } => "",
+        };
+        let attempt = self.failures.borrow_mut().begin_attempt(Applicant::new(from, name))?;
         let checked = self.check(request, options).await;
         if !checked.as_ref().is_err_and(|error| error.status.is_client_error()) {
-            self.failures.borrow_mut().forgive_attempt(from);
+            self.failures.borrow_mut().forgive(attempt, checked.is_ok());
         }
         let (session, cookie, now) = (Rc::new(checked?), random_secret(), Instant::now());
         let mut active = self.active.borrow_mut();
         if active.len() >= MOST_LOGINS {
-            let idle = (0..active.len()).min_by_key(|at| active[*at].used.get());
-            let idle = idle.filter(|at| active[*at].used.get().elapsed() > IDLE_TIME);
+            let replaceable = replaceable_login(&active, session.user.as_deref());
             let full = || {
                 ApiError::busy(format!(
                     "this console has {MOST_LOGINS} logins in use: try another node's"
                 ))
             };
-            active.swap_remove(idle.ok_or_else(full)?);
+            active.swap_remove(replaceable.ok_or_else(full)?);
         }
         let header = format!("{}={cookie}; HttpOnly; SameSite=Strict", self.cookie_name);
         active.push(BrowserLogin { cookie, session, began: now, used: Cell::new(now) });
@@ -139,21 +139,20 @@ impl Logins {
             {
                 let login = [
                     ("security.protocol", "SASL_SSL".to_owned()),
-                    ("sasl.username", user),
+                    ("sasl.username", user.clone()),
                     ("sasl.password", password),
                 ];
                 settings.extend(login.map(|(key, value)| (key.to_owned(), value)));
-                let session = Session::new(settings);
+                let mut session = Session::new(settings);
                 // Every user may make this call, and none without the right password.
-                match session
-                    .reader()
-                    .await?
-                    .test_acls("", AclOperation::Describe, AclResource::Cluster)
-                    .await
-                {
-                    Err(error) if !error.is(ErrorCode::PermissionDenied) => Err(error.into()),
-                    _ => Ok(session),
-                }
+                let admin = session.reader().await?;
+                let test = admin.test_acls("", AclOperation::Describe, AclResource::Cluster).await;
+                session.user = Some(match test {
+                    Ok(test) => test.principal,
+                    Err(error) if error.is(ErrorCode::PermissionDenied) => format!("User:{user}"),
+                    Err(error) => return Err(error.into()),
+                });
+                Ok(session)
             }
             _ => Err(ApiError::unauthenticated("this console takes no such name and password")),
         }
@@ -172,40 +171,27 @@ impl Logins {
             .map(|it| &it.session)
             .chain(&self.shared)
             .for_each(|it| it.forget_expired_lists());
-        self.failures.borrow_mut().0.retain(|_, (_, last)| last.elapsed() < FAILURES_KEPT);
+        self.failures.borrow_mut().forget_old();
     }
 }
 
-/// The failures of each address, with the time of the last. The cluster cannot delay guesses
-/// itself, because it sees only the console's address.
-#[derive(Default)]
-struct FailedLogins(HashMap<IpAddr, (u32, Instant)>);
-
-impl FailedLogins {
-    /// Counts an attempt as failed before it is checked, so that concurrent guesses count too.
-    fn begin_attempt(&mut self, from: IpAddr) -> ApiResult<()> {
-        if self.0.len() >= MOST_ADDRESSES && !self.0.contains_key(&from) {
-            return Err(ApiError::busy(
-                "too many logins have failed lately: try again in some minutes",
-            ));
-        }
-        let (count, last) = self.0.entry(from).or_insert((0, Instant::now()));
-        let delay =
-            count.checked_sub(FREE_ATTEMPTS).map(|over| Duration::from_secs(1 << over.min(6)));
-        let left = delay.unwrap_or_default().min(LONGEST_DELAY).saturating_sub(last.elapsed());
-        if !left.is_zero() {
-            let seconds = left.as_secs() + 1;
-            return Err(ApiError::busy(format!(
-                "too many logins have failed: try again in {seconds} s"
-            )));
-        }
-        (*count, *last) = (count.saturating_add(1), Instant::now());
-        Ok(())
+/// Returns the position of the login that yields its room to one of `newcomer`: an idle one, or
+/// else the least recently used of the user who would have the most. Nobody loses an only login to
+/// another user.
+fn replaceable_login(active: &[BrowserLogin], newcomer: Option<&str>) -> Option<usize> {
+    let least_recent = active.iter().enumerate().min_by_key(|(_, login)| login.used.get());
+    if let Some((position, login)) = least_recent
+        && login.used.get().elapsed() > IDLE_TIME
+    {
+        return Some(position);
     }
-
-    fn forgive_attempt(&mut self, from: IpAddr) {
-        self.0.entry(from).and_modify(|(count, _)| *count = count.saturating_sub(1));
-    }
+    let ranked = active.iter().enumerate().map(|(position, login)| {
+        let user = login.session.user.as_deref();
+        let held = active.iter().filter(|other| other.session.user.as_deref() == user).count();
+        let is_newcomer = user == newcomer;
+        (held + usize::from(is_newcomer), is_newcomer, Reverse(login.used.get()), position)
+    });
+    ranked.max().filter(|(logins, ..)| *logins > 1).map(|(.., position)| position)
 }
 
 #[cfg(test)]
@@ -213,14 +199,22 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn guesses_of_one_address_are_delayed_and_a_success_does_not_undo_them() {
-        let (mut failures, guesser) = (FailedLogins::default(), IpAddr::from([127, 0, 0, 2]));
-        assert_eq!((0..20).filter(|_| failures.begin_attempt(guesser).is_ok()).count(), 5);
-        assert!(failures.begin_attempt(IpAddr::from([127, 0, 0, 3])).is_ok());
-        tokio::time::advance(Duration::from_secs(1)).await;
-        assert!(failures.begin_attempt(guesser).is_ok());
-        failures.forgive_attempt(guesser);
-        assert!(failures.begin_attempt(guesser).is_err());
+    async fn the_user_with_the_most_logins_yields_one_and_an_only_login_stays_until_it_is_idle() {
+        let mut active = Vec::new();
+        for user in ["ann", "bob", "bob", "bob", "eve"] {
+            let mut session = Session::new(Vec::new());
+            session.user = Some(user.to_owned());
+            let (session, began) = (Rc::new(session), Instant::now());
+            active.push(BrowserLogin { cookie: String::new(), session, began, used: began.into() });
+            tokio::time::advance(Duration::from_secs(1)).await;
+        }
+        assert_eq!(replaceable_login(&active, Some("new")), Some(1));
+        assert_eq!(replaceable_login(&active, Some("ann")), Some(1));
+        active.drain(1..3);
+        assert_eq!(replaceable_login(&active, Some("eve")), Some(2));
+        assert_eq!(replaceable_login(&active, Some("new")), None);
+        tokio::time::advance(IDLE_TIME).await;
+        assert_eq!(replaceable_login(&active, Some("new")), Some(0));
     }
 
     #[tokio::test(start_paused = true)]

@@ -4,7 +4,6 @@
 use std::convert::Infallible;
 use std::net::IpAddr;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,7 +13,7 @@ use http::{HeaderValue, Method, Request, StatusCode};
 use http_body_util::{BodyExt as _, Limited, StreamBody};
 use hyper::body::{Frame, Incoming};
 use serde_json::{Value, json};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio::task::spawn_local;
 use tokio::time::timeout;
 use tokio_stream::StreamExt as _;
@@ -28,14 +27,13 @@ use crate::options::Credentials;
 use crate::request_checks::{check_host, check_origin};
 use crate::response::{ApiError, ApiResult, HttpResponse, of_json};
 use crate::search::{Lines, Search};
+use crate::stream_limit::StreamLimit;
 
 const API: &str = "/api/v1/";
 const MOST_BODY_BYTES: usize = 1 << 20;
 const BODY_TIME: Duration = Duration::from_secs(15);
-const MOST_SEARCHES: usize = 2;
+const MOST_SEARCHES: usize = 4;
 const MOST_TAILS: usize = 8;
-/// A search waits so long for another to end: one without a filter takes milliseconds.
-const SEARCH_PATIENCE: Duration = Duration::from_secs(2);
 /// The lines of a stream that may wait for the browser.
 const QUEUED_LINES: usize = 16;
 const HEADERS: [(&str, &str); 4] = [
@@ -48,8 +46,8 @@ const HEADERS: [(&str, &str); 4] = [
 pub(crate) struct Routes {
     site: Rc<Site>,
     logins: Logins,
-    searches: Arc<Semaphore>,
-    tails: Arc<Semaphore>,
+    searches: StreamLimit,
+    tails: StreamLimit,
 }
 
 async fn read_body(body: Incoming) -> ApiResult<Bytes> {
@@ -66,7 +64,8 @@ async fn read_body(body: Incoming) -> ApiResult<Bytes> {
 
 impl Routes {
     pub(crate) fn new(site: Site, logins: Logins) -> Self {
-        let [searches, tails] = [MOST_SEARCHES, MOST_TAILS].map(|it| Arc::new(Semaphore::new(it)));
+        let searches = StreamLimit::new("searches", MOST_SEARCHES);
+        let tails = StreamLimit::new("live tails", MOST_TAILS);
         Self { site: Rc::new(site), logins, searches, tails }
     }
 
@@ -172,17 +171,8 @@ impl Routes {
 
     /// Answers with lines of JSON, until the work ends or the browser goes away.
     async fn stream(&self, call: ApiCall, is_tail: bool) -> ApiResult<HttpResponse> {
-        let (room, most, what) = match is_tail {
-            true => (&self.tails, MOST_TAILS, "live tails"),
-            false => (&self.searches, MOST_SEARCHES, "searches"),
-        };
-        let permit = timeout(SEARCH_PATIENCE, Arc::clone(room).acquire_owned())
-            .await
-            .ok()
-            .and_then(Result::ok);
-        let permit = permit.ok_or_else(|| {
-            ApiError::busy(format!("this console runs {most} {what} already: try again soon"))
-        })?;
+        let limit = if is_tail { &self.tails } else { &self.searches };
+        let permit = limit.admit(call.session.user.as_deref()).await?;
         let search =
             Search::new(call.session.reader().await?, call.site.mask.clone(), call.input()?);
         let search = Box::pin(search).await?;

@@ -70,6 +70,8 @@ pub(crate) struct ListedGroups {
 
 /// The settings have a password, so this type has no `Debug`.
 pub(crate) struct Session {
+    /// The principal that has logged in with a password. Limits count by it.
+    pub(crate) user: Option<String>,
     /// The client's settings, by Kafka's names.
     settings: Vec<(String, String)>,
     reader: OnceCell<Client>,
@@ -88,6 +90,7 @@ impl Session {
     pub(crate) fn new(settings: Vec<(String, String)>) -> Self {
         let (topics, groups, layout) = Default::default();
         Self {
+            user: None,
             settings,
             reader: OnceCell::new(),
             addresses: RefCell::default(),
