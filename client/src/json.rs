@@ -51,24 +51,28 @@ pub fn row(lag: &PartitionLag) -> PartitionRow {
 /// The total lag of a group.
 #[derive(Debug, Serialize)]
 pub struct Totals {
-    /// The sum over the partitions whose lag is known.
-    pub(crate) lag: i64,
-    pub(crate) lag_ms: i64,
+    /// The sum over the partitions whose lag is known; null if there are only others.
+    pub(crate) lag: Option<i64>,
+    pub(crate) lag_ms: Option<i64>,
     pub(crate) catching_up_per_second: Option<f64>,
     pub(crate) loss_in_ms: Option<i64>,
     pub(crate) lost_records: i64,
     pub(crate) unknown_partitions: usize,
+    /// Those of the unknown partitions whose topics the caller may not describe. They have no row.
+    pub(crate) hidden_partitions: usize,
     pub(crate) measured_time_ms: i64,
 }
 
 pub(crate) fn totals(lag: &GroupLag) -> Totals {
+    let is_known = lag.partitions.is_empty() || lag.unknown() < lag.partitions.len();
     Totals {
-        lag: lag.records,
-        lag_ms: millis(lag.behind),
+        lag: is_known.then_some(lag.records),
+        lag_ms: is_known.then(|| millis(lag.behind)),
         catching_up_per_second: lag.catching_up_per_second(),
         loss_in_ms: lag.loss_in().map(millis),
         lost_records: lag.lost_records(),
         unknown_partitions: lag.unknown(),
+        hidden_partitions: lag.hidden(),
         measured_time_ms: lag.measured_time_ms,
     }
 }
@@ -87,7 +91,7 @@ pub struct LagOutput {
 /// Describes a group's lag, with or without its partitions.
 #[must_use]
 pub fn lag_output(lag: &GroupLag, partitions: bool) -> LagOutput {
-    let rows = if partitions { lag.partitions.iter().map(row).collect() } else { Vec::new() };
+    let rows = if partitions { lag.visible_partitions().map(row).collect() } else { Vec::new() };
     LagOutput {
         group: lag.group.clone(),
         state: lag.state.as_str(),

@@ -58,7 +58,7 @@ interface SearchLine {
 
 interface LagSum {
   lag: Maybe<number>; lag_ms: Maybe<number>; loss_in_ms: Maybe<number>; lost_records: number; partitions: number;
-  unknown_partitions: number; held: boolean;
+  unknown_partitions: number; hidden_partitions: number; held: boolean;
 }
 interface GroupRow {
   name: string; state: string; members: number; sum: Maybe<LagSum>; type: Maybe<string>; client_assigned: Maybe<boolean>;
@@ -113,7 +113,7 @@ interface RemovalTarget { node_id: number; replicas: number; bytes: number; byte
 
 interface Acl { principal: string; denies: boolean; operation: string; resource: string; name: string; prefixed: boolean }
 interface UserRow { name: string; has_password: boolean; acl_count: number; acls: Acl[] }
-interface AccessChanged { unconfirmed_nodes: number[] }
+interface AccessChanged { unconfirmed_nodes: number[]; warnings: string[] }
 
 interface TransactionRow {
   transactional_id: string; state: string; number: number; aborted_by: Maybe<string>; client_id: string; address: string;

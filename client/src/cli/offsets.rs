@@ -154,6 +154,8 @@ struct GroupOffsets {
     offsets: Vec<CommittedOffsetRow>,
     /// Absent where the lag of a partition is not known.
     total_lag: Option<i64>,
+    /// The partitions of topics that the caller may not describe. They have no row.
+    hidden_partitions: usize,
 }
 
 async fn show(
@@ -167,6 +169,8 @@ async fn show(
     let committed: Vec<GroupOffset> = all.into_iter().filter(|o| wanted(&o.at)).collect();
     // A deleted topic has no lag, but its committed offsets are still shown.
     let lag = admin.group_lag([arguments.group.as_str()]).await?.pop().and_then(Result::ok);
+    let of_all_topics = lag.as_ref().filter(|_| arguments.topic.is_none());
+    let hidden_partitions = of_all_topics.map_or(0, |lag| lag.hidden());
     let lags = lag.into_iter().flat_map(|lag| lag.partitions);
     let lags: BTreeMap<TopicPartition, PartitionLag> =
         lags.map(|lag| (lag.at.clone(), lag)).collect();
@@ -184,13 +188,17 @@ async fn show(
     };
     let mut offsets: Vec<CommittedOffsetRow> = committed.into_iter().map(shown_offset).collect();
     offsets.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
-    let total_lag = offsets.iter().map(|offset| offset.lag).sum();
-    let reported = GroupOffsets { group: arguments.group, offsets, total_lag };
+    let total_lag: Option<i64> = offsets.iter().map(|offset| offset.lag).sum();
+    let total_lag = total_lag.filter(|_| hidden_partitions == 0);
+    let reported = GroupOffsets { group: arguments.group, offsets, total_lag, hidden_partitions };
     context.out.either(&reported, shown)?;
     Ok(Exit::Done)
 }
 
 fn shown(reported: &GroupOffsets) -> String {
+    if reported.offsets.is_empty() && reported.hidden_partitions > 0 {
+        return "the group's offsets are in topics that you may not describe".to_owned();
+    }
     if reported.offsets.is_empty() {
         return format!("group {} has committed nothing", reported.group);
     }

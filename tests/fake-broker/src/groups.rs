@@ -222,6 +222,7 @@ impl GroupCoordinator for FakeGroups {
             members: 0,
             generation: 1,
             partitions: Vec::new(),
+            hidden_partitions: 0,
             measured_ms: 5,
         };
         groups.iter().map(|group| Ok(lag(group))).collect()

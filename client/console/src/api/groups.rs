@@ -56,6 +56,8 @@ struct LagSum {
     lost_records: i64,
     partitions: usize,
     unknown_partitions: usize,
+    /// Those of the unknown partitions whose topics the user may not describe.
+    hidden_partitions: usize,
     held: bool,
     #[serde(skip)]
     topics: BTreeSet<String>,
@@ -70,6 +72,7 @@ impl LagSum {
         let all =
             lag?.partitions.iter().filter(|it| topic.is_none_or(|topic| *it.at.topic == *topic));
         let all: Vec<&PartitionLag> = all.collect();
+        let visible = all.iter().filter(|partition| !partition.is_hidden());
         Some(Self {
             lag: all.iter().filter_map(|it| it.records).reduce(i64::saturating_add),
             lag_ms: all.iter().filter_map(|it| it.behind).max().map(millis),
@@ -77,8 +80,9 @@ impl LagSum {
             lost_records: all.iter().map(|it| it.lost_records).sum(),
             partitions: all.len(),
             unknown_partitions: all.iter().filter(|it| it.records.is_none()).count(),
+            hidden_partitions: all.iter().filter(|partition| partition.is_hidden()).count(),
             held: all.iter().any(|it| it.held),
-            topics: all.iter().map(|it| it.at.topic.to_string()).collect(),
+            topics: visible.map(|partition| partition.at.topic.to_string()).collect(),
         })
     }
 }
@@ -171,6 +175,7 @@ pub(super) async fn lag(call: &ApiCall) -> ApiResult {
         _ => None,
     });
     let mut answer = json!(lag_output(&lag, false));
+    lag.partitions.retain(|partition| !partition.is_hidden());
     answer["partitions"] = query.page(&lag.partitions).iter().map(|it| json!(row(it))).collect();
     answer["total"] = json!(lag.partitions.len());
     Ok(answer)
@@ -209,7 +214,7 @@ pub(super) async fn explain(call: &ApiCall) -> ApiResult {
     let (events, description, lag) =
         (events?, description.ok(), lag.ok().and_then(|it| only(it).ok()));
     let partitions: Vec<_> =
-        lag.iter().flat_map(|it| &it.partitions).map(|it| it.at.clone()).collect();
+        lag.iter().flat_map(GroupLag::visible_partitions).map(|it| it.at.clone()).collect();
     let blocking = admin.blocking_transactions(&group, &partitions).await.unwrap_or_default();
     let (description, lag) = (description.as_ref(), lag.as_ref());
     let facts = Facts { group: &group, events: &events, description, lag };

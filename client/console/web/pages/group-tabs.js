@@ -45,9 +45,10 @@ export function Partitions({ group }) {
     { label: 'Lag in time', sort: '-lag_ms', kind: 'number', cell: (it) => known(it.lag_ms, duration) },
     { label: 'Time to loss', kind: 'number', cell: (it) => timeToLoss({ ...it, unknown_partitions: Number(it.lag == null) }) },
   ];
+  const whyEmpty = group.sum?.hidden_partitions ? 'You may describe none of the topics that the group reads.' : 'The group owns no partition, and has committed no offset.';
   return html`<${Card}><${PagedTable} label="Partitions" polled=${{ data: data && { total: data.total, rows: data.partitions }, error }} columns=${columns}
     id=${(/** @type {LagRow} */ it) => `${it.topic}/${it.partition}`} usualSort="name"
-    empty=${html`<${Empty} title="No partitions">The group owns no partition, and has committed no offset.<//>`} /><//>`;
+    empty=${html`<${Empty} title="No partitions">${whyEmpty}<//>`} /><//>`;
 }
 
 /** @param {{ group: string, member: MemberRow }} props */

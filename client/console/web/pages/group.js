@@ -73,7 +73,8 @@ export default function GroupPage({ subject }) {
   const { data: group, error } = usePoll('group/describe', { group: subject });
   const refusal = useRefusal('group', subject);
   const tab = /** @type {keyof typeof TABS} */ (chosenTab(TABS));
-  const noOffsets = group?.topics.length ? null : 'The group has no offsets';
+  const isLagHidden = Boolean(group?.sum?.hidden_partitions);
+  const noOffsets = group?.topics.length ? null : isLagHidden ? 'You need the right describe on its topics' : 'The group has no offsets';
   const beside = group && html`${groupState(group.state)}<span class="badge">${name(group.type)}</span>`;
   const head = html`<${PageHead} title=${name(subject)} above=${['groups', 'Consumer groups']} beside=${beside} command=${command(TAB_COMMANDS[tab], [subject])}>
     ${group && html`
@@ -84,6 +85,7 @@ export default function GroupPage({ subject }) {
   if (!group) return html`${head}<${Pending} error=${error} />`;
   const Tab = { partitions: Partitions, members: Members, events: Events, history: OffsetHistory }[tab];
   return html`${head}
+    ${isLagHidden && html`<${Banner} tone="note">The group reads topics that you may not describe, so their offsets and lag are unknown.<//>`}
     <${Stats} items=${statsOf(group)} />
     ${group.type === 'consumer' && html`<${LagCharts} group=${subject} />`}
     <${Tabs} tabs=${TABS} />

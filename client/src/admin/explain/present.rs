@@ -156,11 +156,16 @@ pub(super) fn of_lag(facts: &Facts<'_>) -> Vec<Finding> {
         );
         findings.push(Finding::new(Cause::FallingBehind, None, text));
     }
-    let unknown = lag.partitions.iter().filter(|partition| partition.records.is_none());
+    let unknown = lag.visible_partitions().filter(|partition| partition.records.is_none());
     let unknown: Vec<_> = unknown.map(|partition| partition.at.clone()).collect();
     if !unknown.is_empty() {
         let text = format!("the lag of {} is not known", partitions(&unknown));
         findings.push(Finding::new(Cause::LagUnknown, None, text));
+    }
+    if lag.hidden() > 0 {
+        let text = "the lag in topics that you may not describe is not known".to_owned();
+        let advice = "ask an administrator for the right describe on the group's topics".to_owned();
+        findings.push(Finding { advice, ..Finding::new(Cause::LagUnknown, None, text) });
     }
     findings
 }

@@ -10,7 +10,7 @@ use super::model::span;
 use super::{GroupState, PAGE, at, service, some};
 use crate::admin::Admin;
 use crate::connections::NodeLink;
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorCode, Result};
 use crate::record::TopicPartition;
 use crate::server_error::check;
 
@@ -32,10 +32,22 @@ pub struct GroupLag {
 }
 
 impl GroupLag {
-    /// Counts the partitions whose lag is unknown because their leader did not respond.
+    /// Counts the partitions whose lag is unknown: their leader did not respond, or they are
+    /// [hidden](PartitionLag::is_hidden).
     #[must_use]
     pub fn unknown(&self) -> usize {
         self.partitions.iter().filter(|partition| partition.records.is_none()).count()
+    }
+
+    /// Returns the partitions that are not [hidden](PartitionLag::is_hidden).
+    pub fn visible_partitions(&self) -> impl Iterator<Item = &PartitionLag> {
+        self.partitions.iter().filter(|partition| !partition.is_hidden())
+    }
+
+    /// Counts the partitions that are [hidden](PartitionLag::is_hidden).
+    #[must_use]
+    pub fn hidden(&self) -> usize {
+        self.partitions.iter().filter(|partition| partition.is_hidden()).count()
     }
 
     /// Returns the rate at which the lag shrinks, in records per second, summed over the partitions
@@ -93,6 +105,15 @@ pub struct PartitionLag {
     pub held: bool,
     /// The reason why the lag is unknown.
     pub error: Option<Error>,
+}
+
+impl PartitionLag {
+    /// Returns whether this only stands for a partition of a topic that the caller may not
+    /// describe. Its lag is unknown then, and `at` names no real partition.
+    #[must_use]
+    pub fn is_hidden(&self) -> bool {
+        self.error.as_ref().is_some_and(|error| error.is(ErrorCode::PermissionDenied))
+    }
 }
 
 impl Admin {

@@ -4,6 +4,7 @@
 use clap::Args;
 use regex::Regex;
 use serde::Serialize;
+use waymark_proto::printable::printable;
 
 use super::super::Context;
 use super::super::output::or_dash;
@@ -77,18 +78,18 @@ fn reported(group: GroupDescription, lag: &GroupLag, topic: Option<&str>) -> Gro
         empty_since_ms: group.empty_since_ms,
         expires_time_ms: group.expires_time_ms,
         totals: totals(lag),
-        partitions: lag.partitions.iter().filter(|p| wanted(&p.at.topic)).map(row).collect(),
+        partitions: lag.visible_partitions().filter(|p| wanted(&p.at.topic)).map(row).collect(),
     }
 }
 
 fn text(reported: &GroupOutput) -> String {
     let mut head = format!(
         "group {}  state {}  members {}  generation {}  assignor {}  coordinator {}\n{}",
-        reported.group,
+        printable(&reported.group),
         reported.state,
         reported.members,
         reported.generation,
-        or_dash(Some(&reported.assignor).filter(|assignor| !assignor.is_empty())),
+        or_dash(Some(printable(&reported.assignor)).filter(|assignor| !assignor.is_empty())),
         or_dash(reported.coordinator),
         reported.totals.text()
     );
@@ -97,6 +98,9 @@ fn text(reported: &GroupOutput) -> String {
     }
     if let Some(at) = reported.expires_time_ms {
         head.push_str(&format!("\noffsets will be removed on {}", rfc3339(at)));
+    }
+    if reported.partitions.is_empty() && reported.totals.hidden_partitions > 0 {
+        return head;
     }
     if reported.partitions.is_empty() {
         return format!("{head}\nit owns no partition and has committed nothing");

@@ -31,7 +31,7 @@ pub(super) async fn run(
     let facts =
         Facts { group, events: &events, description: description.as_ref(), lag: lag.as_ref() };
     let partitions: Vec<_> =
-        lag.iter().flat_map(|it| &it.partitions).map(|it| it.at.clone()).collect();
+        lag.iter().flat_map(|lag| lag.visible_partitions()).map(|it| it.at.clone()).collect();
     let blocking = admin.blocking_transactions(group, &partitions).await.unwrap_or_default();
     let refusals = admin.group_refusals(group).await.unwrap_or_default();
     let explained = Explanation::of(facts).with_transactions(&blocking).with_refusals(&refusals);

@@ -2,6 +2,7 @@
 
 use clap::Args;
 use regex::Regex;
+use waymark_proto::printable::printable;
 
 use super::super::Context;
 use super::super::output::{rendered, table};
@@ -28,7 +29,11 @@ pub struct LagArguments {
 impl LagOutput {
     /// Renders one line per partition.
     pub(super) fn text(&self) -> String {
-        let head = format!("group {}  state {}  {}", self.group, self.state, self.totals.text());
+        let group = printable(&self.group);
+        let head = format!("group {group}  state {}  {}", self.state, self.totals.text());
+        if self.partitions.is_empty() && self.totals.hidden_partitions > 0 {
+            return head;
+        }
         format!("{head}\n{}", rows::text(&self.partitions))
     }
 }
@@ -80,7 +85,7 @@ pub(super) fn summary(all: &[LagOutput]) -> String {
     let mut lines =
         table(["group", "state", "lag", "lag time", "catching up/s", "time to loss", "unknown"]);
     for lag in all {
-        let mut cells = vec![lag.group.clone(), lag.state.to_owned()];
+        let mut cells = vec![printable(&lag.group), lag.state.to_owned()];
         cells.extend(lag.totals.cells());
         lines.add_row(cells);
     }

@@ -11,14 +11,32 @@ impl Totals {
             0 => String::new(),
             some => format!("  not known: {some} partitions"),
         };
-        format!("lag {}  {} behind{unknown}", self.lag, span(self.lag_ms))
+        let hidden = match self.hidden_partitions {
+            0 => String::new(),
+            some => format!(" ({some} of topics that you may not describe)"),
+        };
+        let lag = match self.figures() {
+            Some([records, time]) => format!("{records}  {time} behind"),
+            None => "unknown".to_owned(),
+        };
+        format!("lag {lag}{unknown}{hidden}")
+    }
+
+    /// Returns the lag in records and in time. Beside an unknown partition they are lower bounds,
+    /// and a lower bound of zero says nothing.
+    fn figures(&self) -> Option<[String; 2]> {
+        let is_whole = self.unknown_partitions == 0;
+        let records = self.lag.filter(|records| is_whole || *records > 0)?;
+        let bound = if is_whole { "" } else { "at least " };
+        Some([format!("{bound}{records}"), format!("{bound}{}", span(self.lag_ms?))])
     }
 
     /// Returns the cells for a row of a group table.
     pub(super) fn cells(&self) -> [String; 5] {
+        let [records, time] = self.figures().unwrap_or_else(|| ["unknown"; 2].map(str::to_owned));
         [
-            self.lag.to_string(),
-            span(self.lag_ms),
+            records,
+            time,
             speed(self.catching_up_per_second),
             loss(self.loss_in_ms, self.lost_records),
             self.unknown_partitions.to_string(),

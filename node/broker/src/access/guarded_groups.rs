@@ -4,6 +4,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use waymark_node_base::mutants;
 use waymark_node_state::access::Operation::{Delete, Describe, Read};
 use waymark_node_state::access::Resource;
 use waymark_node_state::command::OffsetCommit;
@@ -75,7 +76,16 @@ impl Guard {
     }
 
     async fn shown_lag(&self, mut lag: GroupLag) -> Result<GroupLag, Failure> {
+        let topics: Vec<_> = lag.partitions.iter().map(|partition| partition.at.topic).collect();
         lag.partitions = self.describable(lag.partitions, |partition| partition.at.topic).await?;
+        if lag.partitions.len() < topics.len() {
+            // The offsets of a deleted topic are left out too, but they hide no lag.
+            let is_hidden = |topic: &TopicId| {
+                self.parts().admin.topic_name(*topic).is_some()
+                    && self.may_describe(*topic) != Ok(true)
+            };
+            lag.hidden_partitions = topics.into_iter().filter(is_hidden).count();
+        }
         Ok(lag)
     }
 }
@@ -150,6 +160,12 @@ impl GroupCoordinator for Guard {
             refusal.kind == GroupRefusalKind::Unreadable
                 || self.may(Describe, Resource::topic(&refusal.topic)) == Ok(true)
         });
+        for assigned in described.members.iter_mut().flat_map(|member| &mut member.assigned) {
+            let is_hidden = !self.may(Describe, Resource::topic(&assigned.topic))?;
+            if is_hidden && !mutants::planted!("hidden-offsets-shown") {
+                assigned.committed = None;
+            }
+        }
         Ok(described)
     }
 

@@ -1,5 +1,6 @@
 //! Interface of the broker for the throughput and the lag of the last day.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::time::Duration;
 
@@ -59,6 +60,8 @@ pub struct NodeHistory {
     pub series: Vec<(MetricSubject, Metric, Vec<f32>)>,
     /// The topics with traffic, each with the first four metrics in their order.
     pub topic_rates: Vec<(String, [f32; 4])>,
+    /// For each group of the query, the names of the topics whose lag its series include.
+    pub topics_of_groups: BTreeMap<String, Vec<String>>,
 }
 
 /// The samples in this node's memory.

@@ -201,6 +201,7 @@ impl BrokerCore {
                 members: group.members.len(),
                 generation: group.generation,
                 partitions: each.collect(),
+                hidden_partitions: 0,
                 measured_ms: 0,
             })
         })
@@ -293,6 +294,7 @@ mod tests {
             members: 0,
             generation: 0,
             partitions: vec![PartitionLag { loss_in_ms, behind_ms, ..nothing }],
+            hidden_partitions: 0,
             measured_ms: 0,
         }
     }

@@ -26,6 +26,8 @@ pub struct GroupLag {
     pub generation: i32,
     /// The partitions that have a committed offset or an owner.
     pub partitions: Vec<PartitionLag>,
+    /// The number of further partitions, whose topics the caller may not describe.
+    pub hidden_partitions: usize,
     /// When the leaders were queried, Unix ms.
     pub measured_ms: i64,
 }

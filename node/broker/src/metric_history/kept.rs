@@ -57,6 +57,10 @@ impl<K: Ord + Clone, const N: usize> KeptSubjects<K, N> {
         }
     }
 
+    pub(super) fn has_series(&self, subject: &K) -> bool {
+        self.kept.contains_key(subject)
+    }
+
     /// Ends a round of samples, and forgets the subjects that have had none for a day.
     pub(super) fn end_round(&mut self, now_ms: i64) {
         self.wanted.clear();

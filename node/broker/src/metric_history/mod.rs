@@ -3,9 +3,11 @@
 //!
 //! | file | owns |
 //! |---|---|
+//! | `group_topics` | which topics the lag of a group includes |
 //! | `kept` | which topics and groups have a series |
 //! | `series` | the samples of one of them |
 
+mod group_topics;
 mod kept;
 mod series;
 
@@ -16,6 +18,7 @@ use tokio::time::{Instant, sleep};
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::TopicId;
 
+use self::group_topics::GroupTopics;
 use self::kept::KeptSubjects;
 use self::series::{COARSE, FINE, Resolution, Series};
 use crate::admin::Metric::{
@@ -39,6 +42,7 @@ pub(crate) struct SampledMetrics {
     largest_lags: Series<2>,
     topics: KeptSubjects<TopicId, 4>,
     groups: KeptSubjects<String, 2>,
+    group_topics: GroupTopics,
     /// The counters of each topic at the last sample, and its rates then.
     newest: BTreeMap<TopicId, ([u64; 4], [f32; 4])>,
 }
@@ -93,8 +97,14 @@ impl BrokerCore {
             let lag = lag_of(group);
             largest = std::array::from_fn(|at| largest[at].max(lag[at]));
             sampled.groups.add(&group.group, false, now_ms, (LAGS, lag));
+            if sampled.groups.has_series(&group.group) && !lag[0].is_nan() {
+                let name_of = |topic| self.topic_name(topic).unwrap_or_else(|| topic.to_string());
+                sampled.group_topics.add(group, now_ms, name_of);
+            }
         });
-        sampled.groups.end_round(now_ms);
+        let SampledMetrics { groups, group_topics, .. } = &mut *sampled;
+        groups.end_round(now_ms);
+        group_topics.end_round(|group| groups.has_series(group));
         sampled.largest_lags.add(now_ms, LAGS, largest);
     }
 }
@@ -167,7 +177,12 @@ impl MetricAdmin for Broker {
                     let id = core.catalog(|it| it.topic_named(name).map(|topic| topic.id));
                     core.sampled.lock().of_topic(id.ok().flatten(), steps)
                 }
-                MetricSubject::Group(name) => core.sampled.lock().of_group(name, steps),
+                MetricSubject::Group(name) => {
+                    let mut sampled = core.sampled.lock();
+                    let topics = sampled.group_topics.since(name, start_ms);
+                    history.topics_of_groups.insert(name.clone(), topics);
+                    sampled.of_group(name, steps)
+                }
             };
             let series = values.into_iter().map(|(metric, it)| (subject.clone(), metric, it));
             history.series.extend(series);

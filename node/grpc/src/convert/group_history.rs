@@ -229,14 +229,32 @@ pub(crate) fn group_lag(
         }
     };
     let known = |of: fn(&PartitionLag) -> Option<i64>| lag.partitions.iter().filter_map(of);
+    let hidden = (0..count(lag.hidden_partitions)).map(hidden_partition_lag);
     v1::GroupLag {
         group_id: lag.group.clone(),
         state: phase(lag.phase).into(),
         records: known(|partition| partition.records).sum(),
         behind_ms: known(|partition| partition.behind_ms).max().unwrap_or_default(),
         measured_time_ms: lag.measured_ms,
-        partitions: lag.partitions.into_iter().map(|lag| partition_lag(lag, name_of)).collect(),
+        partitions: lag
+            .partitions
+            .into_iter()
+            .map(|lag| partition_lag(lag, name_of))
+            .chain(hidden)
+            .collect(),
         failure: None,
+    }
+}
+
+/// Stands for a partition that the caller may not see, so that no client takes its lag for zero.
+fn hidden_partition_lag(number: i32) -> v1::PartitionLag {
+    let denial =
+        Failure::new(FailureCode::PermissionDenied, "the caller may not describe the topic");
+    v1::PartitionLag {
+        topic: Some(v1::TopicRef::default()),
+        partition: Some(number),
+        failure: Some(denial.into()),
+        ..v1::PartitionLag::default()
     }
 }
 
