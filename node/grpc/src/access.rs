@@ -2,11 +2,10 @@
 
 use tonic::{Request, Response, Status};
 use waymark_node_broker::access::{
-    AccessChange, AccessState, Acl, AclVerdict, CLUSTER_NAME, Credentials, Mechanism, Operation,
-    QuotaEntity, Rate, Rates, Resource, ResourceType,
+    AccessChange, AccessOutcome, AccessState, Acl, AclVerdict, CLUSTER_NAME, Credentials,
+    Mechanism, Operation, QuotaEntity, Rate, Rates, Resource, ResourceType,
 };
 use waymark_proto::failure::Failure;
-use waymark_proto::ids::NodeId;
 use waymark_proto::v1;
 use waymark_proto::v1::access_service_server::AccessService;
 
@@ -129,9 +128,10 @@ impl AccessService for Api {
     }
 }
 
-fn changed(outcome: Result<Vec<NodeId>, Failure>) -> Result<Response<v1::AccessChanged>, Status> {
-    let unconfirmed_nodes = outcome.map_err(whole_call)?.into_iter().map(node_number).collect();
-    Ok(Response::new(v1::AccessChanged { unconfirmed_nodes, ..Default::default() }))
+fn changed(outcome: Result<AccessOutcome, Failure>) -> Result<Response<v1::AccessChanged>, Status> {
+    let AccessOutcome { unconfirmed_nodes, warnings } = outcome.map_err(whole_call)?;
+    let unconfirmed_nodes = unconfirmed_nodes.into_iter().map(node_number).collect();
+    Ok(Response::new(v1::AccessChanged { unconfirmed_nodes, warnings, ..Default::default() }))
 }
 
 fn operation(number: i32) -> Result<Operation, Failure> {

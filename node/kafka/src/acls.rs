@@ -14,9 +14,7 @@ use kafka_protocol::messages::{
     DescribeAclsRequest, DescribeAclsResponse,
 };
 use kafka_protocol::protocol::StrBytes;
-use waymark_node_broker::access::{
-    AccessChange, Acl, Operation, Resource, ResourceType, check_acl,
-};
+use waymark_node_broker::access::{AccessChange, Acl, Operation, Resource, ResourceType};
 use waymark_proto::failure::{Failure, FailureCode};
 
 use super::error_codes::{NONE, SECURITY_DISABLED, outcome_of};
@@ -78,7 +76,7 @@ fn acl_of(given: &AclCreation) -> Result<Acl, Failure> {
         return Err(invalid("an ACL is literal or prefixed, and allows or denies"));
     }
     let no_type = || invalid("an ACL is for topics, groups, transactional ids or the cluster");
-    let acl = Acl {
+    Ok(Acl {
         principal: given.principal.to_string(),
         kind: ResourceType::numbered(given.resource_type).ok_or_else(no_type)?,
         is_prefixed: given.resource_pattern_type == PREFIXED,
@@ -86,8 +84,7 @@ fn acl_of(given: &AclCreation) -> Result<Acl, Failure> {
         operation: Operation::numbered(given.operation)
             .ok_or_else(|| invalid("no resource has this operation"))?,
         denies: given.permission_type == DENY,
-    };
-    check_acl(&acl).map(|()| acl)
+    })
 }
 
 impl KafkaService {
@@ -142,7 +139,9 @@ impl KafkaService {
     }
 
     pub(super) async fn create_acls(&self, asked: CreateAclsRequest, _: i16) -> CreateAclsResponse {
-        let read: Vec<_> = asked.creations.iter().map(acl_of).collect();
+        let checked =
+            |given| acl_of(given).and_then(|acl| self.guard.check_acl(&acl).map(|()| acl));
+        let read: Vec<_> = asked.creations.iter().map(checked).collect();
         let outcomes = match self.acls_refused(Operation::Alter) {
             Some(refusal) => vec![refusal; read.len()],
             None => {

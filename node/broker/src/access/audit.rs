@@ -1,13 +1,25 @@
 //! Writes changes, failed logins and denials to the log target `audit`, and counts the last two.
-//! The same refusal at one address is logged once a minute.
+//! It writes every change. Of refusals it merges the repeats, and counts what a flood drops.
 
+use std::collections::VecDeque;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 use std::net::SocketAddr;
+use std::time::Duration;
 
-use tokio::time::Instant;
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
 use waymark_node_base::metrics::Counter;
-use waymark_node_base::refusal_log::RefusalLog;
+use waymark_proto::failure::{Failure, RetryClass};
 
 use super::caller::Caller;
+use super::recent_refusals::RecentRefusals;
+
+/// The time for which the log merges the repeats of a refusal.
+const WINDOW: Duration = Duration::from_secs(60);
+/// The time between two reports of a flood.
+const FLOOD_INTERVAL: Duration = Duration::from_secs(5);
+/// The number of unfinished changes whose repeated calls the log recognises.
+const MOST_BEGUN: usize = 1_024;
 
 /// The counters of access control, since the node started.
 #[derive(Debug, Default)]
@@ -23,7 +35,17 @@ pub struct AccessStats {
 #[derive(Debug, Default)]
 pub(super) struct AuditLog {
     pub(super) stats: AccessStats,
-    refusals: RefusalLog,
+    refusals: Mutex<RecentRefusals>,
+    /// The fingerprints of the newest changes that have outlasted a call, oldest first.
+    begun: Mutex<VecDeque<u64>>,
+}
+
+fn fingerprint(value: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
+}
+
+fn host_of(address: Option<SocketAddr>) -> String {
+    address.map(|address| address.ip().to_string()).unwrap_or_default()
 }
 
 impl AuditLog {
@@ -33,19 +55,42 @@ impl AuditLog {
         tracing::info!(target: "audit", principal, client_id, address, change, "a change was made");
     }
 
+    /// Logs a change that goes on after its call. The repeats of that call have one `identity`.
+    pub(super) fn began(&self, caller: &Caller, change: &str, identity: impl Hash) {
+        let (principal, address) = (&*caller.login.principal, caller.address_text());
+        let identity = fingerprint((principal, identity));
+        {
+            let mut begun = self.begun.lock();
+            if begun.contains(&identity) {
+                return;
+            }
+            if begun.len() == MOST_BEGUN {
+                begun.pop_front();
+            }
+            begun.push_back(identity);
+        }
+        let client_id = &caller.client_id;
+        tracing::info!(target: "audit", principal, client_id, address, change, "a change has begun");
+    }
+
     /// `user` is given only if it exists: people type passwords into the wrong field.
     pub(super) fn login_failed(&self, from: Option<SocketAddr>, user: Option<&str>, why: &str) {
         self.stats.failed_logins.one();
-        let cause = format!("{user:?} {why}");
-        if self.refusals.is_new(from.map(|from| from.ip()), &cause, Instant::now()) {
+        let is_new = self.refusals.lock().admit(&host_of(from), fingerprint((user, why)));
+        if is_new {
             let address = from.map(|from| from.to_string());
             tracing::warn!(target: "audit", user, address, why, "a login failed");
         }
     }
 
-    pub(super) fn denied(&self, caller: &Caller, why: &str, is_enforced: bool) {
+    /// `name` is the whole name of the resource, which `why` may have cut.
+    pub(super) fn denied(&self, caller: &Caller, name: &str, why: &str, is_enforced: bool) {
         self.stats.denials.one();
-        if !self.refusals.is_new(caller.ip(), why, Instant::now()) {
+        let source = match caller.login.is_anonymous() {
+            true => host_of(caller.address),
+            false => caller.login.principal.to_string(),
+        };
+        if !self.refusals.lock().admit(&source, fingerprint((caller.ip(), name, why))) {
             return;
         }
         let (client_id, address) = (&caller.client_id, caller.address_text());
@@ -53,6 +98,87 @@ impl AuditLog {
             tracing::warn!(target: "audit", client_id, address, why, "a call was denied");
         } else {
             tracing::warn!(target: "audit", client_id, address, why, "enforce would deny a call");
+        }
+    }
+
+    /// Logs the numbers of the refusals that got no line, also when it is cancelled. Never returns.
+    pub(super) async fn report_omissions(&self) {
+        loop {
+            let _window = RefusalWindow(self);
+            let end = Instant::now() + WINDOW;
+            while Instant::now() < end {
+                sleep(FLOOD_INTERVAL).await;
+                let floods = self.refusals.lock().take_dropped();
+                report_floods(floods);
+            }
+        }
+    }
+}
+
+fn report_floods(floods: Vec<(String, u64)>) {
+    for (source, dropped) in floods {
+        tracing::warn!(target: "audit", source, dropped, "the log dropped refusals of a flood");
+    }
+}
+
+/// Reports what the log has omitted when it is dropped, and lets each refusal have a line again.
+struct RefusalWindow<'a>(&'a AuditLog);
+
+impl Drop for RefusalWindow<'_> {
+    fn drop(&mut self) {
+        let mut ended = std::mem::take(&mut *self.0.refusals.lock());
+        report_floods(ended.take_dropped());
+        for (source, repeats) in ended.repeats() {
+            tracing::info!(target: "audit", source, repeats, "the log merged repeated refusals");
+        }
+    }
+}
+
+/// A change that the broker is making. If it is dropped without an outcome, because the caller has
+/// gone away, the log says that the change may have been made.
+pub(super) struct ChangeInFlight<'a> {
+    caller: &'a Caller,
+    /// The description, in parts that each fit a line. Empty once the outcome is known.
+    lines: &'a [&'a str],
+}
+
+impl<'a> ChangeInFlight<'a> {
+    pub(super) fn new(caller: &'a Caller, lines: &'a [&'a str]) -> Self {
+        Self { caller, lines }
+    }
+
+    /// Logs the change, unless it has certainly failed.
+    pub(super) fn end<T>(mut self, outcome: &Result<T, Failure>) {
+        match outcome {
+            Ok(_) => self.lines.iter().for_each(|line| AuditLog::changed(self.caller, line)),
+            Err(failure) if failure.code.retry() == RetryClass::UnknownOutcome => return,
+            Err(_) => {}
+        }
+        self.lines = &[];
+    }
+
+    /// Like [`Self::end`], but leaves the words for a success to the owner.
+    pub(super) fn end_if_failed<T>(mut self, outcome: &Result<T, Failure>) {
+        if outcome.is_ok() {
+            self.lines = &[];
+        }
+        self.end(outcome);
+    }
+}
+
+impl Drop for ChangeInFlight<'_> {
+    fn drop(&mut self) {
+        let (principal, client_id) = (&*self.caller.login.principal, &self.caller.client_id);
+        for change in self.lines {
+            let address = self.caller.address_text();
+            tracing::info!(
+                target: "audit",
+                principal,
+                client_id,
+                address,
+                change,
+                "a change may have been made"
+            );
         }
     }
 }

@@ -1,22 +1,21 @@
-//! Decides for one caller, and words the denials.
+//! Decides for one caller, and records its changes.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use waymark_node_config::AuthMode;
-use waymark_node_state::access::{AuditRecord, Operation, Resource, ResourceType};
-use waymark_proto::failure::{Failure, FailureCode};
+use waymark_node_state::access::{AuditRecord, Operation, Resource};
+use waymark_proto::failure::Failure;
 use waymark_proto::ids::TopicId;
 
-use super::audit::AuditLog;
+use super::audit::{AuditLog, ChangeInFlight};
 use super::caller::Caller;
+use super::change_text::cut_for_history;
+use super::denial::{denial, denial_of_hidden_topic};
 use super::{AccessControl, AccessParts, acls_allow, is_super_user};
 use crate::admin::NamedTopic;
 
-/// The longest text of a record in the history, in characters.
-const LONGEST_TEXT: usize = 1_000;
-/// The longest client id of a record, and the longest name in a denial.
-const LONGEST_NAME: usize = 255;
+/// The longest client id of a record, in characters.
+const LONGEST_CLIENT_ID: usize = 255;
 
 /// The broker as one caller may use it. It implements the broker's interfaces.
 #[derive(Debug)]
@@ -25,14 +24,6 @@ pub struct Guard {
     pub(super) caller: Caller,
     /// No ACL is read: the node is open, or the caller is a super user.
     pub(super) is_exempt: bool,
-}
-
-/// Returns the type of the resource that a denial is about, and `None` for any other failure.
-#[must_use]
-pub fn denied_type(failure: &Failure) -> Option<ResourceType> {
-    let named = |kind: &ResourceType| failure.subject.starts_with(kind.word());
-    let kind = ResourceType::VALUES.iter().copied().find(named);
-    kind.filter(|_| failure.code == FailureCode::PermissionDenied)
 }
 
 impl Guard {
@@ -115,8 +106,14 @@ impl Guard {
             if allowed {
                 return Ok(());
             }
-            let denial = self.denial(operation, resource);
-            self.control.audit.denied(&self.caller, &denial.message, self.is_enforced());
+            let login = &self.caller.login;
+            let denying = self.control.read(|state| {
+                let deciding = state.acls.deciding(&login.principal, operation, resource);
+                deciding.filter(|acl| acl.denies).cloned()
+            })?;
+            let denial = denial(login, operation, resource, denying.as_ref());
+            let is_enforced = self.is_enforced();
+            self.control.audit.denied(&self.caller, resource.name, &denial.message, is_enforced);
             Err(denial)
         });
         if self.is_enforced() { outcome } else { Ok(()) }
@@ -127,7 +124,7 @@ impl Guard {
     pub(super) fn check_hiding(&self, operation: Operation, name: &str) -> Result<(), Failure> {
         self.check(operation, Resource::topic(name)).map_err(|denial| {
             let is_hidden = self.may(Operation::Describe, Resource::topic(name)) == Ok(false);
-            if is_hidden { self.denial(operation, Resource::topic("NAME")) } else { denial }
+            if is_hidden { denial_of_hidden_topic(&self.caller.login, operation) } else { denial }
         })
     }
 
@@ -184,38 +181,14 @@ impl Guard {
         items.into_iter().map(shown).filter_map(Result::transpose).collect()
     }
 
-    fn denial(&self, operation: Operation, resource: Resource<'_>) -> Failure {
-        let name: String = resource.name.chars().take(LONGEST_NAME).collect();
-        let (login, kind) = (&self.caller.login, resource.kind);
-        let target = match kind {
-            ResourceType::Cluster => String::new(),
-            _ => format!(" {}", shell_word(&name)),
-        };
-        let others = match (operation, kind) {
-            (Operation::Describe, ResourceType::Topic) => " (read and write include describe)",
-            (Operation::Describe, ResourceType::Group) => " (read includes describe)",
-            _ => "",
-        };
-        let message = format!(
-            "{} may not {operation} {}: an administrator allows it with `waymark acl allow {} \
-             {operation} --{kind}{target}`{others}",
-            login.principal,
-            Resource { kind, name: &name },
-            shell_word(login.user()),
-        );
-        let mut failure = Failure::new(FailureCode::PermissionDenied, message);
-        failure.subject = format!("{kind}{target}");
-        failure
-    }
-
     /// Returns the record of a change that the caller asks for.
     pub(super) fn record(&self, change: &str) -> AuditRecord {
         AuditRecord {
             time_ms: self.parts().clock.now_ms(),
             principal: self.caller.login.principal.to_string(),
-            client_id: self.caller.client_id.chars().take(LONGEST_NAME).collect(),
+            client_id: self.caller.client_id.chars().take(LONGEST_CLIENT_ID).collect(),
             address: self.caller.address_text(),
-            change: change.chars().take(LONGEST_TEXT).collect(),
+            change: cut_for_history(change),
         }
     }
 
@@ -223,25 +196,17 @@ impl Guard {
     pub(super) fn logged<T>(&self, change: &str, done: Result<T, Failure>) -> Result<T, Failure> {
         done.inspect(|_| AuditLog::changed(&self.caller, change))
     }
-}
 
-/// Quotes a name for a command that somebody will paste into a shell.
-fn shell_word(text: &str) -> Cow<'_, str> {
-    let is_plain = |it: char| it.is_ascii_alphanumeric() || "._-@:/".contains(it);
-    if !text.is_empty() && text.chars().all(is_plain) {
-        return text.into();
-    }
-    let visible = text.replace(char::is_control, "\u{fffd}");
-    format!("'{}'", visible.replace('\'', r"'\''")).into()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_name_in_a_suggested_command_stays_one_word() {
-        assert_eq!(shell_word("orders.eu-1"), "orders.eu-1");
-        assert_eq!(shell_word("$(rm x); it's"), r"'$(rm x); it'\''s'");
+    /// Makes a change, and logs it unless it has certainly failed.
+    pub(super) async fn logging<T>(
+        &self,
+        change: &str,
+        work: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        let lines = [change];
+        let in_flight = ChangeInFlight::new(&self.caller, &lines);
+        let outcome = work.await;
+        in_flight.end(&outcome);
+        outcome
     }
 }

@@ -19,6 +19,7 @@ use waymark_node_storage::disk::Space;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{NodeId, TopicId, TopicPartition};
 
+use super::audit::ChangeInFlight;
 use super::guard::Guard;
 use crate::admin::{
     Admin, ClusterAdmin, Commits, ConfigOperation, EpochEnd, ErasureAdmin, ErasureProgress,
@@ -34,13 +35,13 @@ impl Guard {
         Arc::clone(&self.parts().store).recording(self.record(what))
     }
 
-    pub(super) fn logged_unless_dry<T>(
+    pub(super) async fn logging_unless_dry<T>(
         &self,
         what: &str,
         change: ConfigOperation,
-        done: Result<T, Failure>,
+        work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
-        if change.validate_only { done } else { self.logged(what, done) }
+        if change.validate_only { work.await } else { self.logging(what, work).await }
     }
 
     fn name_of(&self, topic: TopicId) -> String {
@@ -101,11 +102,8 @@ impl TopicAdmin for Guard {
             self.check(Create, Resource::topic(&topic.name))?;
         }
         let what = format!("create topic {}", topic.name);
-        self.logged_unless_dry(
-            &what,
-            change,
-            self.recording(&what).create_topic(topic, change).await,
-        )
+        self.logging_unless_dry(&what, change, self.recording(&what).create_topic(topic, change))
+            .await
     }
 
     async fn delete_topic(
@@ -115,11 +113,8 @@ impl TopicAdmin for Guard {
     ) -> Result<Topic, Failure> {
         self.check_named(Delete, topic).await?;
         let what = format!("delete topic {}", self.shown(topic));
-        self.logged_unless_dry(
-            &what,
-            change,
-            self.recording(&what).delete_topic(topic, change).await,
-        )
+        self.logging_unless_dry(&what, change, self.recording(&what).delete_topic(topic, change))
+            .await
     }
 
     async fn add_partitions(
@@ -130,8 +125,8 @@ impl TopicAdmin for Guard {
     ) -> Result<Topic, Failure> {
         self.check_named(Alter, topic).await?;
         let what = format!("raise topic {} to {total} partitions", self.shown(topic));
-        let grown = self.recording(&what).add_partitions(topic, total, change).await;
-        self.logged_unless_dry(&what, change, grown)
+        let admin = self.recording(&what);
+        self.logging_unless_dry(&what, change, admin.add_partitions(topic, total, change)).await
     }
 
     async fn alter_configs(
@@ -146,11 +141,8 @@ impl TopicAdmin for Guard {
         });
         let edits = edits.collect::<Vec<_>>().join(", ");
         let what = format!("alter topic {}: {edits}", self.name_of(configs.topic));
-        self.logged_unless_dry(
-            &what,
-            change,
-            self.recording(&what).alter_configs(configs, change).await,
-        )
+        self.logging_unless_dry(&what, change, self.recording(&what).alter_configs(configs, change))
+            .await
     }
 }
 
@@ -163,9 +155,15 @@ impl OffsetAdmin for Guard {
         deadline: Instant,
     ) -> Result<i64, Failure> {
         self.check_id(Delete, at.topic).await?;
-        let start = self.parts().admin.delete_records(at, before, deadline).await?;
+        let end = before.map_or_else(|| "its end".to_owned(), |offset| offset.to_string());
         let (topic, partition) = (self.name_of(at.topic), at.partition.0);
-        self.logged(&format!("delete the records of {topic}/{partition} below {start}"), Ok(start))
+        let words = |end: &str| format!("delete the records of {topic}/{partition} below {end}");
+        let request = words(&end);
+        let lines = [request.as_str()];
+        let in_flight = ChangeInFlight::new(&self.caller, &lines);
+        let deleted = self.parts().admin.delete_records(at, before, deadline).await;
+        in_flight.end_if_failed(&deleted);
+        deleted.and_then(|start| self.logged(&words(&start.to_string()), Ok(start)))
     }
 
     async fn find_offset(
@@ -236,7 +234,8 @@ impl OffsetAdmin for Guard {
         for at in at.as_deref().unwrap_or_default() {
             self.check_id(Read, at.topic).await?;
         }
-        self.parts().admin.delete_offsets(group, at, actor, deadline).await
+        let what = format!("delete offsets of group {group:?}");
+        self.logging(&what, self.parts().admin.delete_offsets(group, at, actor, deadline)).await
     }
 }
 
@@ -249,12 +248,16 @@ impl ErasureAdmin for Guard {
     ) -> Result<ErasureProgress, Failure> {
         let at = erasure.at;
         self.check_id(Delete, at.topic).await?;
-        let progress = self.parts().admin.erase_key(erasure, deadline).await?;
-        if progress.pending.is_some() {
-            return Ok(progress);
-        }
         let what = format!("erase a key in {}/{}", self.name_of(at.topic), at.partition.0);
-        self.logged(&what, Ok(progress))
+        let lines = [what.as_str()];
+        let in_flight = ChangeInFlight::new(&self.caller, &lines);
+        let progress = self.parts().admin.erase_key(erasure.clone(), deadline).await;
+        in_flight.end_if_failed(&progress);
+        if progress.as_ref().is_ok_and(|progress| progress.pending.is_some()) {
+            self.control.audit.began(&self.caller, &what, (erasure.id, &what, &erasure.key));
+            return progress;
+        }
+        self.logged(&what, progress)
     }
 
     async fn erase_files(
@@ -351,7 +354,7 @@ impl ClusterAdmin for Guard {
 
     async fn finish_upgrade(&self, deadline: Instant) -> Result<Features, Failure> {
         self.check(Alter, Resource::CLUSTER)?;
-        self.logged("finish the upgrade", self.parts().admin.finish_upgrade(deadline).await)
+        self.logging("finish the upgrade", self.parts().admin.finish_upgrade(deadline)).await
     }
 
     async fn verify(
@@ -376,6 +379,6 @@ impl ClusterAdmin for Guard {
     ) -> Result<(), Failure> {
         self.check(Alter, Resource::CLUSTER)?;
         let what = format!("move the leader of {}/{}", self.name_of(at.topic), at.partition.0);
-        self.logged(&what, self.parts().admin.transfer_leader(at, to, deadline).await)
+        self.logging(&what, self.parts().admin.transfer_leader(at, to, deadline)).await
     }
 }

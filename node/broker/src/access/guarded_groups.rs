@@ -9,9 +9,10 @@ use waymark_node_state::access::Operation::{Delete, Describe, Read};
 use waymark_node_state::access::Resource;
 use waymark_node_state::command::OffsetCommit;
 use waymark_proto::failure::{Failure, RetryClass};
-use waymark_proto::ids::TopicPartition;
+use waymark_proto::ids::{TopicId, TopicPartition};
 
-use super::guard::{Guard, denied_type};
+use super::denial::denied_type;
+use super::guard::Guard;
 use crate::groups::coordinator::{
     Actor, Assigner, ClassicJoin, ClassicSync, EventsPage, GroupCoordinator, GroupDescription,
     GroupLag, GroupRefusalKind, GroupSummary, JoinedGeneration, MemberAssignment, MemberId,
@@ -171,8 +172,8 @@ impl GroupCoordinator for Guard {
 
     async fn delete(&self, group: &str, actor: Actor, deadline: Instant) -> Result<(), Failure> {
         self.check(Delete, Resource::group(group))?;
-        let deleted = self.parts().groups.delete(group, actor, deadline).await;
-        self.logged(&format!("delete group {group:?}"), deleted)
+        let deleted = self.parts().groups.delete(group, actor, deadline);
+        self.logging(&format!("delete group {group:?}"), deleted).await
     }
 
     async fn remove(
@@ -184,7 +185,8 @@ impl GroupCoordinator for Guard {
         deadline: Instant,
     ) -> Result<(), Failure> {
         self.check(Read, Resource::group(group))?;
-        self.parts().groups.remove(group, members, actor, note, deadline).await
+        let removed = self.parts().groups.remove(group, members, actor, note, deadline);
+        self.logging(&format!("remove members of group {group:?}"), removed).await
     }
 
     async fn reset(
@@ -198,7 +200,8 @@ impl GroupCoordinator for Guard {
         for reset in &moves {
             self.check_id(Read, reset.at.topic).await?;
         }
-        self.parts().groups.reset(group, moves, order, deadline).await
+        let moved = self.parts().groups.reset(group, moves, order, deadline);
+        self.logging(&format!("move offsets of group {group:?}"), moved).await
     }
 
     async fn past(

@@ -22,8 +22,8 @@ impl NodeAdmin for Guard {
     ) -> Result<ClusterLayout, Failure> {
         self.check(Operation::Alter, Resource::CLUSTER)?;
         let what = in_words(&change);
-        let changed = self.recording(&what).change_cluster(change, operation).await;
-        self.logged_unless_dry(&what, operation, changed)
+        let admin = self.recording(&what);
+        self.logging_unless_dry(&what, operation, admin.change_cluster(change, operation)).await
     }
 }
 

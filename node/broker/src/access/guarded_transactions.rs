@@ -165,7 +165,7 @@ impl TransactionAdmin for Guard {
     ) -> Result<TransactionStatus, Failure> {
         // Whoever may take the id can abort its transaction by that anyway.
         self.check_writer(id)?;
-        let aborted = self.parts().admin.abort_transaction(id, number, deadline).await;
-        self.logged(&format!("abort the transaction of {id:?}"), aborted)
+        let aborted = self.parts().admin.abort_transaction(id, number, deadline);
+        self.logging(&format!("abort the transaction of {id:?}"), aborted).await
     }
 }

@@ -6,15 +6,18 @@
 //! |---|---|
 //! | `caller` | principals, and how a caller has proved to be one |
 //! | `passwords`, `scram`, `tokens` | authentication |
-//! | `guard` | decisions and denials |
+//! | `imported_keys` | which keys a new password for one mechanism drops |
+//! | `guard`, `denial` | decisions; the words of a denial |
 //! | `guarded_logs`, `guarded_admin` and the other `guarded_` files | the right that each call needs |
-//! | `management` | listing and changing users, ACLs and quotas |
+//! | `management`, `warnings` | listing and changing users, ACLs and quotas; doubts about a change |
 //! | `quotas` | rates, and each principal's share of memory |
-//! | `audit` | the log target `audit`, and its counters |
+//! | `audit`, `recent_refusals`, `change_text` | the log target `audit`, its limits, and its words |
 //! | `store` | the catalog, as all of these see it |
 
 mod audit;
 mod caller;
+mod change_text;
+mod denial;
 mod guard;
 mod guarded_admin;
 mod guarded_backup;
@@ -23,12 +26,15 @@ mod guarded_logs;
 mod guarded_metrics;
 mod guarded_nodes;
 mod guarded_transactions;
+mod imported_keys;
 mod management;
 mod passwords;
 mod quotas;
+mod recent_refusals;
 mod scram;
 mod store;
 mod tokens;
+mod warnings;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -48,8 +54,9 @@ use waymark_proto::failure::Failure;
 pub use self::audit::AccessStats;
 use self::audit::AuditLog;
 pub use self::caller::{Caller, Login};
-pub use self::guard::{Guard, denied_type};
-pub use self::management::{AclVerdict, check_acl, check_quota};
+pub use self::denial::denied_type;
+pub use self::guard::Guard;
+pub use self::management::{AccessOutcome, AclVerdict, check_quota};
 use self::passwords::Passwords;
 use self::quotas::QuotaUsage;
 pub use self::scram::{ITERATIONS, ScramExchange, credential_from_salted};
@@ -126,7 +133,8 @@ impl AccessControl {
         &self.audit.stats
     }
 
-    /// Catches up with the catalog, and keeps the keys of tokens fresh. An open node needs neither.
+    /// Catches up with the catalog, keeps the keys of tokens fresh, and reports the refusals that
+    /// the log omits. An open node needs none of that.
     pub async fn run(&self) {
         let catch_up = async {
             loop {
@@ -136,7 +144,7 @@ impl AccessControl {
                 sleep(BARRIER_PAUSE).await;
             }
         };
-        futures::join!(catch_up, self.refresh_token_keys());
+        futures::join!(catch_up, self.refresh_token_keys(), self.audit.report_omissions());
     }
 
     /// Reads the local state, unless it may be older than one that has been read.

@@ -19,6 +19,7 @@ use waymark_proto::secret::{Secret, random_bytes};
 
 use super::AccessControl;
 use super::caller::{Login, Validity};
+use super::imported_keys::{ImportLocks, is_derived};
 use super::scram::{self, ClientFirst, ITERATIONS, ScramExchange};
 
 /// The most passwords that are hashed at a time, so that logins leave the processors to Raft.
@@ -31,7 +32,7 @@ const FEW_FAILURES: u32 = 10;
 const WINDOW: Duration = Duration::from_secs(60);
 /// The most pairs of name and address whose failures are counted. Others get the long delay.
 const MOST_COUNTED: usize = 10_000;
-const SALT_BYTES: usize = 32;
+pub(super) const SALT_BYTES: usize = 32;
 
 const WRONG: &str = "the user does not exist or the password is wrong: check sasl.username and \
     sasl.password, or set a new one with `waymark user password`";
@@ -47,13 +48,15 @@ pub(super) struct Passwords {
     verified: Mutex<BTreeMap<String, Bytes>>,
     hashing: Arc<Semaphore>,
     failures: Mutex<FailureCounts>,
+    pub(super) imports: ImportLocks,
 }
 
 impl Default for Passwords {
     fn default() -> Self {
         let key = hmac::Key::new(hmac::HMAC_SHA256, &random_bytes::<32>());
         let hashing = Arc::new(Semaphore::new(CONCURRENT_HASHES));
-        Self { key, verified: Mutex::default(), hashing, failures: Mutex::default() }
+        let imports = ImportLocks::default();
+        Self { key, verified: Mutex::default(), hashing, failures: Mutex::default(), imports }
     }
 }
 
@@ -158,7 +161,8 @@ impl AccessControl {
         Some(mechanism)
     }
 
-    /// Returns a password's credentials for both mechanisms. Keeps each of `stored` that matches.
+    /// Returns a password's credentials for both mechanisms. Keeps each of `stored` that matches,
+    /// unless it is imported: a later import would leave that in force.
     pub(super) async fn credentials_for(
         &self,
         password: Secret,
@@ -168,7 +172,9 @@ impl AccessControl {
         let derived = self.parts.compute.run(move || {
             let (_turn, password) = (turn, password.expose());
             let each = Mechanism::VALUES.iter().map(|&of| {
-                let kept = stored.get(&of).filter(|it| scram::is_password_of(of, it, password));
+                let kept = stored.get(&of).filter(|stored| {
+                    is_derived(stored) && scram::is_password_of(of, stored, password)
+                });
                 let salt = random_bytes::<SALT_BYTES>();
                 let new = || scram::derive(of, password, &salt, *ITERATIONS.end());
                 (of, kept.cloned().unwrap_or_else(new))

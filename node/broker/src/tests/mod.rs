@@ -10,6 +10,7 @@ mod disk;
 pub(super) mod fixture;
 mod full;
 mod grouping;
+mod guarding;
 mod holding;
 mod leading;
 mod many_producers;
