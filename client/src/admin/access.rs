@@ -33,11 +33,13 @@ pub(super) use call;
 pub struct AccessChanged {
     /// The nodes that may not apply the change yet, because they are down or cut off.
     pub unconfirmed_nodes: Vec<i32>,
+    /// A sentence for each part of the change that probably lacks its intended effect.
+    pub warnings: Vec<String>,
 }
 
 impl From<wire::AccessChanged> for AccessChanged {
     fn from(answer: wire::AccessChanged) -> Self {
-        Self { unconfirmed_nodes: answer.unconfirmed_nodes }
+        Self { unconfirmed_nodes: answer.unconfirmed_nodes, warnings: answer.warnings }
     }
 }
 

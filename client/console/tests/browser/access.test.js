@@ -81,6 +81,17 @@ test('a new user gets access, and loses it in an open tab', async () => {
   await sees(audit, 'Log in to Waymark');
 });
 
+test('a hidden lag is unknown, a user is shut out in one step, and an overruled ACL gets a warning', async () => {
+  await cluster.run('offsets commit payroll staff --to 0');
+  await cluster.run('acl allow sales describe --group payroll');
+  const [sales, admin] = [await logIn('sales', 'group?name=payroll'), await logIn('admin', 'access?tab=acls')];
+  await sees(sales, 'their offsets and lag are unknown');
+  await button(await dialogOf(admin, 'Add ACL', { User: 'sales', Role: 'nobody' }), 'Add').click();
+  await sees(sales, 'an ACL denies it');
+  await button(await dialogOf(admin, 'Add ACL', { User: 'sales', Topic: 'staff' }), 'Add').click();
+  await sees(admin, 'a new ACL does not give its right');
+});
+
 test('the link of waymark console admits one browser, with the rights of the command', async () => {
   const link = await cluster.console();
   const first = await open(link);

@@ -10,7 +10,7 @@ import { count, plural } from '../format.js';
 import { html } from '../html.js';
 import { href } from '../router.js';
 import { notify } from '../site.js';
-import { AclTable, AddAcl, ModeBanner, TestAccess, aclText, unconfirmed } from './acls.js';
+import { AclTable, AddAcl, ModeBanner, TestAccess, aclText, caveats } from './acls.js';
 
 const TABS = { users: 'Users', acls: 'ACLs' };
 
@@ -23,7 +23,7 @@ function SetPassword({ user }) {
   const [route, verb] = user == null ? ['add', 'Add user'] : ['password', 'Change password'];
   const submit = async () => {
     const password = chosen || generatedPassword();
-    const warning = unconfirmed(await change(`user/${route}`, { name: typed, password }));
+    const warning = caveats(await change(`user/${route}`, { name: typed, password }));
     if (chosen) return warning ?? notify('Password stored');
     return html`${warning}<p>This is the password of <b>${name(typed)}</b>. It is shown only once.</p>
       <div class="row"><code class="password">${password}</code><${Button} onClick=${() => copy(password, 'Password')}>Copy password<//></div>`;
@@ -37,7 +37,7 @@ function SetPassword({ user }) {
 
 /** @param {{ user: string }} props */
 const RemoveUser = ({ user }) => html`<${ChangeDialog} title="Remove user" verb="Remove user" command=${command('user remove', [user])} confirm=${user}
-  submit=${async () => unconfirmed(await change('user/remove', { name: user })) ?? notify('User removed')}>
+  submit=${async () => caveats(await change('user/remove', { name: user })) ?? notify('User removed')}>
   <${Banner} tone="warning">The password of ${name(user)} stops working, and its connections end. Its ACLs stay.<//>
 <//>`;
 

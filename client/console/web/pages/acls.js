@@ -3,7 +3,7 @@
 import { useState } from 'preact/hooks';
 import { change, get } from '../api.js';
 import { command } from '../command.js';
-import { Action, Banner, Card, Empty, Field, name, state, useRefusal } from '../components/basics.js';
+import { Action, Banner, Card, Empty, Field, name, prose, state, useRefusal } from '../components/basics.js';
 import { ChangeDialog } from '../components/dialog.js';
 import { Filter, PagedTable, useTable } from '../components/table.js';
 import { nodeNames, plural, sentence } from '../format.js';
@@ -15,7 +15,7 @@ import { notify } from '../site.js';
 const choices = (words) => words.map((word) => [word, sentence(word.replaceAll('-', ' '))]);
 const OPERATIONS = choices(['read', 'write', 'create', 'delete', 'alter', 'describe', 'describe-configs', 'alter-configs', 'idempotent-write', 'cluster-action', 'all']);
 const RESOURCES = choices(['topic', 'group', 'transactional-id', 'cluster']);
-const PRESETS = [['producer', 'Producer: writes to a topic'], ['consumer', 'Consumer: reads a topic in a group'], ['other', 'Something else']];
+const PRESETS = [['producer', 'Producer: writes to a topic'], ['consumer', 'Consumer: reads a topic in a group'], ['nobody', 'Shut out: may do nothing'], ['other', 'Something else']];
 
 /** @param {Acl} acl */
 const pattern = (acl) => acl.name + (acl.prefixed ? '*' : '');
@@ -35,9 +35,12 @@ function aclOf(user, operation, resource, text, denies = false) {
 /** @param {string} verb @param {Acl} acl */
 const aclCommand = (verb, acl) => command(`acl ${verb}`, [userOf(acl), acl.operation], { [acl.resource]: acl.resource === 'cluster' || pattern(acl) });
 
-/** Names the nodes that have not confirmed a change. @param {AccessChanged} changed */
-export const unconfirmed = ({ unconfirmed_nodes: nodes }) =>
-  (nodes.length ? html`<${Banner} tone="warning">The change is stored, but ${nodeNames(nodes)} did not confirm it, and may apply it only later.<//>` : null);
+/** Shows the warnings about a change, and the nodes that have not confirmed it. @param {AccessChanged} changed */
+export function caveats({ unconfirmed_nodes: nodes, warnings }) {
+  const late = nodes.length ? [`${nodeNames(nodes)} did not confirm it, and may apply it only later`] : [];
+  const all = [...warnings, ...late];
+  return all.length ? html`${all.map((text) => html`<${Banner} tone="warning">The change is stored, but ${prose(text)}.<//>`)}` : null;
+}
 
 /** Says which topics or groups a name covers now. @param {{ resource: string, text: string }} props */
 function Covered({ resource, text }) {
@@ -66,10 +69,12 @@ export function AddAcl(props) {
   const acls = {
     producer: [aclOf(user, 'write', 'topic', text)],
     consumer: [aclOf(user, 'read', 'topic', text), aclOf(user, 'read', 'group', group)],
+    nobody: RESOURCES.map(([kind]) => aclOf(user, 'all', kind, '*', true)),
   }[preset] ?? [aclOf(user, operation, resource, text, effect === 'deny')];
-  const lines = acls.map((acl) => aclCommand(acl.denies ? 'deny' : 'allow', acl));
+  const isShutOut = preset === 'nobody';
+  const lines = isShutOut ? [command('acl deny', [user, 'all'], { 'all-resources': true })] : acls.map((acl) => aclCommand(acl.denies ? 'deny' : 'allow', acl));
   return html`<${ChangeDialog} title="Add ACL" verb="Add" command=${lines.includes(null) ? null : lines.join(' && ')}
-    submit=${async () => unconfirmed(await change('acl/add', acls)) ?? notify('ACL added')}>
+    submit=${async () => caveats(await change('acl/add', acls)) ?? notify('ACL added')}>
     <${Field} label="User" required value=${user} set=${setUser} hint="A * is everybody who has authenticated" />
     <${Field} label="Role" options=${PRESETS} value=${preset} set=${setPreset} />
     ${preset === 'other' && html`<div class="row">
@@ -77,14 +82,14 @@ export function AddAcl(props) {
       <${Field} grow label="Operation" options=${OPERATIONS} value=${operation} set=${setOperation} />
       <${Field} grow label="Resource" options=${RESOURCES} value=${chosen} set=${setChosen} />
     </div>`}
-    ${resource !== 'cluster' && html`<${NameField} label=${sentence(resource.replace('-', ' '))} resource=${resource} value=${text} set=${setText} />`}
+    ${resource !== 'cluster' && !isShutOut && html`<${NameField} label=${sentence(resource.replace('-', ' '))} resource=${resource} value=${text} set=${setText} />`}
     ${preset === 'consumer' && html`<${NameField} label="Group" resource="group" value=${group} set=${setGroup} />`}
   <//>`;
 }
 
 /** @param {{ acl: Acl }} props */
 const RemoveAcl = ({ acl }) => html`<${ChangeDialog} title="Remove ACL" verb="Remove" command=${aclCommand('remove', acl)}
-  submit=${async () => unconfirmed(await change('acl/remove', [acl])) ?? notify('ACL removed')}>
+  submit=${async () => caveats(await change('acl/remove', [acl])) ?? notify('ACL removed')}>
   <p>This removes the rule that <b>${name(userOf(acl))}</b> ${aclText(acl)}. It applies to open connections too.</p>
 <//>`;
 

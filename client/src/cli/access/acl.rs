@@ -3,12 +3,13 @@
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args, Subcommand};
 use serde_json::{Value, json};
+use waymark_proto::printable::printable;
 
 use super::changed::report;
 use super::user::user_name;
 use crate::admin::{Acl, AclList, AclOperation, AclResource, Admin};
 use crate::cli::exit::{EXIT_CODES, Exit, Failure};
-use crate::cli::output::{Output, printable, rendered, table};
+use crate::cli::output::{Output, rendered, table};
 
 const OPERATIONS: [&str; 11] = [
     "read",
@@ -42,7 +43,7 @@ pub(in crate::cli) enum AclCommand {
         resources: Resources,
     },
     /// Remove a user's ACLs: those that name these operations and resources, or all
-    #[command(after_help = EXIT_CODES, group = ArgGroup::new("which").required(true).multiple(true).args(["operations", "topic", "group", "transactional_id", "cluster", "all"]))]
+    #[command(after_help = EXIT_CODES, group = ArgGroup::new("which").required(true).multiple(true).args(["operations", "topic", "group", "transactional_id", "cluster", "all_resources", "all"]))]
     Remove {
         /// The user
         #[arg(value_name = "USER", value_parser = principal)]
@@ -53,7 +54,7 @@ pub(in crate::cli) enum AclCommand {
         #[command(flatten)]
         resources: Resources,
         /// Every ACL of the user
-        #[arg(long, conflicts_with_all = ["operations", "topic", "group", "transactional_id", "cluster"])]
+        #[arg(long, conflicts_with_all = ["operations", "topic", "group", "transactional_id", "cluster", "all_resources"])]
         all: bool,
     },
     /// Say whether a user may do something, and which ACL decides; exit code 1 if not
@@ -62,7 +63,7 @@ pub(in crate::cli) enum AclCommand {
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
-#[command(group = ArgGroup::new("some").required(true).multiple(true).args(["topic", "group", "transactional_id", "cluster"]))]
+#[command(group = ArgGroup::new("some").required(true).multiple(true).args(["topic", "group", "transactional_id", "cluster", "all_resources"]))]
 pub(in crate::cli) struct Rule {
     /// The user; '*' is everybody who has authenticated, and ANONYMOUS everybody else
     #[arg(value_name = "USER", value_parser = principal)]
@@ -88,6 +89,10 @@ pub(in crate::cli) struct Resources {
     /// The cluster
     #[arg(long)]
     cluster: bool,
+    /// Every topic, group and transactional id, and the cluster; `acl deny USER all
+    /// --all-resources` shuts a user out
+    #[arg(long, conflicts_with_all = ["topic", "group", "transactional_id", "cluster"])]
+    all_resources: bool,
 }
 
 fn principal(text: &str) -> Result<String, String> {
@@ -107,30 +112,41 @@ fn word(operation: AclOperation) -> String {
 
 impl Resources {
     /// Returns each resource, and whether its name is a prefix.
-    fn each(&self) -> Result<Vec<(AclResource, bool)>, Failure> {
-        let named = [
+    fn each(&self) -> Vec<(AclResource, bool)> {
+        let types = [
             (&self.topic, AclResource::Topic as fn(String) -> AclResource),
             (&self.group, AclResource::Group),
             (&self.transactional_id, AclResource::TransactionalId),
         ];
-        let named = named.into_iter().flat_map(|(names, of)| names.iter().map(move |it| (it, of)));
-        let named = named.map(|(name, of)| {
-            let prefix = name.strip_suffix('*').filter(|prefix| !prefix.is_empty());
-            let resource = of(prefix.unwrap_or(name).to_owned());
-            match &resource {
-                AclResource::Topic(topic) if name != "*" && topic.contains(['*', '?', ',']) => Err(Failure::unusable(
-                    format!("no topic matches {name:?}: only a * at the end is a wildcard, and each topic has its own --topic"),
-                )),
-                _ => Ok((resource, prefix.is_some())),
-            }
+        let named = types.into_iter().flat_map(|(names, resource)| {
+            let names = names.iter().map(String::as_str).chain(self.all_resources.then_some("*"));
+            names.map(move |name| {
+                let prefix = name.strip_suffix('*').filter(|prefix| !prefix.is_empty());
+                (resource(prefix.unwrap_or(name).to_owned()), prefix.is_some())
+            })
         });
-        named.chain(self.cluster.then_some(Ok((AclResource::Cluster, false)))).collect()
+        let has_cluster = self.cluster || self.all_resources;
+        named.chain(has_cluster.then_some((AclResource::Cluster, false))).collect()
+    }
+
+    /// Refuses the patterns of a shell. `list` and `remove` take them, because older nodes have
+    /// stored such ACLs.
+    fn check_topics(&self) -> Result<(), Failure> {
+        let is_pattern =
+            |name: &&String| name.strip_suffix('*').unwrap_or(name).contains(['*', '?', ',']);
+        match self.topic.iter().find(is_pattern) {
+            Some(name) => Err(Failure::unusable(format!(
+                "no topic matches {name:?}: only a * at the end is a wildcard, and each topic has its own --topic"
+            ))),
+            None => Ok(()),
+        }
     }
 }
 
 impl Rule {
     fn acls(&self, denies: bool) -> Result<Vec<Acl>, Failure> {
-        let each = self.resources.each()?.into_iter().flat_map(|(resource, is_prefixed)| {
+        self.resources.check_topics()?;
+        let each = self.resources.each().into_iter().flat_map(|(resource, is_prefixed)| {
             self.operations.iter().map(move |&operation| {
                 let (principal, resource) = (self.principal.clone(), resource.clone());
                 Acl { principal, denies, operation, resource, is_prefixed }
@@ -179,7 +195,7 @@ async fn selected(
     principal: Option<&str>,
     resources: &Resources,
 ) -> Result<AclList, Failure> {
-    let (wanted, mut list) = (resources.each()?, admin.list_acls().await?);
+    let (wanted, mut list) = (resources.each(), admin.list_acls().await?);
     list.acls.retain(|acl| {
         let names = |(resource, is_prefixed): &(AclResource, bool)| {
             (resource, *is_prefixed) == (&acl.resource, acl.is_prefixed)

@@ -1,12 +1,13 @@
-//! Reports a change of access control, with the nodes that have not confirmed it.
+//! Reports a change of access control, its warnings, and the nodes that have not confirmed it.
 
 use serde_json::Value;
+use waymark_proto::printable::printable;
 
 use crate::admin::AccessChanged;
 use crate::cli::exit::{Exit, Failure};
 use crate::cli::output::{Output, listed};
 
-/// Writes `text`, or the object `json` with the key `unconfirmed_nodes`.
+/// Writes `text`, or the object `json` with the keys `unconfirmed_nodes` and `warnings`.
 pub(super) fn report(
     out: &mut Output,
     changed: &AccessChanged,
@@ -15,7 +16,11 @@ pub(super) fn report(
 ) -> Result<Exit, Failure> {
     let nodes = &changed.unconfirmed_nodes;
     json["unconfirmed_nodes"] = nodes.clone().into();
+    json["warnings"] = changed.warnings.clone().into();
     out.either(&json, |_| text.to_owned())?;
+    for warning in &changed.warnings {
+        print_note!("warning: {}", printable(warning));
+    }
     if !nodes.is_empty() {
         print_note!(
             "The change is stored, but these nodes have not confirmed it: {}. One that is down applies \

@@ -2,12 +2,13 @@
 
 use clap::{ArgGroup, Args, Subcommand};
 use serde_json::json;
+use waymark_proto::printable::printable;
 
 use super::changed::report;
 use super::user::user_name;
 use crate::admin::{Admin, Quota};
 use crate::cli::exit::{EXIT_CODES, Exit, Failure};
-use crate::cli::output::{Output, or_dash, printable, rendered, table};
+use crate::cli::output::{Output, or_dash, rendered, table};
 use crate::cli::size_arg::bytes;
 
 /// The name that stands for the default on the command line.

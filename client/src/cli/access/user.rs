@@ -4,7 +4,9 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use serde_json::json;
+use waymark_proto::printable::printable;
 use waymark_proto::secret::Secret;
+use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::changed::report;
 use crate::admin::Admin;
@@ -59,18 +61,18 @@ pub(super) async fn run(
         UserCommand::Password(arguments) => store(arguments, false, admin, out).await,
         UserCommand::Remove { name } => {
             if admin.list_users().await?.iter().all(|user| user.name != name) {
-                let why = format!(
-                    "user {name:?} has no password; a certificate's user is shut out with: waymark acl deny"
-                );
-                return Err(Failure::new(Exit::Refused, why));
+                return Err(no_password(&name));
             }
-            let text = format!("removed user {name}; its ACLs stay until `waymark acl remove`");
+            let shown = printable(&name);
+            let text = format!("removed user {shown}; its ACLs stay until `waymark acl remove`");
             report(out, &admin.remove_user(&name).await?, json!({ "user": name }), &text)
         }
         UserCommand::List => {
             let users = admin.list_users().await?;
             let mut rows = table(["user", "mechanisms"]);
-            rows.add_rows(users.iter().map(|user| [user.name.clone(), user.mechanisms.join(", ")]));
+            rows.add_rows(
+                users.iter().map(|user| [printable(&user.name), user.mechanisms.join(", ")]),
+            );
             let text =
                 if users.is_empty() { "no user has a password".into() } else { rendered(&rows) };
             out.either(&json!({ "users": users }), |_| text).map(|()| Exit::Done)
@@ -102,11 +104,8 @@ async fn store(
         false => admin.set_password(&name, &password).await,
     };
     let changed = stored.map_err(|error| refused(&name, is_new, &error))?;
-    let done = if is_new {
-        format!("added user {name}")
-    } else {
-        format!("changed the password of {name}")
-    };
+    let verb = if is_new { "added user" } else { "changed the password of" };
+    let done = format!("{verb} {}", printable(&name));
     let generated = password_file.is_none().then(|| password.expose());
     let text = match generated {
         Some(password) => format!(
@@ -117,11 +116,27 @@ async fn store(
     report(out, &changed, json!({ "user": name, "password": generated }), &text)
 }
 
-fn refused(name: &str, is_new: bool, error: &Error) -> Failure {
-    let why = match is_new {
-        _ if !error.is(ErrorCode::ConditionFailed) => return error.into(),
-        true => "exists already; give it a new password with: waymark user password",
-        false => "does not exist; add it with: waymark user add",
+/// Returns the operand that [`user_name`] reads as this name.
+fn operand(name: &str) -> String {
+    if name.starts_with("User:") { format!("User:{name}") } else { name.to_owned() }
+}
+
+fn no_password(name: &str) -> Failure {
+    let deny = SuggestedCommand::new("acl deny").operand(operand(name)).operand("all");
+    let cure = match name {
+        // In an ACL, these stand for many callers.
+        "*" | "ANONYMOUS" => String::new(),
+        _ => format!("; shut a certificate's user out with: {}", deny.flag("all-resources")),
     };
-    Failure::new(Exit::Refused, format!("user {name:?} {why}"))
+    Failure::new(Exit::Refused, format!("user {name:?} has no password{cure}"))
+}
+
+fn refused(name: &str, is_new: bool, error: &Error) -> Failure {
+    let (why, words) = match is_new {
+        _ if !error.is(ErrorCode::ConditionFailed) => return error.into(),
+        true => ("exists already; give it a new password", "user password"),
+        false => ("does not exist; add it", "user add"),
+    };
+    let command = SuggestedCommand::new(words).operand(operand(name));
+    Failure::new(Exit::Refused, format!("user {name:?} {why} with: {command}"))
 }
