@@ -16,3 +16,4 @@ mod revocation;
 mod rights;
 mod rolling;
 mod rotation;
+mod tenants;

@@ -24,6 +24,7 @@ pub(crate) const PASSWORD: &str = "correct-horse-battery";
 pub(crate) enum SecuredPort {
     Grpc = 0,
     Metrics = 200,
+    Console = 300,
     SaslSsl = 400,
 }
 
@@ -31,7 +32,7 @@ pub(crate) enum SecuredPort {
 pub(crate) struct SecuredCluster {
     _process: Steps,
     /// What the command has printed, without indentation.
-    pub(super) greeting: String,
+    pub(crate) greeting: String,
     base_port: u16,
     folder: TempDir,
 }
@@ -61,13 +62,13 @@ impl SecuredCluster {
     }
 
     /// Writes a file that lasts as long as the cluster.
-    pub(super) fn file(&self, text: &str) -> PathBuf {
+    pub(crate) fn file(&self, text: &str) -> PathBuf {
         let (_, path) = tempfile::NamedTempFile::new_in(&self.folder).unwrap().keep().unwrap();
         fs::write(&path, text).unwrap();
         path
     }
 
-    pub(super) fn log(&self, node: u16) -> String {
+    pub(crate) fn log(&self, node: u16) -> String {
         fs::read_to_string(self.folder.path().join(format!("node-{node}.log"))).unwrap()
     }
 
@@ -76,7 +77,7 @@ impl SecuredCluster {
         self.run_with(words, "")
     }
 
-    pub(super) fn run_with(&self, words: &str, input: &str) -> String {
+    pub(crate) fn run_with(&self, words: &str, input: &str) -> String {
         let mut command = Command::new(Program::Current.path());
         command.env("WAYMARK_PROFILE", self.admin_file("profile.properties"));
         printed(command.args(words.split(' ')), input)
