@@ -68,9 +68,9 @@ impl fmt::Display for SuggestedCommand {
 
 /// Quotes a value as one word of a shell, for a line that is no `waymark` command.
 ///
-/// Quotes and backslashes stand outside the quotation marks, because fish reads a backslash within
-/// them too. Unprintable characters become `$'\033'`, which bash and zsh decode and no shell runs.
-/// So does a backtick, because messages mark the end of a command with one.
+/// Unprintable characters become `$'\033'`, which bash and zsh decode and no shell runs. So does a
+/// backtick, because messages mark the end of a command with one. So do quotes and backslashes:
+/// logs and JSON double each backslash, which would turn `'\''` into the end of the quotation.
 #[must_use]
 pub fn shell_word(value: &str) -> String {
     let is_plain =
@@ -81,9 +81,10 @@ pub fn shell_word(value: &str) -> String {
     }
     let mut word = String::from("'");
     for character in value.chars() {
-        if matches!(character, '\'' | '\\') {
-            word.extend(['\'', '\\', character, '\'']);
-        } else if character == '`' || is_unprintable(character) {
+        if character == '\0' {
+            // No argument can hold it. A shell would drop it, and so name something else.
+            word.extend(character.escape_default());
+        } else if matches!(character, '\'' | '\\' | '`') || is_unprintable(character) {
             word.push_str("'$'");
             for byte in character.encode_utf8(&mut [0; 4]).bytes() {
                 let _ = write!(word, "\\{byte:03o}");
@@ -103,7 +104,7 @@ mod tests {
     use super::*;
 
     /// Returns the arguments that bash gives to `waymark`.
-    fn arguments_of(command: &SuggestedCommand) -> Vec<String> {
+    fn arguments_of(command: impl fmt::Display) -> Vec<String> {
         let script = format!("waymark() {{ printf '%s\\0' \"$@\"; }}; {command}");
         let output = Command::new("bash").args(["-c", &script]).output().unwrap();
         let output = String::from_utf8(output.stdout).unwrap();
@@ -131,6 +132,20 @@ mod tests {
             let text = command.to_string();
             assert!(!text.contains(is_unprintable) && !text.contains('`'), "{text}");
         }
+    }
+
+    #[test]
+    fn a_command_that_is_copied_from_a_quoted_field_of_a_log_runs_no_name() {
+        let command = SuggestedCommand::new("group lag").operand("a'$(echo x)'\\");
+        let logged = format!("{:?}", command.to_string());
+        let arguments = arguments_of(logged.trim_matches('"'));
+        assert_eq!(arguments, ["group", "lag", r"a\047$(echo x)\047\134"]);
+    }
+
+    #[test]
+    fn a_null_character_does_not_vanish_from_a_name() {
+        let command = SuggestedCommand::new("acl allow").option("group", "*\0");
+        assert_eq!(arguments_of(command), ["acl", "allow", "--group", r"*\u{0}"]);
     }
 
     #[test]
