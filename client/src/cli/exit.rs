@@ -4,6 +4,9 @@ use std::fmt;
 use std::io;
 use std::process::ExitCode;
 
+use waymark_proto::printable::{printable, printable_lines};
+use waymark_proto::suggested_command::SuggestedCommand;
+
 use crate::error::{Error, ErrorCode};
 
 /// The exit code of a command.
@@ -67,8 +70,14 @@ impl fmt::Display for Failure {
 impl std::error::Error for Failure {}
 
 impl Failure {
+    /// Creates a failure whose message is escaped to one line.
     pub(super) fn new(exit: Exit, message: impl Into<String>) -> Self {
-        Self { exit, message: message.into(), is_unfinished: false }
+        Self { exit, message: printable(message.into()), is_unfinished: false }
+    }
+
+    /// Like [`Self::unusable`], but keeps the lines with which a parser points into a file.
+    pub(super) fn unusable_with_lines(message: String) -> Self {
+        Self { exit: Exit::Unusable, message: printable_lines(message), is_unfinished: false }
     }
 
     /// Creates a failure for invalid user input.
@@ -128,10 +137,12 @@ impl Failure {
     pub(super) fn about_topic(topic: &str, error: &Error) -> Self {
         let advice = match error.code() {
             Some(ErrorCode::TopicNotFound) => format!(
-                "topic {topic:?} does not exist; create it with: waymark topic create {topic}"
+                "topic {topic:?} does not exist; create it with: {}",
+                SuggestedCommand::new("topic create").operand(topic)
             ),
             Some(ErrorCode::TopicExists) => format!(
-                "topic {topic:?} exists already; see it with: waymark topic describe {topic}"
+                "topic {topic:?} exists already; see it with: {}",
+                SuggestedCommand::new("topic describe").operand(topic)
             ),
             _ => return Self::from(error),
         };

@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
-use super::output::{printable, rendered, table};
+use super::output::{rendered, table};
 use crate::admin::words::rfc3339;
 use crate::admin::{Admin, HistoryEntry};
 
@@ -34,7 +34,7 @@ pub(super) async fn run(
         for it in changes {
             let texts =
                 [&rfc3339(it.time_ms), &it.principal, &it.client_id, &it.address, &it.change];
-            rows.add_row(texts.map(|text| printable(text)));
+            rows.add_row(texts);
         }
         if changes.is_empty() { "no change is recorded".to_owned() } else { rendered(&rows) }
     })?;

@@ -52,6 +52,6 @@ impl HostCommand {
     /// Creates a failure for an argument or a file that cannot be used.
     #[must_use]
     pub fn unusable(message: String) -> Failure {
-        Failure::unusable(message)
+        Failure::unusable_with_lines(message)
     }
 }

@@ -9,12 +9,13 @@
 //! - `signals` handles termination signals, `reach` warns about unreachable nodes
 //! - `format`, `moment`, `offset_arg`, `measure`: record formats, times, log positions, statistics
 
-/// Like `eprintln!`, but does not panic if standard error is closed.
+/// Like `eprintln!`, but escapes the text to one line, and survives a closed standard error.
 macro_rules! print_note {
     ($($text:tt)*) => {{
         use std::io::Write as _;
+        let note = waymark_proto::printable::printable(format_args!($($text)*));
         // Ignore errors: no reader is left to report them to.
-        let _ = writeln!(std::io::stderr(), $($text)*);
+        let _ = writeln!(std::io::stderr(), "{note}");
     }};
 }
 
@@ -172,7 +173,7 @@ fn run_to_end(
         Ok(exit) => exit.into(),
         Err(failure) => {
             if !failure.is_silent() {
-                print_note!("error: {failure}");
+                format!("error: {failure}").lines().for_each(|line| print_note!("{line}"));
             }
             failure.exit_code()
         }

@@ -1,7 +1,11 @@
 //! Standard output: every result goes through [`Output`], as text or JSON, so that tests can
 //! capture it and a closed pipe is handled in one place. Never decides the content. Progress and
 //! notes go to standard error.
+//!
+//! Lines, tables and JSON are escaped here. Only a line feed passes in a line of text, so a name
+//! outside a table needs [`printable`].
 
+use std::borrow::Cow;
 use std::fmt;
 use std::io::{self, IsTerminal as _, Write};
 use std::os::fd::AsFd as _;
@@ -13,6 +17,8 @@ use serde::Serialize;
 use tokio::io::Interest;
 use tokio::net::unix::pipe::Sender;
 use tokio::task::{JoinHandle, spawn_blocking};
+pub(super) use waymark_proto::printable::printable;
+use waymark_proto::printable::{printable_json, printable_lines};
 
 use super::exit::Failure;
 use super::global::OutputFormat;
@@ -79,9 +85,9 @@ impl Output {
         self.terminal
     }
 
-    /// Writes a line of text.
+    /// Writes one or more lines of text.
     pub(super) fn line(&mut self, text: impl fmt::Display) -> Result<(), Failure> {
-        writeln!(self.gathered, "{text}")?;
+        writeln!(self.gathered, "{}", printable_lines(text))?;
         self.flush_when_due()
     }
 
@@ -93,9 +99,20 @@ impl Output {
 
     /// Writes a value as one line of JSON.
     pub(super) fn json(&mut self, value: &impl Serialize) -> Result<(), Failure> {
-        serde_json::to_writer(&mut self.gathered, value).map_err(io::Error::from)?;
-        self.gathered.push(b'\n');
+        self.gather_json(value)?;
         self.flush_when_due()
+    }
+
+    /// Like [`Self::json`], but only adds to the buffer.
+    pub(super) fn gather_json(&mut self, value: &impl Serialize) -> Result<(), Failure> {
+        let start = self.gathered.len();
+        serde_json::to_writer(&mut self.gathered, value).map_err(io::Error::from)?;
+        if let Cow::Owned(escaped) = printable_json(&self.gathered[start..]) {
+            self.gathered.truncate(start);
+            self.gathered.extend(escaped);
+        }
+        self.gathered.push(b'\n');
+        Ok(())
     }
 
     /// Writes the value as JSON or through `text`, depending on the format.
@@ -185,26 +202,36 @@ impl Write for Captured {
     }
 }
 
+/// A table that escapes its cells, so that each row is one line.
+#[derive(Debug)]
+pub(super) struct TextTable(Table);
+
+impl TextTable {
+    pub(super) fn add_row(&mut self, cells: impl IntoIterator<Item: fmt::Display>) -> &mut Self {
+        self.0.add_row(cells.into_iter().map(printable));
+        self
+    }
+
+    pub(super) fn add_rows(&mut self, rows: impl Iterator<Item: IntoIterator<Item: fmt::Display>>) {
+        for cells in rows {
+            self.add_row(cells);
+        }
+    }
+}
+
 /// Creates a table without borders or wrapping.
-pub(super) fn table<H: Into<String>>(header: impl IntoIterator<Item = H>) -> Table {
+pub(super) fn table<H: Into<String>>(header: impl IntoIterator<Item = H>) -> TextTable {
     let mut table = Table::new();
     table.load_preset(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
     table.set_header(header.into_iter().map(|name| name.into().to_uppercase()));
-    table
+    TextTable(table)
 }
 
 /// Renders a table without trailing spaces.
-pub(super) fn rendered(table: &Table) -> String {
+pub(super) fn rendered(table: &TextTable) -> String {
     let lines: Vec<String> =
-        table.to_string().lines().map(|line| line.trim_end().to_owned()).collect();
+        table.0.to_string().lines().map(|line| line.trim_end().to_owned()).collect();
     lines.join("\n")
-}
-
-/// Escapes the control characters in another user's text, so that it cannot steer the terminal.
-pub(super) fn printable(text: &str) -> String {
-    let shown =
-        |it: char| if it.is_control() { it.escape_default().to_string() } else { it.into() };
-    text.chars().map(shown).collect()
 }
 
 /// Formats an optional value, with a dash for `None`.
@@ -231,5 +258,17 @@ mod tests {
         let text = rendered(&cells);
         assert!(text.lines().all(|line| line.trim_end() == line), "{text:?}");
         assert!(text.contains("NAME"), "{text}");
+    }
+
+    #[test]
+    fn tables_lines_and_json_escape_what_a_terminal_would_act_on() {
+        let mut cells = table(["name"]);
+        cells.add_row(["a\nb"]);
+        let (mut out, captured) = Output::captured(OutputFormat::Text);
+        out.line(format!("c\u{1b}\n{}", rendered(&cells))).unwrap();
+        out.json(&"d\u{9b}").unwrap();
+        out.flush().unwrap();
+        let expected = [r"c\u{1b}", " NAME", r" a\nb", r#""d\u009b""#];
+        assert_eq!(Vec::from_iter(captured.text().lines()), expected);
     }
 }

@@ -81,11 +81,11 @@ fn state(it: &TransactionDescription) -> String {
 }
 
 fn client(it: &TransactionDescription) -> String {
-    printable(format!("{} {}", it.client_id, it.address).trim())
+    format!("{} {}", it.client_id, it.address).trim().to_owned()
 }
 
 fn groups(it: &TransactionDescription) -> String {
-    or_dash(Some(printable(&it.groups.join(", "))).filter(|all| !all.is_empty()))
+    or_dash(Some(it.groups.join(", ")).filter(|all| !all.is_empty()))
 }
 
 fn list(listings: &TransactionListings, all: bool, out: &mut Output) -> Result<Exit, Failure> {
@@ -106,7 +106,7 @@ fn list(listings: &TransactionListings, all: bool, out: &mut Output) -> Result<E
             ]);
             for it in transactions {
                 let [age, left] = [it.age_ms, it.time_left_ms()].map(|ms| or_dash(ms.map(span)));
-                let (id, count) = (printable(&it.transactional_id), it.partition_count.to_string());
+                let (id, count) = (it.transactional_id.clone(), it.partition_count.to_string());
                 lines.add_row([
                     id,
                     it.number.to_string(),
@@ -140,7 +140,7 @@ fn list(listings: &TransactionListings, all: bool, out: &mut Output) -> Result<E
 
 fn description(it: &TransactionDescription) -> String {
     let lines = [
-        ("id", printable(&it.transactional_id)),
+        ("id", it.transactional_id.clone()),
         ("transaction", format!("{}, {}", it.number, state(it))),
         ("age", or_dash(it.age_ms.map(span))),
         (
@@ -153,5 +153,5 @@ fn description(it: &TransactionDescription) -> String {
         ("producer", format!("{}, epoch {}", it.producer_id, it.producer_epoch)),
         ("coordinator", format!("node {}", it.coordinator)),
     ];
-    lines.map(|(name, value)| format!("{name:<13}{value}")).join("\n")
+    lines.map(|(name, value)| format!("{name:<13}{}", printable(value))).join("\n")
 }

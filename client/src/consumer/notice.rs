@@ -6,6 +6,7 @@ use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use tracing::subscriber::NoSubscriber;
+use waymark_proto::printable::printable;
 
 use crate::record::TopicPartition;
 
@@ -61,7 +62,7 @@ impl Notice {
     pub(super) fn print_unless_logged(&self) {
         if tracing::dispatcher::get_default(tracing::Dispatch::is::<NoSubscriber>) {
             // Ignore errors: no reader is left to report them to.
-            PRINTED.call_once(|| drop(writeln!(std::io::stderr(), "waymark: {self}")));
+            PRINTED.call_once(|| drop(writeln!(std::io::stderr(), "waymark: {}", printable(self))));
         }
     }
 

@@ -91,7 +91,7 @@ pub(super) fn run(
         let asked_to_stop = process::asked_to_stop()?;
         match output {
             OutputFormat::Json => {
-                print_line!("{}", json!({ "event": "ready", "console": console.url() }))
+                print_json!(json!({ "event": "ready", "console": console.url() }))
             }
             OutputFormat::Text => print_line!("Console: {}\nCtrl-C stops it.", console.url()),
         }

@@ -7,7 +7,7 @@ use waymark_node::config::{Config, commented_defaults};
 pub(super) fn print(output: OutputFormat) {
     match output {
         OutputFormat::Text => print!("{}", commented_defaults()),
-        OutputFormat::Json => print_line!("{}", as_json()),
+        OutputFormat::Json => print_json!(as_json()),
     }
 }
 

@@ -1,20 +1,31 @@
 //! The command line: subcommand names and exit codes. The submodules implement the commands.
 
-/// Like `println!`, but does not panic when standard output is closed.
+/// Like `println!`, but escapes all except line feeds, and survives a closed standard output.
 macro_rules! print_line {
     ($($text:tt)*) => {{
         use std::io::Write as _;
+        let lines = waymark_proto::printable::printable_lines(format_args!($($text)*));
         // A closed pipe has no reader to report the error to.
-        let _ = writeln!(std::io::stdout(), $($text)*);
+        let _ = writeln!(std::io::stdout(), "{lines}");
     }};
 }
 
-/// Like `eprintln!`, but does not panic when standard error is closed.
+/// Like `print_line!`, for a JSON value.
+macro_rules! print_json {
+    ($value:expr) => {{
+        let json = $value.to_string();
+        let json = waymark_proto::printable::printable_json(json.as_bytes());
+        print_line!("{}", String::from_utf8_lossy(&json))
+    }};
+}
+
+/// Like `print_line!`, to standard error.
 macro_rules! print_note {
     ($($text:tt)*) => {{
         use std::io::Write as _;
+        let lines = waymark_proto::printable::printable_lines(format_args!($($text)*));
         // A closed pipe has no reader to report the error to.
-        let _ = writeln!(std::io::stderr(), $($text)*);
+        let _ = writeln!(std::io::stderr(), "{lines}");
     }};
 }
 
@@ -27,6 +38,7 @@ mod demo;
 mod dev;
 mod help;
 mod local;
+mod log_escaping;
 mod log_filter;
 mod log_targets;
 mod node;

@@ -82,7 +82,7 @@ pub(super) fn run(arguments: &ProbeArguments) -> Result<ExitCode, CommandFailure
                 "check": arguments.question.name(), "address": address, "answered": answer.is_some(),
                 "passed": answer == Some(true), "problem": problem,
             });
-            print_line!("{reported}");
+            print_json!(reported);
         } else if let Some(problem) = problem {
             print_line!("{problem}");
         }

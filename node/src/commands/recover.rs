@@ -121,10 +121,7 @@ async fn recover(
     if arguments.json || arguments.output == OutputFormat::Json {
         let shards: Vec<Value> = all.iter().map(|plan| as_json(plan, &names)).collect();
         let (done, not) = (arguments.accept_loss, passed_over);
-        print_line!(
-            "{}",
-            json!({ "recovered": done, "shards": shards, "not_recoverable_here": not })
-        );
+        print_json!(json!({ "recovered": done, "shards": shards, "not_recoverable_here": not }));
     } else {
         all.iter().for_each(|plan| show(plan, &names));
         passed_over.iter().for_each(|why| print_line!("Not here: {why}."));

@@ -277,6 +277,7 @@ pub(in crate::cli) async fn note_leftovers(admin: &Admin, topics: &[String]) {
         !acl.is_prefixed && matches!(&acl.resource, AclResource::Topic(it) if topics.contains(it))
     });
     if !acls.is_empty() {
-        print_note!("These ACLs stay until `waymark acl remove`:\n{}", rows(&acls));
+        print_note!("These ACLs stay until `waymark acl remove`:");
+        rows(&acls).lines().for_each(|row| print_note!("{row}"));
     }
 }

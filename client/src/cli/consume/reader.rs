@@ -234,14 +234,9 @@ fn print(
     record: &ConsumerRecord,
     context: &mut Context<'_>,
 ) -> Result<(), Failure> {
-    let json = context.out.is_json();
-    let gathered = context.out.gathered();
-    if json {
-        serde_json::to_writer(&mut *gathered, &JsonRecord::from(record))
-            .map_err(io::Error::from)?;
-        gathered.push(b'\n');
-    } else {
-        arguments.format.write(record, gathered);
+    if context.out.is_json() {
+        return context.out.gather_json(&JsonRecord::from(record));
     }
+    arguments.format.write(record, context.out.gathered());
     Ok(())
 }

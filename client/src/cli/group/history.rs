@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::super::Context;
 use super::super::moment::{MOMENTS, Moment};
-use super::super::output::{or_dash, rendered, table};
+use super::super::output::{or_dash, printable, rendered, table};
 use super::reset_target::{Selection, partitions_of};
 use super::{EXIT_CODES, Exit, Failure, about};
 use crate::admin::OffsetHistory;
@@ -56,8 +56,9 @@ pub(super) async fn run(
 }
 
 fn text(reported: &HistoryOutput) -> String {
+    let head = format!("group {}", printable(&reported.group));
     if reported.changes.is_empty() {
-        return format!("group {}: nothing has moved its offsets", reported.group);
+        return format!("{head}: nothing has moved its offsets");
     }
     let mut lines = table([
         "time",
@@ -92,7 +93,6 @@ fn text(reported: &HistoryOutput) -> String {
             change.note.clone(),
         ]);
     }
-    let head = format!("group {}", reported.group);
     let exact = match reported.exact_since_ms {
         0 => String::new(),
         since => format!("  exact since {}; older commits may be folded", rfc3339(since)),

@@ -4,7 +4,7 @@ use clap::Args;
 use serde::Serialize;
 
 use super::super::Context;
-use super::super::output::{or_dash, rendered, table};
+use super::super::output::{or_dash, printable, rendered, table};
 use super::{EXIT_CODES, Exit, Failure, about};
 use crate::admin::GroupMember;
 use crate::admin::words::{millis, partitions, rfc3339, span};
@@ -116,7 +116,7 @@ fn reported(member: GroupMember) -> MemberRow {
 fn text(reported: &MembersOutput) -> String {
     let head = format!(
         "group {}  state {}  members {}",
-        reported.group,
+        printable(&reported.group),
         reported.state,
         reported.members.len()
     );

@@ -22,6 +22,7 @@ mod watch;
 
 use clap::Subcommand;
 use regex::Regex;
+use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
@@ -105,8 +106,10 @@ fn about(group: &str, error: &Error) -> Failure {
             format!("group {group:?} does not exist; list groups with: waymark group list")
         }
         Some(ErrorCode::GroupNotEmpty) => format!(
-            "group {group:?} has members; stop their processes first (see them with: waymark group members {group}), \
-             then expel the remaining members with: waymark group remove-member {group} --all"
+            "group {group:?} has members; stop their processes first (see them with: {}), \
+             then expel the remaining members with: {}",
+            SuggestedCommand::new("group members").operand(group),
+            SuggestedCommand::new("group remove-member").operand(group).flag("all")
         ),
         _ => return Failure::from(error),
     };

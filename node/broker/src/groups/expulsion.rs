@@ -131,7 +131,7 @@ impl BrokerCore {
             }
             // Only now, because a coordinator that is cut off tries in vain.
             for (member, cause, took_ms) in &expelled {
-                tracing::warn!(group = name, %member, ?cause, took_ms, "member expelled");
+                tracing::warn!(group = name, ?member, ?cause, took_ms, "member expelled");
             }
             if !overdue.is_empty() {
                 let partitions = overdue.len();

@@ -35,7 +35,10 @@ pub(super) fn check_pattern(pattern: &str) -> Result<(), Failure> {
 fn compile(source: &str, pattern: &str) -> Result<Regex, Failure> {
     let built = regex::RegexBuilder::new(source).size_limit(PATTERN_BYTES).build();
     let invalid = |error: regex::Error| {
-        failure(FailureCode::InvalidPattern, format!("the pattern {pattern:?}: {error}"))
+        // The lines before the last one only repeat the pattern.
+        let error = error.to_string();
+        let cause = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
+        failure(FailureCode::InvalidPattern, format!("the pattern {pattern:?}: {cause}"))
     };
     built.map_err(invalid)
 }

@@ -1,6 +1,6 @@
 //! Prints the demo's sections, lines and result tables. Only formats the data that it is given.
 
-use std::io::IsTerminal;
+use std::io::{IsTerminal, Write as _};
 use std::time::Duration;
 
 use super::group::GroupReport;
@@ -124,7 +124,8 @@ impl Screen {
 
     fn write(&self, text: &str) {
         if !self.json {
-            print_line!("{text}");
+            // The colours must pass unescaped. A closed pipe has no reader to report an error to.
+            let _ = writeln!(std::io::stdout(), "{text}");
         }
     }
 }

@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 use waymark_client::{
     Admin, Client, ClientConfig, NewTopic, PartitionDescription, Producer, TopicPartition,
 };
+use waymark_proto::printable::is_unprintable;
 
 use super::super::CommandFailure;
 use super::super::local::LocalCluster;
@@ -324,7 +325,7 @@ fn list(numbers: &[i32]) -> String {
 fn shown(bytes: Option<&[u8]>) -> String {
     const MOST: usize = 24;
     let text = String::from_utf8_lossy(bytes.unwrap_or_default());
-    let mut text: String = text.chars().map(|c| if c.is_control() { '·' } else { c }).collect();
+    let mut text: String = text.chars().map(|c| if is_unprintable(c) { '·' } else { c }).collect();
     if let Some((cut, _)) = text.char_indices().nth(MOST) {
         text.truncate(cut);
         text.push('…');

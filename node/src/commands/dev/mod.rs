@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use waymark_client::cli::{OutputFormat, read_text_file};
 use waymark_node::config::Config;
+use waymark_proto::suggested_command::{SuggestedCommand, shell_word};
 
 use super::cert::{JAVA, LIBRDKAFKA, PROFILE};
 use super::local::{LocalCluster, LocalNode};
@@ -53,7 +54,7 @@ pub(crate) struct DevArguments {
 /// Prints an event as JSON or as text.
 fn report(output: OutputFormat, event: &Value, text: &str) {
     match output {
-        OutputFormat::Json => print_line!("{event}"),
+        OutputFormat::Json => print_json!(event),
         OutputFormat::Text => print_line!("{text}"),
     }
 }
@@ -144,7 +145,7 @@ async fn report_ready(
         let (nodes, profile) =
             (Vec::from_iter(nodes), admin.map(|it| it.join(PROFILE).display().to_string()));
         let ready = json!({ "event": "ready", "bootstrap": bootstrap, "nodes": nodes, "notes": notes, "profile": profile });
-        print_line!("{ready}");
+        print_json!(ready);
         return;
     }
     print_line!("\nReady after {:.1} s. Open the console:\n", took.as_secs_f64());
@@ -155,20 +156,21 @@ async fn report_ready(
         );
     }
     print_line!("\nOr, in another terminal:\n");
-    let reach = match admin {
-        Some(admin) => {
-            print_line!("  export WAYMARK_PROFILE={}", quoted(&admin.join(PROFILE)));
-            String::new()
-        }
-        None => format!(" --bootstrap {bootstrap}"),
-    };
-    for line in [
+    if let Some(admin) = admin {
+        let profile = shell_word(&admin.join(PROFILE).to_string_lossy());
+        print_line!("  export WAYMARK_PROFILE={profile}");
+    }
+    for words in [
         "topic create greetings --partitions 3",
         "produce greetings",
         "consume greetings --from beginning",
         "cluster describe",
     ] {
-        print_line!("  waymark {line}{reach}");
+        let command = SuggestedCommand::new(words);
+        match admin {
+            Some(_) => print_line!("  {command}"),
+            None => print_line!("  {}", command.option("bootstrap", &bootstrap)),
+        }
     }
     if let Some(admin) = admin {
         print_line!("{}", for_kafka(cluster, admin));
@@ -181,11 +183,6 @@ async fn report_ready(
 
 fn url_of(node: &LocalNode) -> Option<String> {
     node.console.as_ref().map(|address| format!("http://{address}/"))
-}
-
-/// Quotes a path for a shell.
-fn quoted(path: &Path) -> String {
-    format!("'{}'", path.display().to_string().replace('\'', r"'\''"))
 }
 
 /// Says how Kafka's clients connect to a secured cluster.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use waymark_client::GroupDescription;
 use waymark_client::explain::{Cause, Explanation, Facts, Gravity, Round};
+use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::super::super::CommandFailure;
 use super::super::read::GROUP;
@@ -32,7 +33,7 @@ impl DemoProgress<'_> {
         let now = admin.describe_group(GROUP).await.map_err(failed)?;
         let facts = Facts { group: GROUP, events: &events, description: Some(&now), lag: None };
         let story = Explanation::of(facts);
-        self.screen.line(&format!("waymark group explain {GROUP}:"));
+        self.screen.line(&format!("{}:", SuggestedCommand::new("group explain").operand(GROUP)));
         for round in &story.rounds {
             self.screen.aside(&named(&line(round), &self.names));
         }
