@@ -1,5 +1,7 @@
 //! The closed list of causes, each with its severity and advice.
 
+use waymark_proto::suggested_command::SuggestedCommand;
+
 use super::super::groups::{ExpelCause, GroupEventKind};
 
 /// The cause of a change in a group, or of a problem with it.
@@ -227,11 +229,31 @@ impl Cause {
         }
     }
 
-    /// Returns the advice for the operator.
+    /// Returns the advice for the operator. A command in it has placeholders, which the advice of a
+    /// [`Finding`](super::Finding) fills.
     #[must_use]
     pub fn advice(self) -> &'static str {
         let known = self.about_members().or_else(|| self.about_the_group());
         known.or_else(|| self.about_now()).unwrap_or("nothing to do")
+    }
+
+    /// Returns the advice, with this command instead of the one with which it ends.
+    pub(super) fn advice_with(self, command: &SuggestedCommand) -> String {
+        let words = self.advice().split("waymark").next().unwrap_or_default();
+        format!("{words}{command}")
+    }
+
+    /// Returns the advice, with the group's name in its command.
+    pub(super) fn advice_for_group(self, group: &str) -> String {
+        let command = |words| SuggestedCommand::new(words).operand(group);
+        match self {
+            Self::OffsetsReset => self.advice_with(&command("group undo").option("to", "TIME")),
+            Self::OffsetsUndone => self.advice_with(&command("group history")),
+            Self::OffsetsDeleted | Self::OffsetsExpired | Self::CommitOfNonMember => {
+                self.advice_with(&command("group reset"))
+            }
+            _ => self.advice().to_owned(),
+        }
     }
 
     /// Returns the advice for membership changes.
@@ -353,7 +375,7 @@ impl Cause {
                 "let the client subscribe, or give it another group.id; move a running group's offsets with: waymark group reset GROUP"
             }
             Self::UnreadableTopic => {
-                "the member gets none of its partitions; allow it with: waymark acl allow USER read --topic TOPIC"
+                "the member gets none of its partitions; allow it to read, or remove the ACL that denies that; see which with: waymark acl test USER read --topic TOPIC"
             }
             Self::LagUnknown => "leaders did not answer; see: waymark cluster health",
             _ => return None,

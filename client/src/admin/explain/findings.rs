@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::super::groups::{GroupEvent, GroupEventKind};
+use super::super::groups::{ExpelCause, GroupEvent, GroupEventKind};
 use super::words::{count, millis, partitions, rfc3339, span};
 use super::{Cause, Facts, Finding, InstanceNames, PhaseName, Round, Severity};
 
@@ -36,7 +36,7 @@ fn triggers(facts: &Facts<'_>, rounds: &[Round]) -> Vec<Finding> {
         let member = trigger.member.clone().filter(|_| gravity < Severity::Note);
         let finding = found.entry((cause, member)).or_insert_with(|| Finding {
             count: 0,
-            advice: cause.advice().replace("GROUP", facts.group),
+            advice: cause.advice_for_group(facts.group),
             ..Finding::new(cause, None, String::new())
         });
         finding.count += 1;
@@ -108,11 +108,11 @@ fn slow_drains(rounds: &[Round]) -> Vec<Finding> {
     slowest.into_values().collect()
 }
 
-/// Finds instances that restarted repeatedly. A member without a `group.instance.id` is identified
-/// by client id and host, and its start counts only if its predecessor had left: concurrent
-/// processes on one host are not a loop.
+/// Finds instances that died and restarted repeatedly. A member without a `group.instance.id` is
+/// identified by client id and host, and its start counts only if its predecessor was gone:
+/// concurrent processes on one host are not a loop. No start counts whose member ended alive.
 fn crash_loops(facts: &Facts<'_>, names: &InstanceNames) -> Vec<Finding> {
-    let mut starts: BTreeMap<String, Vec<i64>> = BTreeMap::new();
+    let mut starts: BTreeMap<String, Vec<&GroupEvent>> = BTreeMap::new();
     let mut present: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for event in facts.events {
         let member = event.member_id.clone().unwrap_or_default();
@@ -125,7 +125,7 @@ fn crash_loops(facts: &Facts<'_>, names: &InstanceNames) -> Vec<Finding> {
                 let restart = event.instance_id.is_some() || there.is_empty();
                 there.push(member);
                 if restart {
-                    starts.entry(instance).or_default().push(event.time_ms);
+                    starts.entry(instance).or_default().push(event);
                 }
             }
             GroupEventKind::Left | GroupEventKind::Expelled(_) => {
@@ -135,8 +135,14 @@ fn crash_loops(facts: &Facts<'_>, names: &InstanceNames) -> Vec<Finding> {
             }
             _ => {}
         }
+        if ends_alive(event.kind) {
+            for starts in starts.values_mut() {
+                starts.pop_if(|start| start.member_id == event.member_id);
+            }
+        }
     }
-    let finding = |(instance, starts): (String, Vec<i64>)| {
+    let finding = |(instance, starts): (String, Vec<&GroupEvent>)| {
+        let starts: Vec<i64> = starts.iter().map(|start| start.time_ms).collect();
         let (times, (first, last)) = busiest(&starts)?;
         let often = count(times as i128, "time");
         let text = format!("{instance} started {often} within {}", span(last - first));
@@ -144,6 +150,13 @@ fn crash_loops(facts: &Facts<'_>, names: &InstanceNames) -> Vec<Finding> {
         Some(Finding { count: times, last_time_ms: Some(last), ..new })
     };
     starts.into_iter().filter_map(finding).collect()
+}
+
+/// Returns whether the event ends a membership while the member's process still runs.
+fn ends_alive(kind: GroupEventKind) -> bool {
+    use ExpelCause::{Operator, Progress};
+    use GroupEventKind::{Away, Expelled, Left};
+    matches!(kind, Left | Away | Expelled(Progress | Operator))
 }
 
 /// Returns the count and time range of the starts in the busiest window, if they amount to a loop.

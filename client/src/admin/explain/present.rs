@@ -1,8 +1,9 @@
 //! Warnings about a group's current state: members close to a timeout, unowned partitions, lag.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::super::groups::{GroupDescription, GroupMember, GroupState};
+use super::super::groups::{GroupDescription, GroupLag, GroupMember, GroupState};
 use super::words::{count, duration, partitions, rfc3339};
 use super::{Cause, Facts, Finding, Round, Severity};
 use crate::record::TopicPartition;
@@ -66,7 +67,7 @@ pub(super) fn of_members(facts: &Facts<'_>) -> Vec<Finding> {
         let text = format!("nobody owns {}", partitions(&now.unowned));
         findings.push(Finding::new(Cause::Unowned, None, text));
     }
-    findings.extend(idle(now));
+    findings.extend(idle(now, facts.lag));
     findings
 }
 
@@ -115,16 +116,37 @@ fn draining(member: &GroupMember) -> Option<Finding> {
     Some(Finding::new(Cause::Draining, Some(name(member)), text))
 }
 
-fn idle(now: &GroupDescription) -> Option<Finding> {
+fn idle(now: &GroupDescription, lag: Option<&GroupLag>) -> Option<Finding> {
+    // While a transaction holds a partition's offset, only the lag names the partition's new owner.
+    let lags = lag.iter().flat_map(|lag| &lag.partitions);
+    let owned = lags.filter_map(|partition| Some((partition.member_id.as_ref()?, &partition.at)));
+    let (owners, mut known): (BTreeSet<&String>, BTreeSet<&TopicPartition>) = owned.unzip();
     // The members of some groups, such as Connect's, share other things than partitions.
     let readers = now.members.iter().filter(|m| !m.topics.is_empty() || !m.pattern.is_empty());
-    let idle = readers.filter(|m| m.assigned.is_empty() && !m.away).count();
-    if idle == 0 || now.state != GroupState::Stable {
+    let is_idle = |member: &&GroupMember| {
+        member.assigned.is_empty() && !member.away && !owners.contains(&member.member_id)
+    };
+    let idle: Vec<&GroupMember> = readers.clone().filter(is_idle).collect();
+    if idle.is_empty() || now.state != GroupState::Stable {
         return None;
     }
-    let text =
-        format!("{} of {} without a partition", idle, count(now.members.len() as i128, "member"));
-    Some(Finding::new(Cause::IdleMembers, None, text))
+    known.extend(now.members.iter().flat_map(|member| &member.assigned).map(|owned| &owned.at));
+    known.extend(&now.unowned);
+    let topics: BTreeSet<&str> = known.iter().map(|at| &*at.topic).collect();
+    let has_topic = |member: &&GroupMember| {
+        (!member.pattern.is_empty() && !topics.is_empty())
+            || member.topics.iter().any(|topic| topics.contains(topic.as_str()))
+    };
+    let advice = if !idle.iter().any(has_topic) {
+        "the group has no partition of their topics: check that these exist, and that the members may read them"
+    } else if readers.count() <= known.len() {
+        "the partitions would suffice, but the subscriptions or the assignor leave these members out: subscribe all to the same topics, and use the sticky assignor"
+    } else {
+        Cause::IdleMembers.advice()
+    };
+    let members = count(now.members.len() as i128, "member");
+    let text = format!("{} of {members} without a partition", idle.len());
+    Some(Finding { advice: advice.to_owned(), ..Finding::new(Cause::IdleMembers, None, text) })
 }
 
 /// Derives findings from the lag.

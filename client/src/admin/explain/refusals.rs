@@ -1,15 +1,26 @@
 //! Names the clients that a group's coordinator refuses.
 
+use waymark_proto::suggested_command::SuggestedCommand;
+
 use super::super::groups::{GroupRefusal, GroupRefusalKind};
 use super::present::IS_STABLE;
 use super::words::partitions;
 use super::{Cause, Explanation, Finding};
 use crate::record::TopicPartition;
 
-fn finding(refusal: &GroupRefusal) -> Option<Finding> {
-    let GroupRefusal { topic, client_id, .. } = refusal;
-    let member = refusal.member_id.as_deref().unwrap_or_default().escape_debug();
-    let address = refusal.address.escape_debug();
+fn advice(cause: Cause, group: &str, refusal: &GroupRefusal) -> String {
+    if cause != Cause::UnreadableTopic {
+        return cause.advice_for_group(group);
+    }
+    // Only the cluster knows whether an ACL denies the topic, against which no other would help.
+    let principal = refusal.address.rsplit_once('@').map_or("ANONYMOUS", |(before, _)| before);
+    let test = SuggestedCommand::new("acl test").operand(principal).operand("read");
+    cause.advice_with(&test.option("topic", &refusal.topic))
+}
+
+fn finding(group: &str, refusal: &GroupRefusal) -> Option<Finding> {
+    let GroupRefusal { topic, client_id, address, .. } = refusal;
+    let member = refusal.member_id.as_deref().unwrap_or_default();
     let named = refusal.partitions.iter().map(|number| TopicPartition::new(&**topic, *number));
     let named = partitions(&named.collect::<Vec<_>>());
     let (cause, text) = match refusal.kind {
@@ -34,6 +45,7 @@ fn finding(refusal: &GroupRefusal) -> Option<Finding> {
     Some(Finding {
         count: usize::try_from(refusal.count).unwrap_or_default().max(1),
         last_time_ms: refusal.last_time_ms,
+        advice: advice(cause, group, refusal),
         ..Finding::new(cause, refusal.member_id.clone(), text)
     })
 }
@@ -42,7 +54,8 @@ impl Explanation {
     /// Adds what [`Admin::group_refusals`](crate::Admin::group_refusals) has found.
     #[must_use]
     pub fn with_refusals(mut self, refusals: &[GroupRefusal]) -> Self {
-        let findings: Vec<Finding> = refusals.iter().filter_map(finding).collect();
+        let findings: Vec<Finding> =
+            refusals.iter().filter_map(|refusal| finding(&self.group, refusal)).collect();
         let stable = format!("{} {IS_STABLE}", self.group);
         if let Some(rest) = self.summary.strip_prefix(&stable).filter(|_| !findings.is_empty()) {
             self.summary = format!("{} has clients that are refused{rest}", self.group);

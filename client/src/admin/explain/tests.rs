@@ -370,6 +370,49 @@ fn several_processes_of_one_host_are_no_crash_loop() {
 }
 
 #[test]
+fn runs_that_end_while_the_process_lives_are_no_crash_loop() {
+    let is_loop = |end, instance: Option<&str>| {
+        let mut log = Timeline::default();
+        for member in ["a", "b", "c", "d"] {
+            log.join(member);
+            log.events.last_mut().unwrap().instance_id = instance.map(str::to_owned);
+            log.add(end, member);
+        }
+        log.explained().findings.iter().any(|finding| finding.cause == Cause::CrashLoop)
+    };
+    assert!(is_loop(Kind::Expelled(ExpelCause::Crash), None));
+    assert!(!is_loop(Kind::Left, None));
+    assert!(!is_loop(Kind::Away, Some("instance-1")));
+    assert!(!is_loop(Kind::Expelled(ExpelCause::Progress), None));
+}
+
+#[test]
+fn members_are_called_too_many_only_if_they_outnumber_the_partitions() {
+    let advice = |owned: &[i32], topic: &str, lag: Option<&GroupLag>| {
+        let second = GroupMember { topics: vec![topic.to_owned()], ..member("b", &[]) };
+        let now = group(GroupState::Stable, vec![member("a", owned), second]);
+        let findings = Timeline::default().with(Some(&now), lag).findings;
+        let idle = findings.into_iter().find(|finding| finding.cause == Cause::IdleMembers);
+        idle.map(|finding| finding.advice)
+    };
+    assert!(advice(&[0], "orders", None).unwrap().contains("more members than partitions"));
+    assert!(advice(&[0, 1], "orders", None).unwrap().contains("the assignor"));
+    assert!(advice(&[0], "odrers", None).unwrap().contains("check that these exist"));
+    let withheld = PartitionLag { member_id: Some("b".to_owned()), ..behind(1, Some(0)) };
+    assert_eq!(advice(&[0], "orders", Some(&lag(vec![withheld]))), None);
+}
+
+#[test]
+fn every_command_of_the_advice_quotes_the_name_of_the_group() {
+    for (cause, log) in told_from_outside() {
+        let facts = Facts { group: "a$(b)", events: &log.events, description: None, lag: None };
+        let findings = Explanation::of(facts).findings;
+        let advice = &findings.iter().find(|finding| finding.cause == cause).unwrap().advice;
+        assert_eq!(*advice, cause.advice().replace("GROUP", "'a$(b)'"));
+    }
+}
+
+#[test]
 fn events_without_their_beginning_are_told_all_the_same() {
     let mut log = two();
     log.events.drain(..4);

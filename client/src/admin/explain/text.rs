@@ -1,14 +1,16 @@
-//! Renders an explanation as text: current state, history and advice.
+//! Renders an explanation as text: current state, history and advice. Escapes users' text.
 
 use std::collections::BTreeMap;
 use std::fmt;
+
+use waymark_proto::printable::printable;
 
 use super::words::{count, listed, rfc3339, span};
 use super::{Explanation, Finding, Phase, PhaseName, Round, Severity};
 
 impl fmt::Display for Explanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.summary)?;
+        f.write_str(&printable(&self.summary))?;
         if !self.rounds.is_empty() {
             f.write_str("\n\nwhat happened")?;
         }
@@ -36,11 +38,11 @@ fn section(f: &mut fmt::Formatter<'_>, title: &str, findings: &[&Finding]) -> fm
 impl fmt::Display for Finding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let urgent = if self.gravity == Severity::Urgent { "URGENT " } else { "" };
-        write!(f, "  {urgent}[{}] {}", self.cause.as_str(), self.text)?;
+        write!(f, "  {urgent}[{}] {}", self.cause.as_str(), printable(&self.text))?;
         if self.count > 1 {
             write!(f, " ({} in all; this is the last)", self.count)?;
         }
-        write!(f, "\n      {}", self.advice)
+        write!(f, "\n      {}", printable(&self.advice))
     }
 }
 
@@ -50,17 +52,9 @@ impl fmt::Display for Round {
         if self.triggers.is_empty() {
             f.write_str("\n      (the event that began this is no longer kept)")?;
         }
-        for trigger in &self.triggers {
-            write!(f, "\n      {}", trigger.text)?;
-        }
-        for line in moves(self) {
-            write!(f, "\n      {line}")?;
-        }
-        if let Some(line) = pending(self) {
-            write!(f, "\n      {line}")?;
-        }
-        if let Some(line) = times(self) {
-            write!(f, "\n      {line}")?;
+        let triggers = self.triggers.iter().map(|trigger| trigger.text.clone());
+        for line in triggers.chain(moves(self)).chain(pending(self)).chain(times(self)) {
+            write!(f, "\n      {}", printable(line))?;
         }
         Ok(())
     }

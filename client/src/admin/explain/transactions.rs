@@ -1,5 +1,7 @@
 //! Names the transactions for which a group waits.
 
+use waymark_proto::suggested_command::SuggestedCommand;
+
 use super::super::transactions::BlockingTransaction;
 use super::words::{count, span};
 use super::{Cause, Explanation, Finding};
@@ -27,9 +29,17 @@ fn sentence(
     format!(
         "{waiting} for transaction {:?} of {}, open for {}, {end}",
         transaction.transactional_id,
-        transaction.address.escape_debug(),
+        transaction.address,
         span(transaction.age_ms.unwrap_or(0))
     )
+}
+
+fn finding(blocking: &BlockingTransaction) -> Finding {
+    let abort = SuggestedCommand::new("transaction abort")
+        .operand(&blocking.transaction.transactional_id)
+        .option("number", blocking.transaction.number);
+    let cause = Cause::OpenTransaction;
+    Finding { advice: cause.advice_with(&abort), ..Finding::new(cause, None, sentence(blocking)) }
 }
 
 impl Explanation {
@@ -37,9 +47,11 @@ impl Explanation {
     #[must_use]
     pub fn with_transactions(mut self, blocking: &[BlockingTransaction]) -> Self {
         let old = blocking.iter().filter(|it| it.transaction.age_ms >= Some(LEAST_AGE_MS));
-        let findings =
-            old.take(MOST_NAMED).map(|it| Finding::new(Cause::OpenTransaction, None, sentence(it)));
-        self.findings.extend(findings);
+        // A member that waits for its offsets shows no partition yet.
+        if old.clone().any(|blocking| blocking.has_offsets) {
+            self.findings.retain(|finding| finding.cause != Cause::IdleMembers);
+        }
+        self.findings.extend(old.take(MOST_NAMED).map(finding));
         self.findings.sort_by_key(|finding| finding.gravity);
         self
     }
