@@ -1,6 +1,7 @@
 //! Style rules that every file must follow, without exceptions. Each finding gives a location and a
 //! fix. The rules never modify a file, and each has a test with a small bad example.
 
+mod commands;
 mod dependencies;
 mod layers;
 mod links;
@@ -75,6 +76,13 @@ fn nothing_unfinished_or_foreign_is_in_the_text() {
 #[test]
 fn code_neither_panics_nor_prints_nor_shouts() {
     report(&rust_files().iter().flat_map(words::check_code).collect::<Vec<_>>());
+}
+
+#[test]
+fn one_type_builds_every_suggested_command_that_holds_a_value() {
+    let mut findings: Vec<Finding> = rust_files().iter().flat_map(commands::check).collect();
+    findings.extend(text_files().iter().flat_map(commands::check_page));
+    report(&findings);
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use waymark_node_base::mutants;
 use waymark_proto::ids::{NodeId, ShardId};
+use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::refuse;
 use crate::catalog::{Catalog, Incarnations};
@@ -123,9 +124,8 @@ impl Catalog {
             return Ok(admitted);
         }
         if self.registration(node).is_some_and(|known| !known.may_return) {
-            return refuse(format!(
-                "node {node} was removed: `waymark cluster add {node}` lets it return"
-            ));
+            let add = SuggestedCommand::new("cluster add").operand(node);
+            return refuse(format!("node {node} was removed: `{add}` lets it return"));
         }
         if self.nodes.len() >= MOST_NODES {
             return refuse(format!("a cluster has at most {MOST_NODES} nodes: remove one first"));
@@ -208,14 +208,16 @@ impl Catalog {
             }
             let cure = match unsound.first() {
                 Some(other) if drains(*other) => format!(
-                    "node {other} is drained already. Run `waymark cluster undrain {other}` first"
+                    "node {other} is drained already. Run `{}` first",
+                    SuggestedCommand::new("cluster undrain").operand(other)
                 ),
                 Some(other) => format!(
                     "its replica on node {other} is not in sync. Bring that node back, and let it catch up"
                 ),
                 None if shard == ShardId::CATALOG => "a drain takes three active nodes".to_owned(),
                 None => format!(
-                    "its replication factor is {count}. Run `waymark cluster replication {count} --to 3` first"
+                    "its replication factor is {count}. Run `{}` first",
+                    SuggestedCommand::new("cluster replication").operand(count).option("to", 3)
                 ),
             };
             return refuse(format!("shard {shard} has no majority without node {node}: {cure}"));
@@ -271,8 +273,10 @@ impl Catalog {
                 Some((node, phase)) => why_not_active(*node, *phase),
                 None if homes == 0 => "start another node first".to_owned(),
                 None => format!(
-                    "start another node first, or run `waymark cluster replication {} --to {homes}`",
-                    entry.replication
+                    "start another node first, or run `{}`",
+                    SuggestedCommand::new("cluster replication")
+                        .operand(entry.replication)
+                        .option("to", homes)
                 ),
             };
             return refuse(format!(
@@ -361,12 +365,11 @@ fn not_active(node: NodeId, phase: NodePhase) -> Result<(), Refusal> {
 }
 
 fn why_not_active(node: NodeId, phase: NodePhase) -> String {
+    let run_first = |words| format!("run `{}` first", SuggestedCommand::new(words).operand(node));
     let cure = match phase {
         NodePhase::Joining | NodePhase::Active => "wait until it is active".to_owned(),
-        NodePhase::Draining => format!("run `waymark cluster undrain {node}` first"),
-        NodePhase::Leaving | NodePhase::Removed => {
-            format!("run `waymark cluster add {node}` first")
-        }
+        NodePhase::Draining => run_first("cluster undrain"),
+        NodePhase::Leaving | NodePhase::Removed => run_first("cluster add"),
     };
     format!("node {node} is {}: {cure}", phase.name())
 }
