@@ -10,6 +10,7 @@ mod guide;
 mod kafka_permissions;
 mod limits;
 mod mistakes;
+mod names_as_text;
 mod nodes;
 mod peers;
 mod revocation;
