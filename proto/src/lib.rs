@@ -7,6 +7,7 @@ pub mod failure;
 #[cfg(test)]
 mod fuzz;
 pub mod ids;
+pub mod local_path;
 pub mod names;
 pub mod partitioner;
 pub mod printable;

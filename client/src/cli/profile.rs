@@ -6,10 +6,12 @@ use std::path::Path;
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches};
+use waymark_proto::local_path::url_refusal;
 
 use super::exit::Failure;
 use super::global::GlobalOptions;
 use super::input::read_text_file;
+use crate::config::is_path;
 
 const PROFILE: &str = "profile";
 const PASSWORD: &str = "sasl.password";
@@ -61,7 +63,8 @@ fn settings(text: &str, path: &Path) -> Result<Vec<(String, String)>, Failure> {
             ))
         })?;
         // A profile and its files can be copied together.
-        let beside = path.parent().filter(|_| key.ends_with(".location")).map(|it| it.join(value));
+        let is_file = is_path(key) && url_refusal(value).is_none();
+        let beside = path.parent().filter(|_| is_file).map(|folder| folder.join(value));
         Ok((key.to_owned(), beside.map_or_else(|| value.to_owned(), |it| it.display().to_string())))
     };
     lines

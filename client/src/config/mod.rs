@@ -14,6 +14,8 @@ mod unsupported;
 
 use std::time::Duration;
 
+use waymark_proto::local_path::url_refusal;
+
 pub use client::{CLIENT_KEYS, ClientConfig};
 pub use consumer::{Assignor, AutoCommit, CommitAfter, ConsumerConfig, OffsetReset};
 pub use consumer_keys::CONSUMER_KEYS;
@@ -43,6 +45,10 @@ where
     for (name, text) in pairs {
         let (name, text) = (name.as_ref(), text.as_ref());
         if let Some(key) = SECURITY_KEYS.iter().find(|key| key.name == name) {
+            if let Some(why) = url_refusal(text).filter(|_| is_path(name)) {
+                let rule = format!("names no file: {why}");
+                return Err(ConfigError::Conflict { key: key.name, rule });
+            }
             key.apply(&mut security, text)?;
         } else if let Some(key) = CLIENT_KEYS.iter().find(|key| key.name == name) {
             key.apply(&mut client, text)?;
@@ -67,6 +73,11 @@ where
         Some(security) => client.security(security),
         None => client,
     })
+}
+
+/// Returns whether a key's value is a file.
+pub(crate) fn is_path(key: &str) -> bool {
+    key.ends_with(".location")
 }
 
 fn names_of<C>(keys: &[Key<C>]) -> impl Iterator<Item = &'static str> + '_ {

@@ -4,6 +4,8 @@
 
 use std::net::IpAddr;
 
+use waymark_proto::local_path::url_refusal;
+
 use super::ConfigError;
 use super::value::Value;
 
@@ -124,13 +126,22 @@ pub(super) trait Section: Default {
     fn set(&mut self, key: &str, raw: &toml::Value) -> Option<Result<(), ConfigError>>;
 }
 
+/// Returns whether a setting's value is a file or a folder, which the last word of its name says.
+fn names_a_path(key: &str) -> bool {
+    matches!(key.rsplit('_').next(), Some("data" | "dir" | "file"))
+}
+
 pub(super) fn read<T: Value>(
     section: &str,
     key: &str,
     raw: &toml::Value,
     legal: &Legal<T>,
 ) -> Result<T, ConfigError> {
+    let path = raw.as_str().filter(|_| names_a_path(key));
     let key = format!("{section}.{key}");
+    if let Some(why) = path.and_then(url_refusal) {
+        return Err(ConfigError::Contradiction(format!("{key} = {why}")));
+    }
     let shown = raw.to_string();
     match T::read(raw) {
         None => Err(ConfigError::WrongKind { key, value: shown, form: T::FORM }),

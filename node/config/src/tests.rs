@@ -42,6 +42,23 @@ fn the_shipped_file_shows_every_setting() {
 }
 
 #[test]
+fn every_setting_that_is_described_as_a_file_or_a_directory_refuses_a_url() {
+    let mut paths = 0;
+    for (section, _, settings) in Config::chapters() {
+        for setting in settings {
+            let about = setting.about.concat();
+            let beginnings = ["Data directory", "Directory ", "File of "];
+            if beginnings.iter().any(|beginning| about.trim_start().starts_with(beginning)) {
+                let why = complaint(&format!("[{section}]\n{} = 's3://a/b'", setting.key));
+                assert!(why.contains(setting.key) && why.contains("is a URL"), "{why}");
+                paths += 1;
+            }
+        }
+    }
+    assert!(paths >= 6, "{paths}");
+}
+
+#[test]
 fn every_default_is_legal() {
     for (section, _, settings) in Config::chapters() {
         for setting in settings {

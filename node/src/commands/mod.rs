@@ -42,6 +42,7 @@ mod log_escaping;
 mod log_filter;
 mod log_targets;
 mod node;
+mod path_arguments;
 mod ports;
 mod probe;
 mod process;
@@ -105,6 +106,10 @@ fn grammar() -> clap::Command {
 pub(crate) fn run() -> ExitCode {
     let mut grammar = grammar();
     let matches = grammar.get_matches_mut();
+    if let Some(why) = path_arguments::refusal(&matches) {
+        print_note!("error: {why}");
+        return cli::Exit::Unusable.into();
+    }
     if let Some(exit) = backup::run(&matches) {
         return exit;
     }

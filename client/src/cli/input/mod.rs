@@ -14,6 +14,7 @@ use std::os::fd::AsFd as _;
 use std::path::Path;
 
 use tokio::io::AsyncReadExt as _;
+use waymark_proto::local_path::url_refusal;
 
 pub use encoding::line_end;
 pub(super) use encoding::{BYTE_ORDER_MARK, characters};
@@ -60,6 +61,9 @@ pub(super) fn name(path: &Path) -> String {
 }
 
 fn open(path: &Path) -> Result<File, Failure> {
+    if let Some(why) = url_refusal(&path.to_string_lossy()) {
+        return Err(Failure::unusable(why));
+    }
     let file = if path == Path::new("-") {
         // Duplicate the descriptor instead of reopening by path: it may be a socket, a file that
         // this user may not open, or a partly read file.
