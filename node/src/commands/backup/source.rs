@@ -43,7 +43,7 @@ impl LiveCluster {
         Self { admin, bytes_per_second, busy_until: Mutex::new(Instant::now()) }
     }
 
-    /// Opens the catalog, and after it all shards that it lists. A restore relies on this order.
+    /// Opens the catalog, and after it all shards that are in use. A restore relies on this order.
     pub(super) async fn open_all(&self) -> Result<(ClusterId, Vec<LiveShard<'_>>), BackupError> {
         let first = self.open(ShardId::CATALOG, None).await?;
         let (cluster, state) = (first.reader.cluster, first.manifest.state()?);

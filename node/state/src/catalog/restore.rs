@@ -70,7 +70,12 @@ impl RestoreTarget {
         states: &mut BTreeMap<ShardId, ShardState>,
     ) -> Result<(Catalog, RestoreChanges), Refusal> {
         let catalog = states.get(&ShardId::CATALOG).and_then(ShardState::catalog).cloned();
-        let catalog = catalog.filter(|it| it.backed_up_shards().eq(states.keys().skip(1).copied()));
+        // The backups of earlier releases have the empty shards too.
+        let fits = |catalog: &Catalog| {
+            catalog.backed_up_shards().all(|shard| states.contains_key(&shard))
+                && states.keys().skip(1).all(|shard| catalog.shards.contains_key(shard))
+        };
+        let catalog = catalog.filter(fits);
         let mut catalog = catalog.ok_or(Refusal::Misplaced("the backup lacks a shard"))?;
         catalog.shards.retain(|shard, _| states.contains_key(shard));
         let mut changes = RestoreChanges::default();
@@ -131,10 +136,10 @@ impl RestoreTarget {
 }
 
 impl Catalog {
-    /// Returns the shards that a backup copies after the catalog. An unopened shard holds nothing,
-    /// and may never get a leader.
+    /// Returns the shards that a backup copies after the catalog. A shard without partitions and
+    /// groups holds nothing, and may have no leader. A restored cluster adds the shards it needs.
     pub fn backed_up_shards(&self) -> impl Iterator<Item = ShardId> {
-        self.shards.keys().copied().filter(|shard| !self.topology.unopened.contains(shard))
+        self.shards_in_use().into_iter()
     }
 
     /// Gives the cluster its new id, and producer ids above all that the old cluster has handed

@@ -162,6 +162,24 @@ fn a_restore_forgets_a_drain_and_needs_no_unopened_shard() {
     assert_eq!((new.shards.len(), new.topology), (2, Topology::default()));
 }
 
+#[test]
+fn a_restore_needs_no_empty_shard_and_takes_one_that_an_earlier_release_has_copied() {
+    let mut states = cluster();
+    change(&mut states, pool(1, 1));
+    let catalog = states[&ShardId::CATALOG].catalog().unwrap();
+    assert!(catalog.backed_up_shards().eq([1, 2].map(ShardId)));
+    assert_eq!(restore(&mut states.clone(), 3).0.pool(1), None);
+
+    states.insert(ShardId(3), ShardState::new(ShardId(3)));
+    assert_eq!(restore(&mut states.clone(), 3).0.pool(1).unwrap().shards, [ShardId(3)]);
+
+    states.remove(&ShardId(2));
+    let cluster = ClusterId([0; 16]);
+    let target = RestoreTarget { cluster, nodes: Vec::new(), time_ms: 2, keeps_expired: false };
+    let refusal = target.rewrite(&mut states).unwrap_err();
+    assert_eq!(refusal, Refusal::Misplaced("the backup lacks a shard"));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
