@@ -1,6 +1,7 @@
 //! `waymark cluster backup` and `restore`. They read the nodes' own formats, so the binary adds
 //! them to the client's `cluster` command.
 
+mod dropped_topics;
 mod restore;
 mod source;
 mod take;

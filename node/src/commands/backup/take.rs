@@ -11,19 +11,20 @@ use waymark_node::storage::backup::{Backup, BackupError, ShardSource as _};
 use waymark_node::storage::real_disk::RealDisk;
 
 use super::source::LiveCluster;
-use super::{open_to_read, progress_bar, time_text, unopened, unusable};
+use super::{dropped_topics, open_to_read, progress_bar, time_text, unopened, unusable};
 
 /// Copy all records, topics, groups, users and ACLs of a running cluster into a directory
 ///
 /// The backup has everything that was acknowledged before it began. It replaces the directory's
-/// previous backup, and copies only what that lacks. If it is interrupted, the previous backup
-/// stays whole, and the same command continues. It needs the right cluster-action on the cluster.
+/// previous backup, and copies only what that lacks. Deleted topics leave the directory, and the
+/// command names them. If it is interrupted, the previous backup stays whole, and the same command
+/// continues. It needs the right cluster-action on the cluster.
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXIT_CODES)]
 pub(super) struct BackupArguments {
     /// A new or empty directory, or one with a backup of this cluster
     directory: PathBuf,
-    /// Only show how many bytes would be copied
+    /// Only show how many bytes would be copied, and which topics would leave the backup
     #[arg(long)]
     dry_run: bool,
     /// Copy at most this much per second, for example 64MiB; no limit by default
@@ -43,10 +44,14 @@ pub(super) async fn run(
     let (cluster, shards) = live.open_all().await.map_err(failed)?;
     let mut total = shards.iter().map(|shard| shard.manifest().bytes()).sum();
     let mut new = total;
+    let mut dropped = Vec::new();
     // Before the directory gets a lock file, because it may be somebody else's.
     if let Some(disk) = existing {
         let previous = Backup::previous(&disk, cluster).await.map_err(failed)?;
         new = previous.missing_bytes(&disk, &shards).await.map_err(failed)?;
+        if let Some(catalog) = shards.first() {
+            dropped = dropped_topics::find(&previous, catalog.manifest()).map_err(failed)?;
+        }
     }
     let text = if *dry_run {
         format!("A backup would copy {} of {}.", HumanBytes(new), HumanBytes(total))
@@ -65,9 +70,12 @@ pub(super) async fn run(
         "time_ms": time_ms,
         "bytes": total,
         "new_bytes": new,
+        "dropped_topics": dropped,
         "dry_run": dry_run,
     });
-    Ok((json, text))
+    let mut lines = vec![text];
+    lines.extend(dropped.iter().map(|topic| dropped_topics::sentence(topic, *dry_run)));
+    Ok((json, lines.join("\n")))
 }
 
 /// Gives an error of the cluster the exit code and the advice of every client command.
