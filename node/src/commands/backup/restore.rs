@@ -16,6 +16,7 @@ use waymark_node::node::{plan_restore, restore};
 use waymark_node::state::catalog::LoweredOffset;
 use waymark_node::storage::backup::{Backup, BackupError, ShardManifest};
 use waymark_node::storage::tables::MemoryTables;
+use waymark_proto::printable::printable;
 
 use super::{open_to_read, progress_bar, time_text, unusable};
 use crate::commands::recover::give_back;
@@ -109,6 +110,17 @@ fn expired_topics<'a>(backup: &Backup, plan: &'a RestorePlan) -> BTreeSet<&'a st
     backup.manifests().flat_map(ShardManifest::oldest_segments).filter_map(expired).collect()
 }
 
+/// Lists who can log in and what each may do: a restore undoes every revocation since the backup.
+fn access_lines(users: &[&String], acls: &[String]) -> Vec<String> {
+    if users.is_empty() && acls.is_empty() {
+        return Vec::new();
+    }
+    let heading = "Users, passwords and ACLs return as they were then. Repeat every later removal, denial and change of a password.";
+    let users = users.iter().map(|user| format!("  user {}", printable(user)));
+    let acls = acls.iter().map(|acl| format!("  ACL: {}", printable(acl)));
+    [heading.to_owned()].into_iter().chain(users).chain(acls).collect()
+}
+
 fn report(backup: &Backup, plan: &RestorePlan, node: u32, dry_run: bool) -> (Value, String) {
     let (time, bytes) = (time_text(backup.time_ms), HumanBytes(plan.bytes()));
     let mut lines =
@@ -127,6 +139,10 @@ fn report(backup: &Backup, plan: &RestorePlan, node: u32, dry_run: bool) -> (Val
     lines.extend(expired.iter().map(|topic| {
         format!("  topic {topic}: retention will remove expired records; --keep-expired keeps them")
     }));
+    let access = plan.catalog.access();
+    let users: Vec<&String> = access.users.keys().collect();
+    let acls: Vec<String> = access.acls.iter().map(ToString::to_string).collect();
+    lines.extend(access_lines(&users, &acls));
     let nodes: Vec<u32> = plan.catalog.nodes().map(|entry| entry.node.0).collect();
     let (cluster, count) = (plan.cluster, nodes.len());
     if dry_run {
@@ -148,6 +164,8 @@ fn report(backup: &Backup, plan: &RestorePlan, node: u32, dry_run: bool) -> (Val
         "topic_changes": plan.changes.topics,
         "lowered_offsets": lowered,
         "expired_topics": expired,
+        "users": users,
+        "acls": acls,
         "dry_run": dry_run,
     });
     (json, lines.join("\n"))
