@@ -8,7 +8,7 @@ use waymark_proto::ids::ShardId;
 
 use crate::Broker;
 use crate::admin::{BackupAdmin, CheckpointRange, HeldCheckpoint};
-use crate::refusal::{failure, unread};
+use crate::refusal::{failure, no_leader, unread};
 
 #[async_trait]
 impl BackupAdmin for Broker {
@@ -43,6 +43,12 @@ impl BackupAdmin for Broker {
                 "the manifest lists no such segment",
             ));
         }
-        held.read(key, from, most).await.map_err(|error| unread(&error))
+        let read = held.read(key, from, most).await;
+        // Only after the read: a replica ends before its files shrink and go.
+        if held.has_ended().await {
+            let node = self.core.node;
+            return Err(no_leader(format!("the replica on node {node} has moved away or restarted")));
+        }
+        read.map_err(|error| unread(&error))
     }
 }

@@ -5,6 +5,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use waymark_node_base::mutants;
 use waymark_node_config::BrokerSection;
+use waymark_proto::failure::FailureCode;
+use waymark_proto::ids::ReplicaKey;
 
 use super::fixture::{BrokerFixture, MOMENT, NOON, PATIENCE, at, batch, limits_with, settings, to};
 use crate::admin::{BackupAdmin as _, CheckpointRange, SegmentKey};
@@ -41,4 +43,19 @@ async fn a_backup_reads_the_newest_record_although_retention_removes_it() {
         let _planted = mutants::plant(bug);
         assert!(!reads_an_expired_record().await, "{bug}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_that_is_deleted_under_a_backup_reports_no_damage() {
+    let fixture = BrokerFixture::start().await;
+    let shard = fixture.shard().id();
+    fixture.append(to(0, batch(1, None))).await.expect("appended");
+    let held = fixture.broker.hold_checkpoint(shard, Instant::now() + PATIENCE).await;
+    let held = held.expect("a checkpoint");
+    fixture.consensus.shutdown().await;
+    fixture.store.remove_shard(ReplicaKey { shard, incarnation: 0 }).await.expect("removed");
+    let segment = Some(SegmentKey::appended(at(0), 0));
+    let range = CheckpointRange { segment, from: 0, most: 1_000 };
+    let failure = fixture.broker.read_checkpoint(&held, range).await.expect_err("no file");
+    assert_eq!(failure.code, FailureCode::NoLeader, "{failure}");
 }

@@ -107,7 +107,7 @@ pub(crate) struct BrokerFixture {
     pub(crate) clock: Arc<Hands>,
     pub(crate) consensus: Consensus,
     pub(crate) journal: Journal,
-    store: Store,
+    pub(crate) store: Store,
     _upkeep: AbortOnDropHandle<()>,
 }
 

@@ -120,6 +120,11 @@ impl ReplicaStore {
         self.known().checkpoint = None;
     }
 
+    /// Returns whether the replica has ended. Its files may go from then on, which is no damage.
+    pub async fn has_ended(&self) -> bool {
+        *self.ended.lock().await
+    }
+
     /// Marks a partition's folder and its parent as needing a sync. Call this after creating a
     /// file: a concurrent checkpoint may have synced them just before the file existed.
     pub(super) fn mark_folder_unsynced(&self, at: TopicPartition) {

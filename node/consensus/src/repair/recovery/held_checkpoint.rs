@@ -56,6 +56,11 @@ impl HeldCheckpoint {
     pub async fn read(&self, key: SegmentKey, from: u64, most: usize) -> Result<Bytes, StoreError> {
         self.store.read_segment(key, from, most).await
     }
+
+    /// Returns whether the replica has left this node or was opened again, which ends the hold.
+    pub async fn has_ended(&self) -> bool {
+        self.store.has_ended().await
+    }
 }
 
 impl Drop for HeldCheckpoint {
