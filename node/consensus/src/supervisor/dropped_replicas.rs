@@ -18,6 +18,11 @@ const TURN: Duration = Duration::from_millis(200);
 pub(super) struct DroppedReplicas(BTreeSet<ReplicaKey>);
 
 impl DroppedReplicas {
+    /// Returns whether the last call of [`Self::delete`] has left nothing to do.
+    pub(super) fn are_all_deleted(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Takes the next step for each dropped replica, and never waits for one to stop.
     pub(super) async fn delete(&mut self, context: &NodeContext) {
         let (replicas, mut keys) = (&context.replicas, context.parts.journal.keys());

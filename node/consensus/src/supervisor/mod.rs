@@ -10,6 +10,7 @@ pub(crate) mod journal_reclaimer;
 pub(crate) mod leader_balancer;
 pub(crate) mod peer_handler;
 pub(crate) mod raft_config;
+mod removed_disk;
 pub(crate) mod replica_supervisor;
 mod replica_task;
 pub(crate) mod stall_detector;

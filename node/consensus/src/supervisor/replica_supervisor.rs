@@ -15,7 +15,7 @@ use waymark_proto::ids::{ReplicaId, ReplicaKey, ShardId};
 
 use super::assignments::{self, ReplicaAssignment};
 use super::dropped_replicas::DroppedReplicas;
-use super::replica_task;
+use super::{removed_disk, replica_task};
 use crate::bootstrap::{join, shard_init};
 use crate::node::context::{ConsensusParts, NodeContext};
 use crate::node::disk_identity::{DiskIdentity, IdentityError};
@@ -110,11 +110,23 @@ async fn until_returned(
     dropped: &mut DroppedReplicas,
 ) -> Result<(), StartError> {
     tracing::warn!(reason = join::removal(context.node), "this node serves no more");
+    let mut purged = None;
     while context.identity.is_removed() {
         context.replicas.all_started().values().for_each(|started| started.stop.cancel());
         sleep(POLL_INTERVAL).await;
         update_disk(context, dropped).await;
-        join::try_to_return(context).await?;
+        if purged != Some(Ok(())) && dropped.are_all_deleted() {
+            let outcome = removed_disk::purge(context).await;
+            if let Err(reason) = &outcome
+                && purged.as_ref() != Some(&outcome)
+            {
+                tracing::warn!(reason, "this node serves no more");
+            }
+            purged = Some(outcome);
+        }
+        if purged == Some(Ok(())) {
+            join::try_to_return(context).await?;
+        }
     }
     Ok(())
 }

@@ -35,6 +35,8 @@ pub(crate) const SCENARIO: Scenario = Scenario {
 
 /// Every replica writes a checkpoint within this time.
 const CHECKPOINTED: Duration = Duration::from_secs(3);
+/// A part of the value of most records.
+const PADDING: [u8; 64] = [0x5a; 64];
 
 fn run(sim: &mut SimRun) -> Result<(), Broken> {
     let nodes: Vec<u32> = sim.nodes_in_turn(4).collect();
@@ -52,6 +54,9 @@ fn run(sim: &mut SimRun) -> Result<(), Broken> {
     sim.hosts.restart(&[unlucky]);
     sim.wait_for_phase([leaving, returning], NodePhase::Removed)?;
     check_gone(sim, leaving, &before)?;
+
+    let is_purged = || sim.cluster.file_with(returning, &PADDING).is_none();
+    sim.hosts.wait_until(SETTLE, "a removed node keeps records on its disk", is_purged)?;
 
     sim.change(ClusterChange::Add(returning.cast_signed()))?;
     sim.wait_for_phase([returning], NodePhase::Active)?;
