@@ -1,24 +1,27 @@
 //! The `cluster` commands that show and change the nodes. The cluster checks, plans and carries out
 //! each change, so ending a command never stops one.
 //!
-//! `describe` lists the nodes, `moves` prints moves, `wait` follows a change to its end, and
-//! `lost_disk` gives a disk up.
+//! `describe` lists the nodes, `moves` prints moves, `wait` follows a change to its end,
+//! `replication` says what a new factor leaves out, and `lost_disk` gives a disk up.
 
 pub(super) mod describe;
 mod lost_disk;
 mod moves;
+mod replication;
 mod wait;
 
 use std::time::Duration;
 
 use clap::{Args, Subcommand, value_parser};
 use serde::Serialize;
+use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::output::listed;
 use super::size_arg;
 use crate::admin::{Admin, ClusterChange, ClusterLayout, NodePhase};
+use replication::Untouched;
 
 /// `--wait` without a duration, which outlasts any move.
 const NO_LIMIT: &str = "10years";
@@ -144,6 +147,9 @@ pub struct ChangeOptions {
 struct ChangeOutput<'a> {
     dry_run: bool,
     done: bool,
+    /// What the command has left as it is, and why.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notes: Vec<&'a String>,
     #[serde(flatten)]
     layout: &'a ClusterLayout,
 }
@@ -153,7 +159,7 @@ pub(super) async fn run(
     command: NodeCommand,
     context: &mut Context<'_>,
 ) -> Result<Exit, Failure> {
-    let (change, ChangeOptions { dry_run, wait }) = match command {
+    let (change, options) = match command {
         NodeCommand::Moves { watch } => return moves::run(admin, watch, context).await,
         NodeCommand::DeclareLost { node, accept_loss } => {
             return lost_disk::run(admin, node, accept_loss, context).await;
@@ -178,6 +184,19 @@ pub(super) async fn run(
         }
         NodeCommand::Cancel { id, options } => (ClusterChange::Cancel(id), options),
     };
+    perform(admin, change, options, context).await
+}
+
+async fn perform(
+    admin: &Admin,
+    change: ClusterChange,
+    ChangeOptions { dry_run, wait }: ChangeOptions,
+    context: &mut Context<'_>,
+) -> Result<Exit, Failure> {
+    let untouched = match change {
+        ClusterChange::Replication { from, to } => Untouched::find(admin, from, to).await?,
+        _ => Untouched::default(),
+    };
     let begun = if dry_run {
         admin.plan_change(&change).await
     } else {
@@ -188,17 +207,17 @@ pub(super) async fn run(
         layout = wait::follow(admin, &change, layout, limit).await?;
     }
     let done = !dry_run && change.is_done(&layout);
-    context.out.either(&ChangeOutput { dry_run, done, layout: &layout }, |_| {
-        match (dry_run, done) {
-            (true, _) => {
-                format!("{}\nThis was a dry run: nothing has changed.", moves::text(&layout))
-            }
-            (_, true) => state_of(&change, &layout),
-            _ if layout.moves.is_empty() && layout.obstacles.is_empty() => {
-                state_of(&change, &layout)
-            }
-            _ => format!("{}\n{}", moves::text(&layout), state_of(&change, &layout)),
+    let notes = untouched.everything.iter().chain(&untouched.other_factors).collect();
+    context.out.either(&ChangeOutput { dry_run, done, notes, layout: &layout }, |_| {
+        let mut lines = Vec::new();
+        if dry_run || !(done || layout.moves.is_empty() && layout.obstacles.is_empty()) {
+            lines.push(moves::text(&layout));
         }
+        let state = || (!dry_run).then(|| state_of(&change, &layout));
+        lines.extend(untouched.everything.clone().or_else(state));
+        lines.extend_from_slice(&untouched.other_factors);
+        lines.extend(dry_run.then(|| "This was a dry run: nothing has changed.".to_owned()));
+        lines.join("\n")
     })?;
     if wait.is_some() && !done {
         return Err(Failure::unfinished(
@@ -216,7 +235,8 @@ fn state_of(change: &ClusterChange, layout: &ClusterLayout) -> String {
             match layout.node(id).and_then(|it| it.must_run_because.as_ref()) {
                 Some(why) => format!("Node {id} must not stop yet: {why}."),
                 None if is_done => format!(
-                    "Node {id} may stop. When it is back, run `waymark cluster undrain {id}`."
+                    "Node {id} may stop. When it is back, run `{}`.",
+                    SuggestedCommand::new("cluster undrain").operand(id)
                 ),
                 None => format!("Node {id} must not stop yet."),
             }
@@ -240,8 +260,11 @@ fn state_of(change: &ClusterChange, layout: &ClusterLayout) -> String {
                 _ => format!("Nodes {} are {state}.", listed(&nodes)),
             }
         }
-        ClusterChange::Replication { to, .. } if is_done => {
-            format!("The replication factor is {to}.")
+        ClusterChange::Replication { from, to } if from == to => {
+            format!("The replication factor {from} does not rise.")
+        }
+        ClusterChange::Replication { from, to } if is_done => {
+            format!("What had the replication factor {from} has {to} now.")
         }
         ClusterChange::Replication { from, to } => {
             format!("The replication factor changes from {from} to {to}.")
