@@ -33,7 +33,7 @@ pub struct ConsumeArguments {
     #[arg(short = 'n', long, value_name = "N")]
     pub(super) count: Option<u64>,
     /// Stop at the end offsets found at startup; a group member does so for the partitions that it
-    /// owns then
+    /// owns then. A partition ends before its first open transaction
     #[arg(short = 'e', long)]
     pub(super) exit_at_end: bool,
     /// Read as a member of this group; with --partition only start from its committed offsets

@@ -2,6 +2,7 @@
 //! group assigns the partitions, and `reader` prints the records.
 
 use async_trait::async_trait;
+use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::super::Context;
 use super::super::exit::{Exit, Failure};
@@ -23,8 +24,9 @@ pub(super) async fn run(
 ) -> Result<Exit, Failure> {
     let group = arguments.group.as_deref().unwrap_or_default();
     if arguments.from.is_some_and(|from| from != OffsetArg::Committed) {
+        let reset = SuggestedCommand::new("group reset").operand(group).option("to", "WHERE");
         return Err(Failure::unusable(format!(
-            "a member begins at the committed offsets of its group: move them with waymark group reset {group} --to WHERE, or name --partition; a group without offsets begins at the end with -X auto.offset.reset=latest"
+            "a member begins at the committed offsets of its group: move them with {reset}, or name --partition; a group without offsets begins at the end with -X auto.offset.reset=latest"
         )));
     }
     // Look the topic up first: a subscription would wait silently for a misspelt name.
@@ -32,7 +34,7 @@ pub(super) async fn run(
         Some(_) => partitions(client, &arguments).await?,
         None => Vec::new(),
     };
-    let ends = if arguments.exit_at_end { ends(client, &all).await? } else { Vec::new() };
+    let ends = if arguments.exit_at_end { ends(client, &all, &config).await? } else { Vec::new() };
     let mut subscription = Subscription::topics(arguments.topic.clone());
     if let Some(pattern) = &arguments.pattern {
         subscription = subscription.and_pattern(pattern);

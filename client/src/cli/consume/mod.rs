@@ -17,7 +17,7 @@ use super::exit::{Exit, Failure};
 use super::offset_arg::OffsetArg;
 use super::reach::warn_unreachable;
 use crate::client::Client;
-use crate::config::OffsetReset;
+use crate::config::{ConsumerConfig, OffsetReset};
 use crate::consumer::Consumer;
 use crate::record::{OffsetSpec, TopicPartition};
 use partitions::{ends, partitions};
@@ -40,9 +40,9 @@ pub(super) async fn run(
     if from == OffsetArg::Committed && arguments.group.is_none() {
         return Err(Failure::unusable("--from committed needs --group"));
     }
-    let ends = if arguments.exit_at_end { ends(&client, &partitions).await? } else { Vec::new() };
+    let ends = if arguments.exit_at_end { ends(&client, &partitions, &config).await? } else { Vec::new() };
     if let OffsetArg::Offset(offset) = from {
-        warn_out_of_range(&client, &partitions, offset).await?;
+        warn_out_of_range(&client, &partitions, offset, &config).await?;
     }
     let latest = from == OffsetArg::Committed && config.auto_offset_reset == OffsetReset::Latest;
     let consumer = client.consumer(config)?;
@@ -75,12 +75,13 @@ async fn warn_out_of_range(
     client: &Client,
     partitions: &[TopicPartition],
     offset: i64,
+    config: &ConsumerConfig,
 ) -> Result<(), Failure> {
     let starts = client.admin().list_offsets(partitions.to_vec(), OffsetSpec::Earliest).await?;
-    let ends = ends(client, partitions).await?;
+    let ends = ends(client, partitions, config).await?;
     for start in starts {
         let first = start.offset.unwrap_or(0);
-        let end = ends.iter().find(|(at, _)| *at == start.at).map_or(first, |(_, end)| *end);
+        let end = ends.iter().find(|end| end.at == start.at).map_or(first, |end| end.offset);
         if !(first..=end).contains(&offset) {
             let at = &start.at;
             print_note!(

@@ -1,9 +1,14 @@
 //! The partitions that `consume` reads, and where their logs end.
 
+use waymark_proto::v1 as wire;
+
 use super::super::exit::Failure;
 use super::arguments::ConsumeArguments;
 use crate::client::Client;
-use crate::record::{OffsetSpec, TopicPartition};
+use crate::config::ConsumerConfig;
+use crate::record::TopicPartition;
+use crate::retry::Repeat;
+use crate::rpc;
 
 pub(super) async fn partitions(
     client: &Client,
@@ -25,10 +30,32 @@ pub(in crate::cli) async fn partition_count(client: &Client, topic: &str) -> Res
     Ok(i32::try_from(found.partitions.len()).unwrap_or(i32::MAX))
 }
 
+/// The end of a partition for this consumer.
+#[derive(Debug)]
+pub(super) struct ReadableEnd {
+    pub(super) at: TopicPartition,
+    pub(super) offset: i64,
+    /// Whether an open transaction begins there, and hides the rest of the log.
+    pub(super) is_before_transaction: bool,
+}
+
 pub(super) async fn ends(
     client: &Client,
     partitions: &[TopicPartition],
-) -> Result<Vec<(TopicPartition, i64)>, Failure> {
-    let listed = client.admin().list_offsets(partitions.to_vec(), OffsetSpec::Latest).await?;
-    Ok(listed.into_iter().map(|end| (end.at, end.offset.unwrap_or(0))).collect())
+    config: &ConsumerConfig,
+) -> Result<Vec<ReadableEnd>, Failure> {
+    let query = &wire::OffsetQuery {
+        spec: wire::OffsetSpec::Latest.into(),
+        isolation: config.isolation().into(),
+        ..Default::default()
+    };
+    let found = client.call("listing offsets", Repeat::Harmless, |link, timeout| async move {
+        rpc::query_offsets(&link, partitions, query.clone(), timeout).await
+    });
+    let end = |(at, answer): (TopicPartition, wire::OffsetAnswer)| ReadableEnd {
+        at,
+        offset: answer.offset.unwrap_or(0),
+        is_before_transaction: answer.blocking_producer_id.is_some(),
+    };
+    Ok(found.await?.into_iter().map(end).collect())
 }

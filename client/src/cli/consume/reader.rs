@@ -13,6 +13,7 @@ use super::super::Context;
 use super::super::exit::{Exit, Failure};
 use super::super::format::JsonRecord;
 use super::arguments::ConsumeArguments;
+use super::partitions::ReadableEnd;
 use crate::consumer::Consumer;
 use crate::error::{Error, ErrorCode};
 use crate::record::{ConsumerRecord, OffsetAndMetadata, TopicPartition};
@@ -64,7 +65,7 @@ pub(super) struct Reader {
     pub(super) consumer: Consumer,
     arguments: ConsumeArguments,
     /// The offsets to stop at; used only with `--exit-at-end`.
-    ends: Vec<(TopicPartition, i64)>,
+    ends: Vec<ReadableEnd>,
     count: u64,
     pub(super) printed: Printed,
     /// The time of the next commit.
@@ -75,7 +76,7 @@ impl Reader {
     pub(super) fn new(
         consumer: Consumer,
         arguments: ConsumeArguments,
-        ends: Vec<(TopicPartition, i64)>,
+        ends: Vec<ReadableEnd>,
     ) -> Self {
         let commit_at = Instant::now() + COMMIT_EVERY;
         Self { consumer, arguments, ends, count: 0, printed: Printed::default(), commit_at }
@@ -110,7 +111,23 @@ impl Reader {
             }
         }
         self.print_notices();
+        if !self.is_enough() {
+            self.print_open_transactions();
+        }
         Ok(())
+    }
+
+    /// Names the partitions that were not read to the end of their logs.
+    fn print_open_transactions(&self) {
+        let is_ours = |end: &&ReadableEnd| self.consumer.position(end.at.clone()).is_ok();
+        for end in self.ends.iter().filter(|end| end.is_before_transaction).filter(is_ours) {
+            print_note!(
+                "note: {} was not read from offset {} on, because a transaction was open there. `waymark transaction list` \
+                 names it; -X isolation.level=read_uncommitted reads past it",
+                end.at,
+                end.offset
+            );
+        }
     }
 
     /// Prints pending notices. Only group members have a listener that does so.
@@ -163,7 +180,7 @@ impl Reader {
         let here =
             |at: &TopicPartition| at.partition == record.partition && *at.topic == *record.topic;
         !self.arguments.exit_at_end
-            || self.ends.iter().any(|(at, end)| here(at) && record.offset < *end)
+            || self.ends.iter().any(|end| here(&end.at) && record.offset < end.offset)
     }
 
     fn is_finished(&self) -> bool {
@@ -177,7 +194,7 @@ impl Reader {
             return false;
         }
         let mut ours = 0;
-        for (at, end) in &self.ends {
+        for ReadableEnd { at, offset: end, .. } in &self.ends {
             // Skip partitions that are not currently assigned: another member reads them.
             let Ok(position) = self.consumer.position(at.clone()) else { continue };
             if position < *end {
