@@ -46,9 +46,9 @@ pub(super) fn with_options(order: usize, command: &Grammar) -> Grammar {
 
 pub(super) fn global_options(matches: &ArgMatches) -> Result<GlobalOptions, Error> {
     // A subcommand exists, because it was just parsed.
-    let options = matches.subcommand().map_or(matches, |(_, options)| options);
+    let (command, options) = matches.subcommand().unwrap_or(("", matches));
     let mut global = GlobalOptions::from_arg_matches(options)?;
-    let applied = profile::apply(&mut global, options);
+    let applied = profile::apply(&mut global, command, options);
     applied.map_err(|failure| Error::raw(ErrorKind::InvalidValue, failure))?;
     Ok(global)
 }

@@ -11,11 +11,20 @@ use waymark_proto::local_path::url_refusal;
 use super::exit::Failure;
 use super::global::GlobalOptions;
 use super::input::read_text_file;
-use crate::config::is_path;
+use crate::config::{CONSUMER_KEYS, PRODUCER_KEYS, is_known, is_path};
 
 const PROFILE: &str = "profile";
 const PASSWORD: &str = "sasl.password";
 const BOOTSTRAP: &str = "bootstrap.servers";
+/// The settings that an argument of `produce` or `consume` gives too, with that argument's id.
+const ARGUMENTS: [(&str, &str); 6] = [
+    ("acks", "acks"),
+    ("compression.type", "compression"),
+    ("group.id", "group"),
+    ("group.instance.id", "instance"),
+    ("partition.assignment.strategy", "assignor"),
+    ("session.timeout.ms", "session_timeout"),
+];
 
 pub(super) fn option() -> Arg {
     Arg::new(PROFILE)
@@ -28,7 +37,7 @@ pub(super) fn option() -> Arg {
 }
 
 /// Puts the profile's settings below those of the command line.
-pub(super) fn apply(global: &mut GlobalOptions, given: &ArgMatches) -> Result<(), Failure> {
+pub(super) fn apply(global: &mut GlobalOptions, command: &str, given: &ArgMatches) -> Result<(), Failure> {
     if global.settings.iter().any(|(key, _)| key == PASSWORD) {
         let why = "every user of this machine can read a command's arguments";
         return Err(Failure::unusable(format!(
@@ -42,26 +51,53 @@ pub(super) fn apply(global: &mut GlobalOptions, given: &ArgMatches) -> Result<()
     if given.value_source("bootstrap") != Some(ValueSource::DefaultValue) {
         settings.retain(|(key, _)| key != BOOTSTRAP);
     }
+    settings.retain(|(key, _)| concerns(key, command, given) && !is_overridden(key, given));
     global.settings.splice(..0, settings);
     Ok(())
+}
+
+/// Returns whether a command has a use for a key. One profile serves producers, consumers and all
+/// other commands.
+fn concerns(key: &str, command: &str, given: &ArgMatches) -> bool {
+    let is_of_producers = PRODUCER_KEYS.iter().any(|known| known.name == key);
+    let is_of_consumers = CONSUMER_KEYS.iter().any(|known| known.name == key);
+    let is_end_to_end =
+        |bench: &ArgMatches| matches!(bench.try_get_one::<bool>("end_to_end"), Ok(Some(true)));
+    let is_own = match (command, given.subcommand()) {
+        ("consume", _) | ("bench", Some(("read", _))) => is_of_consumers,
+        ("produce", _) => is_of_producers,
+        ("bench", Some((name, bench))) => {
+            is_of_producers && name != "commit" && !is_end_to_end(bench)
+        }
+        _ => false,
+    };
+    is_own || !(is_of_producers || is_of_consumers)
+}
+
+fn is_overridden(key: &str, given: &ArgMatches) -> bool {
+    let is_given = |argument| given.try_contains_id(argument).unwrap_or(false);
+    ARGUMENTS.iter().any(|(setting, argument)| *setting == key && is_given(argument))
 }
 
 /// Reads the lines of a profile. No error quotes one, for it may hold a password.
 fn settings(text: &str, path: &Path) -> Result<Vec<(String, String)>, Failure> {
     let text = text.replace("\r\n", "\n");
     let lines = (1..).zip(text.split(['\n', '\r']).map(str::trim));
+    // The start of a password may look like a word, and a later error would quote that.
     let is_key = |key: &str| {
-        key.contains('.')
-            && key.chars().all(|it| it.is_ascii_lowercase() || it.is_ascii_digit() || it == '.')
+        let is_of_a_key = |letter: char| matches!(letter, 'a'..='z' | '0'..='9' | '.');
+        is_known(key) || key.contains('.') && key.chars().all(is_of_a_key)
     };
     let setting = |(number, line): (usize, &str)| {
-        let pair = line.split_once('=').map(|(key, value)| (key.trim(), value.trim()));
-        let (key, value) = pair.filter(|(key, _)| is_key(key)).ok_or_else(|| {
-            Failure::unusable(format!(
-                "{}: line {number} is not KEY=VALUE, such as sasl.username=billing",
-                path.display()
-            ))
-        })?;
+        let wrong = |why: &str| {
+            let file = path.display();
+            Failure::unusable(format!("{file}: line {number} {why}, such as sasl.username=billing"))
+        };
+        let (key, value) = line.split_once('=').ok_or_else(|| wrong("is not KEY=VALUE"))?;
+        let (key, value) = (key.trim(), value.trim());
+        if !is_key(key) {
+            return Err(wrong("names no setting before its equals sign: write Kafka's name in lower case"));
+        }
         // A profile and its files can be copied together.
         let is_file = is_path(key) && url_refusal(value).is_none();
         let beside = path.parent().filter(|_| is_file).map(|folder| folder.join(value));
@@ -88,5 +124,13 @@ mod tests {
         let why =
             settings("sasl.username=a\nsasl.password: hunter=2", path).unwrap_err().to_string();
         assert!(why.contains("line 2") && !why.contains("hunter"), "{why}");
+    }
+
+    #[test]
+    fn a_key_without_a_dot_is_taken_if_kafka_has_it() {
+        let path = Path::new("profile");
+        assert_eq!(settings("acks=all\nretries=3", path).unwrap().len(), 2);
+        let why = settings("hunter=2", path).unwrap_err().to_string();
+        assert!(why.contains("names no setting") && !why.contains("hunter"), "{why}");
     }
 }

@@ -86,6 +86,27 @@ const COMMAND_LINES: &[&str] = &[
 ];
 
 #[test]
+fn a_command_takes_its_own_settings_from_a_profile_unless_an_argument_gives_them() {
+    let profile = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&profile, "acks=all\ngroup.id=saved\nclient.id=app\n").unwrap();
+    for (line, expected) in [
+        ("topic list", "client.id"),
+        ("produce t", "acks client.id"),
+        ("produce t --acks 1", "client.id"),
+        ("consume t", "group.id client.id"),
+        ("consume t --group other", "client.id"),
+        ("bench rate", "acks client.id"),
+        ("bench rate --end-to-end", "client.id"),
+        ("bench read", "group.id client.id"),
+    ] {
+        let whole = format!("waymark {line} --profile {}", profile.path().display());
+        let settings = parsed(&whole).unwrap().call.global.settings;
+        let keys: Vec<String> = settings.into_iter().map(|(key, _)| key).collect();
+        assert_eq!(keys.join(" "), expected, "{line}");
+    }
+}
+
+#[test]
 fn every_command_is_understood() {
     for line in COMMAND_LINES {
         parsed(&format!("waymark {line}")).unwrap_or_else(|error| panic!("{line}: {error}"));

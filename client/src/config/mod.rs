@@ -75,6 +75,14 @@ where
     })
 }
 
+/// Returns whether a client supports a key, or refuses it with a reason.
+#[cfg(feature = "cli")]
+pub(crate) fn is_known(key: &str) -> bool {
+    let shared = names_of(CLIENT_KEYS).chain(names_of(SECURITY_KEYS));
+    let mut supported = shared.chain(names_of(PRODUCER_KEYS)).chain(names_of(CONSUMER_KEYS));
+    supported.any(|name| name == key) || unsupported::find(key).is_some()
+}
+
 /// Returns whether a key's value is a file.
 pub(crate) fn is_path(key: &str) -> bool {
     key.ends_with(".location")
