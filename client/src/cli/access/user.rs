@@ -11,7 +11,7 @@ use waymark_proto::suggested_command::SuggestedCommand;
 use super::changed::report;
 use crate::admin::Admin;
 use crate::cli::exit::{EXIT_CODES, Exit, Failure};
-use crate::cli::input::read_text;
+use crate::cli::input::read_password;
 use crate::cli::output::{Output, rendered, table};
 use crate::error::{Error, ErrorCode};
 
@@ -91,7 +91,7 @@ async fn store(
         return Err(Failure::unusable("a user with a password has no colon in its name"));
     }
     let password = match &password_file {
-        Some(path) => read_text(path).await?.trim_end_matches(['\r', '\n']).into(),
+        Some(path) => read_password(path).await?,
         None => Secret::generate(),
     };
     if password.expose().contains(['\r', '\n']) {

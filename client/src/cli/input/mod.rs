@@ -15,6 +15,7 @@ use std::path::Path;
 
 use tokio::io::AsyncReadExt as _;
 use waymark_proto::local_path::url_refusal;
+use waymark_proto::secret::Secret;
 
 pub use encoding::line_end;
 pub(super) use encoding::{BYTE_ORDER_MARK, characters};
@@ -53,6 +54,15 @@ pub(super) async fn read_text(path: &Path) -> Result<String, Failure> {
     let mut file = tokio::fs::File::from_std(open(path)?).take(LARGEST_TEXT + 1);
     file.read_to_end(&mut bytes).await.map_err(|error| unreadable(path, error))?;
     text(bytes).map_err(|why| unreadable(path, why))
+}
+
+/// Reads a password without the white space around it, which no profile could hold.
+pub(super) async fn read_password(path: &Path) -> Result<Secret, Failure> {
+    let text = read_text(path).await?;
+    if text.trim() != text.trim_matches('\n') {
+        print_note!("note: the spaces before and after the password are not part of it");
+    }
+    Ok(text.trim().into())
 }
 
 /// Names an input for messages.
