@@ -47,6 +47,7 @@ mod topic_delete_records;
 mod topic_describe;
 mod topic_erase;
 mod topic_file;
+mod topic_setting;
 mod transaction;
 mod upgrade;
 mod verify;

@@ -8,12 +8,11 @@ use serde::Serialize;
 use super::Context;
 use super::access::note_leftovers;
 use super::exit::{EXIT_CODES, Exit, Failure};
-use super::global::key_value;
 use super::output::{rendered, table};
 use super::topic_delete_records::{DeleteRecordsArguments, delete_records};
 use super::topic_describe::{DescribeArguments, describe};
 use super::topic_erase::{EraseArguments, erase};
-use super::topic_file;
+use super::{topic_file, topic_setting};
 use crate::admin::{Admin, ConfigChange, NewTopic};
 use crate::error::ErrorCode;
 
@@ -48,8 +47,8 @@ pub struct CreateArguments {
     /// Number of replicas; if omitted, the cluster's default
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     replication_factor: Option<i32>,
-    /// A setting by Kafka's name, for example retention.ms=3600000
-    #[arg(short, long, value_name = "KEY=VALUE", value_parser = key_value)]
+    /// A setting by Kafka's name, for example retention.ms=12h or retention.bytes=10GiB
+    #[arg(short, long, value_name = "KEY=VALUE", value_parser = topic_setting::parse)]
     config: Vec<(String, String)>,
     /// Take partitions, replicas and settings from the output of topic describe --output json; the
     /// other options override them
@@ -77,8 +76,8 @@ pub struct AlterArguments {
     /// before
     #[arg(short, long, value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
-    /// Give a setting a value
-    #[arg(short, long, value_name = "KEY=VALUE", value_parser = key_value)]
+    /// Give a setting a value; a time or a size may have a unit, as in retention.ms=12h
+    #[arg(short, long, value_name = "KEY=VALUE", value_parser = topic_setting::parse)]
     set: Vec<(String, String)>,
     /// Reset a setting to its default
     #[arg(long, value_name = "KEY")]

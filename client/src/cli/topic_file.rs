@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::exit::Failure;
 use super::input;
@@ -65,9 +66,10 @@ pub(super) fn restore_notes(topic: &NewTopic) -> Vec<String> {
             }
             _ => return None,
         };
+        let alter = SuggestedCommand::new("topic alter").operand(&topic.name);
+        let alter = alter.option("set", format!("{key}={harmless}"));
         Some(format!(
-            "with {key}={value}, {effect}; to prevent that, run waymark topic alter {} --set {key}={harmless}, and set it back after the restore",
-            topic.name
+            "with {key}={value}, {effect}; to prevent that, run {alter}, and set it back after the restore"
         ))
     };
     topic.configs.iter().filter_map(note).collect()

@@ -300,11 +300,13 @@ fn supported() -> String {
 }
 
 fn bad(key: &'static TopicKey, value: &str) -> TopicConfigError {
-    TopicConfigError::BadValue {
-        key: key.name,
-        legal: key.range.to_owned(),
-        value: value.to_owned(),
-    }
+    let is_whole = matches!(key.kind, ValueKind::Int | ValueKind::Long);
+    let legal = match key.unit {
+        _ if !is_whole || value.trim().parse::<i128>().is_ok() => key.range.to_owned(),
+        "" => format!("a whole number, {}", key.range),
+        unit => format!("a whole number of {unit} in digits alone, {}", key.range),
+    };
+    TopicConfigError::BadValue { key: key.name, legal, value: value.to_owned() }
 }
 
 fn word(key: &'static TopicKey, value: &str, legal: &[&str]) -> Result<usize, TopicConfigError> {

@@ -43,6 +43,12 @@ fn a_bad_value_is_told_the_legal_range() {
 }
 
 #[test]
+fn a_number_with_a_unit_is_refused_for_its_form() {
+    let error = TopicConfig::parse([("retention.ms", "1h")]).unwrap_err().to_string();
+    assert!(error.contains("a whole number of ms in digits alone"), "{error}");
+}
+
+#[test]
 fn no_more_in_sync_replicas_can_be_asked_for_than_a_majority() {
     let config = TopicConfig::parse([("min.insync.replicas", "2")]).unwrap();
     assert!(config.check_replication(3).is_ok());

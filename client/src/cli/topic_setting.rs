@@ -1,0 +1,54 @@
+//! Reads a topic's setting from the command line, where a time or a size may have a unit. The
+//! cluster gets a plain number, as in Kafka, and checks its range.
+
+use super::global::key_value;
+use super::size_arg;
+
+/// Parses `KEY=VALUE`, and converts a value such as `1h` or `10GiB` to the key's own unit.
+pub(super) fn parse(text: &str) -> Result<(String, String), String> {
+    let (key, value) = key_value(text)?;
+    let amount = value.trim();
+    let is_digit = |character: char| character.is_ascii_digit();
+    let has_unit = amount.starts_with(is_digit) && !amount.chars().all(is_digit);
+    let value = match key.rsplit('.').next() {
+        Some("ms") if has_unit => milliseconds(amount)?.to_string(),
+        Some("bytes") if has_unit => size_arg::bytes(amount)?.to_string(),
+        _ => value,
+    };
+    Ok((key, value))
+}
+
+fn milliseconds(text: &str) -> Result<u128, String> {
+    // A capital M may mean months, minutes or millions.
+    let time = humantime::parse_duration(text).ok().filter(|_| !text.contains('M'));
+    let time = time.filter(|time| time.subsec_nanos().is_multiple_of(1_000_000));
+    let why = "write a whole number of milliseconds, or a time such as 90s, 30min, 12h or 7d";
+    time.map(|time| time.as_millis()).ok_or_else(|| why.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_or_a_size_becomes_a_number_and_other_values_stay() {
+        for (setting, expected) in [
+            ("retention.ms=1h", "3600000"),
+            ("segment.ms= 7 days ", "604800000"),
+            ("retention.bytes=1TiB", "1099511627776"),
+            ("retention.ms=-1", "-1"),
+            ("retention.ms=5", "5"),
+            ("retention.hold.groups=1h", "1h"),
+        ] {
+            assert_eq!(parse(setting).unwrap().1, expected);
+        }
+    }
+
+    #[test]
+    fn an_unclear_amount_is_refused() {
+        for amount in ["1M", "5ns", "1,000", "1e6", "1GiB"] {
+            assert!(parse(&format!("retention.ms={amount}")).is_err(), "{amount}");
+        }
+        assert!(parse("retention.bytes=1GB").unwrap_err().contains("GiB"));
+    }
+}
