@@ -91,9 +91,10 @@ impl GlobalOptions {
     }
 
     async fn client(&self, mut config: ClientConfig) -> Result<Client, Failure> {
-        if let Some(dial) = &self.dial {
-            config.dial = Arc::clone(dial);
-        }
+        let Some(dial) = &self.dial else {
+            return super::kafka_port::connect(config, &self.settings).await;
+        };
+        config.dial = Arc::clone(dial);
         Ok(Client::connect(config).await?)
     }
 

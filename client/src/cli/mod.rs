@@ -31,6 +31,7 @@ mod group;
 mod history;
 mod host;
 mod input;
+mod kafka_port;
 mod measure;
 mod moment;
 mod nodes;

@@ -75,6 +75,26 @@ where
     })
 }
 
+/// Returns a dialler with the TLS of these settings that expects no HTTP/2 at the other end, or
+/// `None` if they are invalid.
+#[cfg(feature = "cli")]
+pub(crate) fn dial_for_any_protocol(
+    pairs: &[(String, String)],
+) -> Option<Box<dyn waymark_proto::transport::Dial>> {
+    use waymark_proto::transport::TcpDial;
+
+    let mut security = Security::default();
+    for (name, text) in pairs {
+        if let Some(key) = SECURITY_KEYS.iter().find(|key| key.name == name) {
+            key.apply(&mut security, text).ok()?;
+        }
+    }
+    let Some(security) = security.checked().ok()? else { return Some(Box::new(TcpDial)) };
+    let mut dial = secure_dial::SecureDial::new(security, std::sync::Arc::new(TcpDial));
+    dial.expects_http2 = false;
+    Some(Box::new(dial))
+}
+
 /// Returns whether a client supports a key, or refuses it with a reason.
 #[cfg(feature = "cli")]
 pub(crate) fn is_known(key: &str) -> bool {

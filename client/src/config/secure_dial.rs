@@ -31,6 +31,8 @@ pub(super) struct SecureDial {
     settings: Arc<Security>,
     plain: Arc<dyn Dial>,
     loaded: Arc<Mutex<Option<Loaded>>>,
+    /// Whether a handshake names HTTP/2, and waits for the server's first bytes.
+    pub(super) expects_http2: bool,
 }
 
 fn read(settings: &Security) -> Result<Loaded, TlsError> {
@@ -61,7 +63,7 @@ async fn reload(settings: Arc<Security>, loaded: Weak<Mutex<Option<Loaded>>>) {
 
 impl SecureDial {
     pub(super) fn new(settings: Security, plain: Arc<dyn Dial>) -> Self {
-        Self { settings: Arc::new(settings), plain, loaded: Arc::default() }
+        Self { settings: Arc::new(settings), plain, loaded: Arc::default(), expects_http2: true }
     }
 
     async fn loaded(&self) -> io::Result<Loaded> {
@@ -80,7 +82,10 @@ impl Dial for SecureDial {
     fn connect(&self, address: &str) -> Connecting {
         let (this, address) = (self.clone(), address.to_owned());
         let connecting = async move {
-            let (loaded, stream) = (this.loaded().await?, this.plain.connect(&address).await?);
+            let (mut loaded, stream) = (this.loaded().await?, this.plain.connect(&address).await?);
+            if !this.expects_http2 {
+                Arc::make_mut(&mut loaded.tls).alpn_protocols.clear();
+            }
             let ((host, _), remote) =
                 (address.rsplit_once(':').unwrap_or_default(), stream.remote());
             Ok(BoxedIo::new(tls::connect(loaded.tls, host, stream).await?, remote))
