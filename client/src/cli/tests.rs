@@ -29,6 +29,7 @@ const COMMAND_LINES: &[&str] = &[
     "topic delete a --if-exists",
     "produce t",
     "produce t - --key k",
+    "produce t --key-separator : -Z",
     "produce t file --key-separator : -p 1 -H a=b -z zstd --acks -1",
     "produce t file --key-regex ^(a) -X linger.ms=0",
     "produce t file --input json -H a=b",

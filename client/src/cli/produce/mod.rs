@@ -64,6 +64,10 @@ pub struct ProduceArguments {
     /// matches as one character of Windows-1252, and stays the same byte in the key
     #[arg(long, value_name = "REGEX", group = "keyed")]
     key_regex: Option<String>,
+    /// Send an empty value as a tombstone, which deletes its key from a compacted topic. If another
+    /// partitioner than Java's has written the key, name its --partition
+    #[arg(short = 'Z', long, conflicts_with = "key_regex")]
+    tombstone: bool,
     /// The partition for all records, instead of one by key
     #[arg(short, long, value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
@@ -110,7 +114,13 @@ impl ProduceArguments {
         let (key, separator) = (self.key.as_deref(), self.key_separator.as_deref());
         let pattern = self.key_regex.as_deref();
         if self.input != InputFormat::Json {
+            if self.tombstone && key.or(separator).is_none() {
+                return Err(Failure::unusable("a tombstone needs --key or --key-separator"));
+            }
             return Split::new(key, separator, pattern).map(Parting::Key);
+        }
+        if self.tombstone {
+            return Err(Failure::unusable("with --input json a tombstone has the value null"));
         }
         match key.or(separator).or(pattern) {
             None => Ok(Parting::Json),
@@ -143,6 +153,8 @@ struct Sender {
     producer: Producer,
     topic: Arc<str>,
     parting: Parting,
+    /// Whether an empty value is sent as a tombstone.
+    tombstone: bool,
     partition: Option<i32>,
     headers: Vec<Header>,
     tally: Arc<ProduceTally>,
@@ -188,6 +200,7 @@ pub(super) async fn run(
         producer,
         topic: arguments.topic.as_str().into(),
         parting,
+        tombstone: arguments.tombstone,
         partition: arguments.partition,
         headers: arguments.header.into_iter().map(|(k, v)| Header::new(k, v)).collect(),
         tally: Arc::new(ProduceTally::default()),
@@ -299,7 +312,10 @@ impl Sender {
         let mut record = match &self.parting {
             Parting::Key(split) => {
                 let parts = split.parts(bytes);
-                let mut record = ProducerRecord::new(Arc::clone(&self.topic)).value(parts.value);
+                // A file that Windows has saved ends each line with a carriage return.
+                let is_tombstone = self.tombstone && matches!(&parts.value[..], b"" | b"\r");
+                let mut record = ProducerRecord::new(Arc::clone(&self.topic));
+                record.value = (!is_tombstone).then_some(parts.value);
                 record.key = parts.key;
                 record
             }
