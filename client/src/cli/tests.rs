@@ -60,6 +60,7 @@ const COMMAND_LINES: &[&str] = &[
     "group explain g --since 1h",
     "group history g --topic t:0 --since 1h --limit 5",
     "group delete g h --if-exists",
+    "group delete-offsets g --topic t --topic u:0,2 --dry-run",
     "group seek g --to start --topics a,b",
     "group seek g --to 1700000000",
     "group seek g --to-group other",

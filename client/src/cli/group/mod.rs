@@ -3,9 +3,10 @@
 //! - `list`, `describe`, `members`, `lag`, `watch` show the state; `explain`, `history` the past
 //! - `moves` has `reset`, `seek` and `undo`; `reset_target` and `file` parse their targets
 //! - `restored` fits the offsets of a file to a restored topic
-//! - `removal` deletes groups and expels members
+//! - `removal` deletes groups and expels members, `delete_offsets` deletes some offsets
 //! - `rows` holds the rows of partitions that several of them print
 
+mod delete_offsets;
 mod describe;
 mod explain;
 mod file;
@@ -51,6 +52,9 @@ pub enum GroupCommand {
     History(history::HistoryArguments),
     /// Delete groups without members, with their offsets and history
     Delete(removal::DeleteArguments),
+    /// Delete a group's committed offsets of topics that it no longer reads
+    #[command(alias = "offset-delete")]
+    DeleteOffsets(delete_offsets::DeleteOffsetsArguments),
     /// Move committed offsets, with the arguments that rpk takes
     Seek(moves::SeekArguments),
     /// Expel members; a member that is still running will rejoin
@@ -70,6 +74,7 @@ pub(super) async fn run(command: GroupCommand, context: &mut Context<'_>) -> Res
         GroupCommand::Explain(arguments) => explain::run(&arguments, context).await,
         GroupCommand::History(arguments) => history::run(arguments, context).await,
         GroupCommand::Delete(arguments) => removal::delete(arguments, context).await,
+        GroupCommand::DeleteOffsets(arguments) => delete_offsets::run(arguments, context).await,
         GroupCommand::Seek(arguments) => Box::pin(moves::seek(arguments, context)).await,
         GroupCommand::RemoveMember(arguments) => removal::remove(arguments, context).await,
         GroupCommand::Watch(arguments) => Box::pin(watch::run(&arguments, context)).await,

@@ -1,11 +1,12 @@
 //! Parses partition selections and reset targets. Never resolves a target to an offset.
 
+use std::fmt;
 use std::str::FromStr;
 
 use super::super::consume::partition_count;
 use super::super::moment::{Moment, compact_date, unix_time};
 use super::Failure;
-use crate::admin::{ResetScope, ResetTo};
+use crate::admin::{ResetScope, ResetTo, words};
 use crate::client::Client;
 use crate::record::TopicPartition;
 
@@ -36,9 +37,23 @@ impl FromStr for Selection {
     }
 }
 
+impl fmt::Display for Selection {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.partitions[..] {
+            [] => write!(formatter, "topic {:?}", self.topic),
+            _ => formatter.write_str(&words::partitions(&Vec::from_iter(self.locations()))),
+        }
+    }
+}
+
 impl Selection {
     pub(super) fn topic(topic: &str) -> Self {
         Self { topic: topic.to_owned(), partitions: Vec::new() }
+    }
+
+    pub(super) fn covers(&self, at: &TopicPartition) -> bool {
+        *at.topic == *self.topic
+            && (self.partitions.is_empty() || self.partitions.contains(&at.partition))
     }
 
     fn locations(&self) -> impl Iterator<Item = TopicPartition> + '_ {
