@@ -21,7 +21,6 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 use waymark_client::{Admin, OffsetSpec, PartitionStatus};
-use waymark_proto::partitioner::partition_for_key;
 
 use self::filter::{Conditions, RecordFilter};
 use self::window::{Match, Unread, WindowReader, merge};
@@ -63,6 +62,10 @@ pub(crate) struct SearchRequest {
     #[serde(default)]
     filter: Conditions,
     limit: Option<usize>,
+    /// Whether the search of each partition ends at its first match. Producers differ in the
+    /// partition that they choose for a key, so a key's latest value may be in any.
+    #[serde(default)]
+    once_per_partition: bool,
     /// From the last line of an earlier answer.
     cursor: Option<Vec<Unread>>,
 }
@@ -258,6 +261,9 @@ impl Search {
             let matches = self.round(out, offsets, wanted, until).await;
             wanted -= matches.len();
             for found in matches {
+                if self.request.once_per_partition {
+                    self.unread.remove(&found.partition);
+                }
                 out.send(json!({ "record": found.shown })).await?;
             }
             if reports && Instant::now() >= report_at {
@@ -269,17 +275,10 @@ impl Search {
         Some(())
     }
 
-    /// Returns the ranges of the next round. A key's own partition comes before all others.
+    /// Returns the ranges of the next round.
     fn next_partitions(&self) -> Vec<Unread> {
-        let open =
-            self.unread.values().filter(|it| it.len() > 0 && !self.failed.contains(&it.partition));
-        let count = i32::try_from(self.partitions.len()).unwrap_or(i32::MAX);
-        let of_key =
-            self.reader.filter.key.as_ref().map(|key| partition_for_key(key.as_bytes(), count));
-        match open.clone().find(|it| Some(it.partition) == of_key) {
-            Some(own) => vec![*own],
-            None => open.copied().collect(),
-        }
+        let is_open = |range: &&Unread| range.len() > 0 && !self.failed.contains(&range.partition);
+        self.unread.values().filter(is_open).copied().collect()
     }
 
     fn bytes_per_offset(&self, partition: i32) -> i64 {
@@ -308,8 +307,9 @@ impl Search {
         });
         let (windows, reader) = (windows.collect::<Vec<_>>(), &self.reader);
         let reads = stream::iter(windows.into_iter().take_while(|_| Instant::now() < until));
+        let most = if self.request.once_per_partition { 1 } else { wanted };
         let reads = reads.map(|(window, size)| async move {
-            (window.partition, reader.read(window, size, wanted).await)
+            (window.partition, reader.read(window, size, most).await)
         });
         let (mut reads, mut kept) = (reads.buffer_unordered(CONCURRENT_READS), Vec::new());
         while let Some((partition, outcome)) = reads.next().await {

@@ -160,6 +160,27 @@ test('a compacted topic shows its gaps, the latest value of a key, and an erasur
   await sees(tab, 'has no record at offset 0');
 });
 
+test('a record is produced again into its own partition, and the latest value is looked for in all', async () => {
+  await cluster.run('topic create rates --partitions 3 -c cleanup.policy=compact');
+  // Java's partitioner sends the key "a" to partition 1.
+  await cluster.run('produce rates --key a --partition 1', 'stale\n');
+  await cluster.run('produce rates --key a --partition 2', 'old\n');
+  const tab = await open(`${cluster.url()}#/topic?name=rates&record=2:0`);
+  await sees(tab.getByRole('group', { name: 'Value', exact: true }), 'old');
+  const dialog = await dialogOf(tab, 'Produce again', { Value: 'new' });
+  await field(dialog, 'Key').fill('b');
+  await eventually(async () => assert.equal(await field(dialog, 'Partition').inputValue(), ''));
+  await field(dialog, 'Key').fill('a');
+  await eventually(async () => assert.equal(await field(dialog, 'Partition').inputValue(), '2'));
+  await button(dialog, 'Produce').click();
+  await sees(tab, 'rates/2, offset 1');
+  await button(tab, 'Done').click();
+  await field(tab, 'Filter').fill('a');
+  await button(tab, 'Latest value').click();
+  await sees(tab, 'Found the key in 2 partitions');
+  assert.deepEqual((await rowsOf(tab, 'Records')).map((row) => row[4]), ['new', 'stale']);
+});
+
 test('a topic is changed, and deleted only after its name is typed', async () => {
   await cluster.run('topic create brief');
   await cluster.run('produce brief', 'a\nb\nc\n');

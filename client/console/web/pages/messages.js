@@ -34,7 +34,7 @@ function requestOf(topic) {
   const { from = '', at = '', partition, by = '', q, latest } = route().params;
   const start = ['time', 'offset'].includes(from) ? { [from]: Number(at) } : from === 'group' ? { group: at } : from || 'newest';
   const filter = !q ? {} : by === 'regex' ? { text: q, regex: true } : { [by || 'text']: q };
-  return { topic, from: start, partition: partition ? Number(partition) : null, filter, limit: latest ? 1 : null };
+  return { topic, from: start, partition: partition ? Number(partition) : null, filter, once_per_partition: Boolean(latest) };
 }
 
 /** @param {typeof NOTHING} found @param {SearchLine} line @param {number} readBefore @returns {typeof NOTHING} */
@@ -127,6 +127,7 @@ function progressText({ records, read, left, skipped, silent, isRunning }, isTai
     return [`${isRunning ? 'Tailing' : 'Stopped'}: read ${plural(read, 'new record')}`, ...notes.filter(Boolean)].join(', ');
   }
   if (left == null) return isRunning ? 'Reading…' : '';
+  if (route().params.latest) return `Found the key in ${plural(records.length, 'partition')}${left ? `, with ${plural(left, 'offset')} left to read` : ''}`;
   return `Read ${count(read)} of ${plural(read + left, hasGaps ? 'offset' : 'record')}, ${count(records.length)} found`;
 }
 
@@ -172,6 +173,7 @@ export function Messages({ topic, refusal }) {
     <${ErrorBanner} error=${found.error} />
     ${Object.entries(found.problems).slice(0, 5).map(([partition, why]) => html`<${Banner} tone="unknown"><b>Partition ${partition}:</b> ${prose(why)}<//>`)}
     ${Object.keys(found.problems).length > 5 && html`<${Banner} tone="unknown">${count(Object.keys(found.problems).length - 5)} more partitions could not be read.<//>`}
+    ${params.latest && rows.length > 1 && html`<${Banner} tone="unknown">Producers have sent this key to several partitions, and compaction keeps its latest value in each. The newest timestamp comes first.<//>`}
     ${rows.length > 0 && html`<${Table} label="Records" columns=${COLUMNS} rows=${rows} id=${(/** @type {LogRecord} */ it) => `${it.partition}:${it.offset}`} />`}
     ${!rows.length && (isTail ? !found.error : isDone && !found.left) && html`<${Empty} title=${emptyTitle} />`}
     ${!isTail && !found.isRunning && Boolean(found.cursor?.length) && html`<footer><${Button} onClick=${more}>${params.q ? 'Continue search' : 'Show more'}<//></footer>`}

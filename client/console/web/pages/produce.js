@@ -60,7 +60,10 @@ export function ProduceRecord({ topic, like }) {
   const [key, setKey] = useState(typedFrom(like?.key ?? null));
   const [value, setValue] = useState(like ? typedFrom(like.value, true) : BLANK);
   const [headers, setHeaders] = useState((like?.headers ?? []).map((it) => [it.key, it.value ?? { text: '' }].map((part) => typedFrom(part))));
-  const [partition, setPartition] = useState('');
+  const [typedPartition, setPartition] = useState(/** @type {string | null} */ (null));
+  // Another partitioner may have chosen the partition, and the records of one key must stay together.
+  const isSameKey = like && JSON.stringify(key) === JSON.stringify(typedFrom(like.key ?? null));
+  const partition = typedPartition ?? (isSameKey ? String(like.partition) : '');
   const submit = async () => receiptOf(await change('produce', {
     topic, partition: partition === '' ? null : Number(partition), key: forServer(key), value: forServer(value), headers: headers.map((pair) => pair.map(forServer)),
   }));
@@ -76,7 +79,7 @@ export function ProduceRecord({ topic, like }) {
       <${Button} kind="quiet" label="Remove header ${at + 1}" onClick=${() => setHeaders(headers.toSpliced(at, 1))}>Remove<//>
     </div>`)}
     <div class="row">
-      <${Field} label="Partition" type="number" min="0" placeholder="By key" value=${partition} set=${setPartition} />
+      <${Field} label="Partition" type="number" min="0" placeholder="As in Java" value=${partition} set=${setPartition} />
       <${Button} onClick=${() => setHeaders([...headers, [BLANK, BLANK]])}>Add header<//>
     </div>
   <//>`;
