@@ -1,7 +1,8 @@
 //! Parses a file of offsets: a table or JSON objects of topic, partition and offset, or the JSON
-//! output of `group describe` or `offsets show`. One invalid line rejects the whole file.
+//! output of `group describe` or `offsets show`. One invalid line rejects the whole file. A table
+//! may name each row's group, as `kafka-consumer-groups` does.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -9,11 +10,13 @@ use serde_json::Value;
 use crate::record::TopicPartition;
 
 /// The help text for the file formats.
-pub(super) const FILES: &str = "a line each, as CSV topic,partition,offset or as JSON {\"topic\":…,\"partition\":…,\"offset\":…}; or the JSON of group describe";
+pub(super) const FILES: &str = "a line each, as CSV [group,]topic,partition,offset or as JSON {\"topic\":…,\"partition\":…,\"offset\":…}; or the JSON of group describe";
 
 /// The names that a header may give to the columns of topic, partition and offset.
 const COLUMN_NAMES: [&[&str]; 3] =
-    [&["topic"], &["partition"], &["offset", "committed", "current-offset"]];
+    [&["topic"], &["partition"], &["offset", "committed", "current-offset", "new-offset"]];
+/// The separators of cells, which no name of a topic has.
+const SEPARATORS: [char; 4] = [';', ',', '\t', '|'];
 
 /// An offset from a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,54 +41,43 @@ struct Item {
     /// The group whose description has the item.
     #[serde(skip)]
     group: Option<String>,
+    /// The group that a table's row names.
+    #[serde(skip)]
+    row_group: Option<String>,
 }
 
 /// The layout of a table's rows.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Columns {
     /// The indexes of topic, partition and offset.
     wanted: [usize; 3],
     count: usize,
+    group: Option<usize>,
+}
+
+impl Columns {
+    const WITHOUT_HEADER: Self = Self { wanted: [0, 1, 2], count: 3, group: None };
+    const GROUP_FIRST: Self = Self { wanted: [1, 2, 3], count: 4, group: Some(0) };
 }
 
 /// Parses the offsets that a file has for `group`. Of two for one partition, the later counts.
 pub(super) fn offsets(text: &str, group: &str) -> Result<Vec<SavedOffset>, String> {
     let mut found: BTreeMap<TopicPartition, (Option<String>, SavedOffset)> = BTreeMap::new();
     let mut disputes = BTreeMap::new();
-    let mut columns = Columns { wanted: [0, 1, 2], count: 3 };
-    let (mut rest, mut number) = (text, 1);
-    while !rest.is_empty() {
-        let wrong = |why: String| format!("line {number}: {why}; write {FILES}");
-        let (items, len) = next_items(rest, &mut columns).map_err(wrong)?;
-        for item in items {
-            let Some(offset) = item.offset else { continue };
-            if offset < 0 || item.partition < 0 || item.topic.is_empty() {
-                return Err(wrong("a topic, and numbers from 0, are needed".to_owned()));
+    for item in without_other_groups(all_items(text)?, group)? {
+        let Some(offset) = item.offset else { continue };
+        let at = TopicPartition::new(item.topic, item.partition);
+        // The description of several groups has an offset of each for a topic that they share.
+        match (found.get(&at), &item.group) {
+            (_, Some(of)) if of == group => drop(disputes.remove(&at)),
+            (Some((Some(earlier), _)), Some(_)) if earlier == group => continue,
+            (Some((Some(earlier), saved)), Some(of)) if earlier != of && saved.offset != offset => {
+                disputes.insert(at.clone(), format!("{earlier:?} and {of:?}"));
             }
-            if !item
-                .topic
-                .bytes()
-                .all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
-            {
-                return Err(wrong(format!("{:?} is not a valid topic", shown(&item.topic))));
-            }
-            let at = TopicPartition::new(item.topic, item.partition);
-            // The description of several groups has an offset of each for a topic that they share.
-            match (found.get(&at), &item.group) {
-                (_, Some(of)) if of == group => drop(disputes.remove(&at)),
-                (Some((Some(earlier), _)), Some(_)) if earlier == group => continue,
-                (Some((Some(earlier), saved)), Some(of))
-                    if earlier != of && saved.offset != offset =>
-                {
-                    disputes.insert(at.clone(), format!("{earlier:?} and {of:?}"));
-                }
-                _ => {}
-            }
-            let (log_start, log_end) = (item.log_start.unwrap_or(0), item.log_end.unwrap_or(0));
-            found.insert(at.clone(), (item.group, SavedOffset { at, offset, log_start, log_end }));
+            _ => {}
         }
-        number += rest[..len].matches('\n').count();
-        rest = &rest[len..];
+        let (log_start, log_end) = (item.log_start.unwrap_or(0), item.log_end.unwrap_or(0));
+        found.insert(at.clone(), (item.group, SavedOffset { at, offset, log_start, log_end }));
     }
     if let Some((at, groups)) = disputes.first_key_value() {
         return Err(format!(
@@ -98,9 +90,56 @@ pub(super) fn offsets(text: &str, group: &str) -> Result<Vec<SavedOffset>, Strin
     Ok(found.into_values().map(|(_, saved)| saved).collect())
 }
 
+fn all_items(text: &str) -> Result<Vec<Item>, String> {
+    let mut all = Vec::new();
+    let mut columns = Columns::WITHOUT_HEADER;
+    let (mut rest, mut number) = (text, 1);
+    while !rest.is_empty() {
+        let wrong = |why: String| format!("line {number}: {why}; write {FILES}");
+        let (items, len) = next_items(rest, &mut columns).map_err(wrong)?;
+        for item in items.iter().filter(|item| item.offset.is_some()) {
+            if item.offset < Some(0) || item.partition < 0 || item.topic.is_empty() {
+                return Err(wrong("a topic, and numbers from 0, are needed".to_owned()));
+            }
+            if !is_topic(&item.topic) {
+                return Err(wrong(format!("{:?} is not a valid topic", shown(&item.topic))));
+            }
+        }
+        all.extend(items);
+        number += rest[..len].matches('\n').count();
+        rest = &rest[len..];
+    }
+    Ok(all)
+}
+
+fn is_topic(name: &str) -> bool {
+    name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
+}
+
+/// Keeps only the rows of `group` from a table of several groups, as Kafka's tool does. The table
+/// of a single group serves any other.
+fn without_other_groups(mut items: Vec<Item>, group: &str) -> Result<Vec<Item>, String> {
+    let named: BTreeSet<&str> = items.iter().filter_map(|item| item.row_group.as_deref()).collect();
+    if named.len() <= 1 {
+        return Ok(items);
+    }
+    if !named.contains(group) {
+        let (count, first) = (named.len(), shown(named.first().unwrap_or(&"")));
+        return Err(format!(
+            "it has the offsets of {count} groups, such as {first:?}, but none of {group:?}; to take those of another group, keep only its lines"
+        ));
+    }
+    items.retain(|item| item.row_group.as_deref().is_none_or(|named| named == group));
+    Ok(items)
+}
+
 /// Parses one line, or one JSON value of any number of lines. Also returns its length.
 fn next_items(text: &str, columns: &mut Columns) -> Result<(Vec<Item>, usize), String> {
     let line = text.split_inclusive('\n').next().unwrap_or_default();
+    let may_have_group = matches!(*columns, Columns::WITHOUT_HEADER | Columns::GROUP_FIRST);
+    if may_have_group && let Some(item) = row_with_group(line.trim()) {
+        return Ok((vec![item], line.len()));
+    }
     if !line.trim_start().starts_with(['{', '[']) {
         return Ok((row(line.trim(), columns)?.into_iter().collect(), line.len()));
     }
@@ -127,12 +166,40 @@ fn collect(value: &Value, group: Option<&str>, items: &mut Vec<Item>) -> Result<
     Ok(())
 }
 
+/// Parses `group,topic,partition,offset`, as Kafka's tool exports several groups without a header.
+/// It reads from the right, because a group's name may have any character.
+fn row_with_group(line: &str) -> Option<Item> {
+    let is_separator = |character: char| SEPARATORS.contains(&character);
+    let line = line.trim_end_matches(is_separator);
+    let separator = line.chars().rfind(|character| is_separator(*character))?;
+    let cells: Vec<&str> = line.rsplitn(4, separator).map(str::trim).collect();
+    let [offset, partition, topic, group] = cells[..] else { return None };
+    let group = match group.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
+        Some(quoted) => quoted.replace("\"\"", "\""),
+        None if group.is_empty() || group.starts_with('#') || group.contains(separator) => {
+            return None;
+        }
+        None => group.to_owned(),
+    };
+    let [offset, partition, topic] = [offset, partition, topic].map(|cell| cell.trim_matches('"'));
+    // `orders,1,1,234` has a separator of thousands, and no topic "1".
+    if topic.parse::<u64>().is_ok() {
+        return None;
+    }
+    Some(Item {
+        topic: topic.to_owned(),
+        partition: partition.parse().ok()?,
+        offset: Some(offset.parse().ok()?),
+        row_group: Some(group),
+        ..Item::default()
+    })
+}
+
 /// Parses a row of a table. Returns `None` for an empty row, a comment, and a header, which sets
 /// `columns`.
 fn row(line: &str, columns: &mut Columns) -> Result<Option<Item>, String> {
-    // No name of a topic has any of the separators. Spaces alone are those of rpk's files.
-    let mut cells: Vec<&str> = match [';', ',', '\t', '|'].into_iter().find(|by| line.contains(*by))
-    {
+    // Spaces alone separate the cells of rpk's files.
+    let mut cells: Vec<&str> = match SEPARATORS.into_iter().find(|by| line.contains(*by)) {
         Some(separator) => line.split(separator).collect(),
         None => line.split_whitespace().collect(),
     };
@@ -146,19 +213,27 @@ fn row(line: &str, columns: &mut Columns) -> Result<Option<Item>, String> {
         cells.iter().position(|cell| names.iter().any(|name| cell.eq_ignore_ascii_case(name)))
     };
     if let [Some(topic), Some(partition), Some(offset)] = COLUMN_NAMES.map(named) {
-        *columns = Columns { wanted: [topic, partition, offset], count: filled };
+        *columns =
+            Columns { wanted: [topic, partition, offset], count: filled, group: named(&["group"]) };
         return Ok(None);
     }
     let wanted = columns.wanted.map(|index| cells.get(index).copied());
     let ([Some(topic), Some(partition), Some(offset)], true) = (wanted, filled <= columns.count)
     else {
-        return Err(format!("{:?} does not have {} cells", shown(line), columns.count));
+        let is_ambiguous = filled == 4 && *columns == Columns::WITHOUT_HEADER;
+        let cure =
+            "; if it names a group, begin the file with the line group,topic,partition,offset";
+        let cure = if is_ambiguous { cure } else { "" };
+        return Err(format!("{:?} does not have {} cells{cure}", shown(line), columns.count));
     };
     let invalid =
         |cell, what| format!("{:?} in {:?} is not a valid {what}", shown(cell), shown(line));
     let partition = partition.parse().map_err(|_| invalid(partition, "partition"))?;
-    let offset = offset.parse().map_err(|_| invalid(offset, "offset"))?;
-    Ok(Some(Item { topic: topic.to_owned(), partition, offset: Some(offset), ..Item::default() }))
+    // Tools show a dash where a group has committed nothing.
+    let offset = (offset != "-").then(|| offset.parse().map_err(|_| invalid(offset, "offset")));
+    let row_group = columns.group.and_then(|index| cells.get(index)).map(|cell| (*cell).to_owned());
+    let topic = topic.to_owned();
+    Ok(Some(Item { topic, partition, offset: offset.transpose()?, row_group, ..Item::default() }))
 }
 
 /// Shortens text for a message: a line of the wrong file may have megabytes.
@@ -197,6 +272,37 @@ mod tests {
         for form in forms {
             assert_eq!(parsed(form), Ok(expected.clone()), "{form}");
         }
+    }
+
+    /// The output of `kafka-consumer-groups` 4.4.0: of `--reset-offsets` with `--export` for all
+    /// groups and for one, of `--reset-offsets` alone, and of `--describe`.
+    const OF_KAFKA: [&str; 4] = [
+        include_str!("../../../tests/data/kafka-consumer-groups/all-groups.csv"),
+        include_str!("../../../tests/data/kafka-consumer-groups/one-group.csv"),
+        include_str!("../../../tests/data/kafka-consumer-groups/reset.txt"),
+        include_str!("../../../tests/data/kafka-consumer-groups/describe.txt"),
+    ];
+
+    #[test]
+    fn a_group_takes_its_own_offsets_from_each_output_of_kafkas_tool() {
+        let read = |text: &str, group| {
+            let saved = offsets(text, group)?.into_iter();
+            Ok::<_, String>(
+                saved.map(|one| format!("{}={} ", one.at, one.offset)).collect::<String>(),
+            )
+        };
+        let billing = "com.example.payments.refunds.v1/0=3 orders/0=5 orders/1=7 ";
+        for text in OF_KAFKA {
+            assert_eq!(read(text, "billing").as_deref(), Ok(billing), "{text}");
+        }
+        let [all_groups, .., described] = OF_KAFKA;
+        for text in [all_groups, &format!("group,topic,partition,offset\n{all_groups}")] {
+            assert_eq!(read(text, "eu, \"new\" team").unwrap(), "orders/0=1 orders/1=1 ");
+            assert_eq!(read(text, "[a;b]").unwrap(), "orders/0=2 ");
+            assert!(read(text, "new").unwrap_err().contains("offsets of 3 groups"));
+        }
+        assert_eq!(read(described, "new").as_deref(), Ok(billing));
+        assert_eq!(read("group topic partition offset\ng t 0 -\ng t 1 4", "g").unwrap(), "t/1=4 ");
     }
 
     #[test]
