@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use crate::cluster::{Cluster, eventually};
 use crate::commands::waymark;
 
-const SECRET: &str = "born 1970-03-14";
+pub(crate) const SECRET: &str = "born 1970-03-14";
 
-fn files_with_the_secret(cluster: &Cluster, node: u32) -> Vec<String> {
+pub(crate) fn files_with_the_secret(cluster: &Cluster, node: u32) -> Vec<String> {
     let has_it = |bytes: Vec<u8>| bytes.windows(SECRET.len()).any(|it| it == SECRET.as_bytes());
     let files = cluster.files(node, "").into_iter().map(|(path, _)| path);
     files

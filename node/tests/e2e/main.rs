@@ -63,6 +63,7 @@ mod security;
 mod short_topics;
 mod shutdown;
 mod single_node;
+mod slips;
 mod startup;
 mod transactions;
 mod unreachable;

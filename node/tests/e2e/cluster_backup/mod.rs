@@ -92,6 +92,12 @@ async fn the_page_restores_a_secured_cluster_of_three_nodes_onto_four() {
     machines.expect("waymark consume people -e --profile user", 1, "may not");
     machines.expect(BACKUP, 2, "also a restored one, a directory of its own");
 
+    machines.run(
+        "echo 'a space follows ' | waymark user password backup --password-file -
+         sed -i 's/^sasl.password=.*/sasl.password=a space follows /' user
+         waymark topic list --profile user",
+    );
+
     // The new cluster lives on: it compacts, and it replaces a lost disk.
     overwrite(&machines, 4).await;
     machines.kill(1);

@@ -62,6 +62,11 @@ async fn each_mistake_of_a_client_is_told_with_its_cause_and_cure() {
     let at_peers =
         ClientConfig::new([nodes.address(1, Port::Peer)]).security(ours.holding(&ours.admin()));
     assert!(error_of(at_peers).await.contains("clients belong at listen.client"));
+    let mut command = tokio::process::Command::new(crate::cluster::Program::Current.path());
+    command.args(["topic", "list", "--bootstrap", &nodes.address(1, Port::Ssl)]);
+    let ran = command.arg("--profile").arg(ours.admin().join("profile.properties")).output().await;
+    let error = String::from_utf8(ran.unwrap().stderr).unwrap();
+    assert!(error.contains("speaks Kafka's protocol"), "{error}");
     kafka_call(&nodes.address(1, Port::Ssl), &metadata(), 12).await.unwrap_err();
     nodes.logs("the client speaks plaintext at a TLS port").await;
     let (unknown, wrong) =
