@@ -43,7 +43,8 @@ pub(super) async fn connect(
     if of_kafka.len() == addresses.len() {
         return Err(Failure::unusable(hint));
     }
-    let with_hint = |failure: Failure| Failure::new(failure.exit(), format!("{failure} Also, {hint}"));
+    let with_hint =
+        |failure: Failure| Failure::new(failure.exit(), format!("{failure} Also, {hint}"));
     connecting.await.map_err(|error| with_hint(error.into()))
 }
 

@@ -37,7 +37,11 @@ pub(super) fn option() -> Arg {
 }
 
 /// Puts the profile's settings below those of the command line.
-pub(super) fn apply(global: &mut GlobalOptions, command: &str, given: &ArgMatches) -> Result<(), Failure> {
+pub(super) fn apply(
+    global: &mut GlobalOptions,
+    command: &str,
+    given: &ArgMatches,
+) -> Result<(), Failure> {
     if global.settings.iter().any(|(key, _)| key == PASSWORD) {
         let why = "every user of this machine can read a command's arguments";
         return Err(Failure::unusable(format!(
@@ -96,7 +100,9 @@ fn settings(text: &str, path: &Path) -> Result<Vec<(String, String)>, Failure> {
         let (key, value) = line.split_once('=').ok_or_else(|| wrong("is not KEY=VALUE"))?;
         let (key, value) = (key.trim(), value.trim());
         if !is_key(key) {
-            return Err(wrong("names no setting before its equals sign: write Kafka's name in lower case"));
+            return Err(wrong(
+                "names no setting before its equals sign: write Kafka's name in lower case",
+            ));
         }
         // A profile and its files can be copied together.
         let is_file = is_path(key) && url_refusal(value).is_none();

@@ -47,7 +47,9 @@ impl BackupAdmin for Broker {
         // Only after the read: a replica ends before its files shrink and go.
         if held.has_ended().await {
             let node = self.core.node;
-            return Err(no_leader(format!("the replica on node {node} has moved away or restarted")));
+            return Err(no_leader(format!(
+                "the replica on node {node} has moved away or restarted"
+            )));
         }
         read.map_err(|error| unread(&error))
     }

@@ -40,7 +40,8 @@ pub(super) async fn run(
     if from == OffsetArg::Committed && arguments.group.is_none() {
         return Err(Failure::unusable("--from committed needs --group"));
     }
-    let ends = if arguments.exit_at_end { ends(&client, &partitions, &config).await? } else { Vec::new() };
+    let ends =
+        if arguments.exit_at_end { ends(&client, &partitions, &config).await? } else { Vec::new() };
     if let OffsetArg::Offset(offset) = from {
         warn_out_of_range(&client, &partitions, offset, &config).await?;
     }

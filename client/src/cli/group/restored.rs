@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Args;
+use waymark_proto::suggested_command::shell_word;
 
 use super::super::consume::partition_count;
 use super::super::input::{self, RecordEnd, RecordInput};
@@ -143,7 +144,7 @@ async fn check_numbering(
         if *at == one.at && start >= one.log_start && end >= one.log_end {
             continue;
         }
-        let (old, topic) = (&one.at, &at.topic);
+        let (old, topic) = (&one.at, shell_word(&at.topic));
         return Err(Failure::new(
             Exit::Refused,
             format!(
@@ -259,8 +260,9 @@ impl Export {
         let implied = all.get(copy).or(only).copied().filter(is_unread);
         self.topic.as_deref().or(implied).ok_or_else(|| {
             Failure::unusable(format!(
-                "{} has no record, so no offset can be translated; if the topic was empty, reset with --topic {copy} --to earliest",
-                self.name
+                "{} has no record, so no offset can be translated; if the topic was empty, reset with --topic {} --to earliest",
+                self.name,
+                shell_word(copy)
             ))
         })
     }
