@@ -1,5 +1,6 @@
 //! Hides fields of JSON values. What cannot be read as JSON cannot be masked, so it is hidden
-//! whole. Searches see only what is left, or their results would tell what is hidden.
+//! whole. JSON within a string is masked like JSON in that place. Searches see only what is left,
+//! or their results would tell what is hidden.
 
 use bytes::Bytes;
 use regex::{Regex, RegexBuilder};
@@ -70,6 +71,11 @@ impl Mask {
     }
 }
 
+/// Returns whether a text that is no JSON may hold a piece of it, as a line of a log does.
+fn may_have_key(text: &str) -> bool {
+    text.split('"').skip(1).any(|after_quote| after_quote.trim_start().starts_with(':'))
+}
+
 struct MaskedCopy<'a> {
     paths: &'a Regex,
     /// The keys that lead to the present value, each after a dot.
@@ -81,10 +87,7 @@ struct MaskedCopy<'a> {
 impl MaskedCopy<'_> {
     fn write(&mut self, value: &RawValue, depth: usize) -> Option<()> {
         let (brackets, members): (_, Vec<_>) = match level(value).filter(|_| depth < MOST_DEPTH)? {
-            JsonLevel::Scalar => {
-                self.text.push_str(value.get());
-                return Some(());
-            }
+            JsonLevel::Scalar => return self.write_scalar(value.get(), depth),
             JsonLevel::Array(items) => {
                 (['[', ']'], items.into_iter().map(|it| (None, it)).collect())
             }
@@ -101,6 +104,32 @@ impl MaskedCopy<'_> {
             }
         }
         self.text.push(brackets[1]);
+        Some(())
+    }
+
+    fn write_scalar(&mut self, scalar: &str, depth: usize) -> Option<()> {
+        // The quotation marks of a key within a string are escaped.
+        if !scalar.contains('\\') {
+            self.text.push_str(scalar);
+            return Some(());
+        }
+        let content = serde_json::from_str::<String>(scalar).ok();
+        let Some(json) = content.as_deref().and_then(|text| serde_json::from_str(text).ok()) else {
+            let is_hidden = content.as_deref().is_none_or(may_have_key);
+            self.has_hidden |= is_hidden;
+            self.text.push_str(if is_hidden { HIDDEN_FIELD } else { scalar });
+            return Some(());
+        };
+        let path = self.path.clone();
+        let mut within =
+            MaskedCopy { paths: self.paths, path, text: String::new(), has_hidden: false };
+        within.write(json, depth + 1)?;
+        if within.has_hidden {
+            self.has_hidden = true;
+            self.text.push_str(&Value::from(within.text).to_string());
+        } else {
+            self.text.push_str(scalar);
+        }
         Some(())
     }
 
@@ -135,6 +164,24 @@ mod tests {
         let left = r#"{"iban":X,"a":[{"iban":X,"IBAN":X,"iban":X}],"card":{"no":X},"id":18446744073709551615}"#;
         assert_eq!(masked(value).unwrap(), left);
         assert_eq!(masked("{ \"urban\": 1.10 }").unwrap(), "{ \"urban\": 1.10 }");
+    }
+
+    #[test]
+    fn a_field_is_hidden_in_json_within_strings() {
+        let quoted = |text: &str| Value::from(text).to_string();
+        let wrapped = |value: &str| format!("{{\"body\":{}}}", quoted(value));
+        let of_secret = r#"[{"iban":"DE02","id":1}]"#;
+        let left = format!(r#"[{{"iban":{HIDDEN_FIELD},"id":1}}]"#);
+        assert_eq!(masked(&wrapped(of_secret)), Some(wrapped(&left)));
+        assert_eq!(masked(&wrapped(&wrapped(of_secret))), Some(wrapped(&wrapped(&left))));
+        assert_eq!(masked(&wrapped(&quoted(of_secret))), Some(wrapped(&quoted(&left))));
+        assert!(!masked(r#"{"card":"{\u0022no\u0022:4111}"}"#).unwrap().contains("4111"));
+        for piece in [r#"got {"iban": "DE02"}"#, r#"{"iban" :"DE02"#] {
+            assert_eq!(masked(&wrapped(piece)).unwrap(), r#"{"body":X}"#);
+        }
+        for harmless in [r#"{ "id": 1.10 }"#, "[INFO] say \"hi\"\n"] {
+            assert_eq!(masked(&wrapped(harmless)), Some(wrapped(harmless)));
+        }
     }
 
     #[test]
