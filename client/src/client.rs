@@ -13,7 +13,7 @@ use waymark_proto::tls::TlsError;
 use crate::config::{ClientConfig, ConfigError};
 use crate::connections::{Carries, Connections, NodeLink};
 use crate::error::{Error, ErrorCode, Result, RetryClass};
-use crate::handshakes::Handshakes;
+use crate::handshakes::{Handshakes, SilentNodes};
 use crate::metadata::{Metadata, TopicView};
 use crate::retry::{Repeat, Retry};
 use crate::rpc::{self, NodeLimits};
@@ -284,6 +284,7 @@ impl ClientShared {
         // Every address gets one try before the first pause: a dead bootstrap address costs no
         // back-off.
         let mut untried = self.addresses().len();
+        let mut silent = SilentNodes::default();
         loop {
             let link = self.preferred_node()?;
             // While untried addresses remain, an unresponsive node must not use up the deadline.
@@ -295,6 +296,7 @@ impl ClientShared {
                 Ok(Err(error)) => error,
                 Err(_) => retry.timeout(None, true),
             };
+            let error = silent.note(error, &link.address, &self.addresses());
             if is_from_removed(&error) {
                 Box::pin(self.learn_from_removed(&link, retry.attempt_timeout(patience))).await;
             }

@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use waymark_proto::secret::Secret;
 use waymark_proto::tls::{self, TlsError};
 use waymark_proto::transport::{BoxedIo, Connecting, Dial};
@@ -18,12 +18,15 @@ use waymark_proto::transport::{BoxedIo, Connecting, Dial};
 use super::security::Security;
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
+/// After a failed handshake, the files are read again if they were read this long ago.
+const STALE_AFTER: Duration = Duration::from_secs(1);
 
 /// What the files held when they were last readable.
 #[derive(Debug, Clone)]
 struct Loaded {
     tls: Arc<rustls::ClientConfig>,
     token: Option<Secret>,
+    read_at: Instant,
 }
 
 #[derive(Debug, Clone)]
@@ -41,7 +44,8 @@ fn read(settings: &Security) -> Result<Loaded, TlsError> {
     let identity =
         files.map(|(certificate, key)| tls::read_key_pair(certificate, key)).transpose()?;
     let token = settings.token_file.as_deref().map(tls::read_token).transpose()?;
-    Ok(Loaded { tls: Arc::new(tls::client_config(roots, identity.map(Arc::new))), token })
+    let tls = Arc::new(tls::client_config(roots, identity.map(Arc::new)));
+    Ok(Loaded { tls, token, read_at: Instant::now() })
 }
 
 #[allow(clippy::disallowed_methods, reason = "a simulation has no files of certificates")]
@@ -76,21 +80,36 @@ impl SecureDial {
         }
         Ok(first)
     }
+
+    async fn secure(&self, loaded: &Loaded, address: &str) -> io::Result<BoxedIo> {
+        let stream = self.plain.connect(address).await?;
+        let ((host, _), remote) = (address.rsplit_once(':').unwrap_or_default(), stream.remote());
+        let mut config = Arc::clone(&loaded.tls);
+        if !self.expects_http2 {
+            Arc::make_mut(&mut config).alpn_protocols.clear();
+        }
+        Ok(BoxedIo::new(tls::connect(config, host, stream).await?, remote))
+    }
+
+    /// A failure of TLS ends calls, so files that were renewed a moment ago get their try first.
+    async fn dial(&self, address: &str) -> io::Result<BoxedIo> {
+        let loaded = self.loaded().await?;
+        let secured = self.secure(&loaded, address).await;
+        if secured.as_ref().is_err_and(|error| TlsError::within(error).is_some())
+            && loaded.read_at.elapsed() >= STALE_AFTER
+            && let Ok(renewed) = load(Arc::clone(&self.settings)).await
+        {
+            *self.loaded.lock() = Some(renewed.clone());
+            return self.secure(&renewed, address).await;
+        }
+        secured
+    }
 }
 
 impl Dial for SecureDial {
     fn connect(&self, address: &str) -> Connecting {
         let (this, address) = (self.clone(), address.to_owned());
-        let connecting = async move {
-            let (mut loaded, stream) = (this.loaded().await?, this.plain.connect(&address).await?);
-            if !this.expects_http2 {
-                Arc::make_mut(&mut loaded.tls).alpn_protocols.clear();
-            }
-            let ((host, _), remote) =
-                (address.rsplit_once(':').unwrap_or_default(), stream.remote());
-            Ok(BoxedIo::new(tls::connect(loaded.tls, host, stream).await?, remote))
-        };
-        connecting.boxed()
+        async move { this.dial(&address).await }.boxed()
     }
 
     fn prepare(&self) -> BoxFuture<'_, io::Result<()>> {

@@ -1,14 +1,18 @@
 //! T5: nodes take new certificates and CAs without a restart, and keep the old ones over bad files.
 
 use std::fs;
+use std::process::Stdio;
 use std::time::Duration;
 
+use tokio::process::Command;
+use tokio::time::timeout;
+use waymark_client::{ProducerConfig, ProducerRecord};
 use waymark_node::mutants;
 
 use super::calls::closes_within;
 use super::kafka_permissions::metadata;
 use super::nodes::{ALL, Nodes, Port};
-use crate::cluster::{PATIENCE, eventually};
+use crate::cluster::{PATIENCE, Program, TOPIC, eventually};
 use crate::raw_clients::kafka_call_on;
 
 /// Runs `waymark cert`, and waits until every node has taken its new files.
@@ -89,13 +93,36 @@ async fn a_node_keeps_its_certificate_over_files_that_it_cannot_use_and_says_why
 }
 
 #[tokio::test]
-async fn a_connection_ends_when_its_certificate_expires() {
+async fn an_expired_certificate_ends_its_connections_and_running_clients_say_why() {
     let (nodes, _) = Nodes::start().await;
     let now = Duration::from_millis(
         waymark_client::Clock::now_ms(&waymark_client::SystemClock).cast_unsigned(),
     );
-    let end = rcgen::date_time_ymd(1970, 1, 1) + now + Duration::from_secs(5);
-    let brief = nodes.certificates.issue("admin", &[], |it| it.not_after = end);
+    let end = rcgen::date_time_ymd(1970, 1, 1) + now + Duration::from_secs(8);
+    let brief = nodes.certificates.issue("admin", &[], |parameters| parameters.not_after = end);
     let mut stream = nodes.tls(1, Port::Ssl, Some(&brief)).await.unwrap();
+    let client = nodes.client_of(&brief).await;
+    let producer = client.producer(ProducerConfig::default()).await.unwrap();
+    let send = async || producer.send(ProducerRecord::new(TOPIC).value("one")).await?.await;
+    send().await.unwrap();
+    fs::copy(nodes.certificates.admin().join("profile.properties"), brief.join("profile")).unwrap();
+    // The topic has one partition, so one of the members has none.
+    let consumers = [&[][..], &["--group", "billing"], &["--group", "billing"]].map(|group| {
+        let mut command = Command::new(Program::Current.path());
+        command.args(["consume", TOPIC, "--bootstrap", &nodes.address(1, Port::Client)]);
+        command.args(group).arg("--profile").arg(brief.join("profile")).kill_on_drop(true);
+        command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap()
+    });
+
     assert!(closes_within(PATIENCE, &mut stream).await);
+    let names_the_cause = |error: &str| error.contains("expired") && error.contains("cert renew");
+    for consumer in consumers {
+        let ended = timeout(PATIENCE, consumer.wait_with_output()).await.unwrap().unwrap();
+        let error = String::from_utf8(ended.stderr).unwrap();
+        assert!(!ended.status.success() && names_the_cause(&error), "{error}");
+    }
+    let error = eventually("a send fails", async || send().await.err().ok_or(())).await;
+    assert!(names_the_cause(&error.to_string()), "{error}");
+    nodes.certificates.user("admin");
+    eventually("the producer takes its new files", async || send().await).await;
 }
