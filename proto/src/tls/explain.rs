@@ -6,6 +6,8 @@ use std::time::{Duration, UNIX_EPOCH};
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, Error};
 
+use super::CertificateFlaw;
+
 /// The end of a connection that reports an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
@@ -71,10 +73,15 @@ impl TlsError {
         Self::new(match error {
             Error::InvalidCertificate(fault) => format!("{certificate} {}", of_fault(fault)),
             Error::NoCertificatesPresented => {
-                "the client has presented no certificate: give it one from `waymark cert user`"
+                "the client has presented no certificate, as it also does with a key of P-521: \
+                 give it one from `waymark cert user`"
                     .to_owned()
             }
-            other => format!("{other}: both ends must speak TLS 1.2 or later, and nodes TLS 1.3"),
+            other => format!(
+                "the handshake has failed ({}): both ends must speak TLS 1.2 or later, and nodes \
+                 TLS 1.3",
+                in_words(other)
+            ),
         })
     }
 }
@@ -87,6 +94,38 @@ impl From<TlsError> for io::Error {
 
 fn shown(time: UnixTime) -> impl std::fmt::Display {
     humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(time.as_secs()))
+}
+
+/// Spells out the library's name for an error: `A(BadDer)` becomes `a bad der`.
+fn in_words(error: &impl std::fmt::Debug) -> String {
+    let (mut words, mut previous) = (String::new(), ' ');
+    for character in format!("{error:?}").chars() {
+        if character.is_ascii_alphanumeric() {
+            let begins_word = !previous.is_ascii_alphanumeric()
+                || (character.is_ascii_uppercase() && !previous.is_ascii_uppercase());
+            words.extend((begins_word && !words.is_empty()).then_some(' '));
+            words.push(character.to_ascii_lowercase());
+        }
+        previous = character;
+    }
+    words
+}
+
+/// Explains a fault that rustls passes on from its verifier, by the verifier's name for it.
+fn of_named_fault(name: &str) -> String {
+    match name {
+        "unsupported cert version" => CertificateFlaw::Version.to_string(),
+        "ca used as end entity" => CertificateFlaw::IsCa.to_string(),
+        "end entity used as ca" | "path len constraint violated" => {
+            "was issued by a certificate that may not issue it: have a CA issue it".to_owned()
+        }
+        "unsupported critical extension" => {
+            "has a critical extension that nodes do not know: issue it without that".to_owned()
+        }
+        _ => format!(
+            "is not valid ({name}): inspect it with `waymark cert show`, and issue it again"
+        ),
+    }
 }
 
 fn of_fault(fault: &CertificateError) -> String {
@@ -107,6 +146,11 @@ fn of_fault(fault: &CertificateError) -> String {
             shown(*not_before),
             shown(*time)
         ),
+        Is::NotValidForNameContext { expected, presented } if presented.is_empty() => format!(
+            "is not for the host name {}, because it has no subjectAltName, and a common name \
+             does not count: issue it again with its host names",
+            expected.to_str()
+        ),
         Is::NotValidForNameContext { expected, presented } => {
             let names = presented.iter().map(|name| name.split_once('(').unwrap_or_default().1);
             let names: Vec<&str> = names.map(|name| name.trim_matches(['"', ')'])).collect();
@@ -120,7 +164,12 @@ fn of_fault(fault: &CertificateError) -> String {
         Is::InvalidPurpose | Is::InvalidPurposeContext { .. } => "lacks a usage: a user's needs \
             client auth, and a node's both client auth and server auth"
             .to_owned(),
-        other => format!("is not valid ({other}): inspect it with `waymark cert show`"),
+        Is::UnsupportedSignatureAlgorithmContext { .. }
+        | Is::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+            CertificateFlaw::Algorithm.to_string()
+        }
+        Is::Other(other) => of_named_fault(&in_words(&other.0)),
+        other => of_named_fault(&in_words(other)),
     }
 }
 
@@ -131,7 +180,11 @@ fn of_alert(alert: AlertDescription, side: Side) -> String {
         Side::Server => ("the client", "this node's certificate"),
     };
     match alert {
-        AlertDescription::UnknownCA | AlertDescription::DecryptError => format!(
+        AlertDescription::DecryptError => format!(
+            "{other} does not trust the CA of {own}, or cannot check its signature: issue the \
+             certificate from the cluster's CA. `waymark cert show` names an unsupported algorithm"
+        ),
+        AlertDescription::UnknownCA => format!(
             "{other} does not trust the CA of {own}: give it that CA, or issue the certificate \
              from the cluster's"
         ),
@@ -145,10 +198,32 @@ fn of_alert(alert: AlertDescription, side: Side) -> String {
         AlertDescription::UnsupportedCertificate => {
             format!("{other} finds that {own} lacks the usage client auth or server auth")
         }
+        AlertDescription::CertificateUnknown if side == Side::Client => format!(
+            "{other} has rejected {own}, as it does one that is marked as a CA or has version 1: \
+             issue another with `waymark cert user`. The node's log names the cause"
+        ),
         AlertDescription::BadCertificate | AlertDescription::CertificateUnknown => format!(
             "{other} has rejected {own}: check that it trusts the cluster's ca.crt, and that the \
              certificate has the host name that was dialled"
         ),
-        alert => format!("{other} has ended the handshake with the alert {alert:?}: see its log"),
+        alert => {
+            format!("{other} has ended the handshake ({}): see its log", in_words(&alert))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::PeerIncompatible;
+
+    use super::*;
+
+    #[test]
+    fn an_error_without_a_sentence_of_its_own_is_spelled_out() {
+        let message = |error: Error| TlsError::of("the certificate", &error).message;
+        let of_version = message(PeerIncompatible::Tls12NotOffered.into());
+        assert!(of_version.contains("(peer incompatible tls12 not offered)"), "{of_version}");
+        let of_encoding = message(CertificateError::BadEncoding.into());
+        assert!(of_encoding.contains("is not valid (bad encoding): inspect"), "{of_encoding}");
     }
 }

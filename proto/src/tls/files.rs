@@ -78,9 +78,23 @@ pub fn read_key_pair(certificate: &Path, key: &Path) -> Result<CertifiedKey, Tls
         Error::InconsistentKeys(_) => {
             about(key, format!("this is not the key of {}: copy both", certificate.display()))
         }
-        Error::InvalidCertificate(_) => about(certificate, "this is no X.509 v3 certificate"),
-        _ => about(key, "the key is none of RSA from 2048 bits, P-256, P-384 and Ed25519"),
+        Error::InvalidCertificate(_) => {
+            about(certificate, TlsError::of("the certificate", &error).message())
+        }
+        _ => about(
+            key,
+            "the key has an unsupported algorithm, such as P-521: issue a certificate for a key \
+             of P-256, P-384, Ed25519 or RSA from 2048 bits",
+        ),
     })
+}
+
+/// Reads a file that holds the public keys of an issuer of tokens.
+///
+/// # Errors
+/// If the file cannot be read.
+pub fn read_key_set(path: &Path) -> Result<Vec<u8>, TlsError> {
+    read(path)
 }
 
 /// Reads a file that holds one token.

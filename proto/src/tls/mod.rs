@@ -3,6 +3,7 @@
 
 mod explain;
 mod files;
+mod flaw;
 
 use std::io;
 use std::sync::Arc;
@@ -17,7 +18,10 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 pub use self::explain::{Side, TlsError};
-pub use self::files::{read_certificates, read_key_pair, read_roots, read_token, system_roots};
+pub use self::files::{
+    read_certificates, read_key_pair, read_key_set, read_roots, read_token, system_roots,
+};
+pub use self::flaw::CertificateFlaw;
 use crate::transport::BoxedIo;
 
 /// The name of HTTP/2 in a handshake (ALPN), without which gRPC libraries do not connect.

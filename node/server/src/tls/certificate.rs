@@ -7,7 +7,9 @@ use std::time::{Duration, UNIX_EPOCH};
 use waymark_node_base::mutants;
 use waymark_node_config::CertificateName;
 use waymark_proto::ids::NodeId;
-use x509_parser::prelude::{FromDer as _, GeneralName, X509Certificate, X509Name};
+use waymark_proto::tls::CertificateFlaw;
+use x509_parser::prelude::{FromDer as _, GeneralName, X509Certificate, X509Name, X509Version};
+use x509_parser::public_key::PublicKey;
 
 /// The end of every node's name. Nobody resolves it.
 const NODE_DOMAIN: &str = ".waymark.internal";
@@ -40,6 +42,8 @@ pub struct Certificate {
     pub is_ca: bool,
     /// The public key.
     pub public_key: Vec<u8>,
+    /// Why no node would accept it, as far as its own form shows.
+    pub flaw: Option<CertificateFlaw>,
 }
 
 /// Writes a name with its last part first, and escapes what could pass for further parts.
@@ -59,6 +63,29 @@ fn distinguished(name: &X509Name<'_>) -> String {
 fn ip_address(bytes: &[u8]) -> Option<IpAddr> {
     let version_4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
     version_4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
+}
+
+/// Nobody checks the version or the signature of a root CA, so only its key can be a flaw.
+fn flaw_of(certificate: &X509Certificate<'_>) -> Option<CertificateFlaw> {
+    /// RSA with MD5 and SHA-1, and ECDSA with SHA-1 and SHA-512.
+    const UNSUPPORTED_SIGNATURES: [&str; 4] = [
+        "1.2.840.113549.1.1.4",
+        "1.2.840.113549.1.1.5",
+        "1.2.840.10045.4.1",
+        "1.2.840.10045.4.3.4",
+    ];
+    let is_issued = certificate.subject() != certificate.issuer();
+    if is_issued && certificate.version() == X509Version::V1 {
+        return Some(CertificateFlaw::Version);
+    }
+    let has_unsupported_key = match certificate.public_key().parsed() {
+        Ok(PublicKey::EC(point)) => ![256, 384].contains(&point.key_size()),
+        Ok(PublicKey::RSA(key)) => key.key_size() < 2_040,
+        _ => false,
+    };
+    let signature = certificate.signature_algorithm.algorithm.to_id_string();
+    let has_unsupported_signature = is_issued && UNSUPPORTED_SIGNATURES.contains(&&*signature);
+    (has_unsupported_key || has_unsupported_signature).then_some(CertificateFlaw::Algorithm)
 }
 
 impl Certificate {
@@ -90,6 +117,7 @@ impl Certificate {
             not_after: parsed.validity().not_after.timestamp(),
             is_ca: parsed.is_ca(),
             public_key: parsed.public_key().subject_public_key.data.to_vec(),
+            flaw: flaw_of(&parsed),
         })
     }
 

@@ -5,7 +5,8 @@ use std::path::Path;
 use serde_json::{Value, json};
 use waymark_node::env::{Clock as _, SystemClock};
 use waymark_node::node::{Certificate, check_node_files};
-use waymark_proto::tls::read_key_pair;
+use waymark_proto::printable::printable;
+use waymark_proto::tls::{CertificateFlaw, read_key_pair};
 
 use super::authority::Authority;
 use super::files::{self, CA, CERTIFICATE, KEY};
@@ -48,15 +49,20 @@ impl Described {
         ];
         let lines = lines.into_iter().filter(|(_, text)| !text.is_empty());
         lines.fold(self.file.clone(), |all, (what, text)| {
-            format!("{all}\n  {what:<8} {}", text.replace(char::is_control, " "))
+            format!("{all}\n  {what:<8} {}", printable(text))
         })
     }
+}
+
+fn of_flaw(flaw: CertificateFlaw) -> String {
+    format!("the certificate {flaw}")
 }
 
 fn of_file(path: &Path) -> Result<Vec<Described>, CommandFailure> {
     let each = files::certificates(path)?.into_iter().map(|(certificate, _)| {
         let is_expired = certificate.not_after < SystemClock.now_ms() / 1_000;
         let problem = is_expired.then(|| "it has expired: run `waymark cert renew`".to_owned());
+        let problem = problem.or(certificate.flaw.map(of_flaw));
         Described { file: path.display().to_string(), certificate, problem }
     });
     Ok(each.collect())
@@ -74,8 +80,9 @@ fn of_holder(folder: &Path) -> Result<Described, CommandFailure> {
         None => read_key_pair(&file, &folder.join(KEY)).map(drop),
     };
     let untrusted = (!is_trusted).then(|| "its issuer is not in ca.crt".to_owned());
-    own.problem =
-        checked.err().map(|error| error.message().to_owned()).or(own.problem).or(untrusted);
+    let of_ca = own.certificate.is_ca.then(|| of_flaw(CertificateFlaw::IsCa));
+    let refusal = checked.err().map(|error| error.message().to_owned());
+    own.problem = refusal.or(own.problem).or(of_ca).or(untrusted);
     Ok(own)
 }
 
