@@ -1,5 +1,6 @@
 //! Declares the settings of TLS and of access control, and checks them against each other.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use super::Config;
@@ -50,13 +51,15 @@ words! {
 section! {
     /// TLS. `waymark cert init` makes the files, and docs/security.md is the guide.
     TlsSection = "tls" {
-        /// Directory with this node's tls.crt and tls.key, and with ca.crt. Empty: no TLS.
+        /// Directory with this node's tls.crt and tls.key, and with ca.crt. Empty: no TLS. If it
+        /// does not exist and those files are beside the configuration file, the node takes them.
         dir: String = String::new(), any_text();
         /// TLS at `listen.client`, once `dir` is set. Use optional while clients move to TLS.
         client: TlsUse = TlsUse::Required, any_word();
         /// Mutual TLS between nodes, once `dir` is set. Use optional while nodes move to TLS.
         peer: TlsUse = TlsUse::Required, any_word();
-        /// TLS at `metrics.address`. /health always answers plaintext too.
+        /// TLS at `metrics.address`. Unless it is required, whoever reaches that address reads the
+        /// names of all topics and groups. /health always answers plaintext too.
         metrics: TlsUse = TlsUse::Off, any_word();
         /// Directory with another tls.crt and tls.key to show to clients, such as a public CA's.
         public_dir: String = String::new(), any_text();
@@ -81,6 +84,20 @@ fn principals() -> Legal<Vec<String>> {
     }
 }
 
+/// Returns the file that a URL such as `file:///etc/my%20keys.json` names.
+fn file_of_url(url: &str) -> Option<PathBuf> {
+    let rest =
+        ["file://localhost", "file://", "file:"].iter().find_map(|start| url.strip_prefix(start));
+    let mut parts = rest.filter(|path| path.starts_with('/'))?.split('%');
+    let mut path = parts.next()?.as_bytes().to_vec();
+    for part in parts {
+        let (code, literal) = part.split_at_checked(2)?;
+        path.push(u8::from_str_radix(code, 16).ok()?);
+        path.extend(literal.as_bytes());
+    }
+    String::from_utf8(path).ok().map(PathBuf::from)
+}
+
 fn url_of_keys() -> Legal<String> {
     let is_local = |url: &str| {
         let rest = ["http://127.0.0.1", "http://localhost"].map(|host| url.strip_prefix(host));
@@ -88,8 +105,13 @@ fn url_of_keys() -> Legal<String> {
         rest.is_some_and(|rest| rest.starts_with([':', '/']) && !rest.contains('@'))
     };
     Legal {
-        words: "an https URL, an http URL of this machine, or empty".to_owned(),
-        holds: Box::new(move |url| url.is_empty() || url.starts_with("https://") || is_local(url)),
+        words: "an https URL, an http URL of this machine, file:///PATH, or empty".to_owned(),
+        holds: Box::new(move |url| {
+            url.is_empty()
+                || url.starts_with("https://")
+                || is_local(url)
+                || file_of_url(url).is_some()
+        }),
     }
 }
 
@@ -108,14 +130,24 @@ section! {
         connections_per_principal: u32 = 0, derived_or_between(1, 1_000_000);
         /// Issuer of OIDC tokens, as their claim iss has it. Empty: no tokens are accepted.
         oidc_issuer: String = String::new(), any_text();
-        /// Audience that the claim aud of a token must contain.
+        /// Audience that a token must name.
         oidc_audience: String = String::new(), any_text();
-        /// URL of the issuer's public keys (JWKS).
+        /// Claim of a token that names its audience. Some issuers write no aud, but azp or another.
+        oidc_audience_claim: String = "aud".to_owned(), not_empty();
+        /// URL of the issuer's public keys (JWKS), or of a file that holds them.
         oidc_jwks_url: String = String::new(), url_of_keys();
         /// File of the CAs that the server of that URL must have. Empty: those of the system.
         oidc_ca_file: String = String::new(), any_text();
         /// Claim of a token that names its user.
         oidc_principal_claim: String = "sub".to_owned(), not_empty();
+    }
+}
+
+impl AuthSection {
+    /// Returns the file of the issuer's keys, if their URL names one.
+    #[must_use]
+    pub fn oidc_jwks_file(&self) -> Option<PathBuf> {
+        file_of_url(&self.oidc_jwks_url)
     }
 }
 
@@ -184,5 +216,20 @@ impl Config {
             return None;
         };
         Some(why.to_owned())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_url_names_an_absolute_path_of_this_machine() {
+        for url in ["file:///a/b%20c", "file:/a/b c", "file://localhost/a/b%20c"] {
+            assert_eq!(file_of_url(url), Some("/a/b c".into()), "{url}");
+        }
+        for url in ["file://host/a", "file:a", "/a", "file:///a%2", "file:///a%ü"] {
+            assert_eq!(file_of_url(url), None, "{url}");
+        }
     }
 }

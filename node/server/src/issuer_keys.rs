@@ -1,4 +1,4 @@
-//! Fetches the public keys of the OIDC issuer over HTTP.
+//! Fetches the public keys of the OIDC issuer over HTTP, or reads them from a file.
 
 use std::error::Error;
 use std::path::PathBuf;
@@ -15,7 +15,7 @@ use tokio_util::task::AbortOnDropHandle;
 use waymark_node_broker::access::KeySource;
 use waymark_node_config::AuthSection;
 use waymark_node_consensus::env::Compute;
-use waymark_proto::tls::{client_config, connect, read_roots, system_roots};
+use waymark_proto::tls::{client_config, connect, read_key_set, read_roots, system_roots};
 use waymark_proto::transport::{BoxedIo, Dial};
 
 /// The time for one fetch, and the largest answer.
@@ -24,7 +24,7 @@ const MOST_BYTES: usize = 1 << 20;
 
 type Fallible<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
-/// The server at `auth.oidc_jwks_url`.
+/// The server or the file at `auth.oidc_jwks_url`.
 #[derive(Debug)]
 pub(super) struct IssuerKeys {
     pub(super) settings: AuthSection,
@@ -44,6 +44,10 @@ impl KeySource for IssuerKeys {
 
 impl IssuerKeys {
     async fn get(&self) -> Fallible<Vec<u8>> {
+        if let Some(file) = self.settings.oidc_jwks_file() {
+            let read = self.compute.run(move || read_key_set(&file)).await;
+            return read.map_err(|error| error.message().into());
+        }
         let url: Uri = self.settings.oidc_jwks_url.parse()?;
         let stream = TokioIo::new(self.connect(&url).await?);
         let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await?;

@@ -70,12 +70,18 @@ fn auth_settings(auth: &AuthSection) -> String {
         certificate_name,
         oidc_issuer,
         oidc_audience,
+        oidc_audience_claim,
         oidc_principal_claim,
         ..
     } = auth;
+    // The default reads as it does on nodes that lack the setting.
+    let audience = match oidc_audience_claim.as_str() {
+        "aud" => oidc_audience.clone(),
+        claim => format!("{oidc_audience} in {claim}"),
+    };
     let tokens = match oidc_issuer.is_empty() {
         true => String::new(),
-        false => format!(", tokens of {oidc_issuer} for {oidc_audience} by {oidc_principal_claim}"),
+        false => format!(", tokens of {oidc_issuer} for {audience} by {oidc_principal_claim}"),
     };
     format!("mode {mode}, super users {super_users:?}, certificates by {certificate_name}{tokens}")
 }

@@ -5,7 +5,7 @@
 //! | file | owns |
 //! |---|---|
 //! | `caller` | principals, and how a caller has proved to be one |
-//! | `passwords`, `scram`, `tokens` | authentication |
+//! | `passwords`, `scram`, `tokens`, `token_keys` | authentication |
 //! | `imported_keys` | which keys a new password for one mechanism drops |
 //! | `guard`, `denial` | decisions; the words of a denial |
 //! | `guarded_logs`, `guarded_admin` and the other `guarded_` files | the right that each call needs |
@@ -33,6 +33,7 @@ mod quotas;
 mod recent_refusals;
 mod scram;
 mod store;
+mod token_keys;
 mod tokens;
 mod warnings;
 
@@ -61,8 +62,8 @@ use self::passwords::Passwords;
 use self::quotas::QuotaUsage;
 pub use self::scram::{ITERATIONS, ScramExchange, credential_from_salted};
 pub use self::store::AccessStore;
-pub use self::tokens::KeySource;
-use self::tokens::Tokens;
+pub use self::token_keys::KeySource;
+use self::token_keys::TokenKeys;
 use crate::admin::{LOOKUP_TIME, SharedAdmin};
 use crate::groups::coordinator::SharedGroups;
 use crate::logs::SharedLogs;
@@ -100,7 +101,7 @@ pub struct AccessControl {
     /// checkpoint, in which a revoked right may still exist.
     lowest_version: AtomicU64,
     passwords: Passwords,
-    tokens: Tokens,
+    tokens: TokenKeys,
     usage: QuotaUsage,
     audit: AuditLog,
 }

@@ -1,20 +1,14 @@
-//! Checks OIDC tokens: JSON Web Tokens signed with RS256 or ES256 by one issuer, whose public keys
-//! it keeps, also through an outage of the issuer.
+//! Checks OIDC tokens: JSON Web Tokens signed with RS256 or ES256 by one issuer.
 
-use std::fmt::Debug;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use parking_lot::Mutex;
 use ring::signature::{
     ECDSA_P256_SHA256_FIXED, RSA_PKCS1_2048_8192_SHA256, RsaPublicKeyComponents, UnparsedPublicKey,
 };
 use serde_json::Value;
-use tokio::time::{Instant, sleep};
 use waymark_node_config::AuthSection;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::secret::Secret;
@@ -23,28 +17,10 @@ use super::AccessControl;
 use super::caller::{Login, Validity, is_user_name};
 use crate::refusal::no_leader;
 
-/// The intervals at which the keys are fetched: after a success, and after a failure.
-const REFRESH: Duration = Duration::from_secs(3_600);
-const RETRY: Duration = Duration::from_secs(10);
-/// Tokens with an unknown key id cause at most one fetch in this time.
-const QUIET: Duration = Duration::from_secs(60);
+/// The pause that a client is advised while the node waits for the issuer's keys, ms.
+const KEYS_PAUSE_MS: i32 = 500;
 /// How far the issuer's clock may be ahead for `nbf`, ms. `exp` is exact, as clients plan by it.
 const SKEW_MS: i64 = 30_000;
-
-/// Fetches the issuer's JSON Web Key Set.
-#[async_trait]
-pub trait KeySource: Debug + Send + Sync + 'static {
-    /// Returns the document, or why there is none.
-    async fn fetch(&self) -> Result<Vec<u8>, String>;
-}
-
-#[derive(Debug, Default)]
-pub(super) struct Tokens {
-    /// The members of the key set that was fetched last.
-    keys: Mutex<Arc<[Value]>>,
-    /// When a token last caused a fetch. Its holder fetches, and the others wait for the result.
-    asked_at: tokio::sync::Mutex<Option<Instant>>,
-}
 
 /// A token whose signature is not checked yet.
 struct Jwt<'a> {
@@ -96,24 +72,36 @@ impl<'a> Jwt<'a> {
         }
     }
 
-    fn verify(&self, keys: &[Value], settings: &AuthSection, now_ms: i64) -> Result<Login, String> {
+    /// Returns whether any key set could verify the token.
+    fn has_known_form(&self) -> bool {
+        self.header["crit"].is_null()
+            && matches!(self.header["alg"].as_str(), Some("RS256" | "ES256"))
+    }
+
+    fn is_signed_by_one_of(&self, keys: &[Value]) -> bool {
         let mut candidates = keys.iter().filter(|key| self.names_key(key) && key["use"] != "enc");
-        if !self.header["crit"].is_null() || !candidates.any(|key| self.is_signed_by(key).is_some())
-        {
-            return Err("no key of the issuer has signed it with RS256 or ES256".to_owned());
-        }
+        candidates.any(|key| self.is_signed_by(key).is_some())
+    }
+
+    /// Checks the claims of a token that the issuer has signed.
+    fn login(&self, settings: &AuthSection, now_ms: i64) -> Result<Login, String> {
         let AuthSection { oidc_issuer: issuer, oidc_audience: audience, .. } = settings;
         let (claims, claim) = (&self.claims, &settings.oidc_principal_claim);
-        let audiences =
-            claims["aud"].as_array().map_or(std::slice::from_ref(&claims["aud"]), |all| all);
+        let audience_claim = &settings.oidc_audience_claim;
+        let named = &claims[audience_claim];
+        let audiences = named.as_array().map_or(std::slice::from_ref(named), |all| all);
         #[allow(clippy::cast_possible_truncation, reason = "the cast saturates")]
         let millis = |name: &str| claims[name].as_f64().map(|seconds| (seconds * 1_000.0) as i64);
         let user = claims[claim].as_str().filter(|name| is_user_name(name));
         match (millis("exp"), user) {
             _ if claims["iss"] != *issuer => Err(format!("its claim iss is not {issuer:?}")),
-            _ if !audiences.iter().any(|it| it == audience) => {
-                Err(format!("its claim aud lacks {audience:?}: ask the issuer for that audience"))
-            }
+            _ if named.is_null() => Err(format!(
+                "it has no claim {audience_claim}: ask the issuer for an audience, or name the \
+                 claim that has one in auth.oidc_audience_claim"
+            )),
+            _ if !audiences.iter().any(|named| named == audience) => Err(format!(
+                "its claim {audience_claim} lacks {audience:?}: ask the issuer for that audience"
+            )),
             _ if millis("nbf").is_some_and(|from| from > now_ms + SKEW_MS) => {
                 Err("it is not valid yet: set the clocks of the issuer and the nodes".to_owned())
             }
@@ -131,7 +119,7 @@ impl AccessControl {
     /// Checks a bearer token.
     ///
     /// # Errors
-    /// If it is not valid; retriably, while this node has no keys of the issuer.
+    /// If it is not valid; retriably, while this node may lack the key that has signed it.
     pub async fn check_token(
         &self,
         token: &Secret,
@@ -141,9 +129,10 @@ impl AccessControl {
             _ if self.parts.token_keys.is_none() => {
                 Err("auth.oidc_issuer is not set here".to_owned())
             }
-            Some(jwt) => {
-                jwt.verify(&self.keys_for(&jwt).await?, self.settings(), self.parts.clock.now_ms())
+            Some(jwt) if self.is_of_issuer(&jwt, token).await? => {
+                jwt.login(self.settings(), self.parts.clock.now_ms())
             }
+            Some(_) => Err("no key of the issuer has signed it with RS256 or ES256".to_owned()),
             None => Err("it is no signed JSON Web Token".to_owned()),
         };
         verified.map_err(|why| {
@@ -161,42 +150,24 @@ impl AccessControl {
         Some(Duration::from_millis(u64::try_from(left).unwrap_or(0)))
     }
 
-    async fn keys_for(&self, jwt: &Jwt<'_>) -> Result<Arc<[Value]>, Failure> {
-        let current = || Arc::clone(&self.tokens.keys.lock());
-        let is_known = || current().iter().any(|key| jwt.names_key(key));
-        if !is_known() {
-            let mut asked_at = self.tokens.asked_at.lock().await;
-            if !is_known() && asked_at.is_none_or(|at| at.elapsed() >= QUIET) {
-                *asked_at = Some(Instant::now());
-                self.fetch_token_keys().await;
-            }
-        }
-        let none = || no_leader("this node has no keys of the OIDC issuer yet: its log says why");
-        Some(current()).filter(|keys| !keys.is_empty()).ok_or_else(none)
+    async fn is_of_issuer(&self, jwt: &Jwt<'_>, token: &Secret) -> Result<bool, Failure> {
+        let Some(source) = self.parts.token_keys.as_deref().filter(|_| jwt.has_known_form()) else {
+            return Ok(false);
+        };
+        let verdict = self.tokens.verify(source, token, |keys| jwt.is_signed_by_one_of(keys));
+        verdict.await.ok_or_else(|| {
+            let mut failure = no_leader(
+                "no key of the issuer that this node knows has signed the token, and it has yet \
+                 to fetch the newest ones: try again. If this lasts, its log says why",
+            );
+            failure.retry_after_ms = KEYS_PAUSE_MS;
+            failure
+        })
     }
 
     pub(super) async fn refresh_token_keys(&self) {
-        while self.parts.token_keys.is_some() {
-            sleep(if self.fetch_token_keys().await { REFRESH } else { RETRY }).await;
+        if let Some(source) = self.parts.token_keys.as_deref() {
+            self.tokens.keep_fresh(source, self.settings().oidc_jwks_file().is_some()).await;
         }
-    }
-
-    /// Returns whether the keys have been replaced.
-    async fn fetch_token_keys(&self) -> bool {
-        let Some(source) = &self.parts.token_keys else { return false };
-        let fetched = source.fetch().await.and_then(|document| {
-            let set: Value = serde_json::from_slice(&document).unwrap_or_default();
-            let keys = set["keys"].as_array().filter(|keys| !keys.is_empty()).cloned();
-            keys.ok_or_else(|| "the answer is no JSON Web Key Set".to_owned())
-        });
-        let url = &self.settings().oidc_jwks_url;
-        let kept = |why: &String| {
-            tracing::warn!(
-                url,
-                why,
-                "the keys of the OIDC issuer cannot be fetched; known ones stay"
-            );
-        };
-        fetched.inspect_err(kept).map(|keys| *self.tokens.keys.lock() = keys.into()).is_ok()
     }
 }

@@ -102,7 +102,8 @@ fn call_with(cluster: &SecuredCluster, node: u16, token: &str) -> Result<(), Str
     let profile = cluster.file(&(cluster.librdkafka_sasl("OAUTHBEARER") + &token));
     let mut command = Command::new(Program::Current.path());
     command.args(["user", "list", "--bootstrap", &cluster.address(node, SecuredPort::Grpc)]);
-    run(command.arg("--profile").arg(profile))
+    // A token that no known key has signed is retried until the node has asked the issuer.
+    run(command.args(["--timeout", "15s", "--profile"]).arg(profile))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -140,7 +141,6 @@ async fn a_node_fetches_a_new_key_and_keeps_its_keys_while_the_issuer_is_down() 
     call_with(&cluster, 1, &new).unwrap();
 
     issuer.kill().await;
-    // Node 1 would not ask the issuer again so soon.
     call_with(&cluster, 2, &unknown).unwrap_err();
     call_with(&cluster, 2, &known).unwrap();
     assert!(cluster.log(2).contains("cannot be fetched"), "{}", cluster.log(2));
