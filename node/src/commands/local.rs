@@ -134,7 +134,7 @@ impl LocalCluster {
                     node.sasl.as_deref().unwrap_or_default()
                 );
             let mut config = Config::parse(&open, []).map_err(|error| failed(&error))?;
-            authority.complete(&config, &[])?;
+            authority.complete(std::slice::from_ref(&config), &[])?;
             config.listen.kafka_protocol = KafkaProtocol::Ssl;
             let secured = cert::secured(&text, &config, &authority.folder_of_nodes(&[node.id]))?;
             fs::write(&node.config, secured).map_err(|error| failed(&error))?;

@@ -172,7 +172,10 @@ fn read_with_slips(path: Option<&Path>) -> Result<(Config, Vec<String>), Command
         }
     }
     let parsed = Config::parse_with_slips(&text, environment);
-    let (config, slips) = parsed.map_err(|error| CommandFailure::because(source, error))?;
+    let (mut config, slips) = parsed.map_err(|error| CommandFailure::because(source, error))?;
+    if let Some(path) = path {
+        super::cert::find_copied_folder(&mut config, path);
+    }
     Ok((config, [slips, unreadable].concat()))
 }
 

@@ -3,6 +3,7 @@
 
 mod authority;
 mod files;
+mod init;
 mod settings;
 mod show;
 
@@ -11,14 +12,14 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use waymark_client::cli::{OutputFormat, read_text_file};
-use waymark_node::config::Config;
+use waymark_proto::suggested_command::SuggestedCommand;
 
 pub(super) use self::authority::Authority;
 use self::authority::Issued;
 use self::files::{CERTIFICATE, Readers};
-pub(super) use self::settings::{ADMIN, JAVA, LIBRDKAFKA, PROFILE, secured};
+pub(super) use self::settings::{ADMIN, JAVA, LIBRDKAFKA, PROFILE, find_copied_folder, secured};
 use self::show::Described;
-use super::{CommandFailure, node};
+use super::CommandFailure;
 
 #[derive(Debug, Args)]
 pub(crate) struct CaFolder {
@@ -39,13 +40,16 @@ pub(crate) enum CertCommand {
     Init {
         #[command(flatten)]
         ca: CaFolder,
-        /// A node's configuration, which lists all nodes. Each given file gets a secured copy in
-        /// its node's folder.
+        /// A node's configuration. Give that of each node, unless one lists them all. Each given
+        /// file gets a secured copy in its node's folder.
         #[arg(long, value_name = "FILE")]
         config: Vec<PathBuf>,
         /// A further name or IP address of all nodes, such as a load balancer's.
         #[arg(long, value_name = "NAME", value_parser = host)]
         host: Vec<String>,
+        /// Require TLS and a credential for /metrics too, which shows all names of topics.
+        #[arg(long)]
+        secure_metrics: bool,
     },
     /// Make the certificate of a node, or add host names to it.
     Node {
@@ -115,12 +119,17 @@ fn user(text: &str) -> Result<String, String> {
 const HAND_OUT: &str =
     "Copy each folder to its holder. Nodes and Rust clients take it within 10 s.";
 
+const HAND_OUT_RENEWED: &str = "Copy each folder's .crt, .key and .pem files to its holder, whose \
+    settings stay as they are. Nodes and Rust clients take them within 10 s.";
+
 pub(super) fn run(command: CertCommand) -> Result<(), CommandFailure> {
+    let mut notes = Vec::new();
     let (ca, issued, next) = match command {
         CertCommand::Show { path, output } => return show(&path, output),
-        CertCommand::Init { ca, config, host } => {
-            let (issued, next) = init(&ca.folder, &config, &host)?;
-            (ca, issued, next)
+        CertCommand::Init { ca, config, host, secure_metrics } => {
+            let outcome = init::run(&ca.folder, &config, &host, secure_metrics)?;
+            notes = outcome.notes;
+            (ca, outcome.issued, outcome.next)
         }
         CertCommand::Node { ca, nodes, host } => {
             let issued = Authority::open(&ca.folder)?.issue_to_nodes(&nodes, &host)?;
@@ -134,12 +143,13 @@ pub(super) fn run(command: CertCommand) -> Result<(), CommandFailure> {
             let bootstrap =
                 of_admin.split_inclusive('\n').find(|line| line.starts_with("bootstrap."));
             settings::write_for_user(&issued.folder, bootstrap.unwrap_or_default())?;
-            (ca, vec![issued], format!("Give the user its rights with `waymark acl allow {name}`."))
+            let allow = SuggestedCommand::new("acl allow").operand(name);
+            (ca, vec![issued], format!("Give the user its rights with `{allow}`."))
         }
         CertCommand::Renew { ca, all } => {
             let authority = Authority::open(&ca.folder)?;
             let issued = authority.renew(|holder| all || authority.is_of_older_ca(holder))?;
-            let next = if issued.is_empty() { "No certificate is due." } else { HAND_OUT };
+            let next = if issued.is_empty() { "No certificate is due." } else { HAND_OUT_RENEWED };
             (ca, issued, next.to_owned())
         }
         CertCommand::Rotate { ca, retire: false } => {
@@ -162,6 +172,9 @@ pub(super) fn run(command: CertCommand) -> Result<(), CommandFailure> {
         problem: None,
     });
     print(&written.collect::<Vec<_>>(), &next, ca.output);
+    for note in notes {
+        print_note!("note: {note}");
+    }
     Ok(())
 }
 
@@ -179,58 +192,4 @@ fn show(path: &Path, output: OutputFormat) -> Result<(), CommandFailure> {
     print(&all, "", output);
     let first = all.into_iter().find_map(|it| Some(CommandFailure::because(it.file, it.problem?)));
     first.map_or(Ok(()), Err)
-}
-
-/// Returns the new certificates, and what to do next.
-fn init(
-    folder: &Path,
-    files: &[PathBuf],
-    hosts: &[String],
-) -> Result<(Vec<Issued>, String), CommandFailure> {
-    let mut config = node::read(files.first().map(PathBuf::as_path))?;
-    config.derive_addresses(&node::machine_name());
-    let authority = Authority::open_or_create(folder)?;
-    let issued = authority.complete(&config, hosts)?;
-    let mut next = format!(
-        "Keep {} off the nodes. Copy each node's folder to it, and give it these settings:\n\n  \
-         tls.dir = its folder, auth.mode = \"enforce\", auth.super_users = [\"User:{ADMIN}\"]\n",
-        authority.folder().join("ca.key").display()
-    );
-    for file in files {
-        let (own, text) = (node::read(Some(file))?, read_text_file(file).unwrap_or_default());
-        let tls_dir = authority.folder_of_nodes(&[own.node.id]);
-        let copy = tls_dir.join("node.toml");
-        files::write(&copy, &secured(&text, &own, &tls_dir)?, Readers::Everybody)?;
-        next += &format!("  {} has them for node {}\n", copy.display(), own.node.id);
-    }
-    let profile = authority.folder_of_user(ADMIN).join(PROFILE);
-    Ok((issued, format!("{next}\nCommands act as {ADMIN} with --profile {}", profile.display())))
-}
-
-impl Authority {
-    /// Issues what the nodes and the first administrator lack, and renews what is due.
-    pub(super) fn complete(
-        &self,
-        config: &Config,
-        hosts: &[String],
-    ) -> Result<Vec<Issued>, CommandFailure> {
-        let mut issued = self.renew(|_| false)?;
-        let (present, nodes) = (self.issued()?, config.listed_nodes());
-        let held =
-            |folder: &Path| present.iter().find(|it| it.folder == folder).map(|it| &it.certificate);
-        for node in &nodes {
-            let hosts = [settings::hosts_of(config, node.id), hosts.to_vec()].concat();
-            let own = held(&self.folder_of_nodes(&[node.id]));
-            if own.is_none_or(|own| hosts.iter().any(|host| !own.hosts.contains(host))) {
-                issued.push(self.issue_to_nodes(&[node.id], &hosts)?);
-            }
-        }
-        let admin = self.folder_of_user(ADMIN);
-        if held(&admin).is_none() {
-            issued.push(self.issue_to_user(ADMIN)?);
-        }
-        let bootstrap: Vec<String> = nodes.into_iter().map(|node| node.client).collect();
-        settings::write_for_user(&admin, &format!("bootstrap.servers={}\n", bootstrap.join(",")))?;
-        Ok(issued)
-    }
 }

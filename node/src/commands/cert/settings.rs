@@ -2,10 +2,10 @@
 //! our commands, for librdkafka and for Java.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use toml::{Table, Value};
-use waymark_node::config::Config;
+use waymark_node::config::{Config, TlsUse};
 
 use super::authority::KEYSTORE;
 use super::files::{self, CA, CERTIFICATE, KEY, Readers};
@@ -32,6 +32,24 @@ pub(super) fn hosts_of(config: &Config, node: u32) -> Vec<String> {
     own.chain(of_kafka).filter_map(host).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
+/// Returns `tls.dir` as the text of a configuration gives it.
+pub(super) fn tls_dir_in(text: &str) -> Option<PathBuf> {
+    let file: Table = text.parse().ok()?;
+    file.get("tls")?.get("dir")?.as_str().filter(|dir| !dir.is_empty()).map(PathBuf::from)
+}
+
+/// Lets a node's folder work wherever it is copied: the `tls.dir` of its configuration is a path of
+/// the CA's machine, and each renewal may copy that file again.
+pub(in crate::commands) fn find_copied_folder(config: &mut Config, file: &Path) {
+    let beside = std::path::absolute(file.with_file_name(CERTIFICATE)).unwrap_or_default();
+    let is_missing = !config.tls.dir.is_empty() && !Path::new(&config.tls.dir).exists();
+    if let Some(folder) =
+        beside.parent().and_then(Path::to_str).filter(|_| is_missing && beside.exists())
+    {
+        folder.clone_into(&mut config.tls.dir);
+    }
+}
+
 /// Returns a node's configuration with required TLS, enforced ACLs, and passwords for Kafka.
 pub(in crate::commands) fn secured(
     text: &str,
@@ -49,6 +67,9 @@ pub(in crate::commands) fn secured(
     ];
     if config.listen.kafka_at().is_some() && !config.listen.kafka_protocol.has_tls() {
         settings.push(("listen", "kafka_protocol", "SASL_SSL".into()));
+    }
+    if config.tls.metrics == TlsUse::Required {
+        settings.push(("tls", "metrics", "required".into()));
     }
     for (section, key, value) in settings {
         if let Value::Table(section) = file.entry(section).or_insert_with(|| Table::new().into()) {
