@@ -21,6 +21,7 @@ use tower::Service;
 
 use crate::ids::NodeId;
 use crate::secret::Secret;
+use crate::suggested_command::SuggestedCommand;
 
 /// HTTP/2 flow-control window of one stream, bytes.
 pub const STREAM_WINDOW: u32 = 16 << 20;
@@ -77,19 +78,37 @@ pub struct TlsPeer {
     pub user: Option<String>,
     /// The nodes of this cluster for which the certificate was issued.
     pub nodes: Vec<NodeId>,
+    /// The nodes for which it was issued, if all are removed. The other fields are then empty.
+    pub removed: Vec<NodeId>,
 }
 
 impl TlsPeer {
     /// Returns the holder of a user's certificate.
     #[must_use]
     pub fn user(name: impl Into<String>) -> Self {
-        Self { user: Some(name.into()), nodes: Vec::new() }
+        Self { user: Some(name.into()), ..Self::default() }
     }
 
     /// Returns the holder of a node's certificate.
     #[must_use]
     pub fn nodes(nodes: Vec<NodeId>) -> Self {
-        Self { user: None, nodes }
+        Self { nodes, ..Self::default() }
+    }
+
+    /// Returns the holder of a removed node's certificate.
+    #[must_use]
+    pub fn removed(removed: Vec<NodeId>) -> Self {
+        Self { removed, ..Self::default() }
+    }
+
+    /// Returns why the certificate is refused, if it is a removed node's.
+    #[must_use]
+    pub fn removal(&self) -> Option<String> {
+        let node = self.removed.first()?;
+        let add = SuggestedCommand::new("cluster add").operand(node);
+        Some(format!(
+            "node {node} was removed, so its certificate is refused: `{add}` lets it return"
+        ))
     }
 }
 

@@ -88,6 +88,9 @@ pub async fn login_over_tls(
     from: Option<SocketAddr>,
 ) -> Result<Login, Failure> {
     let Some(value) = headers.get(AUTHORIZATION) else {
+        if let Some(why) = peer.removal() {
+            return Err(Failure::new(FailureCode::Unauthenticated, why));
+        }
         return Ok(Login::of_certificate(peer).unwrap_or_default());
     };
     match presented(value).ok_or_else(|| refuse(FailureCode::Unauthenticated, MALFORMED))? {

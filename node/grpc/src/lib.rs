@@ -98,6 +98,7 @@ use self::call::CallContext;
 use self::middleware::{CallMiddleware, Entrance};
 pub use self::node_channels::NodeChannels;
 use self::reflection::Reflection;
+pub use self::status::whole_call;
 
 /// The dependencies of the services.
 #[derive(Debug, Clone)]

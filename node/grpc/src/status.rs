@@ -23,7 +23,8 @@ const MAX_DETAILS: usize = 4 << 10;
 const MAX_MESSAGE: usize = 1 << 10;
 
 /// The status of a call that failed as a whole.
-pub(super) fn whole_call(failure: Failure) -> Status {
+#[must_use]
+pub fn whole_call(failure: Failure) -> Status {
     let code = failure.code.grpc();
     let mut message = failure.message.clone();
     let wire = v1::Failure::from(failure);

@@ -99,6 +99,10 @@ async fn secure(mut socket: Socket, service: &mut KafkaService) -> Option<Socket
     let Some(peer) = socket.account().tls().filter(|_| listener.mechanisms.is_empty()) else {
         return Some(socket);
     };
+    if let Some(why) = peer.removal() {
+        socket.log_refusal(&why);
+        return None;
+    }
     let login = Login::of_certificate(&peer).or(listener.allows_anonymous.then(Login::default));
     let refusal = match login.map(|login| service.log_in(socket.account(), login)) {
         Some(Ok(())) => return Some(socket),

@@ -20,7 +20,7 @@ use tower::util::MapRequestLayer;
 use waymark_node_base::mutants;
 use waymark_node_budget::{Budget, Socket};
 use waymark_node_grpc::{ClientPolicy, CountRequests, GrpcSocket};
-use waymark_proto::transport::{Accept, Purpose, server};
+use waymark_proto::transport::{Accept, Purpose, TlsPeer, server};
 
 use super::message_chunks::MessageChunks;
 use super::peer_check::{PeerCheck, refusal};
@@ -68,7 +68,10 @@ impl Listener {
         most_streams: Option<u32>,
     ) -> Self {
         let sockets = arrivals.secured().map_ok(move |socket| {
-            if policy.admits(socket.account().tls().as_deref()) {
+            let tls = socket.account().tls();
+            if let Some(why) = tls.as_deref().and_then(TlsPeer::removal) {
+                socket.log_refusal(&why);
+            } else if policy.admits(tls.as_deref()) {
                 socket.account().let_in();
             }
             GrpcSocket::new(socket)

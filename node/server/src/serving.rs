@@ -59,7 +59,7 @@ impl<'a> Serving<'a> {
     }
 
     fn acceptor(&self, port: Port) -> Option<Arc<dyn Accept>> {
-        self.tls.as_ref()?.acceptor(port)
+        self.tls.as_ref()?.acceptor(port, self.consensus.directory())
     }
 
     fn budget_by_address(&self) -> Budget {
@@ -113,13 +113,14 @@ impl<'a> Serving<'a> {
     pub(super) fn kafka(&self, incoming: Vec<Incoming>) -> Option<KafkaListener> {
         let allows_anonymous = self.config.tls.allow_anonymous;
         let settings = self.config.all_kafka_listeners().into_iter().map(|listener| {
-            let needs_certificate = !listener.protocol.has_sasl() && !allows_anonymous;
+            let port = match listener.protocol.has_sasl() {
+                true => Port::KafkaSasl,
+                false => Port::Kafka { needs_certificate: !allows_anonymous },
+            };
             ListenerSettings {
                 name: listener.name,
                 directory: self.consensus.directory().clone(),
-                tls: self
-                    .acceptor(Port::Kafka { needs_certificate })
-                    .filter(|_| listener.protocol.has_tls()),
+                tls: self.acceptor(port).filter(|_| listener.protocol.has_tls()),
                 mechanisms: listener.mechanisms,
                 allows_anonymous,
             }

@@ -38,6 +38,12 @@ impl NodeSources {
         self.resolved.iter().find(|record| record.info.node == node)
     }
 
+    fn are_shut_out(&self, nodes: &[NodeId]) -> bool {
+        let is_shut_out =
+            |record: &NodeRecord| record.phase == NodePhase::Removed && !record.may_return;
+        !nodes.is_empty() && nodes.iter().all(|node| self.record(*node).is_some_and(is_shut_out))
+    }
+
     /// Addresses from a list or from a seed itself come before the catalog's: when most nodes get
     /// new addresses at once, the catalog has no majority that could record them.
     fn resolve(&self) -> Vec<NodeRecord> {
@@ -144,6 +150,19 @@ impl Directory {
         sources.record(node).map(|it| &it.info).or_else(|| sources.configured(node)).map(look)
     }
 
+    /// Returns whether each of these nodes is removed, and may not return.
+    #[must_use]
+    pub fn are_shut_out(&self, nodes: &[NodeId]) -> bool {
+        self.0.borrow().are_shut_out(nodes)
+    }
+
+    /// Resolves once [`Self::are_shut_out`] returns `expected`.
+    pub async fn until_shut_out_is(&self, nodes: &[NodeId], expected: bool) {
+        let mut changes = self.0.subscribe();
+        let reached = changes.wait_for(|sources| sources.are_shut_out(nodes) == expected);
+        let _never_closed = reached.await.is_ok();
+    }
+
     /// Returns a node's phase.
     #[must_use]
     pub fn phase(&self, node: NodeId) -> Option<NodePhase> {
@@ -207,6 +226,19 @@ mod tests {
         assert_eq!(directory.nodes(), [1, 2, 3, 4].map(NodeId));
         let _bug = mutants::plant("counts-the-configured");
         assert_ne!(directory.members(), [2, 3, 4].map(NodeId));
+    }
+
+    #[test]
+    fn nodes_are_shut_out_only_if_all_are_removed_and_an_older_list_brings_none_back() {
+        let directory = Directory::default();
+        let nodes =
+            |second| [(info(1, "a:1", true), NodePhase::Active), (info(2, "b:1", true), second)];
+        directory.adopt(list((1, 9), &nodes(NodePhase::Removed)));
+        directory.adopt(list((1, 8), &nodes(NodePhase::Leaving)));
+        assert!(directory.are_shut_out(&[NodeId(2)]));
+        for others in [&[NodeId(2), NodeId(1)][..], &[NodeId(3)], &[]] {
+            assert!(!directory.are_shut_out(others), "{others:?}");
+        }
     }
 
     #[test]

@@ -79,7 +79,8 @@ async fn serve(sources: Arc<Sources>, mut incoming: Incoming) {
 
 async fn serve_connection(connection: BoxedIo, sources: Arc<Sources>) {
     let served = async {
-        let acceptor = sources.tls.as_ref().and_then(|tls| tls.acceptor(Port::Metrics));
+        let directory = sources.consensus.directory();
+        let acceptor = sources.tls.as_ref().and_then(|tls| tls.acceptor(Port::Metrics, directory));
         let connection = match acceptor {
             Some(acceptor) => acceptor.accept(connection).await?,
             None => connection,

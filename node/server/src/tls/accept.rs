@@ -8,7 +8,7 @@ use std::task::Poll;
 use futures::FutureExt as _;
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
-use rustls::server::NoServerSessionStorage;
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::SingleCertAndKey;
 use rustls::version::TLS13;
 use tokio::io::AsyncBufReadExt as _;
@@ -16,12 +16,14 @@ use tokio::sync::Semaphore;
 use tokio::task::yield_now;
 use tokio_rustls::TlsAcceptor;
 use waymark_node_base::mutants;
+use waymark_node_consensus::Directory;
 use waymark_proto::tls::{HTTP2, Side, TlsError, buffered, provider};
 use waymark_proto::transport::{Accept, BoxedIo, Connecting, TlsPeer};
 
 use super::Tls;
 use super::certificate::Certificate;
 use super::key_set::{KeySet, verify};
+use super::removal;
 use super::trusted::WhileTrusted;
 
 /// The first byte of a handshake. No request of HTTP or of Kafka's protocol begins with it.
@@ -33,13 +35,18 @@ pub(crate) enum Port {
     Client,
     Peer,
     Metrics,
-    Kafka { needs_certificate: bool },
+    Kafka {
+        needs_certificate: bool,
+    },
+    /// Asks for no certificate: SASL decides, and a client's leftover one must not fail it.
+    KafkaSasl,
 }
 
 #[derive(Debug, Clone)]
 pub(super) struct Acceptor {
     pub(super) tls: Arc<Tls>,
     pub(super) port: Port,
+    pub(super) directory: Directory,
 }
 
 impl Accept for Acceptor {
@@ -71,7 +78,7 @@ impl Acceptor {
             (None, _) => return Err(io::ErrorKind::UnexpectedEof.into()),
             (Some(&HANDSHAKE), _) => {}
             // No alert is sent: Java would take it for the length of a huge response.
-            (Some(_), Port::Kafka { .. }) => {
+            (Some(_), Port::Kafka { .. } | Port::KafkaSasl) => {
                 let why = "the client speaks plaintext at a TLS port: set security.protocol=SSL or SASL_SSL";
                 return Err(TlsError::new(why).into());
             }
@@ -94,16 +101,22 @@ impl Acceptor {
         };
         let peer = self.peer(&set, &chain);
         let stream = WhileTrusted::new(stream, chain, !peer.nodes.is_empty(), sets);
-        Ok(BoxedIo::new(stream, remote).with_tls(peer))
+        let stream = BoxedIo::new(stream, remote);
+        if peer.nodes.is_empty() {
+            return Ok(stream.with_tls(peer));
+        }
+        Ok(removal::of_nodes(stream, peer.nodes, self.directory))
     }
 
     fn config(&self, set: &KeySet) -> io::Result<ServerConfig> {
         let public = set.public.as_ref().unwrap_or(&set.own);
+        let unasked = WebPkiClientVerifier::no_client_auth();
         let (versions, verifier, shown) = match self.port {
             Port::Peer => (&[&TLS13][..], &set.of_nodes, &set.own),
             Port::Kafka { needs_certificate: true } => {
                 (rustls::ALL_VERSIONS, &set.of_clients_required, public)
             }
+            Port::KafkaSasl => (rustls::ALL_VERSIONS, &unasked, public),
             _ => (rustls::ALL_VERSIONS, &set.of_clients, public),
         };
         let mut config = ServerConfig::builder_with_provider(provider())

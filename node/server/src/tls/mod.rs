@@ -8,11 +8,13 @@
 //! | `accept`, `dial` | the two sides of a handshake |
 //! | `seed_verifier` | the check of a seed, whose id the caller does not know |
 //! | `trusted` | the end of a connection whose certificate is no longer trusted |
+//! | `removal` | the certificate of a removed node |
 
 mod accept;
 mod certificate;
 mod dial;
 mod key_set;
+mod removal;
 mod seed_verifier;
 mod trusted;
 
@@ -24,7 +26,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use waymark_node_config::{CertificateName, Config, TlsSection, TlsUse};
 use waymark_node_consensus::env::Env;
-use waymark_node_consensus::{Consensus, Note};
+use waymark_node_consensus::{Consensus, Directory, Note};
 use waymark_proto::ids::NodeId;
 use waymark_proto::tls::TlsError;
 use waymark_proto::transport::Accept;
@@ -74,6 +76,7 @@ impl Tls {
             return Ok(None);
         }
         let first = Arc::new(read(&settings, node, env).await?);
+        tracing::info!(folder = settings.dir, "the node has read its certificates");
         let tls = Arc::new(Self {
             node,
             settings,
@@ -92,14 +95,19 @@ impl Tls {
     }
 
     /// Returns the handshake of a listener, unless its setting turns TLS off.
-    pub(crate) fn acceptor(self: &Arc<Self>, port: Port) -> Option<Arc<dyn Accept>> {
+    pub(crate) fn acceptor(
+        self: &Arc<Self>,
+        port: Port,
+        directory: &Directory,
+    ) -> Option<Arc<dyn Accept>> {
         let setting = match port {
             Port::Client => self.settings.client,
             Port::Peer => self.settings.peer,
             Port::Metrics => self.settings.metrics,
-            Port::Kafka { .. } => TlsUse::Required,
+            Port::Kafka { .. } | Port::KafkaSasl => TlsUse::Required,
         };
-        (setting != TlsUse::Off).then(|| Arc::new(Acceptor { tls: Arc::clone(self), port }) as _)
+        let acceptor = Acceptor { tls: Arc::clone(self), port, directory: directory.clone() };
+        (setting != TlsUse::Off).then(|| Arc::new(acceptor) as _)
     }
 
     /// Takes new files and renews the node's notes, for as long as the future is polled.

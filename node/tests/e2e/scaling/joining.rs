@@ -70,6 +70,18 @@ async fn a_secured_cluster_takes_a_node_only_with_its_own_certificate() {
     let admin = format!("{admin},{}", cluster.address(node));
     assert_eq!(cluster.run(&format!("consume orders -e {admin}")), "kept\n");
     cluster.expect(&format!("cluster history --limit 1 {admin}"), 0, "User:admin");
+
+    let profile = format!("{certs}/node-1/profile.properties");
+    std::fs::copy(format!("{certs}/user-admin/profile.properties"), &profile).unwrap();
+    let as_removed =
+        format!("consume orders -e --profile {profile} --bootstrap {}", cluster.address(node));
+    let refusal = cluster.fail(&as_removed);
+    assert!(refusal.contains("node 1 was removed, so its certificate is refused"), "{refusal}");
+    cluster.boot(1);
+    cluster.logs(1, "this node serves no more").await;
+    cluster.run(&format!("cluster add 1 {admin}"));
+    cluster.logs(1, "this node has returned to its cluster").await;
+    assert_eq!(cluster.run(&as_removed), "kept\n");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
