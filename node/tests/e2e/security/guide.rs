@@ -1,4 +1,5 @@
-//! Runs the commands of `docs/security.md`, and compares their output with the page.
+//! Runs the commands of `docs/security.md` and `docs/certificates.md`, and compares their output
+//! with the pages.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -12,6 +13,7 @@ use crate::first_steps::{steps, words};
 use crate::resources::{Turn, free_ports};
 
 const PAGE: &str = include_str!("../../../../docs/security.md");
+const OF_CERTIFICATES: &str = include_str!("../../../../docs/certificates.md");
 
 /// Writes the configurations of an open cluster, with which the page begins.
 fn write_configurations(folder: &Path) {
@@ -48,7 +50,7 @@ async fn the_commands_of_the_guide_print_what_it_shows() {
     let path =
         format!("{}:{}", program.parent().unwrap().display(), std::env::var("PATH").unwrap());
     let (mut nodes, mut exports) = (Vec::new(), String::new());
-    for (command, shown) in steps(PAGE) {
+    for (command, shown) in steps(PAGE).chain(steps(OF_CERTIFICATES)) {
         let mut shell = Command::new("bash");
         shell.args(["-o", "pipefail", "-c", &format!("exec 2>&1; {exports}{command}")]);
         let ran = shell.env("PATH", &path).current_dir(folder.path()).output().await.unwrap();
@@ -63,5 +65,5 @@ async fn the_commands_of_the_guide_print_what_it_shows() {
             nodes.extend((1..=3).map(|id| start_node(folder.path(), id)));
         }
     }
-    assert!(steps(PAGE).count() > 15);
+    assert!(steps(PAGE).count() > 15 && steps(OF_CERTIFICATES).count() > 4);
 }
