@@ -11,7 +11,7 @@ use super::consume::partition_count;
 use super::exit::{EXIT_CODES, Exit, Failure};
 use super::moment::{MOMENTS, Moment};
 use super::offset_arg::{OFFSET_FORMS, OffsetArg};
-use super::output::{or_dash, rendered, table};
+use super::output::{or_dash, printable, rendered, table};
 use crate::admin::words::rfc3339;
 use crate::admin::{Admin, PartitionLag};
 use crate::client::Client;
@@ -200,7 +200,7 @@ fn shown(reported: &GroupOffsets) -> String {
         return "the group's offsets are in topics that you may not describe".to_owned();
     }
     if reported.offsets.is_empty() {
-        return format!("group {} has committed nothing", reported.group);
+        return format!("group {} has committed nothing", printable(&reported.group));
     }
     let mut lines =
         table(["topic", "partition", "committed", "latest", "lag", "committed at", "metadata"]);
@@ -215,7 +215,12 @@ fn shown(reported: &GroupOffsets) -> String {
             or_dash(offset.metadata.as_ref()),
         ]);
     }
-    format!("group {}  lag {}\n{}", reported.group, or_dash(reported.total_lag), rendered(&lines))
+    format!(
+        "group {}  lag {}\n{}",
+        printable(&reported.group),
+        or_dash(reported.total_lag),
+        rendered(&lines)
+    )
 }
 
 #[derive(Debug, Serialize)]
@@ -253,7 +258,12 @@ async fn commit(
         for set in &reported.offsets {
             lines.add_row([set.partition.to_string(), set.offset.to_string()]);
         }
-        format!("group {}  topic {}\n{}", reported.group, reported.topic, rendered(&lines))
+        format!(
+            "group {}  topic {}\n{}",
+            printable(&reported.group),
+            reported.topic,
+            rendered(&lines)
+        )
     })?;
     Ok(Exit::Done)
 }

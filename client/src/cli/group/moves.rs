@@ -6,7 +6,7 @@ use serde::Serialize;
 use super::super::Context;
 use super::super::input;
 use super::super::moment::{MOMENTS, Moment};
-use super::super::output::{or_dash, rendered, table};
+use super::super::output::{or_dash, printable, rendered, table};
 use super::file::{self, FILES, SavedOffset};
 use super::reset_target::{
     ResetTarget, SeekTarget, Selection, TARGET_FORMS, partitions_of, scopes,
@@ -259,7 +259,7 @@ fn reported(one: &OffsetResetResult) -> MoveRow {
 
 fn text(reported: &MovesOutput) -> String {
     if reported.moves.is_empty() {
-        return format!("group {}: there is no offset to move", reported.group);
+        return format!("group {}: there is no offset to move", printable(&reported.group));
     }
     let mut lines =
         table(["topic", "partition", "before", "after", "to replay", "to skip", "note"]);
@@ -297,8 +297,11 @@ fn summary(reported: &MovesOutput) -> String {
     match reported.generation {
         _ if reported.dry_run => format!("dry run, nothing changed: {records}{members}"),
         Some(generation) => {
-            format!("group {} moved, generation {generation}: {records}{members}", reported.group)
+            format!(
+                "group {} moved, generation {generation}: {records}{members}",
+                printable(&reported.group)
+            )
         }
-        None => format!("group {} moved: {records}{members}", reported.group),
+        None => format!("group {} moved: {records}{members}", printable(&reported.group)),
     }
 }

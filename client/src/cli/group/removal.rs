@@ -5,7 +5,7 @@ use clap::Args;
 use serde::Serialize;
 
 use super::super::Context;
-use super::super::output::or_dash;
+use super::super::output::{or_dash, printable};
 use super::{EXIT_CODES, Exit, Failure, about};
 use crate::admin::MembersToRemove;
 use crate::error::ErrorCode;
@@ -51,9 +51,9 @@ pub(super) async fn delete(
         };
         context.out.either(&Deleted { group, changed, dry_run }, |reported| {
             match (reported.changed, reported.dry_run) {
-                (true, false) => format!("deleted group {}", reported.group),
-                (true, true) => format!("group {} can be deleted", reported.group),
-                (false, _) => format!("group {} does not exist", reported.group),
+                (true, false) => format!("deleted group {}", printable(&reported.group)),
+                (true, true) => format!("group {} can be deleted", printable(&reported.group)),
+                (false, _) => format!("group {} does not exist", printable(&reported.group)),
             }
         })?;
     }
@@ -108,7 +108,7 @@ pub(super) async fn remove(
         };
         context.out.either(&reported, |reported| {
             let who = reported.instance.as_ref().or(reported.member.as_ref());
-            format!("expelled {} from group {}", or_dash(who), reported.group)
+            printable(format_args!("expelled {} from group {}", or_dash(who), reported.group))
         })?;
     }
     context.finished(failure)

@@ -106,7 +106,7 @@ mod tests {
     fn the_suggested_command_names_exactly_the_user_and_the_resource() {
         let long = "g".repeat(LONGEST_NAME + 1);
         for (principal, group, words) in [
-            ("User:ann", "$(rm x); it's", r"ann read --group '$(rm x); it'\''s'".to_owned()),
+            ("User:ann", "$(rm x); it's", r"ann read --group '$(rm x); it'$'\047''s'".to_owned()),
             ("User:User:admin", "g", "User:User:admin read --group g".to_owned()),
             ("User:--help", "-g", "--group=-g -- --help read".to_owned()),
             ("User:ann", &long, format!("ann read --group {long}")),

@@ -181,10 +181,10 @@ impl Tls {
         };
         let due = self.certificates().into_iter().filter(|(_, it)| it.is_due(now_ms));
         let due = due.map(|(role, it)| {
-            let command = if it.is_ca { "rotate" } else { "renew" };
+            let command = if it.is_ca { "waymark cert rotate" } else { "waymark cert renew" };
             note(
                 &format!("{role} certificate"),
-                format!("it expires at {}. Run `waymark cert {command}`", it.end()),
+                format!("it expires at {}. Run `{command}`", it.end()),
             )
         });
         let mut notes: Vec<Note> = due.collect();

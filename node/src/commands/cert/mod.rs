@@ -181,7 +181,7 @@ pub(super) fn run(command: CertCommand) -> Result<(), CommandFailure> {
 fn print(all: &[Described], next: &str, output: OutputFormat) {
     if output == OutputFormat::Json {
         let all: Value = all.iter().map(Described::json).collect();
-        return print_line!("{}", json!({ "certificates": all }));
+        return print_json!(json!({ "certificates": all }));
     }
     let parts = all.iter().map(Described::text).chain((!next.is_empty()).then(|| next.to_owned()));
     print_line!("{}", parts.collect::<Vec<_>>().join("\n\n"));
