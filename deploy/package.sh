@@ -49,7 +49,7 @@ install --mode 644 -D deploy/debian/tmpfiles.conf "$out/tree/usr/lib/tmpfiles.d/
 install --mode 644 deploy/debian/node.toml "$out/tree/etc/waymark/"
 install --mode 644 deploy/debian/needrestart.conf "$out/tree/etc/needrestart/conf.d/waymark.conf"
 install --mode 644 LICENSE "$out/tree/usr/share/doc/waymark/copyright"
-install --mode 644 docs/{install,production,operating,security,upgrades}.md "$out/tree/usr/share/doc/waymark/"
+install --mode 644 docs/{certificates,install,production,operating,security,upgrades}.md "$out/tree/usr/share/doc/waymark/"
 install --mode 755 deploy/debian/postinst deploy/debian/prerm "$out/tree/DEBIAN/"
 printf '%s\n' /etc/waymark/node.toml /etc/needrestart/conf.d/waymark.conf >"$out/tree/DEBIAN/conffiles"
 architecture=$(dpkg --print-architecture)
