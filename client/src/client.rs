@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use waymark_proto::failure::REMOVED_NODE;
 use waymark_proto::tls::TlsError;
 
+use crate::bootstrap_check;
 use crate::config::{ClientConfig, ConfigError};
 use crate::connections::{Carries, Connections, NodeLink};
 use crate::error::{Error, ErrorCode, Result, RetryClass};
@@ -78,7 +79,8 @@ impl Client {
     ///
     /// # Errors
     /// Fails if the configuration is invalid, or no address responds within
-    /// `default.api.timeout.ms`. A wrong certificate or password fails at once.
+    /// `default.api.timeout.ms`. A wrong certificate or password fails at once, and so do addresses
+    /// that lead to different clusters.
     pub async fn connect(config: ClientConfig) -> Result<Self> {
         config.validate()?;
         config.dial.prepare().await.map_err(|error| {
@@ -104,11 +106,15 @@ impl Client {
         };
         let timeout = shared.config.api_timeout;
         let attempts = &Handshakes::of(shared.bootstrap.len());
-        shared.limits = shared
+        let (limits, answered) = shared
             .any_node(Operation::quick("connecting", timeout), |link, timeout| async move {
-                rpc::limits(&link, timeout).await.map_err(|error| attempts.note(error))
+                let limits = rpc::limits(&link, timeout).await;
+                Ok((limits.map_err(|error| attempts.note(error))?, link.address))
             })
             .await?;
+        shared.limits = limits;
+        let ClientShared { config, connections, bootstrap, .. } = &shared;
+        bootstrap_check::check(config, connections, bootstrap, &answered).await?;
         Ok(Self { shared: Arc::new(shared) })
     }
 

@@ -44,6 +44,7 @@ pub mod json;
 
 mod admin;
 mod atomic_write;
+mod bootstrap_check;
 mod client;
 mod connections;
 mod consumer;

@@ -217,6 +217,12 @@ pub trait Dial: Send + Sync + Debug + 'static {
         None
     }
 
+    /// Returns whether all addresses lead to the same cluster, as in a simulated network. A client
+    /// then does not compare its bootstrap addresses.
+    fn reaches_one_cluster(&self) -> bool {
+        false
+    }
+
     /// Loads the credentials. A client awaits this before its first call.
     fn prepare(&self) -> Pin<Box<dyn Future<Output = io::Result<()>> + Send + '_>> {
         Box::pin(std::future::ready(Ok(())))

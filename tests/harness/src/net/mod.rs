@@ -50,6 +50,10 @@ impl SimDial {
 }
 
 impl Dial for SimDial {
+    fn reaches_one_cluster(&self) -> bool {
+        true
+    }
+
     fn connect(&self, address: &str) -> Connecting {
         let address = address.to_owned();
         let (host, _) = address.rsplit_once(':').unwrap_or_default();
