@@ -40,6 +40,18 @@ impl Config {
         }]
     }
 
+    /// Returns this node with the addresses that it advertises.
+    #[must_use]
+    pub fn advertised(&self) -> Option<ListedNode> {
+        self.listed_nodes().into_iter().find(|node| node.id == self.node.id)
+    }
+
+    /// Returns whether this node advertises a peer address on purpose, or one beyond its machine.
+    #[must_use]
+    pub fn expects_peers(&self) -> bool {
+        !self.advertise.peer.is_empty() || !is_loopback(&self.listen.peer)
+    }
+
     /// Replaces the host of each wildcard address with the host of the node's other address, or
     /// else with this machine's name. If this node has a Kafka listener, every listed node is
     /// assumed to have one, on the same port unless the list gives an address.

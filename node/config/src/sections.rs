@@ -76,6 +76,10 @@ section! {
         peer: String = String::new(), address_of_a_host();
         /// Address advertised to Kafka clients.
         kafka: String = String::new(), address_of_a_host();
+        /// Interval at which the node asks who answers at its address for clients, unless it
+        /// listens at exactly that address. A node with an empty disk also asks once at its peer
+        /// address. 0 never asks. It applies beside a list of nodes too.
+        check_interval: Duration = secs(10), between(secs(0), secs(86_400));
     }
 }
 

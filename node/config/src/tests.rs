@@ -246,3 +246,11 @@ fn a_node_tells_the_address_that_it_is_given_for_others() {
     let refused = complaint(&format!("[cluster]\n{list}\n[advertise]\nclient = \"b:1\""));
     assert!(refused.contains("cluster.nodes says that this node is reached at a:1"), "{refused}");
 }
+
+#[test]
+fn only_a_node_that_is_set_up_for_peers_expects_them() {
+    let expects = |text: &str| parse(text).unwrap().expects_peers();
+    assert!(!expects("") && !expects("listen.peer = 'localhost:9'"));
+    assert!(!expects("listen.client = '0.0.0.0:9'"));
+    assert!(expects("listen.peer = '0.0.0.0:9'") && expects("advertise.peer = 'localhost:9'"));
+}

@@ -38,6 +38,7 @@ pub mod replica;
 mod status;
 mod supervisor;
 
+pub use bootstrap::addresses::client_addresses;
 pub use bootstrap::disk_check::recognise;
 pub use bootstrap::placement::{is_same_rack, spread_pool};
 pub use bootstrap::upgrade::{Program, Programs, UpgradeError};

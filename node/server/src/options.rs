@@ -146,6 +146,9 @@ pub(super) fn consensus(config: &Config) -> ConsensusOptions {
         cluster: config.cluster.clone(),
         room: config.into(),
         network: config.network.clone().into(),
+        expects_peers: config.expects_peers(),
+        checks_peer_address: !config.advertise.check_interval.is_zero()
+            && config.advertised().is_some_and(|own| own.peer != config.listen.peer),
         kafka_listener: !config.all_kafka_listeners().is_empty(),
         auth_settings: auth_settings(&config.auth),
         notes: config

@@ -114,6 +114,7 @@ pub const NOT_DRAWN: &[(&str, &str)] = &[
     ("auth", "the scenario `revocation` enforces ACLs; a simulation has no certificates or tokens"),
     ("console", "the console is a client beside the node, and browsers test it"),
     ("tls", "TLS is not deterministic"),
+    ("advertise.check_interval", "no simulated node has a wrong address, so none asks"),
     ("advertise.client", "addresses name the hosts of the simulated network"),
     ("advertise.kafka", "clients of a simulation speak Waymark's own protocol"),
     ("advertise.peer", "addresses name the hosts of the simulated network"),

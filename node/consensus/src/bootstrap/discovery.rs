@@ -11,19 +11,19 @@ use tokio::time::{sleep, timeout};
 use waymark_node_state::majority;
 use waymark_proto::ids::{NodeId, ShardId};
 
-use crate::network::{HelloAnswer, PeerError};
+use crate::network::{HelloAnswer, NodeInfo, PeerError};
 use crate::node::context::NodeContext;
 use crate::node::start_error::StartError;
 use crate::repair::lost_disk;
 
-/// Interval at which a node asks one peer, and each seed that it does not hear.
+/// Interval at which a node asks one peer, and each seed or node without seeds that is silent.
 pub(super) const ASK_AGAIN: Duration = Duration::from_secs(1);
 /// A node that reaches no quorum checks its seeds' cluster ids at this interval.
 const QUORUM_PATIENCE: Duration = Duration::from_secs(5);
 
 /// A node to which a hello goes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Seed {
+pub(crate) enum Seed {
     Node(NodeId),
     Address(String),
 }
@@ -40,11 +40,22 @@ impl std::fmt::Display for Seed {
 pub(super) type HelloAnswers = Vec<(Seed, Result<HelloAnswer, PeerError>)>;
 
 /// Returns the other nodes of `cluster.seeds` or `cluster.nodes`.
-pub(super) fn seeds(context: &NodeContext) -> Vec<Seed> {
+pub(crate) fn seeds(context: &NodeContext) -> Vec<Seed> {
     let own = context.own_info();
     let listed = context.nodes.iter().map(|it| it.node).filter(|node| *node != own.node);
     let seeds = context.options.cluster.seeds.iter().filter(|it| **it != own.peer_address);
     listed.map(Seed::Node).chain(seeds.cloned().map(Seed::Address)).collect()
+}
+
+fn is_seed(context: &NodeContext, address: &str) -> bool {
+    context.options.cluster.seeds.iter().any(|seed| seed == address)
+}
+
+/// Returns whether a seed's address is that of a node of this node's cluster.
+fn is_own_node(context: &NodeContext, seed: &Seed) -> bool {
+    let Seed::Address(address) = seed else { return false };
+    let is_there = |info: &NodeInfo| info.peer_address == *address;
+    context.network.others().any(|node| context.directory().info(node, is_there) == Some(true))
 }
 
 async fn hello(context: &NodeContext, seed: Seed) -> (Seed, Result<HelloAnswer, PeerError>) {
@@ -83,6 +94,12 @@ pub(crate) async fn follow_peers(context: &NodeContext) -> StartError {
         context.peers.retain(&others);
         let heard = others.iter().filter(|node| context.peers.heard_within(**node, 2 * ASK_AGAIN));
         let mut asked: BTreeSet<Seed> = seeds(context).into_iter().collect();
+        // Only a call keeps a node without seeds from forming a cluster on a new disk (S12).
+        let needs_call =
+            |info: &NodeInfo| !info.uses_seeds && !is_seed(context, &info.peer_address);
+        let seedless =
+            others.iter().filter(|node| directory.info(**node, needs_call) == Some(true));
+        asked.extend(seedless.copied().map(Seed::Node));
         for node in heard {
             asked.remove(&Seed::Node(*node));
             directory.info(*node, |it| asked.remove(&Seed::Address(it.peer_address.clone())));
@@ -137,10 +154,12 @@ pub(crate) async fn leave_foreign_cluster(context: &NodeContext) {
         }
         let Some(ours) = context.identity.cluster() else { continue };
         let (mut strangers, mut with_us) = (Vec::new(), 1);
+        let mut has_own_node_left = false;
         for (seed, answer) in hello_all(context, seeds.clone()).await {
             match answer {
                 Ok(reply) if reply.cluster == Some(ours) => with_us += 1,
                 Err(PeerError::Refused { cluster: Some(theirs), .. }) => {
+                    has_own_node_left |= is_own_node(context, &seed);
                     strangers.push(format!("{seed} to cluster {theirs}"));
                     if logged.insert(seed.clone()) {
                         tracing::error!(%seed, %ours, %theirs, "a listed node belongs to another cluster");
@@ -152,6 +171,8 @@ pub(crate) async fn leave_foreign_cluster(context: &NodeContext) {
         match reachable(with_us, strangers.len(), seeds.len() + 1) {
             ClusterMatch::Ours => return,
             ClusterMatch::Unclear => {}
+            // That node may have formed a second cluster on a new disk, and this one has the data.
+            ClusterMatch::Foreign if has_own_node_left && strangers.len() == 1 => {}
             ClusterMatch::Foreign => {
                 return context.shutdown.refuse(&format!(
                     "this node's data directory belongs to cluster {ours}, but of the nodes that its configuration lists {}: give this node its \

@@ -13,14 +13,14 @@ use waymark_node_state::{Feature, Features};
 use waymark_proto::ids::{ClusterId, NodeId};
 
 use super::discovery::{self, HelloAnswers, Seed};
-use super::join;
+use super::{addresses, join};
 use crate::network::{HelloAnswer, Network, PeerError};
 use crate::node::context::NodeContext;
 use crate::node::members::OtherMembers;
 use crate::node::start_error::StartError;
 
 const ASK_PAUSE: Duration = Duration::from_millis(50);
-/// Empty seeds wait so long for a call from a cluster that has outlived their disks.
+/// Empty nodes wait so long for a call from a cluster that has outlived their disks.
 const CONTACT_TIME: Duration = discovery::ASK_AGAIN.saturating_mul(4);
 /// Delay before the reason of a wait is logged. Nodes that start together find each other sooner.
 const LOGGED_AFTER: Duration = Duration::from_secs(3);
@@ -36,17 +36,21 @@ pub(crate) async fn form(context: &NodeContext) -> Result<(), StartError> {
         if !is_first || !identity.is_blank() || identity.incarnation() > 0 {
             return discovery::ask_all(context).await;
         }
+    } else if context.options.checks_peer_address {
+        addresses::refuse_used_peer_address(context).await?;
     }
     let mut search = ClusterSearch { context, is_first, empty_since: None };
     let (mut known, mut log_at) = (identity.watch_cluster(), Instant::now() + LOGGED_AFTER);
     while is_first || known.borrow_and_update().is_none() {
         let Some(reason) = search.round().await? else { break };
+        context.diagnostics.wait_for_cluster(&reason);
         if Instant::now() >= log_at {
             log_at = Instant::now() + LOGGED_AGAIN;
             tracing::info!(reason, "this node waits for its cluster");
         }
         let _changed_or_not = timeout(ASK_PAUSE, known.changed()).await;
     }
+    *context.diagnostics.cluster_wait.lock() = None;
     Ok(())
 }
 
@@ -81,7 +85,10 @@ impl ClusterSearch<'_> {
         contacts.retain(|_| !mutants::planted!("joiner-bootstraps"));
         if !heard(&answers).any(has_data) && !contacts.is_empty() {
             let contacts = contacts.into_iter().map(Seed::Address).collect();
-            return self.join(&discovery::hello_all(context, contacts).await).await;
+            let callers = discovery::hello_all(context, contacts).await;
+            if !self.is_unknown_to(&callers) {
+                return self.join(&callers).await;
+            }
         }
         if heard(&answers).any(has_data) && context.identity.cluster().is_none() {
             return self.join(&answers).await;
@@ -92,12 +99,34 @@ impl ClusterSearch<'_> {
             return Ok(Some(reason));
         }
         let waited = self.empty_since.get_or_insert_with(Instant::now).elapsed();
-        if !context.options.cluster.seeds.is_empty() && waited < CONTACT_TIME {
-            return Ok(Some(
-                "all seeds are empty, and form a cluster unless one calls them".to_owned(),
-            ));
+        if let Some(reason) = self.reason_to_await_a_call().filter(|_| waited < CONTACT_TIME) {
+            return Ok(Some(reason.to_owned()));
         }
         bootstrap(context, &answers).await.map(|()| None)
+    }
+
+    /// Returns whether the configuration names neither a seed nor another node.
+    fn is_alone(&self) -> bool {
+        self.context.options.cluster.seeds.is_empty() && self.context.nodes.len() == 1
+    }
+
+    /// A cluster may have grown beyond its seeds, or from a node that has none.
+    fn reason_to_await_a_call(&self) -> Option<&'static str> {
+        let options = &self.context.options;
+        if !options.cluster.seeds.is_empty() {
+            return Some("all seeds are empty, and form a cluster unless one calls them");
+        }
+        let may_have_peers = self.is_alone() && options.expects_peers;
+        (may_have_peers && !mutants::planted!("lone-node-forms-at-once"))
+            .then_some("this node is empty, and forms a cluster unless one calls it")
+    }
+
+    /// Returns whether a node without seeds was called only because its address is a stale seed.
+    fn is_unknown_to(&self, callers: &HelloAnswers) -> bool {
+        let lists = heard(callers).filter_map(|answer| answer.nodes.as_ref());
+        let newest = lists.max_by_key(|list| list.version).filter(|_| self.is_alone());
+        let node = self.context.node;
+        newest.is_some_and(|list| list.nodes.iter().all(|record| record.info.node != node))
     }
 
     fn note_seeds(&self, answers: &HelloAnswers) -> Result<(), StartError> {
@@ -120,7 +149,8 @@ impl ClusterSearch<'_> {
         let expects = !self.context.options.cluster.id.is_empty()
             || heard(answers).any(|it| it.expects_cluster);
         let reason = match missing(answers) {
-            Some(missing) => format!("a new cluster waits until all of its nodes answer: {missing}"),
+            Some(missing) if self.context.options.cluster.seeds.is_empty() => format!("a new cluster waits until all of its nodes answer: {missing}. Start them, or correct cluster.nodes"),
+            Some(missing) => format!("no seed with a cluster answers, and a new cluster needs all seeds: {missing}. Start them, or correct cluster.seeds, which takes the peer addresses of nodes"),
             None if expects => "all seeds are empty, but one has cluster.id: name a running node of that cluster in cluster.seeds, or remove cluster.id for a new cluster".to_owned(),
             None if !self.is_first => "the first seed has yet to form it".to_owned(),
             None => return None,
@@ -182,6 +212,8 @@ fn missing(answers: &HelloAnswers) -> Option<String> {
     let failed = answers.iter().filter_map(|(seed, answer)| Some((seed, answer.as_ref().err()?)));
     let each = failed.map(|(seed, error)| match seed {
         Seed::Node(_) => error.to_string(),
+        // A client listener does not know the call, and gives no reason.
+        Seed::Address(_) if error.reason().is_empty() => format!("{seed} is no peer listener"),
         Seed::Address(_) => format!("{seed}: {}", error.reason()),
     });
     each.reduce(|all, next| format!("{all}; {next}"))

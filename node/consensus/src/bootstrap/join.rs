@@ -11,7 +11,9 @@ use waymark_node_state::catalog::{NodePhase, NodeRecord};
 use waymark_node_state::command::TopologyChange;
 use waymark_node_state::{Catalog, CatalogCommand, Command, Feature, Features, Reply};
 use waymark_proto::ids::{ClusterId, NodeId, ShardId};
+use waymark_proto::suggested_command::SuggestedCommand;
 
+use super::addresses;
 use crate::network::HelloAnswer;
 use crate::node::context::NodeContext;
 use crate::node::disk_identity::FirstIdentity;
@@ -28,9 +30,8 @@ const LOGGED_AGAIN: Duration = Duration::from_secs(30);
 
 /// Says why a removed node does not serve, and what to do.
 pub(crate) fn removal(node: NodeId) -> String {
-    format!(
-        "node {node} was removed from its cluster: stop it, or let it return with `waymark cluster add {node}`"
-    )
+    let add = SuggestedCommand::new("cluster add").operand(node);
+    format!("node {node} was removed from its cluster: stop it, or let it return with `{add}`")
 }
 
 /// Joins the cluster in which `peer` holds data. Returns why that has to be tried again, if so.
@@ -46,6 +47,7 @@ pub(super) async fn with_empty_disk(
     if let Some(Some(record)) = &listed {
         refuse_second_node(context, record).await?;
     }
+    addresses::refuse_used_client_address(context).await?;
     let has_lost_disk = match &listed {
         Some(record) => record.as_ref().is_some_and(|it| it.phase.is_member()),
         None => peer.members.contains(&node) || context.options.cluster.seeds.is_empty(),
@@ -109,6 +111,7 @@ async fn until_admitted(context: &NodeContext) -> Result<u32, String> {
             Ok(incarnation) => return Ok(incarnation),
             Err(reason) => reason,
         };
+        context.diagnostics.wait_for_cluster(&reason);
         if Instant::now() >= log_at {
             log_at = Instant::now() + LOGGED_AGAIN;
             tracing::warn!(node = %context.node, reason, "the catalog has not admitted this node yet");

@@ -1,6 +1,8 @@
 //! RPCs for joining a cluster: querying a node's identity, offering it a cluster id, and recording
 //! the features that its disk requires. Never decides to join.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use prost::Message;
 use waymark_node_state::Features;
@@ -33,6 +35,12 @@ impl Network {
     /// Returns the addresses of a cluster that has called this node before it belonged to one.
     pub(crate) fn contacts(&self) -> Vec<String> {
         self.links.shared.contacts.lock().clone()
+    }
+
+    /// Returns another cluster that has lately called this node as one of its own.
+    pub(crate) fn claimed_by(&self, within: Duration) -> Option<ClusterId> {
+        let (cluster, called_at) = (*self.links.shared.claimed_by.lock())?;
+        (called_at.elapsed() <= within).then_some(cluster)
     }
 
     async fn hello_over(&self, link: &Link) -> Result<HelloAnswer, PeerError> {

@@ -21,6 +21,7 @@ use waymark_node_state::catalog::NodePhase;
 use waymark_proto::ids::{ClusterId, NodeId, ShardId};
 use waymark_proto::peer;
 use waymark_proto::peer::peer_client::PeerClient;
+use waymark_proto::suggested_command::SuggestedCommand;
 use waymark_proto::transport::{Dial, MAX_MESSAGE, Purpose, channel};
 
 use super::error::HeartbeatError;
@@ -49,6 +50,8 @@ pub(super) struct Shared {
     pub(super) directory: Directory,
     /// The peer addresses of a cluster that has called this node before it belonged to one.
     pub(super) contacts: Mutex<Vec<String>>,
+    /// The last other cluster that has called this node by its id, and when.
+    pub(super) claimed_by: Mutex<Option<(ClusterId, Instant)>>,
     /// Updated by both the pulling and the serving side.
     pub(super) pulls: PullStats,
     /// Bytes that each pulling replica has yet to fetch.
@@ -74,6 +77,7 @@ impl Shared {
             options,
             directory,
             contacts,
+            claimed_by: Mutex::default(),
             pulls,
             lacking,
             cluster,
@@ -151,6 +155,9 @@ impl Shared {
         });
         match (self.cluster.get(), theirs.transpose()?) {
             (Some(ours), Some(theirs)) if *ours != theirs => {
+                if to == self.node {
+                    *self.claimed_by.lock() = Some((theirs, Instant::now()));
+                }
                 let mut refused = refusal(format!(
                     "this node belongs to cluster {ours}, the caller to cluster {theirs}"
                 ));
@@ -173,9 +180,8 @@ impl Shared {
         let is_removed =
             self.directory.read(from, |it| it.phase == NodePhase::Removed && !it.may_return);
         if is_removed == Some(true) && !mutants::planted!("removed-still-votes") {
-            return Err(refusal(format!(
-                "node {from} was removed: `waymark cluster add {from}` lets it return"
-            )));
+            let add = SuggestedCommand::new("cluster add").operand(from);
+            return Err(refusal(format!("node {from} was removed: `{add}` lets it return")));
         }
         Ok(from)
     }

@@ -125,6 +125,8 @@ pub struct HeartbeatInfo {
     pub disk: Option<Arc<DiskSpace>>,
     /// Whether the sender's journal has lately been too slow for an election.
     pub journal_is_slow: bool,
+    /// Whether another node answers at the address that the sender gives to clients.
+    pub is_misaddressed: bool,
 }
 
 impl HeartbeatInfo {

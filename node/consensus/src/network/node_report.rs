@@ -140,6 +140,9 @@ pub(super) fn response_to(report: NodeReport, info: HeartbeatInfo) -> peer::Surv
         auth_settings: report.auth_settings,
         catalog_applied: report.catalog_applied,
         usage: report.usage.into_iter().map(usage).collect(),
+        problems: report.problems.into_iter().map(note).collect(),
+        disk_hang_ms: report.disk_hang.map(wire::millis),
+        unled_since_restore: report.unled_since_restore.into_iter().map(|shard| shard.0).collect(),
     }
 }
 
@@ -199,6 +202,9 @@ pub(super) fn response_from(answer: peer::SurveyResponse) -> Result<NodeReport, 
         auth_settings: answer.auth_settings,
         catalog_applied: answer.catalog_applied,
         usage: answer.usage.into_iter().map(usage).collect(),
+        problems: answer.problems.into_iter().map(note).collect(),
+        disk_hang: answer.disk_hang_ms.map(|millis| Duration::from_millis(millis.into())),
+        unled_since_restore: answer.unled_since_restore.into_iter().map(ShardId).collect(),
     })
 }
 
@@ -275,8 +281,11 @@ mod tests {
             kafka_listener: Some(false),
             auth_settings: "mode open".to_owned(),
             catalog_applied: Some(7),
+            problems: vec![Note { subject: "node 1".to_owned(), message: "it errs".to_owned() }],
+            disk_hang: Some(Duration::from_secs(3)),
+            unled_since_restore: vec![ShardId(2)],
         };
-        let info = HeartbeatInfo { clock_ms: 1, disk: None, journal_is_slow: true };
+        let info = HeartbeatInfo::default();
         assert_eq!(response_from(response_to(reported.clone(), info)), Ok(reported));
     }
 

@@ -1,5 +1,7 @@
 //! What a node reports about itself, its replicas and the partitions that it leads.
 
+use std::time::Duration;
+
 use waymark_node_storage::raft_record::LogId;
 use waymark_proto::ids::{NodeId, ReplicaKey, ShardId, TopicId, TopicPartition};
 
@@ -47,6 +49,12 @@ pub struct NodeReport {
     pub catalog_applied: Option<u64>,
     /// The size and the growth of each running replica, by shard.
     pub usage: Vec<ReplicaUsage>,
+    /// Its faults that concern no single replica, each with its remedy.
+    pub problems: Vec<Note>,
+    /// How long a write has waited for its journal, if its disk counts as hung.
+    pub disk_hang: Option<Duration>,
+    /// The shards whose replicas there have had no leader since they were restored from a backup.
+    pub unled_since_restore: Vec<ShardId>,
 }
 
 /// The size and the growth of a replica.
@@ -62,7 +70,7 @@ pub struct ReplicaUsage {
     pub lacking: Option<u64>,
 }
 
-/// Information for operators that does not indicate a problem.
+/// A message for operators.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Note {
     /// The subject of the note.

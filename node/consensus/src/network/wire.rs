@@ -324,11 +324,12 @@ pub(super) fn heartbeat_info_to(info: HeartbeatInfo) -> peer::Vitals {
         last_reserve_bytes: disk.critical_free_bytes,
         takes_entries: disk.level != SpaceLevel::Nothing,
     });
-    peer::Vitals { clock_ms: info.clock_ms, has_room, disk, journal_is_slow: info.journal_is_slow }
+    let HeartbeatInfo { clock_ms, journal_is_slow, is_misaddressed, .. } = info;
+    peer::Vitals { clock_ms, has_room, disk, journal_is_slow, is_misaddressed }
 }
 
 pub(super) fn heartbeat_info_from(info: peer::Vitals) -> HeartbeatInfo {
-    let peer::Vitals { clock_ms, has_room, disk, journal_is_slow } = info;
+    let peer::Vitals { clock_ms, has_room, disk, journal_is_slow, is_misaddressed } = info;
     let level = |takes_entries| match (has_room, takes_entries) {
         (true, _) => SpaceLevel::Records,
         (false, true) => SpaceLevel::Entries,
@@ -341,7 +342,7 @@ pub(super) fn heartbeat_info_from(info: peer::Vitals) -> HeartbeatInfo {
         min_free_bytes: disk.reserve_bytes,
         critical_free_bytes: disk.last_reserve_bytes,
     });
-    HeartbeatInfo { clock_ms, disk: disk.map(Arc::new), journal_is_slow }
+    HeartbeatInfo { clock_ms, disk: disk.map(Arc::new), journal_is_slow, is_misaddressed }
 }
 
 pub(super) fn range_to(range: &MissingRange) -> peer::FileRange {

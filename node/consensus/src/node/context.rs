@@ -22,7 +22,7 @@ use super::peers::Peers;
 use super::replicas::Replicas;
 use super::shutdown::Shutdown;
 use crate::env::Env;
-use crate::network::{EraseRequest, HeartbeatInfo, Network, NodeInfo};
+use crate::network::{EraseRequest, HeartbeatInfo, Network, NodeInfo, Note};
 use crate::raft::directory::Directory;
 use crate::raft::feature_gate::FeatureGate;
 use crate::raft::observer::ApplyObserver;
@@ -70,6 +70,8 @@ pub(crate) struct NodeContext {
     pub(crate) free_space: FreeSpace,
     /// When a write last waited for the journal so long that a vote would be late.
     pub(crate) journal_slow_at: Mutex<Option<Instant>>,
+    /// The problem, while another node answers at this node's address for clients.
+    pub(crate) misaddressed: Mutex<Option<Note>>,
     pub(crate) diagnostics: Diagnostics,
     /// The newest first.
     pub(crate) erasures: Mutex<Vec<UnfinishedErasure>>,
@@ -118,6 +120,7 @@ impl NodeContext {
             free_space: FreeSpace::new(node, Arc::clone(&peers)),
             peers,
             journal_slow_at: Mutex::default(),
+            misaddressed: Mutex::default(),
             diagnostics: Diagnostics::default(),
             erasures: Mutex::default(),
             shutdown: Shutdown::new(node),
@@ -153,7 +156,16 @@ impl NodeContext {
     pub(crate) fn heartbeat_info(&self) -> HeartbeatInfo {
         let clock_ms = self.parts.env.clock.now_ms();
         let journal_is_slow = self.is_journal_slow(self.node);
-        HeartbeatInfo { clock_ms, disk: self.free_space.own(), journal_is_slow }
+        let is_misaddressed = self.is_misaddressed(self.node);
+        HeartbeatInfo { clock_ms, disk: self.free_space.own(), journal_is_slow, is_misaddressed }
+    }
+
+    /// Returns whether another node answers at a node's address for clients.
+    pub(crate) fn is_misaddressed(&self, node: NodeId) -> bool {
+        if node != self.node {
+            return self.peers.info(node).is_some_and(|peer| peer.heartbeat.is_misaddressed);
+        }
+        self.misaddressed.lock().is_some()
     }
 
     /// Returns whether a node's journal has lately been too slow for an election. A peer says so

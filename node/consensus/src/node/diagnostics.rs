@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 
 use parking_lot::Mutex;
+use tokio::time::Instant;
 use waymark_node_base::metrics::Counter;
 use waymark_proto::ids::ShardId;
 
@@ -20,10 +21,23 @@ pub(crate) struct Diagnostics {
     pub(crate) reversions: Counter,
     /// Whether this node has lost its disk, and waits for the catalog to admit the new one.
     pub(crate) lost_disk: AtomicBool,
+    /// Since when this node has waited for a cluster, and the latest reason.
+    pub(crate) cluster_wait: Mutex<Option<(Instant, String)>>,
+    /// Since when the journal's latest probe has waited, unless it has ended.
+    pub(crate) journal_wait: Mutex<Option<Instant>>,
     /// Notes for operators by their source, included in this node's status report.
     pub(crate) notes: Mutex<BTreeMap<&'static str, Vec<Note>>>,
     /// Growth rates of the partitions that were queried.
     pub(crate) write_rates: Mutex<WriteRates>,
     /// The latest size and growth of each running replica.
     pub(crate) usage: Mutex<BTreeMap<ShardId, ReplicaUsage>>,
+}
+
+impl Diagnostics {
+    /// Records why this node has no cluster yet.
+    pub(crate) fn wait_for_cluster(&self, reason: &str) {
+        let mut wait = self.cluster_wait.lock();
+        let since = wait.as_ref().map_or_else(Instant::now, |(since, _)| *since);
+        *wait = Some((since, reason.to_owned()));
+    }
 }

@@ -15,6 +15,10 @@ pub struct ConsensusOptions {
     pub room: DiskSpaceOptions,
     /// The peer network's own limits.
     pub network: NetworkOptions,
+    /// Whether this node is set up for peers, so that it may have had some before its disk was lost.
+    pub expects_peers: bool,
+    /// Whether a node with an empty disk asks who answers at its advertised peer address.
+    pub checks_peer_address: bool,
     /// Whether this node listens for Kafka's clients, which its status report says.
     pub kafka_listener: bool,
     /// The settings of `[auth]` that all nodes should share, for its status report.

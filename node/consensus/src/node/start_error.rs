@@ -79,6 +79,18 @@ pub enum StartError {
         /// The peer address of the other node.
         address: String,
     },
+    /// A new node advertises an address that a running node advertises.
+    #[error(
+        "node {owner} runs, and advertises {address} too: give this node an address of its own in {setting}"
+    )]
+    AddressInUse {
+        /// The running node.
+        owner: NodeId,
+        /// The address.
+        address: String,
+        /// The setting that gives it.
+        setting: String,
+    },
     /// The disk or the seeds belong to another cluster than the configuration says.
     #[error(
         "cluster.id is {expected:?}, but {what} cluster {found}: correct cluster.id, cluster.seeds or node.data"
@@ -146,6 +158,7 @@ impl StartError {
             | Self::DifferentClusters
             | Self::NotMember { .. }
             | Self::IdInUse { .. }
+            | Self::AddressInUse { .. }
             | Self::OtherClusterId { .. }
             | Self::Replaced(_) => true,
             Self::Refused { reason, .. } => match reason {

@@ -13,6 +13,7 @@ use waymark_node_state::catalog::{NO_JOURNAL, NodePhase};
 use waymark_node_state::command::TopologyChange;
 use waymark_node_state::{CatalogCommand, Command};
 use waymark_proto::ids::{NodeId, ReplicaId, ShardId};
+use waymark_proto::suggested_command::SuggestedCommand;
 
 use crate::network::{HelloAnswer, PeerError};
 use crate::node::context::{Consensus, NodeContext};
@@ -86,9 +87,10 @@ async fn check(
     };
     let confirmed = stream::iter(at_stake).map(Ok).try_for_each_concurrent(SHARDS_AT_ONCE, confirm);
     if let Err(shard) = confirmed.boxed().await {
+        let declare = SuggestedCommand::new("cluster declare-lost").operand(node);
         return Err(refusal(format!(
             "shard {shard} has no majority without the old disk of node {node}. If that disk is only not mounted, stop the \
-             node and mount it. If it is gone, `waymark cluster declare-lost {node}` lists the cost"
+             node and mount it. If it is gone, `{declare}` lists the cost"
         )));
     }
     // An entry that cannot commit now would commit later, perhaps with the vote of the old disk. A

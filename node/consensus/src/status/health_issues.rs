@@ -8,6 +8,7 @@ use waymark_node_storage::journal::Journal;
 use waymark_node_storage::shard_store::DamagedRange;
 use waymark_proto::ids::ShardId;
 
+use super::node_condition;
 use crate::bootstrap::join;
 use crate::network::{HealthIssue, Network, Note};
 use crate::node::context::{Consensus, NodeContext};
@@ -89,6 +90,7 @@ impl Consensus {
 pub(super) fn notes(context: &NodeContext) -> Vec<Note> {
     let mut notes: Vec<_> = context.diagnostics.notes.lock().values().flatten().cloned().collect();
     notes.extend_from_slice(&context.options.notes);
+    notes.extend(node_condition::notes(context));
     notes.extend(context.parts.store.probe_failure().map(|reason| Note {
         subject: format!("file system of node {}", context.node),
         message: format!("store.refer_bytes has no effect, so records are written twice: {reason}"),

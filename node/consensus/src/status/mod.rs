@@ -2,6 +2,7 @@
 
 mod follower_lag;
 pub(crate) mod health_issues;
+pub(crate) mod node_condition;
 pub(crate) mod offset_positions;
 pub(crate) mod raft_status;
 pub(crate) mod readiness;

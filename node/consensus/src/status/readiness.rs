@@ -17,8 +17,8 @@ impl Consensus {
 /// Returns whether the catalog has its first pool, and every replica assigned to this node is
 /// running and knows its leader. Ignores replicas being replaced, whose shard may have been lost
 /// with them. Also ignores uninitialized shards of later pools: the first topic with a new
-/// replication factor creates shards, which does not affect existing topics. A joining or removed
-/// node is not ready.
+/// replication factor creates shards, which does not affect existing topics. Nor does a shard
+/// without partitions and groups count. A joining or removed node is not ready.
 pub(crate) fn is_ready(node: NodeId, replicas: &Replicas) -> bool {
     let led = |shard: ShardId| {
         replicas.get(shard).is_some_and(|shard| shard.leadership().leader.is_some())
@@ -35,5 +35,7 @@ pub(crate) fn is_ready(node: NodeId, replicas: &Replicas) -> bool {
         });
         Some(here.map(|shard| shard.shard).collect())
     });
-    placed.is_some_and(|placed| led(ShardId::CATALOG) && placed.into_iter().all(led))
+    let is_empty = |shard| replicas.read_catalog(|catalog| Some(!catalog.is_in_use(shard)));
+    let serves = |shard: ShardId| led(shard) || is_empty(shard) == Some(true);
+    placed.is_some_and(|placed| led(ShardId::CATALOG) && placed.into_iter().all(serves))
 }

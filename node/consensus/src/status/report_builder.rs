@@ -9,7 +9,7 @@ use waymark_node_storage::journal::Journal;
 use waymark_proto::ids::{NodeId, PartitionId, ReplicaId, ReplicaKey, TopicId, TopicPartition};
 
 use super::health_issues::{health_issues, notes};
-use super::readiness;
+use super::{node_condition, readiness};
 use crate::network::{
     CatchUpProgress, CompactionStatus, LedShard, NodeReport, PartitionStatus, ReplicaCondition,
     ReplicaUsage, StatusRequest,
@@ -56,6 +56,9 @@ pub(crate) async fn answer(
         auth_settings: context.options.auth_settings.clone(),
         catalog_applied: replicas.catalog().and_then(|shard| shard.applied_index()),
         usage: usage(context),
+        problems: node_condition::problems(context),
+        disk_hang: node_condition::disk_hang(context),
+        unled_since_restore: node_condition::unled_since_restore(context),
     }
 }
 

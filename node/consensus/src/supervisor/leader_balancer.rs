@@ -1,6 +1,7 @@
 //! Transfers leadership: back to the catalog's preferred node after a failover (S13), and
-//! immediately away from a node that is drained or leaves (S28), or whose disk fills up (S19).
-//! Never forces a transfer: the target must be alive and caught up.
+//! immediately away from a node that is drained or leaves (S28), whose disk fills up (S19), or at
+//! whose address clients reach another node. Never forces a transfer: the target must be alive and
+//! caught up.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,9 +44,14 @@ fn is_active(context: &NodeContext, node: NodeId) -> bool {
     context.directory().phase(node) == Some(NodePhase::Active)
 }
 
+fn may_serve_clients(context: &NodeContext, node: NodeId) -> bool {
+    is_active(context, node) && !context.is_misaddressed(node)
+}
+
 /// A leader that is low on space either writes records into its reserve or keeps producers waiting.
 fn must_not_lead(context: &NodeContext) -> bool {
-    context.free_space.own_level() != SpaceLevel::Records || !is_active(context, context.node)
+    context.free_space.own_level() != SpaceLevel::Records
+        || !may_serve_clients(context, context.node)
 }
 
 /// Waits for the next round. It comes at once, and then often, when this node must not lead.
@@ -93,7 +99,7 @@ fn better_leader(context: &NodeContext, shard: &Shard) -> Option<NodeId> {
     let leaving =
         context.replicas.read_catalog(|it| Some(it.move_of(shard.id())?.removing.clone()));
     let leaving = leaving.unwrap_or_default();
-    let should_lead = |node: &NodeId| is_active(context, *node) && !leaving.contains(node);
+    let should_lead = |node: &NodeId| may_serve_clients(context, *node) && !leaving.contains(node);
     let preferred = preferred(context, shard.id()).filter(fits).filter(should_lead);
     let preferred = preferred.filter(|node| !is_too_slow(context, *node));
     if preferred.is_some() || !must_not_lead(context) {

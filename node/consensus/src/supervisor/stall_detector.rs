@@ -51,10 +51,12 @@ pub(crate) async fn note_slow_journal(context: &NodeContext) {
     let settings = &context.options.settings;
     loop {
         sleep(settings.heartbeat).await;
+        *context.diagnostics.journal_wait.lock() = Some(Instant::now());
         let mut barrier = pin!(context.parts.journal.barrier());
         while timeout(settings.election_min / 2, &mut barrier).await.is_err() {
             *context.journal_slow_at.lock() = Some(Instant::now());
         }
+        *context.diagnostics.journal_wait.lock() = None;
     }
 }
 

@@ -82,6 +82,27 @@ fn a_disk_of_another_cluster_stops_its_node_and_nobody_else() {
     assert_eq!(why_it_stops(&cluster, 2, Duration::ZERO), None);
 }
 
+/// Gives the first of three nodes an empty disk, and a configuration that names only itself.
+fn a_node_without_seeds_finds_its_cluster() -> bool {
+    let mut cluster = Cluster::running(3, options());
+    let id_of = |cluster: &Cluster, node| *cluster.nodes[&node].consensus.cluster_id().borrow();
+    cluster.kill(1);
+    cluster.wipe(1);
+    cluster.configured.truncate(1);
+    cluster.options.expects_peers = true;
+    cluster.start(1).unwrap();
+    cluster.wait("the node has a cluster", |cluster| id_of(cluster, 1).is_some());
+    id_of(&cluster, 1) == id_of(&cluster, 2)
+}
+
+#[test]
+fn a_node_without_seeds_waits_for_a_call_and_one_that_does_not_is_caught() {
+    assert!(a_node_without_seeds_finds_its_cluster());
+    let _bug = mutants::plant("lone-node-forms-at-once");
+    // A call may arrive in the moment of the start.
+    assert!((0..3).any(|_| !a_node_without_seeds_finds_its_cluster()));
+}
+
 /// Returns the applied index at which the shard first became ready. Entry 0 is the initial
 /// membership, so a leader's own entry has at least index 1.
 fn applied_when_first_ready() -> u64 {

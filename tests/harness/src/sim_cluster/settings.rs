@@ -137,8 +137,9 @@ fn text(values: &BTreeMap<&str, String>) -> String {
     text
 }
 
-fn of_host(node: u32) -> [(&'static str, String); 4] {
+fn of_host(node: u32) -> [(&'static str, String); 5] {
     [
+        ("advertise.check_interval", "0 s".to_owned()),
         ("node.id", node.to_string()),
         ("listen.client", format!("0.0.0.0:{CLIENT_PORT}")),
         ("listen.peer", format!("0.0.0.0:{PEER_PORT}")),

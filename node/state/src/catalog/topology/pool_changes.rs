@@ -157,6 +157,20 @@ impl Catalog {
         self.topology.unopened.iter().filter_map(|shard| self.shards.get(shard))
     }
 
+    /// Returns whether a shard is the catalog's, or has groups or partitions.
+    #[must_use]
+    pub fn is_in_use(&self, shard: ShardId) -> bool {
+        shard == ShardId::CATALOG
+            || self.has_groups(shard)
+            || self.topics().any(|topic| topic.partition_shards.contains(&shard))
+    }
+
+    /// Returns whether a shard coordinates groups and transactions.
+    #[must_use]
+    pub fn has_groups(&self, shard: ShardId) -> bool {
+        self.slot_shards.contains(&shard)
+    }
+
     /// Returns the shards that have groups or partitions, but not those of deleted topics.
     #[must_use]
     pub fn shards_in_use(&self) -> BTreeSet<ShardId> {

@@ -1,0 +1,118 @@
+//! Describes what is wrong with this node as a whole: its disk, its address, or its place in a
+//! cluster. Never changes any of them.
+
+use std::time::Duration;
+
+use waymark_proto::ids::{NodeId, ShardId};
+
+use crate::bootstrap::discovery;
+use crate::network::Note;
+use crate::node::context::{Consensus, NodeContext};
+use crate::replica::shard::Shard;
+
+/// A cluster calls each of its nodes every second.
+const CALLED_LATELY: Duration = Duration::from_secs(5);
+/// A busy disk may pause for so long, however short the election timeout is.
+const SHORTEST_HANG: Duration = Duration::from_secs(2);
+
+impl Consensus {
+    /// Returns for how long this node has waited for a cluster, and why.
+    #[must_use]
+    pub fn cluster_wait(&self) -> Option<(Duration, String)> {
+        let (since, reason) = self.context.diagnostics.cluster_wait.lock().clone()?;
+        Some((since.elapsed(), reason))
+    }
+
+    /// Returns for how long the journal has left a write waiting. It rises while a sync hangs.
+    #[must_use]
+    pub fn journal_wait(&self) -> Duration {
+        journal_wait(&self.context)
+    }
+
+    /// Returns for how long this node's disk has hung, if it counts as hung.
+    #[must_use]
+    pub fn disk_hang(&self) -> Option<Duration> {
+        disk_hang(&self.context)
+    }
+
+    /// Says whether another node answers at this node's address for clients. If so, health has
+    /// this problem, and the node leads only what no other replica can lead.
+    pub fn set_misaddressed(&self, problem: Option<Note>) {
+        *self.context.misaddressed.lock() = problem;
+    }
+
+    /// Returns whether another node answers at a node's address for clients.
+    #[must_use]
+    pub fn is_misaddressed(&self, node: NodeId) -> bool {
+        self.context.is_misaddressed(node)
+    }
+}
+
+fn journal_wait(context: &NodeContext) -> Duration {
+    context.diagnostics.journal_wait.lock().map(|since| since.elapsed()).unwrap_or_default()
+}
+
+/// A disk counts as hung from the time at which its leaders give up (S4).
+pub(super) fn disk_hang(context: &NodeContext) -> Option<Duration> {
+    let limit = SHORTEST_HANG.max(2 * context.options.settings.election_max);
+    Some(journal_wait(context)).filter(|wait| *wait >= limit)
+}
+
+/// Returns the shards whose log is as a restore leaves it: empty, and ending with its members.
+/// The first leader appends an entry.
+pub(super) fn unled_since_restore(context: &NodeContext) -> Vec<ShardId> {
+    let is_untouched = |shard: &&Shard| {
+        let status = shard.raft_status();
+        let ends_with_members = status.last.is_some() && status.last == status.members_at;
+        ends_with_members && status.last == status.purged && shard.replica().incarnation == 0
+    };
+    context.replicas.all().iter().filter(is_untouched).map(Shard::id).collect()
+}
+
+/// Returns this node's faults that make its cluster unhealthy.
+pub(super) fn problems(context: &NodeContext) -> Vec<Note> {
+    let misaddressed = context.misaddressed.lock().clone();
+    misaddressed.into_iter().chain(second_cluster(context)).collect()
+}
+
+/// Returns the notes on this node's place in its cluster.
+pub(super) fn notes(context: &NodeContext) -> Vec<Note> {
+    let node = context.node;
+    let has_peers = context.network.others().next().is_some();
+    let unbound = context.identity.cluster().filter(|_| has_peers && may_form_cluster(context));
+    let unbound = unbound.map(|cluster| Note {
+        subject: format!("seeds of node {node}"),
+        message: format!(
+            "it has neither seeds nor cluster.id, so on an empty disk it forms a second cluster unless this one calls it in time. \
+             Set cluster.id = \"{cluster}\" there, and name other nodes in cluster.seeds"
+        ),
+    });
+    let claimed = context.network.claimed_by(CALLED_LATELY);
+    let claimed = claimed.filter(|_| second_cluster(context).is_none()).map(|other| Note {
+        subject: format!("peer address of node {node}"),
+        message: format!(
+            "another cluster, {other}, calls it as its own node {node}. Stop that cluster's nodes, or remove node {node} there"
+        ),
+    });
+    unbound.into_iter().chain(claimed).collect()
+}
+
+/// Returns whether this node would form a cluster by itself, if its disk were empty.
+fn may_form_cluster(context: &NodeContext) -> bool {
+    context.options.cluster.id.is_empty() && discovery::seeds(context).is_empty()
+}
+
+/// Finds a cluster that this node has formed alone, although another one has it as a member.
+fn second_cluster(context: &NodeContext) -> Option<Note> {
+    let other = context.network.claimed_by(CALLED_LATELY)?;
+    let is_alone = context.network.others().next().is_none() && may_form_cluster(context);
+    let own = context.identity.cluster().filter(|_| is_alone)?;
+    let node = context.node;
+    Some(Note {
+        subject: format!("node {node}"),
+        message: format!(
+            "it has formed cluster {own}, but cluster {other} calls it as its node {node}. If it belongs there, stop it, move its \
+             data directory away, set cluster.id = \"{other}\" and cluster.seeds, and start it. Otherwise remove it from that cluster"
+        ),
+    })
+}
