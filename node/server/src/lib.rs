@@ -2,6 +2,7 @@
 //! reverse. Owns only the node's lifecycle. The environment is a parameter, so the same function
 //! runs on a real machine and under simulation.
 
+mod address_check;
 mod health;
 mod issuer_keys;
 mod listener;

@@ -17,6 +17,7 @@ use waymark_node_storage::journal::Journal;
 use waymark_node_storage::shard_store::Store;
 use waymark_proto::ids::NodeId;
 
+use super::address_check::AddressCheck;
 use super::listener::Listener;
 use super::metrics::{Endpoint, Sources};
 use super::serving::Serving;
@@ -78,6 +79,7 @@ impl RunningNode {
     ) -> Result<Self, NodeError> {
         let (node, nodes) = (NodeId(config.node.id), options::nodes(config));
         let token_keys = options::token_keys(config, &env);
+        let address_check = AddressCheck::of(config, &env);
         let tls = Tls::open(config, &mut env).await?;
         let (journal, store) = open_storage(config, &env, &nodes).await?;
         let notifier = Arc::new(ChangeNotifier::default());
@@ -117,6 +119,9 @@ impl RunningNode {
         let (background, is_secured, noted) =
             (CancellationToken::new(), config.is_secured(), consensus.clone());
         tokio::spawn(background.clone().run_until_cancelled_owned(broker.clone().sample_metrics()));
+        if let Some(check) = address_check {
+            tokio::spawn(background.clone().run_until_cancelled_owned(check.run(noted.clone())));
+        }
         let upkeep = async move {
             let access = OptionFuture::from(is_secured.then(|| access.run()));
             futures::join!(
