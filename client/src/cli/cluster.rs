@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use tokio::time::Instant;
+use waymark_proto::printable::printable;
 
 use super::Context;
 use super::exit::{EXIT_CODES, Exit, Failure};
@@ -17,6 +18,7 @@ use super::output::or_dash;
 use super::upgrade::{self, UpgradeArguments};
 use super::verify::{self, VerifyArguments};
 use crate::admin::{Admin, Health, LeaderTransfer};
+use crate::error::{Error, ErrorCode};
 use crate::record::TopicPartition;
 
 /// The polling interval while waiting for the cluster to become healthy.
@@ -125,7 +127,7 @@ async fn health(
 ) -> Result<Exit, Failure> {
     let deadline = arguments.wait.map(|wait| Instant::now() + wait);
     let health: Health = loop {
-        let health = admin.health().await?;
+        let health = admin.health().await.map_err(|error| failure_of_health(&error))?;
         let may_wait = deadline.is_some_and(|deadline| Instant::now() < deadline);
         if health.healthy || !may_wait {
             break health;
@@ -140,15 +142,26 @@ async fn health(
     };
     context.out.either(&reported, |reported| {
         let mut text = if reported.healthy { "healthy" } else { "NOT healthy" }.to_owned();
-        for problem in &reported.problems {
-            text.push_str(&format!("\n{}: {}", problem.subject, problem.message));
+        for Problem { subject, message } in &reported.problems {
+            text.push_str(&format!("\n{}: {}", printable(subject), printable(message)));
         }
-        for note in &reported.notes {
-            text.push_str(&format!("\nnote: {}: {}", note.subject, note.message));
+        for Problem { subject, message } in &reported.notes {
+            text.push_str(&format!("\nnote: {}: {}", printable(subject), printable(message)));
         }
         text
     })?;
     Ok(if reported.healthy { Exit::Done } else { Exit::Different })
+}
+
+/// Leaves out the usual advice for a node that cannot serve, which is to run this command.
+fn failure_of_health(error: &Error) -> Failure {
+    let failure = Failure::from(error);
+    match error.code() {
+        Some(ErrorCode::NoLeader | ErrorCode::NoQuorum) => {
+            Failure::new(failure.exit(), error.to_string())
+        }
+        _ => failure,
+    }
 }
 
 #[derive(Debug, Serialize)]

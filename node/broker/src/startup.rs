@@ -24,12 +24,13 @@ impl BrokerCore {
     }
 
     fn awaited(&self) -> String {
+        let reason = self.consensus.cluster_wait().map(|(_, reason)| format!(": {reason}"));
+        let reason = reason.unwrap_or_default();
         if self.consensus.has_lost_disk() {
-            return "its disk is empty, and the cluster has yet to admit it: see `waymark cluster health`".to_owned();
+            return format!("its disk is empty, and the cluster has yet to admit it{reason}");
         }
         if self.consensus.cluster_id().borrow().is_none() {
-            return "it waits for its seeds, and a new cluster is formed once all of its nodes run"
-                .to_owned();
+            return format!("it has no cluster yet{reason}");
         }
         let Some(replica) = self.consensus.shard(ShardId::CATALOG) else {
             let mut issues = self.consensus.health_issues().into_iter();

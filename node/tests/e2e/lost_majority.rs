@@ -23,7 +23,7 @@ async fn health_says_that_the_majority_is_lost_and_its_remedy_helps() {
     let (mut cluster, _client) = Cluster::start("").await.with_topic(3).await;
     cluster.kill(2);
     cluster.kill(3);
-    let offline = "3 of 3 partitions are without a majority";
+    let offline = "3 partitions of topic orders take no records";
     let gone = "`waymark recover --gone 2 --gone 3`";
     let down = unhealthy(&cluster, 1, &[STOPPED, "Bring back nodes 2, 3", gone, offline]).await;
 

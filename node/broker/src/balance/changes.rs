@@ -10,6 +10,7 @@ use waymark_node_state::command::{MoveReason, TopologyChange};
 use waymark_node_state::feature::InactiveFeature;
 use waymark_node_state::{Catalog, CatalogCommand, Feature};
 use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::layout::{check_stop, obstacles};
 use super::lost_disks;
@@ -154,14 +155,14 @@ fn cancellation(catalog: &Catalog, id: u64) -> Result<Vec<TopologyChange>, Strin
         }
         MoveReason::Repair | MoveReason::Removal => {
             let node = moving.removing.first().copied().unwrap_or_default();
-            format!("`waymark cluster add {node}` cancels the removal to which it belongs")
+            let add = SuggestedCommand::new("cluster add").operand(node);
+            format!("`{add}` cancels the removal to which it belongs")
         }
         MoveReason::Replication => {
             let factor = catalog.shard(moving.shard).map_or(0, |entry| entry.replication);
             let before = catalog.voters_of(moving.shard).len();
-            format!(
-                "`waymark cluster replication {factor} --to {before}` takes back the change to which it belongs"
-            )
+            let undo = SuggestedCommand::new("cluster replication").operand(factor);
+            format!("`{}` takes back the change to which it belongs", undo.option("to", before))
         }
         MoveReason::Catalog => "it copies nothing, and ends within seconds".to_owned(),
     };

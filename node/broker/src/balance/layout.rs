@@ -171,8 +171,8 @@ impl BrokerCore {
         let (node, live) = (record.info.node, seen.live.get(&record.info.node));
         let led = seen.locations.iter().filter(|(_, it)| it.leader == Some(node));
         let must_run_because = || {
-            let shared: Vec<_> =
-                led.clone().filter(|(_, it)| it.voters.len() > 1).map(|(shard, _)| shard).collect();
+            let shared = led.clone().filter(|(_, it)| it.voters.len() > 1).map(|(shard, _)| *shard);
+            let shared: Vec<_> = shared.filter(|shard| catalog.is_in_use(*shard)).collect();
             let leads = (!shared.is_empty())
                 .then(|| format!("it still leads {}", enumerated("shard", shared)));
             check_stop(catalog, seen, node).err().or(leads)

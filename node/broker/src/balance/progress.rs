@@ -9,6 +9,7 @@ use waymark_node_consensus::enumerated;
 use waymark_node_state::Feature;
 use waymark_node_state::catalog::{Move, NodePhase};
 use waymark_proto::ids::ShardId;
+use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::view::Observations;
 use crate::admin::{MoveStatus, MoveStep, Problem};
@@ -111,10 +112,13 @@ impl Broker {
 
 impl BrokerCore {
     pub(super) fn follow_moves(&self) {
-        let moves: Vec<Move> = self.catalog(|it| it.moves().cloned().collect()).unwrap_or_default();
+        let mut moves: Vec<Move> =
+            self.catalog(|it| it.moves().cloned().collect()).unwrap_or_default();
         let mut followed = BTreeMap::new();
         if !moves.is_empty() {
-            let (seen, before) = (self.observe(), self.moves.lock());
+            let seen = self.observe();
+            moves.retain(|moving| !self.is_empty_and_down(moving.shard, &seen.locations));
+            let before = self.moves.lock();
             let progress =
                 |it: &Move| (it.id, MoveProgress::after(before.get(&it.id), &status_of(it, &seen)));
             followed.extend(moves.iter().map(progress));
@@ -139,7 +143,7 @@ impl BrokerCore {
             for node in catalog.nodes().map(|entry| entry.node) {
                 let message = match catalog.node_phase(node) {
                     Some(NodePhase::Joining) => "it is joining, and copies the catalog".to_owned(),
-                    Some(NodePhase::Draining) => format!("it is drained until `waymark cluster undrain {node}`"),
+                    Some(NodePhase::Draining) => format!("it is drained until `{}`", SuggestedCommand::new("cluster undrain").operand(node)),
                     Some(NodePhase::Leaving) => "it is leaving: `waymark cluster moves` shows how far".to_owned(),
                     _ => continue,
                 };

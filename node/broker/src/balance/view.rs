@@ -8,6 +8,7 @@ use waymark_node_state::Catalog;
 use waymark_node_state::catalog::NodePhase;
 use waymark_node_state::command::ShardEntry;
 use waymark_proto::ids::{NodeId, ShardId};
+use waymark_proto::suggested_command::SuggestedCommand;
 
 use crate::BrokerCore;
 use crate::cluster::{ShardLocation, shard_sizes};
@@ -120,7 +121,8 @@ impl Observations {
                 (NodePhase::Joining, true) => Some(format!("node {node} is joining")),
                 (NodePhase::Joining, false) | (_, true) => None,
                 (_, false) => Some(format!(
-                    "node {node} does not answer: start it, or run `waymark cluster remove {node}`"
+                    "node {node} does not answer: start it, or run `{}`",
+                    SuggestedCommand::new("cluster remove").operand(node)
                 )),
             };
         let is_short = |(shard, it): &(&ShardId, &ShardLocation)| {

@@ -1,59 +1,75 @@
-//! Lists the cluster's problems, each with its remedy: shards without a majority, nodes that are
-//! unreachable, full or have a wrong clock, and partitions that are offline or under-replicated.
-//! Never repairs anything.
+//! Lists the cluster's problems, each with its remedy: shards without a majority, and nodes that
+//! are unreachable, full, behind, or have a wrong clock or address. A shard without partitions and
+//! groups counts for nothing. Never repairs anything.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
-use waymark_node_consensus::{CatchUpProgress, DiskSpace, HealthIssue, SpaceLevel, enumerated};
-use waymark_node_state::catalog::Catalog;
+use tokio::time::Instant;
+use waymark_node_consensus::{
+    CatchUpProgress, DiskSpace, HealthIssue, NodeReport, Note, PeerError, SpaceLevel,
+    StatusRequest, enumerated,
+};
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::{NodeId, ShardId};
 
 use super::leaders::ShardLocation;
-use super::lost_majority;
+use super::lost_majority::{self, Circumstances};
+use super::node_faults::{self, AWAIT_ELECTION, NodeFault};
+use super::shard_contents::ShardContents;
+use super::shared_addresses;
 use crate::BrokerCore;
 use crate::admin::Problem;
 
-/// The remedy for a lack of leaders, which the lines before it explain if it lasts.
-const AWAIT_ELECTION: &str =
-    "An election takes seconds; if this lasts, mend the problems above and read the nodes' logs";
+/// A node finds its cluster sooner if nothing is wrong, and its caller may ask another meanwhile.
+const USUAL_SEARCH: Duration = Duration::from_secs(5);
 
-/// What keeps a node from serving.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Unready {
-    Silent,
-    LostDisk,
-    Starting,
-}
+type Locations = BTreeMap<ShardId, ShardLocation>;
 
 impl BrokerCore {
     /// Returns the current problems, causes before their effects. Queries every node, because a
     /// node that restarted quickly never timed out but may not be serving yet.
     pub(crate) async fn problems(&self) -> Result<Vec<Problem>, Failure> {
-        let silent = self.unreachable_peers().await;
+        if let Some(problem) = self.lack_of_cluster() {
+            return Ok(vec![problem]);
+        }
+        let errors = self.peer_errors().await;
+        let silent: Vec<NodeId> = errors.keys().copied().collect();
+        let (reports, disks) = (self.reports_without(&silent).await, self.disks(&silent));
+        let hung = hung_disks(&reports, &disks);
         let mut locations = self.shard_locations();
-        locations.values_mut().for_each(|location| location.mark_silent(&silent));
+        for location in locations.values_mut() {
+            location.mark_silent(&silent);
+            location.mark_hung(&hung);
+        }
         let catalog_shard = locations.get(&ShardId::CATALOG).cloned().unwrap_or_default();
         let of_catalog = self.catalog(|catalog| {
             let swaps: Vec<_> = catalog.swaps().map(|(shard, node, _)| (shard, node)).collect();
-            (swaps, of_topics(catalog, &locations))
+            let running = reports.keys().filter_map(|node| Some(catalog.node_record(*node)?.info));
+            (swaps, Vec::from_iter(running), ShardContents::of(catalog))
         });
-        let (swaps, of_topics) = match of_catalog {
+        let (mut swaps, mut running, contents) = match of_catalog {
             // No other node could say more, and this one will not get a catalog by waiting.
             Err(_) if catalog_shard.lacks_majority() && !catalog_shard.lost.is_empty() => {
                 Default::default()
             }
             seen => seen?,
         };
-        let empty_disks = self.without_disk(&self.recent_reports());
-        let mut problems = lost_majority::problems(&locations, &empty_disks);
+        locations.retain(|shard, _| contents.is_in_use(*shard));
+        swaps.retain(|(shard, _)| contents.is_in_use(*shard));
+        // A node that has found out who answers at its address says so itself.
+        running.retain(|info| !self.consensus.is_misaddressed(info.node));
+        let faults = self.faults(errors, &reports, &hung, &locations);
+        let mut problems = of_availability(faults, &reports, &locations, &contents);
         problems.extend(self.consensus.other_members().map(|other| Problem {
             subject: format!("node {}", self.node),
             message: other.to_string(),
         }));
-        problems.extend(self.unready(&silent).into_iter().map(of_unready));
-        problems.extend(of_disks(&self.disks(&silent)));
+        let reported = reports.into_values().flat_map(|report| report.problems);
+        problems.extend(reported.map(|Note { subject, message }| Problem { subject, message }));
+        problems.extend(shared_addresses::problems(&running));
+        problems.extend(of_disks(&disks));
         problems.extend(self.clocks().problems());
         problems.extend(of_replicas(self.issues()));
         if catalog_shard.leader.is_none() && !catalog_shard.lacks_majority() {
@@ -62,20 +78,53 @@ impl BrokerCore {
         }
         problems.extend(of_swaps(&swaps, &self.catching(), &locations));
         problems.extend(self.stalled_moves());
-        problems.extend(of_topics);
         Ok(problems)
     }
 
-    fn unready(&self, silent: &[NodeId]) -> BTreeMap<NodeId, Unready> {
-        let reports = self.recent_reports();
-        let ready = reports.iter().map(|(node, report)| (*node, report.ready));
-        let ready = ready.chain([(self.node, self.consensus.is_ready())]);
-        let starting = ready
-            .filter(|(node, ready)| !ready && self.consensus.members().any(|it| it == *node))
-            .map(|(node, _)| (node, Unready::Starting));
-        let empty = self.without_disk(&reports).into_iter().map(|node| (node, Unready::LostDisk));
-        // A later entry for a node explains more, and replaces an earlier one.
-        starting.chain(empty).chain(silent.iter().map(|node| (*node, Unready::Silent))).collect()
+    /// Says why this node has long found no cluster. No other node knows, so none could tell.
+    fn lack_of_cluster(&self) -> Option<Problem> {
+        let (waited, reason) = self.consensus.cluster_wait()?;
+        (waited > USUAL_SEARCH && !self.consensus.has_lost_disk()).then(|| Problem {
+            subject: format!("node {}", self.node),
+            message: format!("it has no cluster yet: {reason}"),
+        })
+    }
+
+    /// Returns the reports of this node, and of the peers that have just answered.
+    async fn reports_without(&self, silent: &[NodeId]) -> BTreeMap<NodeId, NodeReport> {
+        let question = StatusRequest::default();
+        let own = self.consensus.node_report(self.node, &question, Instant::now()).await;
+        let mut reports = self.recent_reports();
+        reports.retain(|node, _| !silent.contains(node));
+        reports.extend(own.ok().map(|report| (self.node, report)));
+        reports
+    }
+
+    fn faults(
+        &self,
+        errors: BTreeMap<NodeId, PeerError>,
+        reports: &BTreeMap<NodeId, NodeReport>,
+        hung: &[NodeId],
+        locations: &Locations,
+    ) -> BTreeMap<NodeId, NodeFault> {
+        let members: BTreeSet<NodeId> = self.consensus.members().collect();
+        let waits_for_others = |node: &NodeId| {
+            locations.iter().any(|(shard, location)| {
+                let has_replica = *shard == ShardId::CATALOG || location.voters.contains(node);
+                has_replica && node_faults::waits_for_others(location)
+            })
+        };
+        let reported = reports.iter().filter_map(|(node, report)| {
+            let fault = match report.disk_hang.filter(|_| hung.contains(node)) {
+                _ if report.lost_disk => NodeFault::LostDisk,
+                Some(wait) => NodeFault::HungDisk(wait),
+                None if report.ready || !members.contains(node) => return None,
+                None if waits_for_others(node) => return None,
+                None => NodeFault::Starting,
+            };
+            Some((*node, fault))
+        });
+        reported.chain(errors.into_iter().map(|(node, error)| (node, error.into()))).collect()
     }
 
     /// Returns the issues of the local replicas and those that peers last reported.
@@ -103,28 +152,48 @@ impl BrokerCore {
     }
 }
 
-fn of_unready((node, why): (NodeId, Unready)) -> Problem {
-    let (what, remedy) = match why {
-        Unready::Silent => (
-            "the node does not answer",
-            "Start it, or check its log and the network to its peer address",
-        ),
-        Unready::LostDisk => return of_empty_disk(node),
-        Unready::Starting => (
-            "the node is not ready: some of its replicas do not run or know no leader",
-            "Wait if it has just started; otherwise mend the other problems and read its log",
-        ),
+/// Returns the nodes whose disks hang. A journal also waits on a full disk, which has its own cure.
+fn hung_disks(
+    reports: &BTreeMap<NodeId, NodeReport>,
+    disks: &[(NodeId, Arc<DiskSpace>)],
+) -> Vec<NodeId> {
+    let is_full = |node: &NodeId| {
+        disks.iter().any(|(owner, disk)| owner == node && disk.level == SpaceLevel::Nothing)
     };
-    Problem::with_remedy(format!("node {node}"), what, remedy)
+    let waiting = reports.iter().filter(|(_, report)| report.disk_hang.is_some());
+    waiting.map(|(node, _)| *node).filter(|node| !is_full(node)).collect()
 }
 
-fn of_empty_disk(node: NodeId) -> Problem {
-    let what = "its disk is empty, and replaces the old one by itself only if the catalog and every shard in use have a majority without it";
-    let remedy = format!(
-        "If its old disk is only not mounted, stop the node and mount it. If that disk is gone and the catalog has a majority, \
-         `waymark cluster declare-lost {node}` lists the cost"
-    );
-    Problem::with_remedy(format!("node {node}"), what, remedy)
+/// Lists the shards that several nodes leave without a majority, and then each node's problem.
+fn of_availability(
+    mut faults: BTreeMap<NodeId, NodeFault>,
+    reports: &BTreeMap<NodeId, NodeReport>,
+    locations: &Locations,
+    contents: &ShardContents,
+) -> Vec<Problem> {
+    let empty = faults.iter().filter(|(_, fault)| **fault == NodeFault::LostDisk);
+    let restored = reports.values().flat_map(|report| report.unled_since_restore.iter().copied());
+    let circumstances = Circumstances {
+        empty_disks: empty.map(|(node, _)| *node).collect(),
+        unled_since_restore: restored.collect(),
+        contents,
+    };
+    let is_restored = |shard: &ShardId| circumstances.unled_since_restore.contains(shard);
+    // A node's own problem advises a command that needs the catalog.
+    let is_catalog_down =
+        locations.get(&ShardId::CATALOG).is_some_and(ShardLocation::lacks_majority);
+    let (stopped, others): (Locations, Locations) =
+        locations.clone().into_iter().partition(|(shard, location)| {
+            let is_of_one_node = node_faults::sole_cause(location).is_some();
+            location.lacks_majority() && (!is_of_one_node || is_catalog_down || is_restored(shard))
+        });
+    // A node that was never restored has no old disk to mount or to declare lost.
+    for (_, location) in stopped.iter().filter(|(shard, _)| is_restored(shard)) {
+        faults.retain(|node, fault| *fault != NodeFault::LostDisk || !location.lost.contains(node));
+    }
+    let mut problems = lost_majority::problems(&stopped, &circumstances);
+    problems.extend(node_faults::problems(&faults, &others, contents));
+    problems
 }
 
 fn of_disks(disks: &[(NodeId, Arc<DiskSpace>)]) -> Vec<Problem> {
@@ -154,7 +223,7 @@ fn of_replicas(issues: Vec<(NodeId, HealthIssue)>) -> Vec<Problem> {
 fn of_swaps(
     swaps: &[(ShardId, NodeId)],
     catching: &[CatchUpProgress],
-    locations: &BTreeMap<ShardId, ShardLocation>,
+    locations: &Locations,
 ) -> Vec<Problem> {
     let problem = |(shard, node): &(ShardId, NodeId)| {
         let subject = format!("shard {shard} on node {node}");
@@ -174,47 +243,9 @@ fn of_swaps(
     swaps.iter().map(problem).collect()
 }
 
-/// Lists one problem per topic and kind, because a lost node affects thousands of partitions.
-fn of_topics(catalog: &Catalog, locations: &BTreeMap<ShardId, ShardLocation>) -> Vec<Problem> {
-    type Kind = (fn(&ShardLocation) -> bool, &'static str, &'static str);
-    let kinds: [Kind; 3] = [
-        (
-            ShardLocation::lacks_majority,
-            "without a majority: they take no records",
-            "Restore the majority of their shards, as above",
-        ),
-        (
-            |location| location.leader.is_none(),
-            "without a leader: they take no records",
-            AWAIT_ELECTION,
-        ),
-        (
-            |location| location.in_sync.len() < location.voters.len(),
-            "with fewer replicas in sync than they should have",
-            "Bring back the nodes that are down, and stop no other until they have caught up",
-        ),
-    ];
-    let mut problems = Vec::new();
-    for topic in catalog.topics() {
-        // Each partition counts for its worst problem only.
-        let worst = |shard: &ShardId| {
-            kinds.iter().position(|(applies, ..)| locations.get(shard).is_none_or(applies))
-        };
-        let worst: Vec<Option<usize>> = topic.partition_shards.iter().map(worst).collect();
-        for (kind, (_, what, remedy)) in kinds.iter().enumerate() {
-            let Some(first) = worst.iter().position(|it| *it == Some(kind)) else { continue };
-            let count = worst.iter().filter(|it| **it == Some(kind)).count();
-            let what = format!("{count} of {} partitions are {what}", worst.len());
-            problems.push(Problem::with_remedy(format!("{}/{first}", topic.name), what, remedy));
-        }
-    }
-    problems
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tests::catalog::catalog_with;
 
     fn disk(level: SpaceLevel) -> Arc<DiskSpace> {
         let folder = "/data".to_owned();
@@ -237,32 +268,19 @@ mod tests {
         ShardLocation { lost: vec![NodeId(2), NodeId(3)], followed: false, ..well() }
     }
 
-    /// The problems of a topic of three partitions whose shards are all in one condition.
-    fn of_topic(location: &ShardLocation) -> Vec<Problem> {
-        let catalog = catalog_with(&["a"]);
-        of_topics(&catalog, &catalog.shards().map(|it| (it.shard, location.clone())).collect())
-    }
-
     #[test]
-    fn a_cluster_that_is_well_has_no_problem() {
-        assert_eq!(of_topic(&well()), []);
+    fn only_a_full_disk_is_a_problem() {
         assert_eq!(of_disks(&[(NodeId(2), disk(SpaceLevel::Records))]), []);
     }
 
     #[test]
-    fn a_topic_is_named_once_with_its_worst_problem_and_the_remedy() {
-        let behind = ShardLocation { in_sync: vec![NodeId(1)], ..well() };
-        for (location, what, remedy) in [
-            (without_majority(), "without a majority", "Restore the majority"),
-            (ShardLocation { leader: None, ..behind.clone() }, "without a leader", "An election"),
-            (behind, "with fewer replicas in sync", "Bring back"),
-        ] {
-            let problems = of_topic(&location);
-            let [Problem { subject, message }] = &problems[..] else { panic!("{problems:?}") };
-            assert_eq!(subject, "a/0");
-            assert!(message.starts_with(&format!("3 of 3 partitions are {what}")), "{message}");
-            assert!(message.contains(remedy), "{message}");
-        }
+    fn a_followed_leader_has_no_majority_while_most_disks_hang() {
+        let lacks_majority = |hung: &[NodeId]| {
+            let mut location = well();
+            location.mark_hung(hung);
+            location.lacks_majority()
+        };
+        assert!(!lacks_majority(&[NodeId(2)]) && lacks_majority(&[NodeId(2), NodeId(3)]));
     }
 
     #[test]

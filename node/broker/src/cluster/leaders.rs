@@ -32,6 +32,8 @@ pub(crate) struct ShardLocation {
     pub(crate) offline: Vec<NodeId>,
     /// The voters that never run again: their disk is lost, or their vote or log is in doubt.
     pub(crate) lost: Vec<NodeId>,
+    /// The voters whose disks hang. Only health and metrics mark them.
+    pub(crate) hung: Vec<NodeId>,
     /// Whether the leader reports that a quorum answers it.
     pub(crate) followed: bool,
     /// The nodes that a move is about to make voters, and the voters that it takes away.
@@ -43,7 +45,8 @@ impl ShardLocation {
     /// Returns the voters that may run and whose nodes answer.
     pub(crate) fn available(&self) -> impl Iterator<Item = NodeId> {
         let voters = self.voters.iter().copied();
-        voters.filter(|node| !self.offline.contains(node) && !self.lost.contains(node))
+        let unavailable = [&self.offline, &self.lost, &self.hung];
+        voters.filter(move |node| !unavailable.iter().any(|nodes| nodes.contains(node)))
     }
 
     /// Returns whether too few voters are available to commit an entry. A followed leader knows
@@ -57,6 +60,14 @@ impl ShardLocation {
         self.offline = self.voters.iter().copied().filter(|it| silent.contains(it)).collect();
         self.in_sync.retain(|node| !silent.contains(node));
         self.followed &= self.leader.is_some_and(|leader| !silent.contains(&leader));
+    }
+
+    /// Counts nodes whose disks hang as unavailable. They still answer heartbeats, so a leader
+    /// that is followed may commit nothing (S13).
+    pub(super) fn mark_hung(&mut self, hung: &[NodeId]) {
+        self.hung = self.available().filter(|node| hung.contains(node)).collect();
+        self.in_sync.retain(|node| !hung.contains(node));
+        self.followed &= self.hung.is_empty();
     }
 
     /// Returns whether the shard takes no writes. Replicas keep naming their last leader while no
@@ -207,6 +218,24 @@ impl BrokerCore {
                 (shard, with_leader(shard, unled, known(shard), &led))
             })
             .collect()
+    }
+
+    /// Returns whether a shard has no majority, and nothing that would need one.
+    pub(crate) fn is_empty_and_down(
+        &self,
+        shard: ShardId,
+        locations: &BTreeMap<ShardId, ShardLocation>,
+    ) -> bool {
+        locations.get(&shard).is_some_and(ShardLocation::lacks_majority)
+            && self.catalog(|catalog| !catalog.is_in_use(shard)).unwrap_or(false)
+    }
+
+    /// Returns the nodes whose disks hang, each with the time for which a write has waited.
+    pub(super) fn hung_disks(&self) -> BTreeMap<NodeId, Duration> {
+        let others =
+            self.recent_reports().into_iter().map(|(node, report)| (node, report.disk_hang));
+        let all = others.chain([(self.node, self.consensus.disk_hang())]);
+        all.filter_map(|(node, hang)| Some((node, hang?))).collect()
     }
 
     /// Returns the replicas that never run again, according to the catalog, this node and its

@@ -1,14 +1,26 @@
 //! Explains which shards take no writes for lack of a majority, and what brings them back. Never
 //! allows a recovery: `waymark recover` asks the nodes itself.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use waymark_node_consensus::enumerated;
 use waymark_node_state::majority;
 use waymark_proto::ids::{NodeId, ShardId};
+use waymark_proto::suggested_command::SuggestedCommand;
 
 use super::leaders::ShardLocation;
+use super::shard_contents::ShardContents;
 use crate::admin::Problem;
+
+/// What decides the remedy and the effects, beside the voters.
+#[derive(Debug)]
+pub(super) struct Circumstances<'a> {
+    /// The nodes that wait for the admission of an empty disk.
+    pub(super) empty_disks: Vec<NodeId>,
+    /// The shards with a replica that has had no leader since it was restored from a backup.
+    pub(super) unled_since_restore: BTreeSet<ShardId>,
+    pub(super) contents: &'a ShardContents,
+}
 
 /// The voters of a shard without a majority, each list in the order of the ids.
 #[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,24 +31,37 @@ struct VotersLeft {
     lost: Vec<NodeId>,
     /// Those of the lost ones whose nodes wait on an empty disk. Their old disk may return.
     empty: Vec<NodeId>,
+    /// Voters that answer, but whose disks hang.
+    hung: Vec<NodeId>,
+    /// Whether the shard has never had a majority since it was restored.
+    is_restored: bool,
 }
 
-/// Lists one problem for all shards that lack the same voters. `empty` are the nodes that wait for
-/// the admission of an empty disk.
+/// Lists one problem for all shards that lack the same voters.
 pub(super) fn problems(
     locations: &BTreeMap<ShardId, ShardLocation>,
-    empty: &[NodeId],
+    circumstances: &Circumstances<'_>,
 ) -> Vec<Problem> {
     let mut alike: BTreeMap<VotersLeft, Vec<ShardId>> = BTreeMap::new();
     for (shard, location) in locations.iter().filter(|(_, location)| location.lacks_majority()) {
-        alike.entry(VotersLeft::of(location, empty)).or_default().push(*shard);
+        let is_restored = circumstances.unled_since_restore.contains(shard);
+        let voters = VotersLeft::of(location, &circumstances.empty_disks);
+        alike.entry(VotersLeft { is_restored, ..voters }).or_default().push(*shard);
     }
     let problem = |(voters, shards): (VotersLeft, Vec<ShardId>)| {
-        let stopped = match shards.contains(&ShardId::CATALOG) {
-            true => "writing has stopped, and no topic can be made or changed",
-            false => "writing has stopped",
+        let mut effects = circumstances.contents.stopped(&shards);
+        if shards.contains(&ShardId::CATALOG) {
+            effects.push("no topic can be made or changed".to_owned());
+        }
+        let effects = match effects.is_empty() {
+            true => String::new(),
+            false => format!(" ({})", effects.join("; ")),
         };
-        let what = format!("the majority is lost, so {stopped}: {}", voters.cause());
+        let state = match voters.is_restored {
+            true => "too few nodes have been restored from the backup, so writing has not begun",
+            false => "the majority is lost, so writing has stopped",
+        };
+        let what = format!("{state}{effects}: {}", voters.cause());
         Problem::with_remedy(enumerated("shard", shards), what, voters.remedy())
     };
     alike.into_iter().map(problem).collect()
@@ -51,6 +76,7 @@ impl VotersLeft {
             match (location.lost.contains(&node), location.offline.contains(&node)) {
                 (true, _) => voters.lost.push(node),
                 (false, true) => voters.silent.push(node),
+                (false, false) if location.hung.contains(&node) => voters.hung.push(node),
                 (false, false) => voters.available.push(node),
             }
         }
@@ -59,8 +85,13 @@ impl VotersLeft {
     }
 
     fn cause(&self) -> String {
+        let lost = match self.is_restored {
+            true => "the replicas are missing on",
+            false => "the replicas are lost or in doubt on",
+        };
         let causes = [
-            (&self.lost, "the replicas are lost or in doubt on"),
+            (&self.lost, lost),
+            (&self.hung, "the disk hangs on"),
             (&self.silent, "no answer comes from"),
         ];
         let given = causes.into_iter().filter(|(nodes, _)| !nodes.is_empty());
@@ -70,6 +101,13 @@ impl VotersLeft {
 
     /// The harmless cure comes first: the others give data up.
     fn remedy(&self) -> String {
+        if !self.hung.is_empty() {
+            let nodes = enumerated("node", &self.hung);
+            return format!("Mend the disk of {nodes} first; waiting for it loses no record");
+        }
+        if self.is_restored {
+            return self.remedy_for_missing_restores();
+        }
         if self.empty.is_empty() {
             return self.remedy_for_a_loss();
         }
@@ -80,27 +118,42 @@ impl VotersLeft {
         )
     }
 
+    /// A recovery would give up the shards that the restored nodes do not have.
+    fn remedy_for_missing_restores(&self) -> String {
+        let missing: BTreeSet<&NodeId> = self.lost.iter().chain(&self.silent).collect();
+        let restore = format!(
+            "stop all nodes, run `waymark cluster restore` on an empty data directory for {} with the same backup, name and \
+             options, and start all nodes",
+            enumerated("node", missing)
+        );
+        match self.lost.is_empty() {
+            true => format!("Start the nodes that have been restored. For the others, {restore}"),
+            false => format!("To finish the restore, {restore}"),
+        }
+    }
+
     fn remedy_for_a_loss(&self) -> String {
         let intact = self.available.len() + self.silent.len();
         let silent = enumerated("node", &self.silent);
-        let recover = |node: &NodeId, options: &str| {
+        let recover = |node: &NodeId, gone: &[NodeId]| {
+            let command = SuggestedCommand::new("recover");
+            let command = gone.iter().fold(command, |command, gone| command.option("gone", gone));
             format!(
-                "node {node} and run `waymark recover{options}` there, which shows the data that remains before it changes anything"
+                "node {node} and run `{command}` there, which shows the data that remains before it changes anything"
             )
         };
-        let gone: String = self.silent.iter().map(|node| format!(" --gone {node}")).collect();
         let can_return = majority::is_majority(intact, intact + self.lost.len());
         match (self.available.first(), self.silent.first()) {
             (None, None) => "No intact replica is left. If a node still has its data directory, stop it and run `waymark recover` \
                              there; otherwise delete the topics of these shards, or restore a backup into a new cluster"
                 .to_owned(),
-            (Some(node), None) => format!("Stop {}", recover(node, "")),
+            (Some(node), None) => format!("Stop {}", recover(node, &[])),
             (Some(node), Some(_)) | (None, Some(node)) if !can_return => {
-                format!("Bring back {silent} first. Then stop {}", recover(node, ""))
+                format!("Bring back {silent} first. Then stop {}", recover(node, &[]))
             }
             (Some(node), Some(_)) => format!(
                 "Bring back {silent}, or check the network. Only if that can never be done, stop {}",
-                recover(node, &gone)
+                recover(node, &self.silent)
             ),
             (None, Some(_)) => format!("Bring back {silent}, or check the network"),
         }
@@ -119,6 +172,16 @@ mod tests {
     fn shard(offline: &[u32], lost: &[u32]) -> ShardLocation {
         let (voters, offline, lost) = (nodes(&[2, 3, 1]), nodes(offline), nodes(lost));
         ShardLocation { leader: Some(NodeId(2)), voters, offline, lost, ..Default::default() }
+    }
+
+    /// Returns the problems while these nodes wait on empty disks, and nothing was restored.
+    fn problems(locations: &BTreeMap<ShardId, ShardLocation>, empty: &[NodeId]) -> Vec<Problem> {
+        let circumstances = Circumstances {
+            empty_disks: empty.to_vec(),
+            unled_since_restore: BTreeSet::new(),
+            contents: &ShardContents::default(),
+        };
+        super::problems(locations, &circumstances)
     }
 
     fn message(location: ShardLocation) -> Option<String> {

@@ -11,6 +11,9 @@
 //! | `partition_stats` | partition statistics for metrics |
 //! | `transfer` | leadership transfers |
 //! | `health` | the cluster's problems and their remedies |
+//! | `node_faults` | one problem for each node that does not do its share |
+//! | `shard_contents` | the partitions and groups that a problem affects |
+//! | `shared_addresses` | addresses that several nodes give to clients |
 //! | `lost_majority` | shards that take no writes, and what brings them back |
 //! | `clocks` | which clocks differ from the majority's |
 //! | `notes` | notes for operators |
@@ -22,12 +25,15 @@ mod clocks;
 mod health;
 mod leaders;
 mod lost_majority;
+mod node_faults;
 mod nodes;
 mod notes;
 mod partition_stats;
 pub(super) mod peer_reports;
 mod positions;
 mod remote_epochs;
+mod shard_contents;
+mod shared_addresses;
 mod transfer;
 mod upgrade;
 mod verify;

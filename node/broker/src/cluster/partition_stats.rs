@@ -83,7 +83,9 @@ impl Broker {
                 }
             }
         });
-        let locations = core.shard_locations();
+        let mut locations = core.shard_locations();
+        let hung = Vec::from_iter(core.hung_disks().into_keys());
+        locations.values_mut().for_each(|location| location.mark_hung(&hung));
         for (shard, partitions) in by_shard {
             let location = locations.get(&shard);
             if location.is_none_or(ShardLocation::is_offline) {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::{Instant, sleep_until};
-use waymark_node_consensus::{NodeReport, PartitionStatus, StatusRequest};
+use waymark_node_consensus::{NodeReport, PartitionStatus, PeerError, StatusRequest};
 use waymark_node_state::majority;
 use waymark_proto::ids::{NodeId, ShardId, TopicId, TopicPartition};
 
@@ -64,13 +64,18 @@ pub(crate) async fn publish_metadata_version(core: &Arc<BrokerCore>) {
 impl BrokerCore {
     /// Queries every peer and returns the peers that do not respond.
     pub(crate) async fn unreachable_peers(&self) -> Vec<NodeId> {
+        self.peer_errors().await.into_keys().collect()
+    }
+
+    /// Queries every peer, and returns why those that give no report do not.
+    pub(super) async fn peer_errors(&self) -> BTreeMap<NodeId, PeerError> {
         let question = StatusRequest::default();
         let answers = self.peer_ids().map(|node| {
             let question = &question;
-            async move { (node, self.ask_peer(node, question, Instant::now() + ANSWER_TIME).await) }
+            async move { (node, self.report_of(node, question, Instant::now() + ANSWER_TIME).await) }
         });
         let answers = join_all(answers).await.into_iter();
-        answers.filter(|(_, answer)| answer.is_none()).map(|(node, _)| node).collect()
+        answers.filter_map(|(node, answer)| Some((node, answer.err()?))).collect()
     }
 
     /// Returns the other nodes, the joining ones too. A removed node has none.
@@ -95,13 +100,22 @@ impl BrokerCore {
         question: &StatusRequest,
         deadline: Instant,
     ) -> Option<NodeReport> {
-        let mut report = self.consensus.node_report(node, question, deadline).await.ok()?;
+        self.report_of(node, question, deadline).await.ok()
+    }
+
+    async fn report_of(
+        &self,
+        node: NodeId,
+        question: &StatusRequest,
+        deadline: Instant,
+    ) -> Result<NodeReport, PeerError> {
+        let mut report = self.consensus.node_report(node, question, deadline).await?;
         self.note_epochs(node, &report);
         let statuses = std::mem::take(&mut report.statuses);
         let last = LastReport { at: Instant::now(), report: report.clone() };
         self.reported.lock().insert(node, last);
         self.notifier.note_led(&report.led);
-        Some(NodeReport { statuses, ..report })
+        Ok(NodeReport { statuses, ..report })
     }
 
     /// Returns the status of these topics' partitions from all leaders that respond in time.

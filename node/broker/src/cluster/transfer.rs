@@ -49,6 +49,12 @@ impl BrokerCore {
             );
             return Err(failure(FailureCode::InvalidArgument, message));
         }
+        if self.consensus.is_misaddressed(to) {
+            let message = format!(
+                "another node answers at the client address of node {to}, so it takes no leadership: see `waymark cluster health`"
+            );
+            return Err(failure(FailureCode::InvalidArgument, message));
+        }
         let shard = self.serving(hosting)?;
         if to != self.node {
             match timeout_at(deadline, shard.transfer_to(to)).await {
@@ -89,6 +95,7 @@ impl BrokerCore {
                 && !location.offline.contains(node)
                 && location.voters.contains(node)
                 && self.inactive_phase(**node).is_none()
+                && !self.consensus.is_misaddressed(**node)
         };
         let fit = location.in_sync.iter().filter(fits);
         fit.min_by_key(|node| (leads(node), **node)).copied()

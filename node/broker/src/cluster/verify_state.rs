@@ -28,9 +28,12 @@ impl BrokerCore {
         &self,
         deadline: Instant,
     ) -> Result<Vec<StateComparison>, Failure> {
-        let locations = self.shard_locations().into_iter();
-        let each =
-            locations.map(|(shard, location)| self.compare_state(shard, location.voters, deadline));
+        let locations = self.shard_locations();
+        let mut compared = locations.clone();
+        compared.retain(|shard, _| !self.is_empty_and_down(*shard, &locations));
+        let each = compared
+            .into_iter()
+            .map(|(shard, location)| self.compare_state(shard, location.voters, deadline));
         let verdicts: Vec<Result<StateComparison, Failure>> =
             stream::iter(each).buffered(AT_ONCE).collect().await;
         verdicts.into_iter().collect()
