@@ -98,6 +98,14 @@ groups:
           summary: "1 of 100 journal syncs of {{ $labels.instance }} takes more than {{ $value | humanizeDuration }}"
           description: Every acknowledgement waits for a majority of such disks. At twice the election timeout a leader gives up.
 
+      - alert: WaymarkDiskHangs
+        expr: waymark_journal_wait_seconds > 10
+        labels:
+          severity: critical
+        annotations:
+          summary: "a write to the journal of {{ $labels.instance }} has waited for {{ $value | humanizeDuration }}"
+          description: The node acknowledges nothing meanwhile. If a majority of the disks hangs, writing stops. Check the disk and the kernel's log.
+
       - alert: WaymarkCheckpointsFail
         expr: increase(waymark_checkpoint_failures_total[15m]) > 0
         labels:

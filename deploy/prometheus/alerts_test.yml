@@ -203,6 +203,16 @@ tests:
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="WaymarkJournalSyncSlow"}', value: 1 }]
 
+  - name: a journal sync never ends
+    interval: 1m
+    input_series:
+      - { series: 'waymark_journal_wait_seconds{instance="a"}', values: '0.5x10 30+60x10' }
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkDiskHangs"}', value: 1 }]
+
   - name: a checkpoint fails
     interval: 1m
     input_series:

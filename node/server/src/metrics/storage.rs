@@ -13,6 +13,11 @@ static SYNC: Family = histogram(
     "journal_sync_duration",
     "Time of one write and sync of the journal. Every acknowledgement waits for one on a quorum of nodes.",
 );
+static SYNC_WAIT: Family = gauge(
+    "journal_wait",
+    "Time for which the journal has left a write waiting. It rises while a sync hangs, which the histogram shows only afterwards.",
+)
+.seconds();
 static QUEUE: Family =
     gauge("journal_queue", "Bytes handed to the journal that are not on the disk yet.").bytes();
 static JOURNAL_SIZE: Family =
@@ -81,6 +86,7 @@ pub(super) fn write(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result 
     page.counter(&FLUSHES, syncs.count)?;
     page.counter(&WRITTEN, journal.stats().bytes.get())?;
     page.histogram(&SYNC, &syncs)?;
+    page.family(&SYNC_WAIT)?.fraction(scrape.sources.consensus.journal_wait().as_secs_f64())?;
     page.gauge(&QUEUE, wide(journal.queued_bytes()))?;
     page.gauge(&JOURNAL_SIZE, journal.disk_bytes())?;
     page.counter(&JOURNAL_DAMAGE, journal.stats().damaged.get())?;
