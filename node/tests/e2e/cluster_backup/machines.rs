@@ -62,6 +62,12 @@ impl Machines {
 
     /// Starts the nodes that are down, and waits until the cluster is healthy.
     pub(super) fn start(&mut self) {
+        self.launch();
+        self.run("waymark cluster health --wait 60s");
+    }
+
+    /// Starts the nodes that are down.
+    pub(super) fn launch(&mut self) {
         for id in 1..=self.addresses.len() {
             let mut node = self
                 .shell(&format!("exec waymark node --until-stdin-closes --config node-{id}.toml"));
@@ -70,7 +76,6 @@ impl Machines {
             node.stdout(File::options().create(true).append(true).open(log).unwrap());
             self.running.entry(id).or_insert_with(|| node.spawn().unwrap());
         }
-        self.run("waymark cluster health --wait 60s");
     }
 
     pub(super) fn kill(&mut self, id: usize) {

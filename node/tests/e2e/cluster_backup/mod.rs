@@ -2,6 +2,7 @@
 //! `docs/backup.md`.
 
 mod machines;
+mod missing_restores;
 
 use std::fs;
 use std::process::{Child, Stdio};

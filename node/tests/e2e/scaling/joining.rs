@@ -59,6 +59,11 @@ async fn a_secured_cluster_takes_a_node_only_with_its_own_certificate() {
 
     cluster.run(&format!("cert node {certs} 2 --host 127.0.0.1"));
     cluster.set(node, "WAYMARK_TLS_DIR", format!("{certs}/node-2"));
+    cluster.set(node, "WAYMARK_ADVERTISE_CLIENT", cluster.alias_of(1));
+    cluster.boot(node);
+    cluster.logs(node, "another node answers at this node's address").await;
+    cluster.kill(node);
+    cluster.set(node, "WAYMARK_ADVERTISE_CLIENT", cluster.address(node));
     cluster.boot(node);
     eventually("the node is active", async || {
         let described = cluster.json(&format!("cluster describe {admin}"));

@@ -5,6 +5,8 @@ mod departures;
 mod development;
 mod empty_disks;
 mod joining;
+mod mistakes;
+mod true_causes;
 mod under_load;
 
 use serde_json::Value;
