@@ -251,7 +251,7 @@ impl Api {
             {
                 call.pass_on(leader.address.clone());
             }
-            status::whole_call(failure)
+            whole_call(failure)
         }
     }
 }
