@@ -57,7 +57,7 @@ pub(super) async fn make_room(
 
 /// Returns the entry that forgets the first of `excess` ids, or `None` if fewer are idle. Unless
 /// the entry may choose ids by name, age alone counts.
-fn eviction(
+pub(super) fn eviction(
     state: &ShardState,
     excess: usize,
     last_used_before_ms: i64,

@@ -2,11 +2,13 @@
 //! takes, and which ids make room.
 
 use tokio::time::Instant;
-use waymark_node_state::ShardState;
 use waymark_node_state::command::{CommitOffsets, Committer};
 use waymark_node_state::groups::{Actor, Limits, Subscription};
+use waymark_node_state::transactions::TransactionEntry;
+use waymark_node_state::{Command, ShardState};
 use waymark_proto::failure::FailureCode::{self, Overloaded, ProducerFenced, UnknownMember};
 
+use super::id_limit::eviction;
 use crate::admin::{
     AtomicRequest, ConnectionAge, EndRequest, InitRequest, TransactionAdmin as _,
     TransactionalProducer,
@@ -165,4 +167,18 @@ async fn at_the_limit_one_idle_id_makes_room_and_those_of_several_transactions_g
         assert_eq!(ids(), left);
     }
     assert_eq!(fixture.take_id("z").await, Err(Overloaded));
+}
+
+#[tokio::test(start_paused = true)]
+async fn before_ids_can_be_chosen_by_name_only_the_oldest_makes_room() {
+    let fixture = BrokerFixture::start().await;
+    for (minute, id) in (0..).zip(["c", "b", "a"]) {
+        fixture.clock.set(NOON + minute * 60_000);
+        fixture.take_id(id).await.unwrap();
+    }
+    let entry =
+        |excess| fixture.shard().read(|state| eviction(state, excess, NOON + 90_000, false));
+    let oldest = TransactionEntry::ExpireIds { last_used_before_ms: NOON + 1 };
+    assert_eq!(entry(1), Some(Command::Transaction(oldest)));
+    assert_eq!(entry(3), None, "the third id has not been idle for long enough");
 }
