@@ -2,15 +2,20 @@
 
 use std::collections::BTreeSet;
 
+use kafka_protocol::messages::FindCoordinatorRequest;
 use waymark_proto::v1;
 use waymark_proto::v1::cluster_service_client::ClusterServiceClient;
 
 use crate::cluster::{Cluster, eventually};
 use crate::commands::waymark;
+use crate::kafka_clients::requests::call;
+
+/// The key type of a transactional id in Kafka's `FindCoordinator`.
+const TRANSACTION: i8 = 1;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn numbered_ids_get_all_nodes_as_coordinators_and_a_large_message_limit_gets_a_warning() {
-    let cluster = Cluster::start("").await;
+    let cluster = Cluster::start_for_kafka("").await;
     let request = v1::FindCoordinatorsRequest {
         kind: v1::CoordinatorKind::Group.into(),
         keys: (0..8).map(|number| format!("worker-{number}")).collect(),
@@ -22,6 +27,16 @@ async fn numbered_ids_get_all_nodes_as_coordinators_and_a_large_message_limit_ge
         let nodes: BTreeSet<i32> =
             found.iter().filter_map(|found| Some(found.node.as_ref()?.node_id)).collect();
         if nodes.len() == 3 { Ok(()) } else { Err(found) }
+    })
+    .await;
+
+    let keys = request.keys.iter().map(|key| key.clone().into()).collect();
+    let request =
+        FindCoordinatorRequest::default().with_key_type(TRANSACTION).with_coordinator_keys(keys);
+    eventually("all three nodes coordinate transactions", async || {
+        let found = call(&cluster.kafka_address(1), 4, &request).await.unwrap().coordinators;
+        let nodes: BTreeSet<i32> = found.iter().map(|found| found.node_id.0).collect();
+        if nodes == [1, 2, 3].into() { Ok(()) } else { Err(found) }
     })
     .await;
 

@@ -23,7 +23,7 @@ pub(super) fn topic_name(name: &str) -> TopicName {
 }
 
 /// Returns the answer, or `None` if the node closes the connection.
-pub(super) async fn call<R: Request>(
+pub(crate) async fn call<R: Request>(
     address: &str,
     version: i16,
     request: &R,
