@@ -36,6 +36,7 @@ class Steps:
         self._consumer: Consumer
         self._streams: Streams
         self._commits: list[str] = []
+        self._deliveries: list[KafkaError | None] = []
 
     def _settings(self, *words: str) -> dict[str, Any]:
         return reaching(self._address) | pairs(words)
@@ -53,6 +54,20 @@ class Steps:
         self._producer.flush()
         [(error, message)] = reports
         return error.name() if error else message.offset()
+
+    def enqueue(self, topic: str, count: str, size: str) -> None:
+        """Hands so many records to the producer at once."""
+        assert self._producer is not None
+        for _ in range(int(count)):
+            self._producer.produce(topic, b"x" * int(size), on_delivery=lambda error, _: self._deliveries.append(error))
+
+    def unsent(self) -> int:
+        """Waits a few seconds at most, and returns how many records still await their report."""
+        assert self._producer is not None
+        return self._producer.flush(5)
+
+    def delivered(self) -> int:
+        return self._deliveries.count(None)
 
     def transactional(self, name: str, *settings: str) -> None:
         """Replaces the producer by one with this transactional id."""

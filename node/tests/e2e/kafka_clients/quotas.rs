@@ -13,9 +13,10 @@ use waymark_client::{Client, ProducerRecord};
 use waymark_proto::batch::{Compression, PlainRecord, encode};
 
 use super::installed;
-use super::libraries::{JAVA, KAFKA_JS, LIBRDKAFKA};
+use super::libraries::{ClientProgram, JAVA, KAFKA_JS, LIBRDKAFKA};
 use super::member::{ConsumerProcess, Read};
 use super::requests::{call, leader, topic_name};
+use super::steps::Steps;
 use crate::cluster::{Cluster, Program, TOPIC, eventually};
 use crate::delivery_log::Ledger;
 use crate::raw_clients::kafka_frame;
@@ -82,7 +83,7 @@ async fn members_that_share_a_quota_stay_in_their_group() {
     let programs = installed(&[JAVA, LIBRDKAFKA, KAFKA_JS]);
     let (cluster, client) = node_with_quota(3, "--consumer-byte-rate 1000").await;
     let read = Read::default();
-    let start = |program: &super::ClientProgram| {
+    let start = |program: &ClientProgram| {
         let command = program.command(["consume", &cluster.kafka_address(1), TOPIC, "slow"]);
         ConsumerProcess::start(program.package, command, &read)
     };
@@ -102,4 +103,20 @@ async fn members_that_share_a_quota_stay_in_their_group() {
     cluster.run("quota set --user * --consumer-byte-rate 0");
     read.reaches(6).await;
     join_all(members.into_iter().map(ConsumerProcess::leave)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "installs Kafka's clients; runs in .ci/run"]
+async fn a_burst_far_above_the_quota_is_stored_once() {
+    let Some(program) = ClientProgram::install(LIBRDKAFKA) else { return };
+    let (cluster, client) = Cluster::start_for_kafka("").await.with_topic(1).await;
+    cluster.run("quota set --user * --producer-byte-rate 100000");
+    let mut librdkafka = Steps::start(&program, &cluster.kafka_addresses());
+    // The library's default. The records take 90 s, and a request times out after 60 s.
+    librdkafka.run("producer message.timeout.ms=300000").await;
+    librdkafka.run(&format!("enqueue {TOPIC} 9000 1000")).await;
+    while librdkafka.ask("unsent").await != "0" {}
+    assert_eq!(librdkafka.ask("delivered").await, "9000");
+    let partitions = client.admin().describe_topic(TOPIC).await.unwrap().partitions;
+    assert_eq!(partitions[0].high_watermark, Some(9000));
 }
