@@ -9,7 +9,7 @@ use kafka_protocol::messages::{FetchRequest, ProduceRequest};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpSocket;
 use tokio::time::{sleep, timeout};
-use waymark_client::{Client, ProducerRecord};
+use waymark_client::{Client, OffsetSpec, ProducerRecord};
 use waymark_proto::batch::{Compression, PlainRecord, encode};
 
 use super::installed;
@@ -117,6 +117,6 @@ async fn a_burst_far_above_the_quota_is_stored_once() {
     librdkafka.run(&format!("enqueue {TOPIC} 9000 1000")).await;
     while librdkafka.ask("unsent").await != "0" {}
     assert_eq!(librdkafka.ask("delivered").await, "9000");
-    let partitions = client.admin().describe_topic(TOPIC).await.unwrap().partitions;
-    assert_eq!(partitions[0].high_watermark, Some(9000));
+    let ends = client.admin().list_offsets([(TOPIC, 0)], OffsetSpec::Latest).await.unwrap();
+    assert_eq!(ends[0].offset, Some(9000));
 }
