@@ -290,8 +290,8 @@ section! {
         producer_idle: Duration = secs(24 * 3600), between(secs(60), secs(90 * 24 * 3600));
         /// Maximum number of pairs of idempotent producer and partition in one shard. Near it,
         /// pairs that have been idle for 15 minutes expire early; at it, new ones wait. A pair
-        /// takes up to 1 KiB of memory in each replica.
-        max_producers: u32 = 75_000, between(1, 100_000_000);
+        /// takes about 1.2 KiB of memory in each replica.
+        max_producers: u32 = 55_000, between(1, 100_000_000);
         /// Retention time of an empty group's committed offsets, counted from its last member or
         /// commit. The removal is announced a day ahead. 0 s keeps offsets as long as their topics,
         /// so that a returning consumer never starts at the wrong offset.
