@@ -364,6 +364,8 @@ fn transactional_commit(code: FailureCode) -> i16 {
     match code {
         // The producer aborts, and goes on. A rebalance would end Java's.
         FailureCode::NotOwner => ILLEGAL_GENERATION,
+        // librdkafka would keep asking a node that says it is loading, even one that is cut off.
+        FailureCode::CoordinatorLoading => COORDINATOR_NOT_AVAILABLE,
         other => transactions(other),
     }
 }

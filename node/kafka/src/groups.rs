@@ -6,14 +6,12 @@
 //! under the group's generation. So a partition has one owner at any time, and after a reset every
 //! member reads the committed offset again.
 
-use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::leave_group_response::MemberResponse;
 use kafka_protocol::messages::{
-    BrokerId, FindCoordinatorRequest, FindCoordinatorResponse, HeartbeatRequest, HeartbeatResponse,
-    LeaveGroupRequest, LeaveGroupResponse, SyncGroupRequest, SyncGroupResponse,
+    HeartbeatRequest, HeartbeatResponse, LeaveGroupRequest, LeaveGroupResponse, SyncGroupRequest,
+    SyncGroupResponse,
 };
-use kafka_protocol::protocol::StrBytes;
 use tokio::time::Instant;
 use waymark_node_broker::access::{Operation, Resource};
 use waymark_node_broker::groups::coordinator::{ClientProtocol, MemberAssignment, MemberUpdate};
@@ -23,20 +21,9 @@ use super::KafkaService;
 use super::client_assigned::heartbeat_code;
 use super::consumer_protocol::assignment;
 use super::error_codes::{
-    COORDINATOR_NOT_AVAILABLE, FENCED_INSTANCE_ID, Family, INVALID_REQUEST, NONE,
-    REBALANCE_IN_PROGRESS, UNKNOWN_MEMBER_ID, code_of, message_of,
+    FENCED_INSTANCE_ID, Family, NONE, REBALANCE_IN_PROGRESS, UNKNOWN_MEMBER_ID, code_of,
 };
 use super::members::{WITHIN, kept};
-use super::metadata::broker;
-use super::turns::in_turns;
-use super::versions::NO_TRANSACTIONS;
-
-/// First version with several groups per request.
-const SEVERAL: i16 = 4;
-/// The key types of coordinators.
-const OF_GROUPS: i8 = 0;
-const OF_TRANSACTIONS: i8 = 1;
-const NO_SHARE_GROUPS: &str = "there are no share groups: use a consumer group";
 
 /// Whether a member of this generation must rejoin, because it gains or loses partitions, their
 /// offsets were reset, or it has missed the end of a rebalance.
@@ -45,71 +32,6 @@ fn must_join_again(reported: &MemberAssignment, generation: i32) -> bool {
 }
 
 impl KafkaService {
-    pub(super) async fn find_coordinator(
-        &self,
-        asked: FindCoordinatorRequest,
-        version: i16,
-    ) -> FindCoordinatorResponse {
-        let answer = FindCoordinatorResponse::default();
-        if version >= SEVERAL {
-            let keys = asked.coordinator_keys.into_iter();
-            let found = keys.map(|key| self.coordinator(key, asked.key_type));
-            return answer.with_coordinators(in_turns(found).await);
-        }
-        let found = self.coordinator(asked.key, asked.key_type).await;
-        answer
-            .with_error_code(found.error_code)
-            .with_error_message(found.error_message)
-            .with_node_id(found.node_id)
-            .with_host(found.host)
-            .with_port(found.port)
-    }
-
-    async fn coordinator(&self, key: StrBytes, kind: i8) -> Coordinator {
-        let answer = Coordinator::default().with_node_id(BrokerId(-1)).with_port(-1);
-        let is_of_producer = kind == OF_TRANSACTIONS && self.admin().may_have_transactions().await;
-        if kind != OF_GROUPS && !is_of_producer {
-            let (code, why) = if kind == OF_TRANSACTIONS {
-                (self.refuse_transactions("FindCoordinator"), NO_TRANSACTIONS)
-            } else {
-                let why = format!("FindCoordinator failed, because {NO_SHARE_GROUPS}");
-                self.log_unsupported(&why);
-                (INVALID_REQUEST, NO_SHARE_GROUPS)
-            };
-            let why = StrBytes::from_static_str(why);
-            return answer.with_key(key).with_error_code(code).with_error_message(Some(why));
-        }
-        let found = match is_of_producer {
-            true => self.admin().transaction_coordinator(&key).await,
-            false => self.admin().coordinator(&key).await,
-        };
-        let found = match found {
-            Err(denial)
-                if matches!(
-                    denial.code,
-                    FailureCode::PermissionDenied | FailureCode::InvalidArgument
-                ) =>
-            {
-                let answer = answer.with_key(key).with_error_message(message_of(&denial));
-                return answer.with_error_code(code_of(&denial, Family::Groups));
-            }
-            found => found.ok(),
-        };
-        let at = found.and_then(|view| Some((view.node, self.listener.address(view.node)?)));
-        if at.as_ref().is_none_or(|(node, _)| *node != self.parts.node) {
-            self.send_away_if_cut_off();
-        }
-        let answer = answer.with_key(key);
-        match at {
-            Some((node, at)) => answer
-                .with_error_message(None)
-                .with_node_id(broker(node))
-                .with_host(StrBytes::from_string(at.host))
-                .with_port(at.port),
-            None => answer.with_error_code(COORDINATOR_NOT_AVAILABLE),
-        }
-    }
-
     pub(super) async fn sync_group(&self, asked: SyncGroupRequest, _: i16) -> SyncGroupResponse {
         let (group, member) = (asked.group_id.as_str(), asked.member_id.as_str());
         let code = match self.groups().assignment(group, member).await {

@@ -65,6 +65,7 @@ mod fetch;
 mod fetch_response;
 mod fetch_round;
 mod fetch_session;
+mod find_coordinator;
 mod follower_redirects;
 mod frames;
 mod group_admin;

@@ -76,6 +76,37 @@ fn a_coordinator_that_is_cut_off_does_not_name_itself() {
     });
 }
 
+/// Looks a coordinator up as librdkafka's producer does, while all nodes restart. Returns whether
+/// a connection has stayed open after a refusal, so that the producer may stop asking.
+fn a_refused_lookup_keeps_its_connection() -> bool {
+    let mut own = OwnCluster::start(SEED);
+    own.ask(async |mut client| client.create_topic("billing", 1, &[]).await);
+    own.hosts.power_loss(&[1, 2, 3]);
+    own.hosts.restart(&[1, 2, 3]);
+    own.ask(async |client| {
+        let request = FindCoordinatorRequest::default().with_key(text("billing"));
+        loop {
+            let mut connection = client.connect(1).await;
+            if connection.call(&request, 2).await.is_ok_and(|found| found.error_code == 0) {
+                return false;
+            }
+            sleep(Duration::from_millis(10)).await;
+            if connection.call(&request, 2).await.is_ok() {
+                return true;
+            }
+        }
+    })
+}
+
+#[test]
+fn librdkafka_gets_a_coordinator_or_loses_its_connection() {
+    deterministic_libc::run(SEED, || assert!(!a_refused_lookup_keeps_its_connection()));
+    deterministic_libc::run(SEED, || {
+        let _planted = mutants::plant("lookup-skips-the-election");
+        assert!(a_refused_lookup_keeps_its_connection());
+    });
+}
+
 #[test]
 fn a_node_that_came_back_leads_again_once_an_operator_asks_for_it() {
     deterministic_libc::run(SEED, || {
