@@ -11,6 +11,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Produ
 LONG_KEY = b"k" * 280
 BATCH_BYTES = 1024
 MOST_POLLED = 500
+FLUSH_SECONDS = 60
 COMMON: dict[str, Any] = {"bootstrap.servers": sys.argv[1]}
 READING = COMMON | {"enable.auto.commit": False, "auto.offset.reset": "earliest", "isolation.level": "read_committed"}
 
@@ -74,7 +75,8 @@ class Client:
             topic, index, value = record.split(":")
             report = functools.partial(delivered, position)
             self._producer.produce(topic, value, key, partition=int(index), on_delivery=report)
-        self._producer.flush()
+        # A record that is produced just as its producer is fenced never gets a report.
+        self._producer.flush(FLUSH_SECONDS)
         return outcomes
 
     def poll(self) -> list[str]:

@@ -146,6 +146,8 @@ impl KafkaLoad {
             if Instant::now() > deadline {
                 let evidence =
                     format!("no progress for {PATIENCE:?} {when}: {}", behind.join(", "));
+                // The run may end with another error, before it is judged.
+                println!("{evidence}");
                 self.stalls.borrow_mut().push(Violation { id: "G1c", evidence });
                 return Ok(());
             }
