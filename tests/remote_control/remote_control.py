@@ -3,6 +3,7 @@
 import functools
 import sys
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
@@ -12,6 +13,7 @@ LONG_KEY = b"k" * 280
 BATCH_BYTES = 1024
 MOST_POLLED = 500
 FLUSH_SECONDS = 60
+HANG_SECONDS = 30
 COMMON: dict[str, Any] = {"bootstrap.servers": sys.argv[1]}
 READING = COMMON | {"enable.auto.commit": False, "auto.offset.reset": "earliest", "isolation.level": "read_committed"}
 
@@ -107,8 +109,17 @@ class Client:
             self._consumer.commit(offsets=self._next_offsets(), asynchronous=False)
             return
         if self._consumes:
-            self._producer.send_offsets_to_transaction(self._next_offsets(), self._membership)
+            self._send_offsets()
         self._producer.commit_transaction()
+
+    def _send_offsets(self) -> None:
+        """Gives up on a call that hangs, so that the client is replaced.
+
+        The library ignores its own time limit once a Metadata answer has left out the group's coordinator, as Kafka's do
+        for a dead broker too: https://github.com/confluentinc/librdkafka/issues/5511
+        """
+        send = self._producer.send_offsets_to_transaction
+        ThreadPoolExecutor(1).submit(send, self._next_offsets(), self._membership).result(HANG_SECONDS)
 
     def abort(self) -> None:
         self._producer.abort_transaction()
