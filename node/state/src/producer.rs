@@ -281,6 +281,24 @@ mod tests {
     }
 
     #[test]
+    fn a_sequence_more_than_half_of_the_ring_ago_is_a_gap() {
+        let mut producer = after(&[(0, 2)]);
+        producer.appended_in_epoch = 3 * RING;
+        let ahead = check(Some(&producer), sent(3, 1000, 1));
+        assert_eq!(ahead, Err(Refusal::OutOfOrderSequence { expected: 2 }));
+    }
+
+    #[test]
+    fn a_producer_reports_its_epoch_and_its_last_batch() {
+        let mut producer = after(&[(0, 2)]);
+        producer.remember(3, RememberedBatch { append_time_ms: 9, ..remembered(2, 3) });
+        assert_eq!(
+            (producer.epoch(), producer.last_sequence(), producer.last_append_ms()),
+            (3, 4, 9)
+        );
+    }
+
+    #[test]
     fn sequences_go_on_at_zero_after_the_largest() {
         let mut producer = after(&[(0, 1)]);
         producer.batches = VecDeque::from([remembered(i32::MAX - 1, 2)]);

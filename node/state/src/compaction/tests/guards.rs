@@ -159,3 +159,17 @@ fn an_unreadable_batch_beyond_a_pass_lets_no_dirty_tombstone_expire() {
     compaction.mark_clean(FinishedPass { first_unreadable: Some(200), ..pass(100, 1) });
     assert_eq!(compaction.expired_below(i64::MAX, 0), 100);
 }
+
+#[test]
+fn only_the_first_batch_of_a_rewrite_starts_its_segment_and_all_count_with_their_frames() {
+    let mut partition = sealed("compact");
+    let compaction = |partition: &Partition| partition.compaction.clone().unwrap();
+    assert!(!compaction(&partition).is_rewriting());
+    step(&mut partition, BEGIN).unwrap();
+    let effects = step(&mut partition, fillers(&[(0, 5), (5, 5)])).unwrap();
+    let starts = |effect| matches!(effect, Effect::Rewritten { batch, .. } if batch.starts_segment);
+    assert_eq!(effects.into_iter().map(starts).collect::<Vec<_>>(), [true, false]);
+    assert!(compaction(&partition).is_rewriting());
+    let framed = (filler(0, 5).len() + FRAME_OVERHEAD) as u64;
+    assert_eq!(compaction(&partition).rewrite.unwrap().bytes, 2 * framed);
+}

@@ -78,3 +78,13 @@ fn the_next_owner_of_a_partition_waits_for_its_pending_offset() {
     assert!(!life.state.is_withheld(GROUP, first()));
     assert_eq!(&*life.ownerships()[&first()].0, MEMBERS[1]);
 }
+
+#[test]
+fn a_pending_offset_is_listed_until_its_topic_is_deleted() {
+    let mut life = with_pending();
+    let listed: Vec<_> = life.state.pending_offsets(GROUP).collect();
+    assert_eq!((listed, life.state.pending_offset_count()), (vec![(first(), PRODUCER.id, 1)], 1));
+    life.apply(Command::ForgetTopic { topic: topic(1) });
+    assert_eq!(life.state.pending_offset_count(), 0);
+    assert_eq!(end(&mut life, true), None);
+}

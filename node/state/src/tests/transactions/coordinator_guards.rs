@@ -225,3 +225,33 @@ fn an_id_does_not_expire_before_its_markers_are_written() {
     shard.step(CoordinatorStep::Complete { number: 2 }).unwrap();
     assert!(!shard.outlives(i64::MAX));
 }
+
+#[test]
+fn a_new_process_replaces_its_predecessor_and_a_timeout_does_not() {
+    let mut shard = OneShard::new();
+    shard.add(FIRST, false, 9).unwrap();
+    shard.step(time_out(1)).unwrap();
+    assert_eq!(shard.known().producer, SECOND);
+    assert!(!shard.known().has_replaced(FIRST));
+    shard.init(None).unwrap();
+    assert_eq!([FIRST, THIRD].map(|caller| shard.known().has_replaced(caller)), [true, false]);
+}
+
+#[test]
+fn an_expiry_deletes_the_row_of_an_id_that_goes() {
+    let mut shard = OneShard::new();
+    shard.state.drain_rows();
+    let mut deleted_rows = |last_used_before_ms| {
+        shard.outlives(last_used_before_ms);
+        shard.state.drain_rows().iter().filter(|row| row.value.is_none()).count()
+    };
+    assert_eq!([deleted_rows(1), deleted_rows(2)], [0, 1]);
+}
+
+#[test]
+fn a_transaction_remembers_the_atomic_write_that_opened_it() {
+    let mut shard = OneShard::new();
+    let opening = ScopeAddition { atomic: Some(ATOMIC), ..adding("g", 9) };
+    shard.step(CoordinatorStep::Register(opening)).unwrap();
+    assert_eq!(shard.known().last.unwrap().atomic, Some(ATOMIC));
+}

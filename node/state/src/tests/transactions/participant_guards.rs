@@ -152,3 +152,32 @@ fn the_committed_end_follows_the_last_committed_record_and_no_abort() {
     shard.mark(FIRST, 2, false);
     assert_eq!(committed_end(&shard), 2);
 }
+
+#[test]
+fn an_unknown_producer_begins_above_zero_only_after_the_first_transaction_of_its_epoch() {
+    let gap = Err(Refusal::OutOfOrderSequence { expected: 0 });
+    assert_eq!(OneShard::new().write(FIRST, 1, 5, 0), gap);
+    assert_eq!(OneShard::new().write(FIRST, 2, 5, 0), Ok(0));
+}
+
+#[test]
+fn a_write_of_an_older_epoch_is_fenced_and_a_gap_names_the_next_sequence() {
+    let mut shard = OneShard::new();
+    shard.write(SECOND, 1, 0, 0).unwrap();
+    shard.write(SECOND, 1, 1, 0).unwrap();
+    assert_eq!(shard.write(FIRST, 1, 0, 0), Err(Refusal::ProducerFenced));
+    assert_eq!(shard.write(SECOND, 1, 3, 0), Err(Refusal::OutOfOrderSequence { expected: 2 }));
+}
+
+#[test]
+fn a_transactional_producer_counts_once_and_its_writes_are_open_until_the_marker() {
+    let mut shard = OneShard::new();
+    for sequence in 0..3 {
+        shard.write(FIRST, 1, sequence, 0).unwrap();
+        assert_eq!(shard.state.active_producers(), 1);
+    }
+    assert_eq!(shard.state.open_writes(FIRST.id).unwrap().partitions, [(at(), 0)].into());
+    assert_eq!(shard.state.all_open_writes().count(), 1);
+    shard.mark(FIRST, 1, true);
+    assert_eq!(shard.state.open_writes(FIRST.id), None);
+}
