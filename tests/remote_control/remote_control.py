@@ -115,7 +115,7 @@ class Client:
     def _send_offsets(self) -> None:
         """Gives up on a call that hangs, so that the client is replaced.
 
-        The library ignores its own time limit once a Metadata answer has left out the group's coordinator, as Kafka's do
+        The library ignores its own time limit once Metadata has left out the group's coordinator, as Kafka's does
         for a dead broker too: https://github.com/confluentinc/librdkafka/issues/5511
         """
         send = self._producer.send_offsets_to_transaction
