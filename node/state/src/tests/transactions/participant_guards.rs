@@ -181,3 +181,15 @@ fn a_transactional_producer_counts_once_and_its_writes_are_open_until_the_marker
     shard.mark(FIRST, 1, true);
     assert_eq!(shard.state.open_writes(FIRST.id), None);
 }
+
+#[test]
+fn markers_count_as_no_records_and_a_reader_skips_them() {
+    let mut shard = OneShard::new();
+    for (number, sequence) in [(1, 0), (2, 1), (3, 2)] {
+        shard.write(FIRST, number, sequence, 0).unwrap();
+        shard.mark(FIRST, number, true);
+    }
+    let known = shard.state.partitions.by_id[&at()].transactions.clone().unwrap();
+    assert_eq!([0, 2, 4].map(|offset| known.records_from(offset)), [3, 2, 1]);
+    assert_eq!([2, 3].map(|offset| known.after_markers(offset)), [2, 4]);
+}
