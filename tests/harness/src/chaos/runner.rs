@@ -1,7 +1,7 @@
 //! The sequence of a chaos run: bootstrap a cluster, start clients, inject and undo faults, then
 //! read everything back and check it like a simulated run. The oracle defines the guarantees.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use super::faults::{ChaosFault, Undo};
 use super::kafka::{KafkaLoad, KafkaVerdict};
 use crate::checkers::final_read::read_back;
 use crate::context::around;
-use crate::history::{Event, History};
+use crate::history::History;
 use crate::log_client::{Clients, Hosts};
 use crate::oracle::judge;
 use crate::readers::Names;
@@ -221,12 +221,8 @@ async fn inject_faults(
 /// health check reports the disks.
 async fn refuses_records(cluster: &ChaosCluster, history: &History) -> io::Result<()> {
     sleep(NOTICED).await;
-    let earlier_events = history.snapshot().len();
-    let commits = commits(history);
+    let (records, commits) = (history.acknowledged(), commits(history));
     sleep(REFUSED).await;
-    // A record that was stored before the disks were full may be acknowledged only now.
-    let taken = sent_and_acknowledged(&history.snapshot()[earlier_events..]);
-    let records = history.acknowledged() - taken;
     check_full(history, records, commits).map_err(io::Error::other)?;
     match ask(cluster, &["cluster", "health"]).await? {
         Err(reported) if reported.contains("disk") => Ok(()),
@@ -234,20 +230,6 @@ async fn refuses_records(cluster: &ChaosCluster, history: &History) -> io::Resul
             "two disks are full, and an operator is told {reported:?}"
         ))),
     }
-}
-
-/// Counts the appends that both begin and succeed within these events.
-fn sent_and_acknowledged(events: &[Event]) -> usize {
-    let mut sent = BTreeSet::new();
-    let is_taken = |event: &&Event| match event {
-        Event::AppendInvoked { partition, value, .. } => {
-            sent.insert((*partition, *value));
-            false
-        }
-        Event::AppendOk { partition, value, .. } => sent.contains(&(*partition, *value)),
-        _ => false,
-    };
-    events.iter().filter(is_taken).count()
 }
 
 /// Waits until the operator's commands report that every node and replica is present and all
