@@ -38,7 +38,7 @@ use self::cluster::ChaosCluster;
 pub use self::faults::ChaosFault;
 use self::kafka::LibraryPrograms;
 use self::namespaces::Namespaces;
-use crate::history::Event;
+use crate::history::{Event, History};
 use crate::plan::Plan;
 use crate::scenarios::profile::Profile;
 
@@ -152,9 +152,10 @@ impl Chaos {
             None => build()?,
         };
         let mut cluster = ChaosCluster::build(&program, folder.path(), &make, is_own)?;
+        let history = runtime.block_on(async { History::real() });
         let ended = LocalSet::new().block_on(&runtime, async {
             tokio::select! {
-                ended = self.run_scenario(&mut cluster, kafka_clients) => ended,
+                ended = self.run_scenario(&mut cluster, kafka_clients, &history) => ended,
                 _ = tokio::signal::ctrl_c() => Err(io::Error::new(io::ErrorKind::Interrupted, "interrupted")),
             }
         });
@@ -169,7 +170,7 @@ impl Chaos {
             // An interrupted run leaves no evidence worth keeping.
             Err(error) if error.kind() == io::ErrorKind::Interrupted => Err(error),
             Err(error) => {
-                save_evidence(folder, &[])?;
+                save_evidence(folder, &history.stamped())?;
                 Err(error)
             }
         }
@@ -179,10 +180,11 @@ impl Chaos {
         &self,
         cluster: &mut ChaosCluster,
         kafka_clients: &[PathBuf],
+        history: &History,
     ) -> io::Result<ChaosEnded> {
         match &self.story {
             ChaosScenario::Faults { only, time, .. } => {
-                runner::run(cluster, self.seed, only, *time, kafka_clients).await
+                runner::run(cluster, self.seed, only, *time, kafka_clients, history).await
             }
             ChaosScenario::Away(bytes) => catch_up::run(cluster, self.seed, *bytes).await,
         }

@@ -95,6 +95,7 @@ pub(super) async fn run(
     only: &[ChaosFault],
     time: Duration,
     kafka_clients: &[PathBuf],
+    history: &History,
 ) -> io::Result<ChaosEnded> {
     let mut random = SmallRng::seed_from_u64(seed);
     let real = Arc::new(RealClients { bootstrap: cluster.bootstrap() });
@@ -104,12 +105,11 @@ pub(super) async fn run(
     in_time("the cluster did not bootstrap", prepare(&mut operator, &LastError::default())).await?;
     let kafka = KafkaLoad::start(cluster, kafka_clients, &mut random).await?;
     let possible = possible(cluster, &kafka, only)?;
-    let history = History::real();
     let mut tasks = Tasks(SmallRng::seed_from_u64(random.random()));
     let pace = if kafka.has_clients() { Pace::LIGHT } else { Pace::BUSY };
-    let load = Load::start(&mut tasks, &clients, &history, &Names::default(), pace);
+    let load = Load::start(&mut tasks, &clients, history, &Names::default(), pace);
     let (fault_counts, stats) =
-        inject_faults(cluster, &kafka, time, &possible, &history, &mut random).await?;
+        inject_faults(cluster, &kafka, time, &possible, history, &mut random).await?;
     println!("all faults have ended");
     sleep(Duration::from_secs(2)).await;
     load.end();
@@ -131,7 +131,7 @@ pub(super) async fn run(
         io::Error::other(format!("after {patience:?}: {what}; last error: {}", trouble.reported()))
     })?;
     who_ended(cluster)?;
-    Ok(ended(&history, &fault_counts, &stats, verdict))
+    Ok(ended(history, &fault_counts, &stats, verdict))
 }
 
 fn ended(
