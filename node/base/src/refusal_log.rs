@@ -10,7 +10,7 @@ use tokio::time::{Duration, Instant};
 
 /// Minimum interval between log lines about one cause at one address.
 const QUIET: Duration = Duration::from_secs(60);
-/// Maximum number of tracked addresses. At the limit, no further refusal is logged.
+/// Maximum number of tracked addresses. At the limit, the refusals of others are only counted.
 const MOST: usize = 1_000;
 /// Maximum number of lines about one address within [`QUIET`].
 const CAUSES: usize = 10;
@@ -20,29 +20,59 @@ type Logged = VecDeque<(u64, Instant)>;
 
 /// The recent log lines about each address.
 #[derive(Debug, Default)]
-pub struct RefusalLog(Mutex<BTreeMap<Option<IpAddr>, Logged>>);
+pub struct RefusalLog(Mutex<RecentLines>);
+
+#[derive(Debug, Default)]
+struct RecentLines {
+    by_address: BTreeMap<Option<IpAddr>, Logged>,
+    /// The refusals that were no repeats and got no line, since the last report of them.
+    dropped: u64,
+    reported_at: Option<Instant>,
+}
 
 impl RefusalLog {
-    /// Returns whether to log this refusal and, if so, records it as logged.
+    /// Returns whether to log this refusal and, if so, records it as logged. Logs the number of
+    /// those that a flood has dropped, at most once a minute.
     pub fn is_new(&self, address: Option<IpAddr>, cause: &str, now: Instant) -> bool {
-        let is_recent = |(_, at): &(u64, Instant)| now.saturating_duration_since(*at) < QUIET;
-        let mut all = self.0.lock();
-        if all.len() >= MOST {
-            all.retain(|_, logged| logged.back().is_some_and(is_recent));
-            if all.len() >= MOST {
-                return false;
-            }
-        }
-        let (logged, cause) = (
-            all.entry(address).or_default(),
-            BuildHasherDefault::<DefaultHasher>::new().hash_one(cause),
-        );
-        logged.retain(is_recent);
-        let is_new = logged.len() < CAUSES && logged.iter().all(|(known, _)| *known != cause);
-        if is_new {
-            logged.push_back((cause, now));
+        let cause = BuildHasherDefault::<DefaultHasher>::new().hash_one(cause);
+        let mut lines = self.0.lock();
+        let is_new = lines.admit(address, cause, now);
+        if let Some(dropped) = lines.take_dropped(now) {
+            tracing::info!(dropped, "the log drops refusals of a flood");
         }
         is_new
+    }
+}
+
+impl RecentLines {
+    fn admit(&mut self, address: Option<IpAddr>, cause: u64, now: Instant) -> bool {
+        let is_recent = |(_, at): &(u64, Instant)| now.saturating_duration_since(*at) < QUIET;
+        if self.by_address.len() >= MOST {
+            self.by_address.retain(|_, logged| logged.back().is_some_and(is_recent));
+        }
+        if self.by_address.len() >= MOST && !self.by_address.contains_key(&address) {
+            self.dropped += 1;
+            return false;
+        }
+        let logged = self.by_address.entry(address).or_default();
+        logged.retain(is_recent);
+        if logged.iter().any(|(known, _)| *known == cause) {
+            return false;
+        }
+        if logged.len() >= CAUSES {
+            self.dropped += 1;
+            return false;
+        }
+        logged.push_back((cause, now));
+        true
+    }
+
+    fn take_dropped(&mut self, now: Instant) -> Option<u64> {
+        let is_due = self.reported_at.is_none_or(|at| now.saturating_duration_since(at) >= QUIET);
+        (is_due && self.dropped > 0).then(|| {
+            self.reported_at = Some(now);
+            std::mem::take(&mut self.dropped)
+        })
     }
 }
 
@@ -62,5 +92,16 @@ mod tests {
         let logged = (0..5_000).filter(|number| log.is_new(address(*number), "a", begun + QUIET));
         assert_eq!(logged.count(), MOST - 1);
         assert!(log.is_new(address(9_999), "a", begun + 2 * QUIET));
+    }
+
+    #[test]
+    fn a_flood_is_counted_without_its_repeats_and_reported_once_a_minute() {
+        let (mut lines, begun) = (RecentLines::default(), Instant::now());
+        let logged = (0..25).chain(0..3).filter(|cause| lines.admit(None, *cause, begun));
+        assert_eq!(logged.count(), CAUSES);
+        assert_eq!(lines.take_dropped(begun), Some(15));
+        assert!(!lines.admit(None, 99, begun));
+        assert_eq!(lines.take_dropped(begun + QUIET / 2), None);
+        assert_eq!(lines.take_dropped(begun + QUIET), Some(1));
     }
 }
