@@ -20,7 +20,8 @@ const AT_ONCE: usize = 4;
 /// all replicas stop at the newest entry. On a busy shard, no replica may pass the chosen index
 /// before it receives the request.
 const AHEAD: [u64; 4] = [0, 8, 64, 512];
-/// The timeout of one attempt. An index that is not reached by then may never be written.
+/// The timeout of the first attempts. An index that is not reached by then may never be written.
+/// It grows by as much after each turn through [`AHEAD`], so that a slow replica answers too.
 const ROUND: Duration = Duration::from_millis(500);
 
 impl BrokerCore {
@@ -45,13 +46,14 @@ impl BrokerCore {
         voters: Vec<NodeId>,
         deadline: Instant,
     ) -> Result<StateComparison, Failure> {
-        let mut ahead = AHEAD.iter().cycle();
+        let mut attempts = (1..).flat_map(|turn| AHEAD.map(|ahead| (ahead, ROUND * turn)));
         let mut earlier = None;
         loop {
             let newest = self.consensus.read_index_anywhere(shard, deadline).await;
             let newest = newest.map_err(|error| unproposed(&error))?;
-            let index = newest.saturating_add(ahead.next().copied().unwrap_or(0));
-            let until = deadline.min(Instant::now() + ROUND);
+            let (ahead, patience) = attempts.next().unwrap_or((0, ROUND));
+            let index = newest.saturating_add(ahead);
+            let until = deadline.min(Instant::now() + patience);
             let ask = |node: NodeId| async move {
                 (node, self.consensus.state_digest(node, shard, index, until).await)
             };
