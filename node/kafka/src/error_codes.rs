@@ -419,6 +419,12 @@ mod tests {
     }
 
     #[test]
+    fn a_loading_coordinator_makes_a_transactional_commit_look_for_another() {
+        let loading = Failure::new(FailureCode::CoordinatorLoading, "");
+        assert_eq!(code_of(&loading, Family::TransactionalCommit), COORDINATOR_NOT_AVAILABLE);
+    }
+
+    #[test]
     fn a_leader_without_a_quorum_makes_every_client_look_for_another() {
         for family in [Family::Produce, Family::Fetch, Family::Offsets] {
             for code in [FailureCode::NoQuorum, FailureCode::ReplicaBehind] {

@@ -108,6 +108,27 @@ fn librdkafka_gets_a_coordinator_or_loses_its_connection() {
 }
 
 #[test]
+fn a_lookup_of_librdkafka_waits_for_the_election_that_newer_versions_are_told_of() {
+    deterministic_libc::run(SEED, || {
+        let mut own = OwnCluster::start(SEED);
+        own.ask(async |mut client| client.create_topic("billing", 1, &[]).await);
+        own.hosts.power_loss(&[1, 2, 3]);
+        own.hosts.restart(&[1, 2, 3]);
+        own.ask(async |client| {
+            let request = FindCoordinatorRequest::default().with_key(text("billing"));
+            loop {
+                let mut connection = client.connect(1).await;
+                let Ok(at_once) = connection.call(&request, 3).await else { continue };
+                assert_ne!(at_once.error_code, 0, "no lookup has waited for the election");
+                if connection.call(&request, 2).await.is_ok_and(|found| found.error_code == 0) {
+                    return;
+                }
+            }
+        });
+    });
+}
+
+#[test]
 fn a_node_that_came_back_leads_again_once_an_operator_asks_for_it() {
     deterministic_libc::run(SEED, || {
         let mut own = OwnCluster::start(SEED);
