@@ -51,7 +51,7 @@ pub fn row(lag: &PartitionLag) -> PartitionRow {
 /// The total lag of a group.
 #[derive(Debug, Serialize)]
 pub struct Totals {
-    /// The sum over the partitions whose lag is known; null if there are only others.
+    /// The sum over the partitions whose lag is known; null if hidden ones leave none.
     pub(crate) lag: Option<i64>,
     pub(crate) lag_ms: Option<i64>,
     pub(crate) catching_up_per_second: Option<f64>,
@@ -64,7 +64,7 @@ pub struct Totals {
 }
 
 pub(crate) fn totals(lag: &GroupLag) -> Totals {
-    let is_known = lag.partitions.is_empty() || lag.unknown() < lag.partitions.len();
+    let is_known = lag.hidden() == 0 || lag.unknown() < lag.partitions.len();
     Totals {
         lag: is_known.then_some(lag.records),
         lag_ms: is_known.then(|| millis(lag.behind)),
