@@ -49,6 +49,11 @@ impl HostCommand {
         (global.output, global.pairs(&[]))
     }
 
+    /// Returns a warning if a bootstrap address among these settings is a port for Kafka's clients.
+    pub async fn kafka_port_warning(settings: &[(String, String)]) -> Option<String> {
+        super::kafka_port::warning(settings).await
+    }
+
     /// Creates a failure for an argument or a file that cannot be used.
     #[must_use]
     pub fn unusable(message: String) -> Failure {

@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{sleep, timeout};
 use waymark_proto::transport::Dial;
 
-use super::exit::Failure;
+use super::exit::{Exit, Failure};
 use crate::client::Client;
 use crate::config::{ClientConfig, dial_for_any_protocol};
 
@@ -36,16 +36,26 @@ pub(super) async fn connect(
         found = Box::pin(kafka_addresses(&addresses, settings)) => found,
     };
     let Some(first) = of_kafka.first() else { return Ok(connecting.await?) };
-    let hint = format!(
-        "{first} speaks Kafka's protocol, but this command needs gRPC: give --bootstrap the address of a node's \
-         listen.client, which has port 7001 by default"
-    );
+    let hint = hint(first);
     if of_kafka.len() == addresses.len() {
-        return Err(Failure::unusable(hint));
+        return Err(Failure::new(Exit::Unreachable, hint));
     }
     let with_hint =
         |failure: Failure| Failure::new(failure.exit(), format!("{failure} Also, {hint}"));
     connecting.await.map_err(|error| with_hint(error.into()))
+}
+
+/// Returns what to tell a command that connects only later, if it was given Kafka's port.
+pub(super) async fn warning(settings: &[(String, String)]) -> Option<String> {
+    let addresses = ClientConfig::from_map(settings.iter().cloned()).ok()?.bootstrap;
+    kafka_addresses(&addresses, settings).await.first().map(|address| hint(address))
+}
+
+fn hint(address: &str) -> String {
+    format!(
+        "{address} speaks Kafka's protocol, but this command needs gRPC: give --bootstrap the address of a node's \
+         listen.client, which has port 7001 by default"
+    )
 }
 
 async fn kafka_addresses(addresses: &[String], settings: &[(String, String)]) -> Vec<String> {

@@ -95,7 +95,16 @@ pub(super) fn run(
             }
             OutputFormat::Text => print_line!("Console: {}\nCtrl-C stops it.", console.url()),
         }
-        asked_to_stop.await;
+        let warned = async {
+            if let Some(warning) = HostCommand::kafka_port_warning(&options.client).await {
+                print_note!("warning: {warning}");
+            }
+            std::future::pending::<()>().await;
+        };
+        tokio::select! {
+            () = asked_to_stop => {}
+            () = warned => {}
+        }
         Ok(ExitCode::SUCCESS)
     })
 }

@@ -17,6 +17,7 @@ use waymark_proto::batch::{Compression, PlainRecord, ProducerStamp, encode};
 use crate::cluster::{Cluster, Program, eventually};
 use crate::commands::waymark;
 use crate::raw_clients::kafka_call;
+use crate::running::Running;
 
 /// Fields in the header of a record batch.
 const CHECKSUM: Range<usize> = 17..21;
@@ -53,8 +54,10 @@ fn no_command_takes_a_url_for_a_path() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_take_what_is_clear_and_say_what_they_have_left_out() {
     let cluster = Cluster::start_for_kafka("[cluster]\nshards_per_node = 1\n").await;
-    let error = cluster.fail(&format!("topic list --bootstrap {}", cluster.kafka_addresses()));
-    assert!(error.contains("speaks Kafka's protocol"), "{error}");
+    let at_kafka = format!("topic list --bootstrap {}", cluster.kafka_addresses());
+    cluster.expect(&at_kafka, 3, "speaks Kafka's protocol");
+    let mut console = Running::start_at(&cluster.kafka_addresses(), "console --listen 127.0.0.1:0");
+    console.read_stderr_until("speaks Kafka's protocol").await;
 
     let profile = cluster.path("profile".to_owned());
     std::fs::write(&profile, "acks=all\nauto.offset.reset=earliest\n").unwrap();

@@ -41,7 +41,7 @@ impl Cluster {
     }
 
     /// Runs a command that must end with this exit code and print these words.
-    fn expect(&self, command: &str, code: i32, words: &str) {
+    pub(crate) fn expect(&self, command: &str, code: i32, words: &str) {
         let ran = waymark(self, command, "");
         let printed = String::from_utf8([ran.stdout, ran.stderr].concat()).unwrap();
         assert!(
