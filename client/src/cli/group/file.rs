@@ -137,11 +137,13 @@ fn without_other_groups(mut items: Vec<Item>, group: &str) -> Result<Vec<Item>, 
 fn next_items(text: &str, columns: &mut Columns) -> Result<(Vec<Item>, usize), String> {
     let line = text.split_inclusive('\n').next().unwrap_or_default();
     let may_have_group = matches!(*columns, Columns::WITHOUT_HEADER | Columns::GROUP_FIRST);
-    if may_have_group && let Some(item) = row_with_group(line.trim()) {
-        return Ok((vec![item], line.len()));
-    }
+    let fault_with_group = match row_with_group(line.trim()).filter(|_| may_have_group) {
+        Some(Ok(item)) => return Ok((vec![item], line.len())),
+        unfit => unfit.and_then(Result::err),
+    };
     if !line.trim_start().starts_with(['{', '[']) {
-        return Ok((row(line.trim(), columns)?.into_iter().collect(), line.len()));
+        let item = row(line.trim(), columns).map_err(|why| fault_with_group.unwrap_or(why))?;
+        return Ok((item.into_iter().collect(), line.len()));
     }
     let mut values = serde_json::Deserializer::from_str(text).into_iter::<Value>();
     let value = values.next().transpose().map_err(|error| {
@@ -168,7 +170,7 @@ fn collect(value: &Value, group: Option<&str>, items: &mut Vec<Item>) -> Result<
 
 /// Parses `group,topic,partition,offset`, as Kafka's tool exports several groups without a header.
 /// It reads from the right, because a group's name may have any character.
-fn row_with_group(line: &str) -> Option<Item> {
+fn row_with_group(line: &str) -> Option<Result<Item, String>> {
     let is_separator = |character: char| SEPARATORS.contains(&character);
     let line = line.trim_end_matches(is_separator);
     let separator = line.chars().rfind(|character| is_separator(*character))?;
@@ -186,13 +188,20 @@ fn row_with_group(line: &str) -> Option<Item> {
     if topic.parse::<u64>().is_ok() {
         return None;
     }
-    Some(Item {
-        topic: topic.to_owned(),
-        partition: partition.parse().ok()?,
-        offset: Some(offset.parse().ok()?),
-        row_group: Some(group),
-        ..Item::default()
-    })
+    let item = || {
+        Ok(Item {
+            topic: topic.to_owned(),
+            partition: partition.parse().map_err(|_| invalid(partition, line, "partition"))?,
+            offset: Some(offset.parse().map_err(|_| invalid(offset, line, "offset"))?),
+            row_group: Some(group),
+            ..Item::default()
+        })
+    };
+    Some(item())
+}
+
+fn invalid(cell: &str, line: &str, what: &str) -> String {
+    format!("{:?} in {:?} is not a valid {what}", shown(cell), shown(line))
 }
 
 /// Parses a row of a table. Returns `None` for an empty row, a comment, and a header, which sets
@@ -226,11 +235,10 @@ fn row(line: &str, columns: &mut Columns) -> Result<Option<Item>, String> {
         let cure = if is_ambiguous { cure } else { "" };
         return Err(format!("{:?} does not have {} cells{cure}", shown(line), columns.count));
     };
-    let invalid =
-        |cell, what| format!("{:?} in {:?} is not a valid {what}", shown(cell), shown(line));
-    let partition = partition.parse().map_err(|_| invalid(partition, "partition"))?;
+    let partition = partition.parse().map_err(|_| invalid(partition, line, "partition"))?;
     // Tools show a dash where a group has committed nothing.
-    let offset = (offset != "-").then(|| offset.parse().map_err(|_| invalid(offset, "offset")));
+    let offset =
+        (offset != "-").then(|| offset.parse().map_err(|_| invalid(offset, line, "offset")));
     let row_group = columns.group.and_then(|index| cells.get(index)).map(|cell| (*cell).to_owned());
     let topic = topic.to_owned();
     Ok(Some(Item { topic, partition, offset: offset.transpose()?, row_group, ..Item::default() }))
@@ -301,6 +309,8 @@ mod tests {
             assert_eq!(read(text, "[a;b]").unwrap(), "orders/0=2 ");
             assert!(read(text, "new").unwrap_err().contains("offsets of 3 groups"));
         }
+        let why = read("billing,orders,n/a,1", "billing").unwrap_err();
+        assert!(why.contains("\"n/a\" in") && why.contains("valid partition"), "{why}");
         assert_eq!(read(described, "new").as_deref(), Ok(billing));
         assert_eq!(read("group topic partition offset\ng t 0 -\ng t 1 4", "g").unwrap(), "t/1=4 ");
     }
