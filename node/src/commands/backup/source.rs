@@ -1,14 +1,16 @@
 //! The shards of a live cluster as the sources of a backup: their order, their rate, and when to
 //! give one up.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use waymark_client::{Admin, ShardReader, async_trait};
+use waymark_node::state::Catalog;
 use waymark_node::storage::backup::{BackupError, ShardManifest, ShardSource};
 use waymark_node::storage::shard_store::SegmentKey;
 use waymark_proto::ids::{ClusterId, ShardId};
@@ -16,6 +18,7 @@ use waymark_proto::v1::SegmentRef;
 
 /// Checkpoints that are asked for at a time. The closer they are, the better the shards agree.
 const OPENED_AT_ONCE: usize = 32;
+const EMPTY_SHARD_PATIENCE: Duration = Duration::from_secs(3);
 /// A shard is given up after so many failures at one position. The pauses between them grow by
 /// `PAUSE`, which gives a node about half a minute to repair a damaged segment.
 const MOST_FAILURES: u32 = 16;
@@ -43,15 +46,32 @@ impl LiveCluster {
         Self { admin, bytes_per_second, busy_until: Mutex::new(Instant::now()) }
     }
 
-    /// Opens the catalog, and after it all shards that are in use. A restore relies on this order.
+    /// Opens the catalog, and after it the shards that it lists. A restore relies on this order.
     pub(super) async fn open_all(&self) -> Result<(ClusterId, Vec<LiveShard<'_>>), BackupError> {
         let first = self.open(ShardId::CATALOG, None).await?;
         let (cluster, state) = (first.reader.cluster, first.manifest.state()?);
-        let listed = state.catalog().into_iter().flat_map(|catalog| catalog.backed_up_shards());
-        let opening = stream::iter(listed).map(|shard| self.open(shard, Some(cluster)));
-        let mut all: Vec<_> = opening.buffered(OPENED_AT_ONCE).try_collect().await?;
-        all.insert(0, first);
-        Ok((cluster, all))
+        let catalog = state.catalog();
+        let needed: BTreeSet<_> = catalog.into_iter().flat_map(Catalog::needed_shards).collect();
+        let listed = catalog.into_iter().flat_map(Catalog::backed_up_shards);
+        let opening = stream::iter(listed)
+            .map(|shard| self.open_listed(shard, cluster, needed.contains(&shard)));
+        let others: Vec<_> = opening.buffered(OPENED_AT_ONCE).try_collect().await?;
+        Ok((cluster, [first].into_iter().chain(others.into_iter().flatten()).collect()))
+    }
+
+    /// An empty shard fails no backup. It is copied if it answers, so that a restored cluster has
+    /// as many shards for its new topics.
+    async fn open_listed(
+        &self,
+        shard: ShardId,
+        cluster: ClusterId,
+        is_needed: bool,
+    ) -> Result<Option<LiveShard<'_>>, BackupError> {
+        let opening = self.open(shard, Some(cluster));
+        if is_needed {
+            return opening.await.map(Some);
+        }
+        Ok(timeout(EMPTY_SHARD_PATIENCE, opening).await.ok().and_then(Result::ok))
     }
 
     async fn open(&self, id: ShardId, of: Option<ClusterId>) -> Result<LiveShard<'_>, BackupError> {

@@ -70,9 +70,9 @@ impl RestoreTarget {
         states: &mut BTreeMap<ShardId, ShardState>,
     ) -> Result<(Catalog, RestoreChanges), Refusal> {
         let catalog = states.get(&ShardId::CATALOG).and_then(ShardState::catalog).cloned();
-        // The backups of earlier releases have the empty shards too.
+        // A backup may lack an empty shard that was down.
         let fits = |catalog: &Catalog| {
-            catalog.backed_up_shards().all(|shard| states.contains_key(&shard))
+            catalog.needed_shards().all(|shard| states.contains_key(&shard))
                 && states.keys().skip(1).all(|shard| catalog.shards.contains_key(shard))
         };
         let catalog = catalog.filter(fits);
@@ -136,9 +136,14 @@ impl RestoreTarget {
 }
 
 impl Catalog {
-    /// Returns the shards that a backup copies after the catalog. A shard without partitions and
-    /// groups holds nothing, and may have no leader. A restored cluster adds the shards it needs.
+    /// Returns the shards that a backup copies after the catalog. An unopened shard holds nothing,
+    /// and may never get a leader.
     pub fn backed_up_shards(&self) -> impl Iterator<Item = ShardId> {
+        self.shards.keys().copied().filter(|shard| !self.topology.unopened.contains(shard))
+    }
+
+    /// Returns the shards without which a backup is not whole: those with partitions or groups.
+    pub fn needed_shards(&self) -> impl Iterator<Item = ShardId> {
         self.shards_in_use().into_iter()
     }
 

@@ -1,6 +1,7 @@
 //! `waymark cluster backup` and `restore` with real processes, and the commands of
 //! `docs/backup.md`.
 
+mod empty_shards;
 mod machines;
 mod missing_restores;
 

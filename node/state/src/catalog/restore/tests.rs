@@ -163,11 +163,11 @@ fn a_restore_forgets_a_drain_and_needs_no_unopened_shard() {
 }
 
 #[test]
-fn a_restore_needs_no_empty_shard_and_takes_one_that_an_earlier_release_has_copied() {
+fn a_restore_needs_no_empty_shard_and_keeps_one_that_was_copied() {
     let mut states = cluster();
     change(&mut states, pool(1, 1));
     let catalog = states[&ShardId::CATALOG].catalog().unwrap();
-    assert!(catalog.backed_up_shards().eq([1, 2].map(ShardId)));
+    assert!(catalog.needed_shards().eq([1, 2].map(ShardId)));
     assert_eq!(restore(&mut states.clone(), 3).0.pool(1), None);
 
     states.insert(ShardId(3), ShardState::new(ShardId(3)));
