@@ -57,12 +57,13 @@ function receiptOf({ topic, partition, offset, durable_replicas: durable, replic
 
 /** @param {{ topic: string, like?: LogRecord }} props */
 export function ProduceRecord({ topic, like }) {
-  const [key, setKey] = useState(typedFrom(like?.key ?? null));
+  const originalKey = typedFrom(like?.key ?? null);
+  const [key, setKey] = useState(originalKey);
   const [value, setValue] = useState(like ? typedFrom(like.value, true) : BLANK);
   const [headers, setHeaders] = useState((like?.headers ?? []).map((it) => [it.key, it.value ?? { text: '' }].map((part) => typedFrom(part))));
   const [typedPartition, setPartition] = useState(/** @type {string | null} */ (null));
   // Another partitioner may have chosen the partition, and the records of one key must stay together.
-  const isSameKey = like && JSON.stringify(key) === JSON.stringify(typedFrom(like.key ?? null));
+  const isSameKey = like && key.format === originalKey.format && key.text === originalKey.text;
   const partition = typedPartition ?? (isSameKey ? String(like.partition) : '');
   const submit = async () => receiptOf(await change('produce', {
     topic, partition: partition === '' ? null : Number(partition), key: forServer(key), value: forServer(value), headers: headers.map((pair) => pair.map(forServer)),
