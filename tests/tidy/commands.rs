@@ -5,13 +5,15 @@ use crate::source::{Finding, RustFile, TextFile, whole_words};
 
 /// The files that quote values.
 const BUILDERS: [&str; 2] = ["proto/src/suggested_command.rs", "client/console/web/command.js"];
+/// Its lines are fixed, and their comments look like the places of values.
+const EXAMPLES: &str = "node/src/commands/help/examples.rs";
 const PROGRAM: &str = "waymark";
 /// What ends a command that no backtick ends.
 const ENDS: [&str; 7] = [", ", "; ", ": ", ". ", ")", "\\n", "<"];
 
 /// Checks the string literals of the product.
 pub(crate) fn check(file: &RustFile) -> Vec<Finding> {
-    if !file.is_product() || BUILDERS.contains(&file.path()) {
+    if !file.is_product() || BUILDERS.contains(&file.path()) || file.path() == EXAMPLES {
         return Vec::new();
     }
     let is_unquoted = |(at, text): &&(usize, String)| {

@@ -1,5 +1,5 @@
 //! Delays guesses of passwords. The cluster cannot do that itself, because it sees only the
-//! console's address. Failures count by name and address: behind a proxy all users have one address.
+//! console's address. Failures count by name too: behind a proxy all users have one address.
 
 use std::collections::{HashMap, VecDeque};
 use std::net::IpAddr;

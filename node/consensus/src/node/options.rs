@@ -15,7 +15,7 @@ pub struct ConsensusOptions {
     pub room: DiskSpaceOptions,
     /// The peer network's own limits.
     pub network: NetworkOptions,
-    /// Whether this node is set up for peers, so that it may have had some before its disk was lost.
+    /// Whether this node is set up for peers, so it may have had some before it lost its disk.
     pub expects_peers: bool,
     /// Whether a node with an empty disk asks who answers at its advertised peer address.
     pub checks_peer_address: bool,

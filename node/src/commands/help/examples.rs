@@ -37,7 +37,7 @@ pub(super) const ALL: &[&str] = &[
     "waymark produce orders orders.jsonl --input json",
     "echo alice: | waymark produce customers --key-separator : --tombstone",
     "waymark consume orders --exit-at-end",
-    "waymark consume orders --from 15m --format '%p@%o %k %v\\n'",
+    "waymark consume orders --from 15m --format '%p@%o\\t%k\\t%v\\n'",
     "waymark consume orders --group billing",
     "waymark offsets list orders --at 1h",
     "waymark offsets show billing",

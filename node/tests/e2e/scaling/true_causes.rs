@@ -70,9 +70,14 @@ async fn a_stopped_node_is_one_problem_and_hanging_disks_are_not_blamed_on_the_s
     let expected = [majority, "node 2: its disk hangs", "node 3: its disk hangs"];
     let said = has_only(&cluster, &expected).await;
     assert!(said.contains("the disk hangs on nodes 2, 3") && !said.contains("recover"), "{said}");
-    let series = scrape(&cluster.metrics_address(2)).await;
-    assert!(series["waymark_journal_wait_seconds"] > 1.0, "{series:?}");
-    assert!(series["waymark_partitions_offline"] > 0.0, "{series:?}");
+    // Node 2 learns of the other hung disk with that node's next report.
+    eventually("the metrics show the hang and its effect", async || {
+        let series = scrape(&cluster.metrics_address(2)).await;
+        let [wait, offline] =
+            ["waymark_journal_wait_seconds", "waymark_partitions_offline"].map(|name| series[name]);
+        if wait > 1.0 && offline > 0.0 { Ok(()) } else { Err((wait, offline)) }
+    })
+    .await;
     drop((second, third));
     cluster.run("cluster health --wait 1m");
 }
