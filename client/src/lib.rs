@@ -59,8 +59,6 @@ mod rpc;
 mod server_error;
 mod unreachable;
 
-#[doc(hidden)]
-pub use admin::ShardReader;
 pub use admin::{
     AccessChanged, Acl, AclList, AclOperation, AclResource, AclTest, HistoryEntry, Quota, User,
 };
@@ -86,6 +84,9 @@ pub use admin::{
     ClusterChange, ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeLayout, NodePhase,
     PoolLayout, ShardLayout, ShardLoss,
 };
+#[doc(hidden)]
+pub use admin::{MirrorCalls, ShardReader};
+pub use admin::{MirrorGroup, MirrorGroupState, MirrorState, MirrorStatus, MirrorTopic};
 pub use async_trait::async_trait;
 pub use atomic_write::{AtomicReceipt, AtomicWrite, AtomicWriter};
 pub use client::Client;

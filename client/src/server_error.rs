@@ -68,7 +68,8 @@ macro_rules! call_answers {
 
 call_answers! {
     AccessChanged ListUsersResponse ListAclsResponse TestAclsResponse ListQuotasResponse
-    ListHistoryResponse
+    ListHistoryResponse DescribeMirrorsResponse ChangeMirrorResponse ImportBatchesResponse
+    ConfirmVerifiedResponse DescribeMirroredOffsetsResponse ImportOffsetsResponse
     AddPartitionsResponse AlterConfigsResponse CommitOffsetsResponse CoordinatorUpdate
     CreateTopicsResponse DeleteGroupsResponse DeleteOffsetsResponse DeleteRecordsResponse
     DeleteTopicsResponse DescribeClusterResponse DescribeConfigsResponse DescribeGroupsResponse

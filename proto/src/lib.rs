@@ -8,6 +8,7 @@ pub mod failure;
 mod fuzz;
 pub mod ids;
 pub mod local_path;
+pub mod mirror;
 pub mod names;
 pub mod partitioner;
 pub mod printable;

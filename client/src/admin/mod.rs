@@ -9,6 +9,7 @@
 //! - `nodes` changes the nodes of the cluster; `layout` has the types that describe them.
 //! - `topic_status`, `records`, `metrics`: logs, their records and their throughput, for consoles.
 //! - `transactions` lists, describes and aborts transactions.
+//! - `mirror_status` describes mirror topics; `mirror_calls` serves the process that fills them.
 //! - `backup` reads the files of a shard.
 //! - `compaction` describes compacted topics, and erases a key.
 //! - `leader_transfer` moves all leaderships off a node.
@@ -27,6 +28,8 @@ mod groups;
 mod layout;
 mod leader_transfer;
 mod metrics;
+mod mirror_calls;
+mod mirror_status;
 mod model;
 mod nodes;
 mod offsets;
@@ -60,6 +63,8 @@ pub use layout::{
     ShardLayout, ShardLoss,
 };
 pub use metrics::{Metric, MetricHistory, MetricSelection, MetricSeries, TopicRates};
+pub use mirror_calls::MirrorCalls;
+pub use mirror_status::{MirrorGroup, MirrorGroupState, MirrorState, MirrorStatus, MirrorTopic};
 pub use model::{
     ClusterDescription, ClusterFeature, ConfigChange, ConfigEntry, DeleteRecordsBefore, Health,
     LeaderTransfer, LeadersMoved, NewTopic, NodeDescription, NodeProgram, PartitionDescription,

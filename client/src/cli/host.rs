@@ -1,13 +1,19 @@
 //! Lets the `waymark` binary add subcommands that need the node's code, with the options, signals,
 //! output and exit codes of the client commands.
 
+use std::path::Path;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::ArgMatches;
+use waymark_proto::transport::Dial;
 
 use super::call::{global_options, with_options};
-use super::{Exit, Failure, GlobalOptions, OutputFormat, run_to_end};
+use super::output::{rendered, table};
+use super::{Exit, Failure, GlobalOptions, OutputFormat, profile, run_to_end};
+use crate::admin::words::span;
 use crate::client::Client;
+use crate::config::dial_for_any_protocol;
 
 /// The environment of a subcommand that the binary implements.
 #[derive(Debug)]
@@ -20,11 +26,72 @@ impl HostCommand {
         matches: &ArgMatches,
         work: impl AsyncFnOnce(&Self) -> Result<(serde_json::Value, String), Failure>,
     ) -> ExitCode {
+        Self::run_to_exit(matches, async |command| {
+            work(command).await.map(|(json, text)| (Exit::Done, json, text))
+        })
+    }
+
+    /// Like [`Self::run`], for a command whose result decides its exit code.
+    pub fn run_to_exit(
+        matches: &ArgMatches,
+        work: impl AsyncFnOnce(&Self) -> Result<(Exit, serde_json::Value, String), Failure>,
+    ) -> ExitCode {
         let command = Self(global_options(matches).unwrap_or_else(|error| error.exit()));
         run_to_end(&command.0, false, async |out, _| {
-            let (json, text) = work(&command).await?;
-            out.either(&json, |_| text).map(|()| Exit::Done)
+            let (exit, json, text) = work(&command).await?;
+            out.either(&json, |_| text).map(|()| exit)
         })
+    }
+
+    /// Returns the environment with one more profile, below the shared options.
+    ///
+    /// # Errors
+    /// If the file cannot be read, or is no profile.
+    pub fn with_profile(&self, path: &Path, matches: &ArgMatches) -> Result<Self, Failure> {
+        let (command, options) = matches.subcommand().unwrap_or(("", matches));
+        let mut global = self.0.clone();
+        profile::apply_file(&mut global, path, command, options)?;
+        Ok(Self(global))
+    }
+
+    /// Reads the settings of a profile, with the paths in it resolved.
+    ///
+    /// # Errors
+    /// If the file cannot be read, or is no profile.
+    pub fn read_profile(path: &Path) -> Result<Vec<(String, String)>, Failure> {
+        profile::read(path)
+    }
+
+    /// Returns `--timeout`.
+    #[must_use]
+    pub fn timeout(&self) -> Duration {
+        self.0.timeout
+    }
+
+    /// Returns a dialler with the TLS of these settings for Kafka's protocol, if they are valid.
+    #[must_use]
+    pub fn kafka_dial(settings: &[(String, String)]) -> Option<Box<dyn Dial>> {
+        dial_for_any_protocol(settings)
+    }
+
+    /// Renders a table, and escapes its cells.
+    #[must_use]
+    pub fn table(header: &[&str], rows: Vec<Vec<String>>) -> String {
+        let mut lines = table(header.iter().copied());
+        lines.add_rows(rows.into_iter());
+        rendered(&lines)
+    }
+
+    /// Formats a duration for people.
+    #[must_use]
+    pub fn span(ms: i64) -> String {
+        span(ms)
+    }
+
+    /// Creates a failure with an exit code.
+    #[must_use]
+    pub fn failure(exit: Exit, message: String) -> Failure {
+        Failure::new(exit, message)
     }
 
     /// Connects as the shared options say.

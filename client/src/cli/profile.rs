@@ -51,7 +51,22 @@ pub(super) fn apply(
     // A shell or a container often sets a variable to nothing.
     let path = given.get_one::<OsString>(PROFILE).filter(|path| !path.is_empty());
     let Some(path) = path.map(Path::new) else { return Ok(()) };
-    let mut settings = settings(&read_text_file(path)?, path)?;
+    apply_file(global, path, command, given)
+}
+
+/// Reads all settings of a profile.
+pub(super) fn read(path: &Path) -> Result<Vec<(String, String)>, Failure> {
+    settings(&read_text_file(path)?, path)
+}
+
+/// Puts the settings of this profile below those that are there.
+pub(super) fn apply_file(
+    global: &mut GlobalOptions,
+    path: &Path,
+    command: &str,
+    given: &ArgMatches,
+) -> Result<(), Failure> {
+    let mut settings = read(path)?;
     if given.value_source("bootstrap") != Some(ValueSource::DefaultValue) {
         settings.retain(|(key, _)| key != BOOTSTRAP);
     }

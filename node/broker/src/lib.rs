@@ -12,6 +12,7 @@
 //! | `startup` | why a starting node cannot serve yet |
 //! | `batcher`, `window` | coalescing a shard's batches into entries; how many are in flight |
 //! | `records` | appending and reading |
+//! | `read_position` | checking a reader's position against the log |
 //! | `committed_reads` | what a reader gets of open and aborted transactions |
 //! | `transactions` | coordinating transactions, and writing in them |
 //! | `follower_reads`, `follower_leases` | reads in the reader's rack, and how stale they may be |
@@ -24,6 +25,7 @@
 //! | `balance` | where replicas and leaders belong as nodes join and leave |
 //! | `retention`, `old_timestamps` | removal by age and size, and warnings about early removal |
 //! | `compaction` | removal of records whose keys have newer ones, and erasure |
+//! | `mirror` | topics that copy those of another cluster |
 //! | `backup` | serving checkpoints to a backup |
 //! | `producer_ids`, `idle_producers` | new producers, and the expiry of idle ones |
 //! | `producer_limit` | the bound on the producers of a shard |
@@ -54,12 +56,14 @@ mod idle_producers;
 pub mod limits;
 pub mod logs;
 mod metric_history;
+mod mirror;
 mod offsets;
 mod old_timestamps;
 pub mod other_nodes;
 mod producer_ids;
 mod producer_limit;
 mod read_barrier;
+mod read_position;
 mod read_token;
 mod records;
 mod refusal;
@@ -87,6 +91,7 @@ use batcher::ShardBatcher;
 pub use change_notifier::ChangeNotifier;
 use cluster::{ClockLog, LastReport, RemoteEpoch};
 pub use cluster::{HostedPartition, LedPartition, PartitionStats};
+pub use mirror::MirrorLag;
 use parking_lot::Mutex;
 use producer_ids::ProducerIds;
 use read_barrier::Barriers;

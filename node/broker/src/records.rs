@@ -11,7 +11,7 @@ use waymark_node_consensus::{OutcomeLost, ProposeError, Shard};
 use waymark_node_state::batch::{BatchHeader, stamp};
 use waymark_node_state::command::ProduceItem;
 use waymark_node_state::producer::Producer;
-use waymark_node_state::{EpochEnd, Feature, Receipt, SequenceRule, ShardState};
+use waymark_node_state::{Feature, Receipt, SequenceRule, ShardState};
 use waymark_node_storage::shard_store::StoreError;
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::{ShardId, TopicPartition};
@@ -23,6 +23,7 @@ use super::logs::{
     Append, AppendReceipt, Appending, Batches, Freshness, ProducerInfo, ReadAt, RecordLogs,
     Watermarks,
 };
+use super::mirror::is_mirror;
 use super::refusal::{failure, not_open, out_of_range, unfollowed, unproposed, unread};
 use super::sequence_starts::PossibleStart;
 use super::stats::FetchWait;
@@ -53,40 +54,6 @@ struct AcceptedBatch {
     since: Instant,
     receiver: oneshot::Receiver<AppendOutcome>,
     start: Option<PossibleStart>,
-}
-
-impl BrokerCore {
-    /// Returns the partition's watermarks, after checking the caller's epochs against this log.
-    pub(super) fn check_read(&self, shard: &Shard, at: &ReadAt) -> Result<Watermarks, Failure> {
-        let (seen, ended) = shard.read(|state| {
-            let seen = state.partition(at.at).map(Watermarks::from);
-            let last = at.last_fetched_epoch;
-            (seen, last.map(|epoch| (epoch, state.epoch_end_offset(at.at, epoch))))
-        });
-        let seen = seen.ok_or_else(not_open)?;
-        self.check_epoch(at.leader_epoch, seen.leader_epoch)?;
-        match ended.and_then(|(epoch, end)| diverged(epoch, at.offset, end)) {
-            Some(failure) => Err(failure),
-            None => Ok(seen),
-        }
-    }
-}
-
-/// Returns a failure if the caller read records that this log does not have in that epoch. Logs can
-/// diverge after a forced recovery.
-fn diverged(epoch: i32, offset: i64, end: Option<EpochEnd>) -> Option<Failure> {
-    let Some(end) = end else {
-        let why = format!("leader epoch {epoch} has not begun here");
-        return Some(failure(FailureCode::LeaderEpochAhead, why));
-    };
-    if end.leader_epoch == epoch && end.end_offset >= offset {
-        return None;
-    }
-    let why = format!("leader epoch {} ends at offset {}", end.leader_epoch, end.end_offset);
-    let mut failure = failure(FailureCode::LogDiverged, why);
-    failure.expected = Some(end.end_offset.min(offset));
-    failure.actual = Some(end.leader_epoch.into());
-    Some(failure)
 }
 
 impl Broker {
@@ -157,7 +124,9 @@ impl Broker {
             from_the_start = ReadAt { offset: marks.log_start, ..at.clone() };
             at = &from_the_start;
         }
-        if at.offset < marks.log_start || at.offset > marks.high_watermark {
+        let is_beyond =
+            at.offset > marks.high_watermark && !shard.read(|state| is_mirror(state, at.at));
+        if at.offset < marks.log_start || is_beyond {
             return Err(out_of_range(marks.log_start, marks.high_watermark));
         }
         let is_at_end = at.offset >= marks.end_for(at.view.isolation);
@@ -378,24 +347,5 @@ impl RecordLogs for Broker {
         let shard =
             self.core.serving(shard).ok().or_else(|| self.core.serving_as_follower(shard))?;
         shard.read(|state| state.partition(at).map(Watermarks::from))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn code(epoch: i32, offset: i64, end: Option<EpochEnd>) -> Option<FailureCode> {
-        diverged(epoch, offset, end).map(|failure| failure.code)
-    }
-
-    #[test]
-    fn a_reader_learns_when_what_it_read_is_not_in_this_log() {
-        let end = |leader_epoch, end_offset| Some(EpochEnd { leader_epoch, end_offset });
-        assert_eq!(code(3, 10, end(3, 10)), None);
-        assert_eq!(code(3, 9, end(3, 10)), None);
-        assert_eq!(code(3, 11, end(3, 10)), Some(FailureCode::LogDiverged), "it read on");
-        assert_eq!(code(3, 9, end(2, 10)), Some(FailureCode::LogDiverged), "never led here");
-        assert_eq!(code(3, 9, None), Some(FailureCode::LeaderEpochAhead));
     }
 }

@@ -48,7 +48,7 @@ pub(super) fn refused(refusal: &Refusal) -> Failure {
         | Refusal::Outdated
         | Refusal::UserCondition { .. }
         | Refusal::MovedSince { .. } => FailureCode::ConditionFailed,
-        Refusal::OnlyCompacted => FailureCode::PolicyViolation,
+        Refusal::OnlyCompacted | Refusal::Mirror(_) => FailureCode::PolicyViolation,
         Refusal::NoPool(_) => FailureCode::InvalidReplication,
         Refusal::Invalid(_) => FailureCode::InvalidArgument,
         Refusal::NoMajorityWithout => FailureCode::NoQuorum,
@@ -207,6 +207,7 @@ mod tests {
             Refusal::Outdated,
             Refusal::UserCondition { exists: true },
             TransactionRefusal::Fenced.into(),
+            waymark_node_state::mirror::MirrorRefusal::ReadOnly.into(),
         ];
         all.iter().for_each(stands_here);
         all
@@ -249,6 +250,7 @@ mod tests {
             | Refusal::MembersAssign
             | Refusal::OnlyCompacted
             | Refusal::Transaction(_)
+            | Refusal::Mirror(_)
             | Refusal::UserCondition { .. }
             | Refusal::Outdated
             | Refusal::Misplaced(_) => {}
@@ -264,8 +266,9 @@ mod tests {
         // or not, and a concurrent group reset share a code, because the caller rereads and decides
         // again in each case. A partition that another member owns shares a code with one that
         // another member has written to since, and with a rebalance: the member joins again. Two
-        // say that the group is of another kind, and two that a producer is fenced.
-        assert_eq!(different.len(), codes.len() - 8, "{codes:?}");
+        // say that the group is of another kind, two that a producer is fenced, and two that a
+        // topic's settings forbid the change.
+        assert_eq!(different.len(), codes.len() - 9, "{codes:?}");
         assert!(refusals().iter().all(|refusal| !refused(refusal).message.is_empty()));
     }
 

@@ -264,6 +264,7 @@ mod tests {
             hold_groups: vec!["g".to_owned()],
             compaction: None,
             hold_max_bytes: None,
+            role: waymark_node_state::PartitionRole::Writable,
             version: 1,
         }
     }

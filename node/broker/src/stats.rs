@@ -192,7 +192,7 @@ impl BrokerCore {
         }
     }
 
-    fn topic_stats(&self, topic: TopicId) -> Arc<TopicStats> {
+    pub(super) fn topic_stats(&self, topic: TopicId) -> Arc<TopicStats> {
         {
             let known = self.stats.topics.read();
             if let Some(stats) = known.get(&topic) {

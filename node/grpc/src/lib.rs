@@ -8,6 +8,7 @@
 //! | `authentication`, `throttling` | who calls; applying quotas |
 //! | `access` | users, ACLs and quotas |
 //! | `nodes` | changes of the nodes, and their moves |
+//! | `mirror` | topics that copy those of another cluster |
 //! | `backup` | reading shards for a backup |
 //! | `budget` | counting requests and responses against the memory that all clients share |
 //! | `topic_refs` | resolving topic references |
@@ -42,6 +43,7 @@ mod metadata_stream;
 mod methods;
 mod metric_history;
 mod middleware;
+mod mirror;
 mod node_channels;
 mod node_clients;
 mod nodes;
@@ -85,6 +87,7 @@ use waymark_proto::v1::cluster_service_server::ClusterServiceServer;
 use waymark_proto::v1::compaction_service_server::CompactionServiceServer;
 use waymark_proto::v1::fetch_service_server::FetchServiceServer;
 use waymark_proto::v1::group_service_server::GroupServiceServer;
+use waymark_proto::v1::mirror_service_server::MirrorServiceServer;
 use waymark_proto::v1::node_service_server::NodeServiceServer;
 use waymark_proto::v1::offset_service_server::OffsetServiceServer;
 use waymark_proto::v1::produce_service_server::ProduceServiceServer;
@@ -154,7 +157,7 @@ struct Api {
 }
 
 /// The public services, for health and reflection.
-pub const SERVICES: [&str; 13] = [
+pub const SERVICES: [&str; 14] = [
     "waymark.v1.AccessService",
     "waymark.v1.AtomicWriteService",
     "waymark.v1.BackupService",
@@ -162,6 +165,7 @@ pub const SERVICES: [&str; 13] = [
     "waymark.v1.CompactionService",
     "waymark.v1.FetchService",
     "waymark.v1.GroupService",
+    "waymark.v1.MirrorService",
     "waymark.v1.NodeService",
     "waymark.v1.OffsetService",
     "waymark.v1.ProduceService",
@@ -201,6 +205,7 @@ fn with_services(routes: Routes, shared: &Arc<ApiShared>, entrance: Entrance) ->
         .add_service(served!(CompactionServiceServer))
         .add_service(served!(FetchServiceServer))
         .add_service(served!(GroupServiceServer))
+        .add_service(served!(MirrorServiceServer))
         .add_service(served!(NodeServiceServer))
         .add_service(served!(OffsetServiceServer))
         .add_service(served!(ProduceServiceServer))

@@ -70,10 +70,11 @@ impl Method {
 const SERVER_INFO: Method =
     Method { unformed: true, needs: Needs::Nothing, ..here("get_server_info", false) };
 const HEALTH: Method = Method { unformed: true, ..read("get_health").on_cluster(Describe) };
+const IMPORT: Method = here("import_batches", true).charged(Rate::Produce);
 const REFLECTION: Method = Method { unformed: true, ..here("reflection", false).stream() };
 
 /// Sorted by path.
-const METHODS: [(&str, Method); 67] = [
+const METHODS: [(&str, Method); 73] = [
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
     ("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", REFLECTION),
     ("/waymark.v1.AccessService/AlterAcls", here("alter_acls", true)),
@@ -116,6 +117,12 @@ const METHODS: [(&str, Method); 67] = [
     ("/waymark.v1.GroupService/ResetOffsets", change("reset_offsets")),
     ("/waymark.v1.GroupService/Session", here("session", true).stream().free()),
     ("/waymark.v1.GroupService/UndoOffsets", change("undo_offsets")),
+    ("/waymark.v1.MirrorService/ChangeMirror", change("change_mirror")),
+    ("/waymark.v1.MirrorService/ConfirmVerified", change("confirm_verified")),
+    ("/waymark.v1.MirrorService/DescribeMirroredOffsets", read("describe_mirrored_offsets")),
+    ("/waymark.v1.MirrorService/DescribeMirrors", read("describe_mirrors")),
+    ("/waymark.v1.MirrorService/ImportBatches", IMPORT),
+    ("/waymark.v1.MirrorService/ImportOffsets", change("import_offsets").free()),
     ("/waymark.v1.NodeService/ChangeCluster", here("change_cluster", true)),
     ("/waymark.v1.NodeService/DescribeLayout", here("describe_layout", false)),
     ("/waymark.v1.OffsetService/CommitOffsets", change("commit_offsets").free()),

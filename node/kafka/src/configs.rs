@@ -17,8 +17,10 @@ use waymark_node_broker::access::{Operation, Resource};
 use waymark_node_broker::admin::stage_config;
 use waymark_node_broker::admin::{ConfigOperation, NamedTopic, NewConfigs, Topic};
 use waymark_node_budget::Repeats;
+use waymark_node_state::mirror::TopicMirror;
 use waymark_node_state::topic_config::{TopicKey, ValueKind, all_keys};
 use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::mirror;
 
 use super::KafkaService;
 use super::error_codes::{Family, code_of, message_of, outcome_of};
@@ -104,7 +106,8 @@ impl KafkaService {
                 legal_name(&resource.resource_name)?;
                 let named = NamedTopic { name: Some(resource.resource_name.to_string()), id: None };
                 let topic = self.admin().topic_to_show_configs(&named).await?;
-                topic_settings(&topic, documented).collect()
+                let origin = self.admin().topic_mirror(topic.id).map(|mirror| origin(&mirror));
+                topic_settings(&topic, documented).chain(origin).collect()
             }
             NODE if resource.resource_name.parse() == Ok(self.parts.node.0) => {
                 self.broker_settings()
@@ -279,6 +282,17 @@ pub(super) fn topic_settings(
     documented: bool,
 ) -> impl Iterator<Item = DescribeConfigsResourceResult> {
     all_keys().map(move |key| setting(key, topic, documented))
+}
+
+/// Returns the entry that names the source of a topic that is a mirror, or was one.
+fn origin(TopicMirror { source, .. }: &TopicMirror) -> DescribeConfigsResourceResult {
+    DescribeConfigsResourceResult::default()
+        .with_name(text(mirror::ORIGIN_KEY))
+        .with_value(Some(text(&mirror::origin(&source.cluster_id, source.topic_id))))
+        .with_read_only(true)
+        .with_config_source(DEFAULT)
+        .with_config_type(config_type(ValueKind::String))
+        .with_documentation(None)
 }
 
 /// Returns Kafka's number for a type of values.

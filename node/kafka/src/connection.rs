@@ -14,11 +14,11 @@ use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
 use tokio::io::{AsyncWrite, AsyncWriteExt as _, BufReader};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
+use waymark_kafka_decoding::{self as decoding, Lengths};
 use waymark_node_base::mutants;
 use waymark_node_broker::access::Caller;
 use waymark_node_budget::{Account, Lease, Pool, Socket};
 
-use super::decoding::{self, Lengths};
 use super::dispatch::Request;
 use super::fetch_session::ConnectionSession;
 use super::frames::{ConnectionError, FrameReader, ReadFrame, STALLED};

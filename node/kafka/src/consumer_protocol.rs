@@ -1,6 +1,7 @@
 //! Kafka's embedded consumer protocol, in which members exchange subscriptions and assignments.
 
 use std::collections::BTreeMap;
+use waymark_kafka_decoding::{self as decoding, Lengths};
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use kafka_protocol::messages::consumer_protocol_assignment::TopicPartition as NamedPartitions;
@@ -9,8 +10,6 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Encodable as _, Message as _, StrBytes};
 use waymark_node_broker::groups::coordinator::{Assigned, MemberState};
-
-use super::decoding::{self, Lengths};
 
 /// The only protocol type for which the cluster assigns partitions.
 pub(super) const CONSUMER: &str = "consumer";

@@ -12,9 +12,9 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::Decodable;
 use tokio::sync::watch;
+use waymark_kafka_decoding::{Decoding, Lengths};
 use waymark_node_budget::{Account, Lease};
 
-use super::decoding::{Decoding, Lengths};
 use super::fetch_session::ConnectionSession;
 use super::response::encoded;
 use super::{Answering, KafkaService, Unanswerable};

@@ -208,6 +208,7 @@ fn produce(code: FailureCode) -> i16 {
         Is::DuplicateSequence => DUPLICATE_SEQUENCE_NUMBER,
         Is::ProducerFenced => INVALID_PRODUCER_EPOCH,
         Is::UnknownProducer => UNKNOWN_PRODUCER_ID,
+        Is::PolicyViolation => POLICY_VIOLATION,
         Is::InvalidArgument => INVALID_REQUEST,
         _ => UNKNOWN_SERVER_ERROR,
     }

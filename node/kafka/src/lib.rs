@@ -11,7 +11,6 @@
 //! | `acls`, `credentials`, `client_quotas` | the calls of `kafka-acls` and `kafka-configs` |
 //! | `stats` | counters |
 //! | `versions` | the supported APIs and versions |
-//! | `decoding` | decoding requests from untrusted bytes |
 //! | `response` | encoded responses, without copying records |
 //! | `error_codes` | the mapping from failures to Kafka's error codes |
 //! | `duplicates` | names that one request has twice |
@@ -54,7 +53,6 @@ mod consumer_group_describe;
 mod consumer_group_heartbeat;
 mod consumer_protocol;
 mod credentials;
-mod decoding;
 mod denied_topics;
 mod describe_topic_partitions;
 mod dispatch;

@@ -9,9 +9,9 @@ use kafka_protocol::messages::api_versions_response::{
 };
 use kafka_protocol::messages::{ApiKey, ApiVersionsResponse, RequestHeader};
 use kafka_protocol::protocol::{HeaderVersion, StrBytes};
+use waymark_kafka_decoding::{Lengths, read_lossy};
 
 use super::Unanswerable;
-use super::decoding::{Lengths, read_lossy};
 use super::error_codes::UNSUPPORTED_VERSION;
 
 /// An API and its advertised version range.

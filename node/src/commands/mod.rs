@@ -41,6 +41,7 @@ mod local;
 mod log_escaping;
 mod log_filter;
 mod log_targets;
+mod mirror;
 mod node;
 mod path_arguments;
 mod ports;
@@ -78,6 +79,9 @@ enum NodeCommand {
     /// Make, show, renew and rotate certificates
     #[command(subcommand)]
     Cert(cert::CertCommand),
+    /// Copy topics and committed offsets from another cluster, with identical offsets
+    #[command(subcommand)]
+    Mirror(Box<mirror::MirrorCommand>),
     #[command(flatten)]
     Client(Box<cli::Call>),
     #[command(flatten)]
@@ -99,7 +103,7 @@ impl CommandFailure {
 
 /// Returns the whole command line.
 fn grammar() -> clap::Command {
-    help::laid_out(console::added_to(backup::added_to(Arguments::command())))
+    help::laid_out(mirror::added_to(console::added_to(backup::added_to(Arguments::command()))))
 }
 
 /// Runs the command that the process was started with.
@@ -126,6 +130,7 @@ pub(crate) fn run() -> ExitCode {
         NodeCommand::Recover(arguments) => recover::run(&arguments).map(|()| ExitCode::SUCCESS),
         NodeCommand::Probe(arguments) => probe::run(&arguments),
         NodeCommand::Cert(command) => cert::run(command).map(|()| ExitCode::SUCCESS),
+        NodeCommand::Mirror(command) => return mirror::run(&command, &matches),
         NodeCommand::Transaction(call) => return cli::run_transaction(*call),
         NodeCommand::Access(call) => return cli::run_access(*call),
         NodeCommand::Client(call) => return cli::run(*call),

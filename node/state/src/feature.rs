@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use super::command::{CatalogCommand, Command, TopologyChange};
+use super::command::{CatalogCommand, Command, PartitionRole, TopologyChange};
 use super::groups::GroupChange;
 use super::topic_config::KeySet;
 
@@ -45,11 +45,13 @@ pub enum Feature {
     RecoveryRaisesCounters,
     /// Groups prefer members in a rack that has a replica of the partition.
     RackAwareAssignment,
+    /// Topics that copy those of another cluster, and topics that take no records.
+    Mirror,
 }
 
 impl Feature {
     /// Every feature that this program knows, in the order of their bits.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::ResetKeepsHandOff,
         Self::JournalReferences,
         Self::KafkaCompatibility,
@@ -65,6 +67,7 @@ impl Feature {
         Self::SelectiveIdExpiry,
         Self::RecoveryRaisesCounters,
         Self::RackAwareAssignment,
+        Self::Mirror,
     ];
 
     /// Returns the name that is stored on disks and in catalogs.
@@ -86,6 +89,7 @@ impl Feature {
             Self::SelectiveIdExpiry => "selective-id-expiry",
             Self::RecoveryRaisesCounters => "recovery-raises-counters",
             Self::RackAwareAssignment => "rack-aware-assignment",
+            Self::Mirror => "mirror",
         }
     }
 
@@ -120,6 +124,7 @@ impl Feature {
             Self::SelectiveIdExpiry => "transactional ids that programs reuse are forgotten last",
             Self::RecoveryRaisesCounters => "producers and consumers go on after `waymark recover`",
             Self::RackAwareAssignment => "groups give a partition to a member in one of its racks",
+            Self::Mirror => "a topic may copy one of another cluster, with the same offsets",
         }
     }
 
@@ -254,6 +259,12 @@ impl Command {
             Self::Group(entry) => return entry.change.feature(),
             Self::Catalog(command) => return command.feature(),
             Self::Compaction(_) => return Some(Feature::Compaction),
+            Self::Mirror(_) => return Some(Feature::Mirror),
+            Self::OpenPartitions { settings, .. } | Self::AlterPartitions { settings, .. }
+                if settings.role != PartitionRole::Writable =>
+            {
+                return Some(Feature::Mirror);
+            }
             Self::OpenPartitions { settings, .. } | Self::AlterPartitions { settings, .. }
                 if settings.compaction.is_some() =>
             {
@@ -319,7 +330,9 @@ impl CatalogCommand {
                 KeySet::Kafka => true,
                 KeySet::Compaction => return Some(Feature::Compaction),
                 KeySet::LargeMessageLimit => return Some(Feature::LargeMessageLimit),
+                KeySet::ReadOnly => return Some(Feature::Mirror),
             },
+            Self::Mirror { .. } => return Some(Feature::Mirror),
             Self::ScatterSlots => return Some(Feature::ScatteredSlots),
             Self::Topology(TopologyChange::DeclareLost { .. }) => {
                 return Some(Feature::DeclaredDiskLoss);

@@ -18,6 +18,8 @@ pub(super) struct Leaders {
     /// The leader of the last applied entry.
     pub(super) last: Option<LeaderId>,
     pub(super) seen: i64,
+    /// The entries that raised leader epochs without a new leader.
+    pub(super) epoch_raises: u64,
     pub(super) dirty: bool,
 }
 

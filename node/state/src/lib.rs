@@ -15,6 +15,7 @@
 //! | `compaction` | rewrites of segments, and how far a log is clean |
 //! | `groups`, `offsets` | consumer groups: members, hand-off, committed offsets and their history |
 //! | `transactions`, `transactional_writes`, `pending_offsets` | transactions, their records and their offsets |
+//! | `mirror` | imports of another cluster's batches and offsets |
 //! | `retention_holds` | the floors at which groups hold back retention |
 //! | `deleted` | topics that are gone, so that a late command does not bring them back |
 //! | `majority` | the one definition of a majority |
@@ -35,6 +36,7 @@ pub mod group_slot;
 pub mod groups;
 mod leader;
 pub mod majority;
+pub mod mirror;
 pub mod offsets;
 pub mod partition;
 mod partition_table;
@@ -57,7 +59,7 @@ mod tests;
 pub use batch::STAMP_LEN;
 pub use catalog::Catalog;
 pub use codec::DecodeError;
-pub use command::{CatalogCommand, Command, PartitionSettings};
+pub use command::{CatalogCommand, Command, PartitionRole, PartitionSettings};
 pub use feature::{Feature, Features};
 pub use leader::LeaderId;
 pub use offsets::CommittedOffset;

@@ -10,6 +10,7 @@ use waymark_node_base::mutants;
 use waymark_proto::ids::{TopicId, TopicPartition};
 
 use super::command::{CommitOffsets, Committer, OffsetCommit};
+use super::mirror::OffsetOrigin;
 use super::partition_table::topic_range;
 use super::pending_offsets::PendingOffsets;
 use super::reply::Refusal;
@@ -34,6 +35,8 @@ pub struct CommittedOffset {
     pub member: String,
     /// The highest sequence of any committer's in-line commit. Kept until the offset is deleted.
     pub highest_seq: i64,
+    /// Set if a mirror has imported the offset. Every other change clears it.
+    pub origin: Option<OffsetOrigin>,
 }
 
 impl CommittedOffset {
@@ -138,6 +141,7 @@ impl Offsets {
                 fencing_epoch: item.fencing_epoch.max(fenced_before),
                 member: member.clone(),
                 highest_seq: line_seq.max(highest_before),
+                origin: None,
             };
             let is_new = group.insert(at, now).is_none();
             if is_new || !mutants::planted!("only-first-commit-is-kept") {
@@ -178,6 +182,7 @@ impl Offsets {
             fencing_epoch: stored.get(&at).and_then(|old| old.fencing_epoch),
             member: String::new(),
             highest_seq: stored.get(&at).map_or(0, |old| old.highest_seq),
+            origin: None,
         };
         stored.insert(at, now);
         self.dirty.entry(group.to_owned()).or_default().insert(at);

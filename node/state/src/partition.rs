@@ -9,9 +9,10 @@ use waymark_proto::ids::TopicPartition;
 
 use super::FRAME_OVERHEAD;
 use super::batch::{BatchHeader, BatchSequence, STAMP_LEN, stamp};
-use super::command::{Inheritance, PartitionSettings, ProduceItem};
+use super::command::{Inheritance, PartitionRole, PartitionSettings, ProduceItem};
 use super::compaction::Compaction;
 pub use super::leader::{EpochEnd, EpochStart};
+use super::mirror::{MirrorProgress, MirrorRefusal};
 use super::producer::{Producer, RememberedBatch, SequenceRule, SequenceVerdict, check, forward};
 use super::reply::{Receipt, Refusal, StampedBatch};
 use super::retention_holds::Floor;
@@ -56,6 +57,8 @@ pub struct Partition {
     pub(crate) compaction: Option<Box<Compaction>>,
     /// `None` until a transaction first writes here.
     pub(crate) transactions: Option<Box<PartitionTransactions>>,
+    /// `None` unless the partition is a mirror.
+    pub(crate) mirror: Option<Box<MirrorProgress>>,
 }
 
 /// A read-only view of a partition.
@@ -109,6 +112,7 @@ impl Partition {
     pub(super) fn new(settings: PartitionSettings, leaders_seen: i64) -> Self {
         Self {
             compaction: settings.compaction.map(|_| Box::default()),
+            mirror: matches!(settings.role, PartitionRole::Mirror { .. }).then(Box::default),
             settings,
             log_start: 0,
             next_offset: 0,
@@ -136,6 +140,7 @@ impl Partition {
         if settings.version <= self.settings.version {
             return false;
         }
+        self.change_role(settings.role);
         self.settings = settings.clone();
         self.drop_floors();
         match &mut self.compaction {
@@ -239,6 +244,7 @@ impl Partition {
     }
 
     fn check_room(&self, item: &ProduceItem, count: i32) -> Result<i64, Refusal> {
+        self.settings.role.check_writable()?;
         let limit = self.settings.max_message_bytes;
         if i32::try_from(item.batch.len()).map_or(true, |size| size > limit) {
             return Err(Refusal::BatchTooLarge { limit });
@@ -259,7 +265,12 @@ impl Partition {
         }
     }
 
-    fn note_producer(&mut self, header: &BatchHeader, receipt: &Receipt, rule: SequenceRule) {
+    pub(super) fn note_producer(
+        &mut self,
+        header: &BatchHeader,
+        receipt: &Receipt,
+        rule: SequenceRule,
+    ) {
         let Some(sequence) = header.sequence else { return };
         let batch = RememberedBatch {
             first_sequence: sequence.first,
@@ -277,7 +288,7 @@ impl Partition {
         }
     }
 
-    fn stamp_batch(
+    pub(super) fn stamp_batch(
         &mut self,
         at: TopicPartition,
         batch: &Bytes,
@@ -324,9 +335,11 @@ impl Partition {
             || age >= oldest
     }
 
-    /// Raises the log start. If the partition becomes empty, the next batch starts a new segment,
-    /// so that storage can delete the last segment too.
+    /// Raises the log start for retention or an operator, and returns it.
     pub(super) fn advance_log_start(&mut self, to: i64) -> Result<i64, Refusal> {
+        if self.mirror.is_some() {
+            return Err(MirrorRefusal::MirrorTopic.into());
+        }
         let (log_start, next_offset) = (self.log_start, self.next_offset);
         let is_only_compacted = self.settings.compaction.is_some_and(|policy| !policy.deletes);
         if is_only_compacted && !mutants::planted!("late-retention-deletes") {
@@ -335,11 +348,18 @@ impl Partition {
         if to < 0 || to > next_offset {
             return Err(Refusal::OffsetOutOfRange { log_start, next_offset });
         }
-        if to > log_start {
+        self.raise_log_start(to);
+        Ok(self.log_start)
+    }
+
+    /// If the partition becomes empty, the next batch starts a new segment, so that storage can
+    /// delete the last segment too.
+    pub(super) fn raise_log_start(&mut self, to: i64) {
+        if to > self.log_start {
             self.log_start = to;
             let ended = self.epochs.partition_point(|epoch| epoch.start_offset <= to);
             self.epochs.drain(..ended.saturating_sub(1));
-            if to == next_offset {
+            if to == self.next_offset {
                 self.segment.bytes = 0;
             }
             if let Some(compaction) = &mut self.compaction {
@@ -347,7 +367,6 @@ impl Partition {
             }
             self.transactions.iter_mut().for_each(|it| it.forget_below(to));
         }
-        Ok(self.log_start)
     }
 
     pub(super) fn leader_epoch(&self, leaders_seen: i64) -> i32 {
@@ -401,6 +420,7 @@ mod tests {
             hold_groups: Vec::new(),
             hold_max_bytes: None,
             compaction: None,
+            role: PartitionRole::Writable,
             version: 1,
         }
     }

@@ -23,6 +23,8 @@ pub(super) struct Partitions {
     pub(super) dirty_producers: BTreeSet<(TopicPartition, i64)>,
     /// The pairs of producer and partition that have not expired; derived.
     pub(super) active_producers: usize,
+    /// Whether the entry that is being applied has raised a leader epoch.
+    pub(super) has_raised_epoch: bool,
 }
 
 impl Partitions {
@@ -53,9 +55,11 @@ impl Partitions {
             return None;
         }
         if let Some(partition) = self.by_id.get_mut(&at) {
+            let epoch_base = partition.epoch_base;
             if partition.take_settings(&new.settings) {
                 self.dirty.insert(at);
             }
+            self.has_raised_epoch |= partition.epoch_base != epoch_base;
             return None;
         }
         self.by_id.insert(at, new.clone());
@@ -65,9 +69,11 @@ impl Partitions {
 
     pub(super) fn alter(&mut self, topic: TopicId, settings: &PartitionSettings) {
         for (at, partition) in self.by_id.range_mut(topic_range(topic)) {
+            let epoch_base = partition.epoch_base;
             if partition.take_settings(settings) {
                 self.dirty.insert(*at);
             }
+            self.has_raised_epoch |= partition.epoch_base != epoch_base;
         }
     }
 

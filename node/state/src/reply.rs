@@ -5,6 +5,7 @@ use bytes::Bytes;
 use waymark_proto::ids::{ShardId, TopicId, TopicPartition};
 
 use super::groups::Changed;
+use super::mirror::MirrorRefusal;
 use super::transactions::{TransactionRefusal, TransactionReply};
 
 /// The answer to one command, on the replica that proposed it.
@@ -221,6 +222,9 @@ pub enum Refusal {
     /// A rule of transactions is broken.
     #[error(transparent)]
     Transaction(#[from] TransactionRefusal),
+    /// A rule of mirror topics or of read-only topics is broken.
+    #[error(transparent)]
+    Mirror(#[from] MirrorRefusal),
     /// The cluster is already bootstrapped, or a catalog command reached a shard other than 0.
     #[error("not legal here: {0}")]
     Misplaced(&'static str),
@@ -262,7 +266,7 @@ pub enum Effect {
     GroupChanged(String),
     /// The catalog changed: wake its watchers.
     CatalogChanged,
-    /// Another leader's first entry was applied: leader epochs rose.
+    /// Leader epochs rose: by another leader's first entry, an import or a promotion.
     LeaderChanged,
 }
 

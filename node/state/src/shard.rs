@@ -15,6 +15,7 @@ use super::deleted::Deleted;
 use super::feature::{Features, UnknownFeature};
 use super::groups::{Group, GroupEntry, Groups};
 use super::leader::{LeaderId, Leaders};
+use super::mirror::MirrorChange;
 use super::offsets::CommittedOffset;
 use super::partition::{AppendAt, EpochEnd, Partition, PartitionView};
 use super::partition_table::Partitions;
@@ -94,6 +95,11 @@ impl ShardState {
     pub fn apply(&mut self, at: EntryAt, command: Command) -> AppliedOutcome {
         let mut effects = self.count_leader(at);
         let reply = self.change(at, command, &mut effects);
+        if std::mem::take(&mut self.partitions.has_raised_epoch) {
+            self.leaders.epoch_raises = self.leaders.epoch_raises.saturating_add(1);
+            self.leaders.dirty = true;
+            effects.push(Effect::LeaderChanged);
+        }
         AppliedOutcome { reply, effects }
     }
 
@@ -201,6 +207,7 @@ impl ShardState {
             }
             Command::Group(entry) => self.change_group(at, entry, effects),
             Command::Transaction(entry) => self.change_transactions(at, entry, effects),
+            Command::Mirror(entry) => self.apply_mirror(at, entry, effects),
             Command::ForgetTransactionalIds { ids, last_used_before_ms } => {
                 self.coordinator.forget(ids, last_used_before_ms);
                 Reply::Done
@@ -277,6 +284,7 @@ impl ShardState {
         let goes = match &command {
             // Its partitions would stay closed: the shards remember the id.
             CatalogCommand::CreateTopic { topic, .. }
+            | CatalogCommand::Mirror { topic, change: MirrorChange::Create { .. } }
                 if self.deleted.contains(*topic) && catalog.topic(*topic).is_none() =>
             {
                 let why = "a topic of this id was deleted, and ids are never used again".to_owned();
@@ -309,6 +317,12 @@ impl ShardState {
     #[must_use]
     pub fn last_leader(&self) -> Option<LeaderId> {
         self.leaders.last
+    }
+
+    /// Returns the number of entries that raised leader epochs without a new leader.
+    #[must_use]
+    pub fn epoch_raises(&self) -> u64 {
+        self.leaders.epoch_raises
     }
 
     /// One partition.

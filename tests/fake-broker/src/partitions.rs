@@ -4,6 +4,7 @@
 mod admin;
 mod backup;
 mod metrics;
+mod mirror;
 mod nodes;
 mod transactions;
 

@@ -44,7 +44,7 @@ impl Guard {
         if change.validate_only { work.await } else { self.logging(what, work).await }
     }
 
-    fn name_of(&self, topic: TopicId) -> String {
+    pub(super) fn name_of(&self, topic: TopicId) -> String {
         self.topic_name(topic).unwrap_or_else(|| topic.to_string())
     }
 

@@ -24,6 +24,7 @@ mod guarded_backup;
 mod guarded_groups;
 mod guarded_logs;
 mod guarded_metrics;
+mod guarded_mirror;
 mod guarded_nodes;
 mod guarded_transactions;
 mod imported_keys;

@@ -5,13 +5,14 @@ mod backup;
 mod config_changes;
 mod erasure;
 mod metrics;
+mod mirror;
 mod nodes;
 mod offsets;
 mod transactions;
+mod whole;
 
 use std::collections::BTreeMap;
 use std::fmt::{Debug, Display};
-use std::sync::Arc;
 use std::time::Duration;
 
 pub use self::erasure::{ErasureAdmin, ErasureProgress, KeyErasure};
@@ -30,6 +31,9 @@ use waymark_proto::ids::{NodeId, PartitionId, ShardId, TopicId, TopicPartition};
 pub use self::backup::{BackupAdmin, CheckpointRange, HeldCheckpoint, SegmentKey};
 pub use self::config_changes::stage_config;
 pub use self::metrics::{Metric, MetricAdmin, MetricQuery, MetricSubject, NodeHistory};
+pub use self::mirror::{
+    DescribedMirror, DescribedMirrorPartition, GroupOffsets, MirrorAdmin, MirrorRequest,
+};
 pub use self::nodes::{
     ClusterChange, ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeAdmin, NodeLayout,
     NodePhase, PoolLayout, ShardLayout,
@@ -42,6 +46,7 @@ pub use self::transactions::{
     AtomicOutcome, AtomicRequest, ConnectionAge, EndRequest, InitRequest, TransactionAdmin,
     TransactionStatus, TransactionalProducer,
 };
+pub use self::whole::{Admin, SharedAdmin};
 
 /// The timeout of a lookup's catalog barrier.
 pub const LOOKUP_TIME: Duration = Duration::from_secs(5);
@@ -369,32 +374,3 @@ pub trait ClusterAdmin: Send + Sync + Debug + 'static {
         deadline: Instant,
     ) -> Result<(), Failure>;
 }
-
-/// All operations needed by the topic, offset, cluster and compaction services.
-pub trait Admin:
-    TopicAdmin
-    + OffsetAdmin
-    + ClusterAdmin
-    + ErasureAdmin
-    + BackupAdmin
-    + NodeAdmin
-    + MetricAdmin
-    + TransactionAdmin
-{
-}
-
-impl<
-    T: TopicAdmin
-        + OffsetAdmin
-        + ClusterAdmin
-        + ErasureAdmin
-        + BackupAdmin
-        + NodeAdmin
-        + MetricAdmin
-        + TransactionAdmin,
-> Admin for T
-{
-}
-
-/// A shared handle to [`Admin`].
-pub type SharedAdmin = Arc<dyn Admin>;

@@ -26,6 +26,8 @@ pub(crate) struct ShardLocation {
     pub(crate) leader: Option<NodeId>,
     /// The highest term in which a node has reported that it leads.
     pub(crate) term: u64,
+    /// The entries that had raised leader epochs without a new leader, by that report.
+    pub(crate) epoch_raises: u64,
     pub(crate) voters: Vec<NodeId>,
     pub(crate) in_sync: Vec<NodeId>,
     /// The voters whose nodes are silent.
@@ -110,9 +112,7 @@ impl BrokerCore {
                     (partition_leader(replica, seen, at), seen.ready && !seen.followed)
                 }
                 None => match self.remote_epoch(at) {
-                    Some(it) if it.covers(location.leader, location.term) => {
-                        (Some(it.into()), false)
-                    }
+                    Some(it) if it.covers(&location) => (Some(it.into()), false),
                     older => (older.map(|it| LeaderAndEpoch { node: None, epoch: it.epoch }), true),
                 },
             };
@@ -287,6 +287,7 @@ fn with_leader(
     ShardLocation {
         leader,
         term,
+        epoch_raises: claim.map_or(0, |(_, led)| led.epoch_raises),
         in_sync,
         followed: reported.is_some_and(|led| led.followed),
         ..unled
@@ -304,7 +305,13 @@ mod tests {
     }
 
     fn leads(term: u64, in_sync: &[u32]) -> Vec<LedShard> {
-        vec![LedShard { shard: SHARD, term, in_sync: nodes(in_sync), followed: true }]
+        vec![LedShard {
+            shard: SHARD,
+            term,
+            in_sync: nodes(in_sync),
+            followed: true,
+            epoch_raises: 0,
+        }]
     }
 
     fn location(

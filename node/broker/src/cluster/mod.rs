@@ -133,7 +133,9 @@ impl ClusterAdmin for Broker {
     }
 
     async fn notes(&self) -> Vec<Problem> {
-        self.core.notes()
+        let mut notes = self.core.notes();
+        notes.extend(crate::mirror::health_notes(self).await);
+        notes
     }
 
     async fn programs(&self, deadline: Instant) -> (Programs, Features) {

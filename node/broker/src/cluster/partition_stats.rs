@@ -12,6 +12,7 @@ use waymark_proto::ids::{PartitionId, ShardId, TopicId, TopicPartition};
 use super::leaders::ShardLocation;
 use crate::Broker;
 use crate::logs::Watermarks;
+use crate::mirror::MirrorLag;
 
 /// The number of partitions read per lock of a shard's state.
 const PARTITIONS_PER_READ: usize = 512;
@@ -27,6 +28,8 @@ pub struct LedPartition {
     pub in_sync: usize,
     /// `None` if the topic is not compacted.
     pub compaction: Option<CompactionStatus>,
+    /// `None` if the partition is no mirror.
+    pub mirror: Option<MirrorLag>,
 }
 
 /// A partition with a local replica.
@@ -83,6 +86,7 @@ impl Broker {
                 }
             }
         });
+        let now_ms = core.env.clock.now_ms();
         let mut locations = core.shard_locations();
         let hung = Vec::from_iter(core.hung_disks().into_keys());
         locations.values_mut().for_each(|location| location.mark_hung(&hung));
@@ -92,7 +96,7 @@ impl Broker {
                 stats.offline += partitions.len();
             }
             if let (Some(replica), Some(location)) = (core.consensus.shard(shard), location) {
-                count(&replica, location, &partitions, &mut stats);
+                count(&replica, location, &partitions, now_ms, &mut stats);
             }
         }
         stats
@@ -103,6 +107,7 @@ fn count(
     shard: &Shard,
     location: &ShardLocation,
     partitions: &[TopicPartition],
+    now_ms: i64,
     stats: &mut PartitionStats,
 ) {
     let leads = shard.leadership().ready;
@@ -125,6 +130,7 @@ fn count(
                     replicas,
                     in_sync,
                     compaction: shard.compaction_status(*at),
+                    mirror: shard.read(|state| MirrorLag::of(state, *at, now_ms)),
                 }),
             });
         }

@@ -94,7 +94,7 @@ impl BrokerCore {
                 if !found.contains_key(&at.topic)
                     && let Some(topic) = catalog.topic(at.topic)
                 {
-                    found.insert(at.topic, topic.config.settings(topic.version));
+                    found.insert(at.topic, topic.settings());
                 }
             }
             found

@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use tokio::time::Instant;
+use waymark_node_base::mutants;
 use waymark_node_consensus::{NodeReport, StatusRequest};
 use waymark_proto::ids::{NodeId, PartitionId, TopicId, TopicPartition};
 
+use super::leaders::ShardLocation;
 use crate::BrokerCore;
 use crate::routing::LeaderAndEpoch;
 
@@ -15,14 +17,19 @@ use crate::routing::LeaderAndEpoch;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RemoteEpoch {
     pub(crate) term: u64,
+    /// An import or a promotion raises epochs within a term.
+    raises: u64,
     pub(crate) epoch: i32,
     pub(crate) node: NodeId,
 }
 
 impl RemoteEpoch {
     /// Returns whether this is the epoch of a leadership, or of a later one.
-    pub(super) fn covers(&self, leader: Option<NodeId>, term: u64) -> bool {
-        leader.is_some() && (self.term > term || (self.term, Some(self.node)) == (term, leader))
+    pub(super) fn covers(&self, location: &ShardLocation) -> bool {
+        let is_same = (self.term, Some(self.node)) == (location.term, location.leader);
+        let is_newest =
+            self.raises >= location.epoch_raises || mutants::planted!("raised-epoch-unreported");
+        location.leader.is_some() && (self.term > location.term || (is_same && is_newest))
     }
 }
 
@@ -43,12 +50,14 @@ impl BrokerCore {
             .led
             .iter()
             .filter(|led| !report.statuses.is_empty() && self.voting_replica(led.shard).is_none());
-        let terms: BTreeMap<_, _> = remote.map(|led| (led.shard, led.term)).collect();
+        let terms: BTreeMap<_, _> =
+            remote.map(|led| (led.shard, (led.term, led.epoch_raises))).collect();
         for status in report.statuses.iter().take_while(|_| !terms.is_empty()) {
-            let Some(&term) = self.shard_of(status.at).ok().and_then(|it| terms.get(&it)) else {
+            let Some(&(term, raises)) = self.shard_of(status.at).ok().and_then(|it| terms.get(&it))
+            else {
                 continue;
             };
-            let reported = RemoteEpoch { term, epoch: status.leader_epoch, node };
+            let reported = RemoteEpoch { term, raises, epoch: status.leader_epoch, node };
             let mut epochs = self.epochs.lock();
             let known = epochs.entry(status.at).or_insert(reported);
             *known = reported.max(*known);
@@ -69,7 +78,7 @@ impl BrokerCore {
                     let at = TopicPartition { topic: topic.id, partition: PartitionId(number) };
                     if let Some(location) = remote.get(shard)
                         && let Some(leader) = location.leader
-                        && !epochs.get(&at).is_some_and(|it| it.covers(Some(leader), location.term))
+                        && !epochs.get(&at).is_some_and(|known| known.covers(location))
                     {
                         lacking.entry(leader).or_default().insert(topic.id);
                     }
@@ -83,5 +92,20 @@ impl BrokerCore {
                 .await
         });
         join_all(answers).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_epoch_is_asked_for_again_after_a_raise_within_a_term() {
+        mutants::holds_unless("raised-epoch-unreported", || {
+            let known = RemoteEpoch { term: 3, raises: 1, epoch: 8, node: NodeId(2) };
+            let led = ShardLocation { leader: Some(NodeId(2)), term: 3, ..Default::default() };
+            let after = |epoch_raises| known.covers(&ShardLocation { epoch_raises, ..led.clone() });
+            after(1) && !after(2)
+        });
     }
 }

@@ -47,6 +47,7 @@ impl BrokerCore {
             CatalogCommand::CreateTopic { .. }
                 | CatalogCommand::CreatePool { .. }
                 | CatalogCommand::AddPartitions { .. }
+                | CatalogCommand::Mirror { .. }
                 | CatalogCommand::Topology(_)
         );
         let committed = loop {
@@ -76,7 +77,7 @@ impl BrokerCore {
     }
 
     /// Changes a topic and waits until its partitions are usable through any node.
-    pub(super) async fn change_topic(
+    pub(crate) async fn change_topic(
         &self,
         topic: TopicId,
         command: CatalogCommand,

@@ -36,7 +36,7 @@ struct Defaults {
 }
 
 /// A topic that has passed its checks.
-pub(super) enum Creation {
+pub(crate) enum Creation {
     /// The result of a dry run.
     Validated(Topic),
     /// The topic's pool exists, and this command creates the topic.
@@ -44,7 +44,7 @@ pub(super) enum Creation {
 }
 
 impl BrokerCore {
-    pub(super) async fn plan_creation(
+    pub(crate) async fn plan_creation(
         &self,
         mut topic: NewTopic,
         change: ConfigOperation,
@@ -75,6 +75,7 @@ impl BrokerCore {
     /// Returns the keys that topics may have by now.
     pub(super) fn topic_keys(&self) -> KeySet {
         match (self.is_active(Feature::KafkaCompatibility), self.is_active(Feature::Compaction)) {
+            (true, true) if self.is_active(Feature::Mirror) => KeySet::ReadOnly,
             (true, true) if self.is_active(Feature::LargeMessageLimit) => KeySet::LargeMessageLimit,
             (true, true) => KeySet::Compaction,
             (true, false) => KeySet::Kafka,

@@ -22,7 +22,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 pub(super) use catalog::Barrier;
-use create::{Creation, is_implied};
+pub(super) use create::Creation;
+use create::is_implied;
 use plan::{grown, resettled};
 use tokio::time::Instant;
 use waymark_node_state::{Catalog, CatalogCommand, Feature};
@@ -31,6 +32,7 @@ use waymark_proto::ids::TopicId;
 
 use super::Broker;
 use super::admin::{ConfigOperation, NamedTopic, NewConfigs, NewTopic, Topic, TopicAdmin};
+use super::mirror::of_mirror;
 use super::refusal::failure;
 
 /// How long a caller waits for a deleted topic's partitions to be removed. The deletion is final as
@@ -113,6 +115,9 @@ impl TopicAdmin for Broker {
     ) -> Result<Topic, Failure> {
         let planned = grown(self.core.topic_to_change(named, change).await?, total)?;
         if change.validate_only {
+            self.core
+                .catalog(|catalog| catalog.check_own_partitions(planned.id))?
+                .map_err(of_mirror)?;
             return Ok(planned);
         }
         let topic = planned.id;
@@ -133,6 +138,8 @@ impl TopicAdmin for Broker {
             .retain(|(key, value)| value.as_ref().is_none_or(|it| !is_implied(keys, key, it)));
         let planned = resettled(present, &configs, keys, change.validate_only)?;
         if change.validate_only {
+            let check = |catalog: &Catalog| catalog.check_own_settings(planned.id, &configs.ops);
+            self.core.catalog(check)?.map_err(of_mirror)?;
             return Ok(planned);
         }
         let expected_version =

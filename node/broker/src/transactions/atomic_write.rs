@@ -173,7 +173,7 @@ impl BrokerCore {
             let (header, shard) = (check(&batch, false)?, Box::pin(self.known_shard_of(at)).await?);
             let known = self.catalog(|catalog| {
                 let (topic, replicas) = (catalog.topic(at.topic)?, &catalog.shard(shard)?.replicas);
-                let rules = BatchRules::of(&topic.config.settings(topic.version));
+                let rules = BatchRules::of(&topic.settings());
                 Some((rules, replicas.iter().map(|it| it.node).collect()))
             });
             let (rules, voters) = known?.ok_or_else(not_open)?;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use waymark_node_state::mirror::MirrorProgress;
 use waymark_proto::ids::{NodeId, ReplicaKey, ShardId, TopicId};
 use waymark_proto::peer;
 
@@ -91,6 +92,7 @@ pub(super) fn response_to(report: NodeReport, info: HeartbeatInfo) -> peer::Surv
         term: led.term,
         in_sync: led.in_sync.into_iter().map(|node| node.0).collect(),
         followed: led.followed,
+        epoch_raises: led.epoch_raises,
     };
     let status = |status: PartitionStatus| peer::PartitionStand {
         at: Some(wire::partition_to(status.at)),
@@ -102,6 +104,7 @@ pub(super) fn response_to(report: NodeReport, info: HeartbeatInfo) -> peer::Surv
             let CompactionStatus { clean_to, dirty_bytes, last_pass_ms } = it;
             peer::CompactionStand { clean_to, dirty_bytes, last_pass_ms }
         }),
+        mirror: status.mirror.map(|progress| progress.encode()),
     };
     let issue = |issue: HealthIssue| {
         let HealthIssue { shard, what, never_runs } = issue;
@@ -146,12 +149,17 @@ pub(super) fn response_to(report: NodeReport, info: HeartbeatInfo) -> peer::Surv
     }
 }
 
+fn mirror_progress(encoded: bytes::Bytes) -> Result<MirrorProgress, Malformed> {
+    MirrorProgress::decode(encoded).map_err(|_| Malformed("the progress of a mirror"))
+}
+
 pub(super) fn response_from(answer: peer::SurveyResponse) -> Result<NodeReport, Malformed> {
     let led = |led: peer::LedShard| LedShard {
         shard: ShardId(led.shard),
         term: led.term,
         in_sync: led.in_sync.into_iter().map(NodeId).collect(),
         followed: led.followed,
+        epoch_raises: led.epoch_raises,
     };
     let status = |status: peer::PartitionStand| {
         Ok(PartitionStatus {
@@ -164,6 +172,7 @@ pub(super) fn response_from(answer: peer::SurveyResponse) -> Result<NodeReport, 
                 let peer::CompactionStand { clean_to, dirty_bytes, last_pass_ms } = it;
                 CompactionStatus { clean_to, dirty_bytes, last_pass_ms }
             }),
+            mirror: status.mirror.map(mirror_progress).transpose()?,
         })
     };
     let issue = |issue: peer::Trouble| {
@@ -247,9 +256,10 @@ mod tests {
                 dirty_bytes: 40,
                 last_pass_ms: Some(3),
             }),
+            mirror: Some(MirrorProgress { source_end: 12, ..MirrorProgress::default() }),
         };
         let in_sync = vec![NodeId(1), NodeId(3)];
-        let led = LedShard { shard: ShardId(4), term: 6, in_sync, followed: true };
+        let led = LedShard { shard: ShardId(4), term: 6, in_sync, followed: true, epoch_raises: 2 };
         let catching = CatchUpProgress { shard: ShardId(4), node: NodeId(2), matched: 5, last: 8 };
         let what = "it does not run".to_owned();
         let issues = vec![HealthIssue { shard: ShardId(9), what, never_runs: true }];

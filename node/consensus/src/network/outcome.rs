@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use waymark_node_state::groups::Changed;
+use waymark_node_state::mirror::MirrorRefusal;
 use waymark_node_state::transactions::{ProducerIdAndEpoch, TransactionRefusal, TransactionReply};
 use waymark_node_state::{Receipt, Refusal, Reply};
 use waymark_proto::ids::{NodeId, ShardId, TopicId};
@@ -261,6 +262,7 @@ fn refusal_to(refusal: Refusal) -> peer::Refusal {
         }
         Refusal::Misplaced(why) => Kind::Misplaced(why.to_owned()),
         Refusal::Transaction(refusal) => Kind::Transaction(refusal as u32),
+        Refusal::Mirror(refusal) => Kind::Mirror(refusal as u32),
         Refusal::IllegalGeneration { actual } => Kind::IllegalGeneration(actual),
         Refusal::Rebalancing => Kind::Rebalancing(none),
         // Only a group's coordinator proposes what is refused like this, so no peer waits for it.
@@ -313,6 +315,10 @@ fn refusal_from(refusal: peer::Refusal) -> Result<Refusal, Malformed> {
         Kind::Rebalancing(_) => Refusal::Rebalancing,
         Kind::Transaction(number) => {
             let known = TransactionRefusal::ALL.into_iter().find(|it| *it as u32 == number);
+            known.ok_or(Malformed("an unknown refusal"))?.into()
+        }
+        Kind::Mirror(number) => {
+            let known = MirrorRefusal::ALL.into_iter().find(|refusal| *refusal as u32 == number);
             known.ok_or(Malformed("an unknown refusal"))?.into()
         }
         // The text is only informational. The variant needs a static string, so it is replaced.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use waymark_node_state::mirror::MirrorProgress;
 use waymark_node_storage::raft_record::LogId;
 use waymark_proto::ids::{NodeId, ReplicaKey, ShardId, TopicId, TopicPartition};
 
@@ -127,6 +128,8 @@ pub struct LedShard {
     pub in_sync: Vec<NodeId>,
     /// Whether a quorum is known to have answered the leader lately.
     pub followed: bool,
+    /// The entries that raised leader epochs without a new leader.
+    pub epoch_raises: u64,
 }
 
 /// A partition's status on its leader.
@@ -144,6 +147,8 @@ pub struct PartitionStatus {
     pub bytes: u64,
     /// `None` if the topic is not compacted.
     pub compaction: Option<CompactionStatus>,
+    /// `None` if the partition takes records.
+    pub mirror: Option<MirrorProgress>,
 }
 
 /// The backlog and the last pass of a compacted partition.

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
+use waymark_node_state::ShardState;
 use waymark_node_storage::journal::Journal;
 use waymark_proto::ids::{NodeId, PartitionId, ReplicaId, ReplicaKey, TopicId, TopicPartition};
 
@@ -35,6 +36,8 @@ pub(crate) async fn answer(
     if let Some(index) = question.catalog {
         await_catalog(replicas, index, deadline).await;
     }
+    // First, so that no epoch is older than the leadership that it is reported with.
+    let led = led(replicas);
     let statuses = question.topics.iter().flat_map(|topic| statuses(replicas, *topic)).collect();
     let version = env!("CARGO_PKG_VERSION").to_owned();
     let (issues, catching) = (health_issues(replicas, journal, network), catching(replicas));
@@ -42,7 +45,7 @@ pub(crate) async fn answer(
         question.replica.and_then(|key| replica_condition(key, journal, identity, replicas));
     NodeReport {
         version,
-        led: led(replicas),
+        led,
         statuses,
         issues,
         catching,
@@ -112,7 +115,13 @@ fn led_shard(shard: &Shard) -> LedShard {
     in_sync.push(shard.replica().node);
     in_sync.sort_unstable();
     let leadership = shard.leadership();
-    LedShard { shard: shard.id(), term: leadership.term, in_sync, followed: leadership.followed }
+    LedShard {
+        shard: shard.id(),
+        term: leadership.term,
+        in_sync,
+        followed: leadership.followed,
+        epoch_raises: shard.read(ShardState::epoch_raises),
+    }
 }
 
 /// Returns the progress of replacement replicas in the shards that this node leads.
@@ -140,15 +149,17 @@ fn statuses(replicas: &Replicas, topic: TopicId) -> Vec<PartitionStatus> {
 }
 
 fn status(shard: &Shard, at: TopicPartition) -> Option<PartitionStatus> {
-    let marks = |view: waymark_node_state::PartitionView<'_>| PartitionStatus {
-        at,
-        leader_epoch: view.leader_epoch,
-        log_start: view.log_start,
-        high_watermark: view.next_offset,
-        bytes: 0,
-        compaction: None,
-    };
-    let status = shard.read(|state| state.partition(at).map(marks))?;
+    let status = shard.read(|state| {
+        state.partition(at).map(|view| PartitionStatus {
+            at,
+            leader_epoch: view.leader_epoch,
+            log_start: view.log_start,
+            high_watermark: view.next_offset,
+            bytes: 0,
+            compaction: None,
+            mirror: state.mirror_progress(at),
+        })
+    })?;
     let (bytes, compaction) = (shard.store().stored_bytes(at), shard.compaction_status(at));
     Some(PartitionStatus { bytes, compaction, ..status })
 }

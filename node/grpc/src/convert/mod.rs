@@ -9,6 +9,7 @@ pub(super) mod fields;
 mod fuzz;
 pub(super) mod group_history;
 pub(super) mod groups;
+pub(super) mod mirror;
 pub(super) mod nodes;
 pub(super) mod offsets;
 pub(super) mod produce;

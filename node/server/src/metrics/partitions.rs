@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use waymark_node_broker::{HostedPartition, LedPartition};
+use waymark_node_broker::{HostedPartition, LedPartition, MirrorLag};
 
 use super::family::{Family, MetricsPage, counter, gauge, histogram, whole, wide};
 use super::scrape::Scrape;
@@ -45,6 +45,33 @@ static FAILED_PASSES: Family =
     counter("compaction_failures", "Passes that have failed. cluster health names the cause.");
 static REMOVED: Family =
     counter("compaction_removed_records", "Records that finished passes have removed.");
+static MIRROR_LAG: Family = gauge(
+    "mirror_lag_records",
+    "Offsets that the source had beyond the end at the last import, of a mirror partition led here.",
+);
+static MIRROR_LAG_TIME: Family = gauge(
+    "mirror_lag",
+    "For how long the source may have had records that a mirror partition led here lacks.",
+)
+.seconds();
+static MIRROR_STOPPED: Family = gauge(
+    "mirror_problem",
+    "1 if a mirror partition led here has stopped, or needs a verification. mirror status says why.",
+);
+static MIRROR_MISSED: Family = gauge(
+    "mirror_missed_offsets",
+    "Offsets that were skipped or removed before they were copied, of a mirror partition led here.",
+);
+
+/// A metric of mirror partitions and its accessor.
+type OfMirror = (&'static Family, fn(&MirrorLag) -> u64);
+
+const OF_MIRRORS: [OfMirror; 4] = [
+    (&MIRROR_LAG, |lag| whole(lag.records)),
+    (&MIRROR_LAG_TIME, |lag| whole(lag.time_ms / 1000)),
+    (&MIRROR_STOPPED, |lag| lag.has_problem.into()),
+    (&MIRROR_MISSED, |lag| whole(lag.missed)),
+];
 
 /// A metric of led partitions and its accessor.
 type OfLed = (&'static Family, fn(&LedPartition) -> u64);
@@ -70,6 +97,7 @@ pub(super) fn write(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result 
         }
     }
     write_compaction(scrape, page)?;
+    write_mirrors(scrape, page)?;
     let mut sizes = page.family(&SIZE)?;
     stats.hosted.iter().try_for_each(|at| labelled(at, |labels| sizes.gauge(labels, at.bytes)))
 }
@@ -88,6 +116,16 @@ fn write_compaction(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result 
     page.histogram(&PASSES, &stats.passes.read())?;
     page.counter(&FAILED_PASSES, stats.failed_passes.get())?;
     page.counter(&REMOVED, stats.compacted_records.get())
+}
+
+fn write_mirrors(scrape: &Scrape, page: &mut MetricsPage<'_>) -> fmt::Result {
+    for (family, of) in OF_MIRRORS {
+        let mut series = page.family(family)?;
+        for (at, lag) in scrape.stats.led().filter_map(|(at, led)| Some((at, led.mirror?))) {
+            labelled(at, |labels| series.gauge(labels, of(&lag)))?;
+        }
+    }
+    Ok(())
 }
 
 fn labelled(

@@ -104,7 +104,7 @@ fn expired_topics<'a>(backup: &Backup, plan: &'a RestorePlan) -> BTreeSet<&'a st
     let now = SystemClock.now_ms();
     let expired = |(topic, newest): (_, i64)| {
         let topic = plan.catalog.topic(topic)?;
-        let kept_for = topic.config.settings(topic.version).retention_ms?;
+        let kept_for = topic.settings().retention_ms?;
         (newest >= 0 && newest.saturating_add(kept_for) < now).then_some(topic.name.as_str())
     };
     backup.manifests().flat_map(ShardManifest::oldest_segments).filter_map(expired).collect()

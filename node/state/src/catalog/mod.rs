@@ -6,6 +6,7 @@
 //! (S12).
 
 mod incarnations;
+mod mirrors;
 pub mod pools;
 mod restore;
 pub mod steps;
@@ -139,13 +140,18 @@ impl Catalog {
             } => {
                 let spec =
                     topics::TopicSpec { name, partitions, replication, configs, keys, time_ms };
-                self.create_topic(topic, spec)
+                self.create_topic(topic, spec, None)
             }
             CatalogCommand::TopicStep { topic, version } => Ok(self.step_done(topic, version)),
             CatalogCommand::AlterTopic { topic, ops, keys, expected_version } => {
+                self.check_own_settings(topic, &ops)?;
                 self.alter_topic(topic, ops, keys, expected_version)
             }
-            CatalogCommand::AddPartitions { topic, total } => self.add_partitions(topic, total),
+            CatalogCommand::AddPartitions { topic, total } => {
+                self.check_own_partitions(topic)?;
+                self.add_partitions(topic, total)
+            }
+            CatalogCommand::Mirror { topic, change } => self.change_mirror(topic, change),
             CatalogCommand::DeleteTopic { topic, successor_epoch } => {
                 self.delete_topic(topic, successor_epoch)
             }

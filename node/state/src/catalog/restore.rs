@@ -118,6 +118,7 @@ impl RestoreTarget {
             note("the replication factor", topic.replication.into(), &nodes.to_string());
             topic.replication = nodes;
         }
+        let retention_ms = topic.settings().retention_ms;
         let mut set = |key: &str, from, to: String| {
             note(key, from, &to);
             topic.configs.insert(key.to_owned(), to);
@@ -126,7 +127,7 @@ impl RestoreTarget {
             let most = majority::least(topic.replication as usize).to_string();
             set("min.insync.replicas", topic.config.min_insync_replicas.into(), most);
         }
-        if let Some(from) = topic.config.settings(0).retention_ms.filter(|_| self.keeps_expired) {
+        if let Some(from) = retention_ms.filter(|_| self.keeps_expired) {
             set("retention.ms", from, "-1".to_owned());
         }
         let pairs = topic.configs.iter().map(|(key, value)| (key.as_str(), value.as_str()));
@@ -192,7 +193,7 @@ impl ShardState {
         self.partitions.by_id.retain(|at, partition| {
             let Some(topic) = catalog.topic_with(*at) else { return false };
             partition.settings.version = 0;
-            partition.take_settings(&topic.config.settings(topic.version));
+            partition.take_settings(&topic.settings());
             // A floor may be newer than its group's offset. The coordinator sends them all again.
             partition.floors.clear();
             true

@@ -59,7 +59,7 @@ impl Catalog {
     /// if newer, so it also covers a topic altered during creation or extended during an
     /// alteration.
     fn open_all(&self, topic: &TopicEntry) -> Vec<(ShardId, Command)> {
-        let settings = topic.config.settings(topic.version);
+        let settings = topic.settings();
         let inheritance =
             self.features.contains(Feature::KafkaCompatibility).then(|| Inheritance {
                 first_epoch: self.first_epoch(&topic.name),

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use waymark_proto::ids::{PartitionId, ShardId, TopicId};
 
+use crate::command::{PartitionRole, PartitionSettings};
+use crate::mirror::TopicMirror;
 use crate::topic_config::TopicConfig;
 
 /// Progress of propagating a topic's change to its shards (S16).
@@ -40,9 +42,31 @@ pub struct TopicEntry {
     pub version: u64,
     /// When it was created, Unix ms.
     pub created_ms: i64,
+    /// Its source, if it is a mirror or was one.
+    pub mirror: Option<TopicMirror>,
 }
 
 impl TopicEntry {
+    /// Returns the link of a mirror topic that is not promoted.
+    #[must_use]
+    pub fn mirror_link(&self) -> Option<u64> {
+        self.mirror.as_ref().filter(|mirror| !mirror.is_promoted).map(|mirror| mirror.link)
+    }
+
+    /// Returns the settings of its partitions. A mirror's log start follows the source's alone.
+    #[must_use]
+    pub fn settings(&self) -> PartitionSettings {
+        let own = self.config.settings(self.version);
+        let Some(link) = self.mirror_link() else { return own };
+        PartitionSettings {
+            role: PartitionRole::Mirror { link },
+            retention_bytes: None,
+            retention_ms: None,
+            hold_groups: Vec::new(),
+            ..own
+        }
+    }
+
     /// The shard of a partition; `None` when the topic has no such partition.
     #[must_use]
     pub fn shard_of(&self, partition: PartitionId) -> Option<ShardId> {

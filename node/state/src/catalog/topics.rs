@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use waymark_proto::ids::TopicId;
 
 use super::{Catalog, TopicEntry, TopicPhase};
+use crate::mirror::TopicMirror;
 use crate::reply::{Refusal, Reply};
 use crate::topic_config::{KeySet, TopicConfig};
 
@@ -25,12 +26,18 @@ pub(super) struct TopicSpec {
 }
 
 impl Catalog {
-    pub(super) fn create_topic(&mut self, id: TopicId, spec: TopicSpec) -> Result<Reply, Refusal> {
+    pub(super) fn create_topic(
+        &mut self,
+        id: TopicId,
+        spec: TopicSpec,
+        mirror: Option<TopicMirror>,
+    ) -> Result<Reply, Refusal> {
         let configs: BTreeMap<String, String> = spec.configs.into_iter().collect();
         if let Some(present) = self.topics.get(&id) {
             let same = present.phase != TopicPhase::Deleting
                 && present.name == spec.name
                 && present.configs == configs
+                && present.mirror == mirror
                 && present.replication == spec.replication
                 && i32::try_from(present.partition_shards.len()) == Ok(spec.partitions);
             return if same { Ok(reply(present)) } else { Err(Refusal::TopicExists(spec.name)) };
@@ -55,6 +62,7 @@ impl Catalog {
             phase: TopicPhase::Creating,
             version: 1,
             created_ms: spec.time_ms,
+            mirror,
         };
         let created = reply(&entry);
         self.names.insert(spec.name, id);
@@ -146,13 +154,13 @@ impl Catalog {
         Ok(deleting)
     }
 
-    fn live_topic(&mut self, id: TopicId) -> Result<&mut TopicEntry, Refusal> {
+    pub(super) fn live_topic(&mut self, id: TopicId) -> Result<&mut TopicEntry, Refusal> {
         let topic = self.topics.get_mut(&id);
         topic.filter(|topic| topic.phase != TopicPhase::Deleting).ok_or(Refusal::NoTopic(id))
     }
 
     /// Increments the version. A topic in `Creating` stays there: its step includes later changes.
-    fn changed(&mut self, id: TopicId) -> Reply {
+    pub(super) fn changed(&mut self, id: TopicId) -> Reply {
         self.note_topic(id);
         let Some(topic) = self.topics.get_mut(&id) else { return Reply::Done };
         topic.version += 1;
@@ -168,11 +176,11 @@ impl Catalog {
     }
 }
 
-fn reply(topic: &TopicEntry) -> Reply {
+pub(super) fn reply(topic: &TopicEntry) -> Reply {
     Reply::Topic { topic: topic.id, version: topic.version }
 }
 
-fn check_partitions(partitions: i32) -> Result<usize, Refusal> {
+pub(super) fn check_partitions(partitions: i32) -> Result<usize, Refusal> {
     let wrong = || {
         let legal = format!("a topic must have 1 to {MAX_PARTITIONS} partitions, got {partitions}");
         Refusal::Invalid(legal)

@@ -8,8 +8,8 @@ use waymark_proto::stored::{self, stored_command::Kind};
 
 use super::DecodeError;
 use super::access::{stored_change, stored_record};
-use super::topology;
 use super::values::{node, replica, stored_node, stored_replica, topic, topic_bytes};
+use super::{mirror, topology};
 use crate::access::AuditRecord;
 use crate::command::CatalogCommand;
 use crate::feature::Features;
@@ -68,6 +68,7 @@ pub(super) fn to_stored(command: &CatalogCommand) -> Option<Kind> {
         }
         CatalogCommand::Access(change) => Kind::Access(stored_change(change)),
         CatalogCommand::Topology(change) => Kind::Topology(topology::stored_change(change.clone())),
+        CatalogCommand::Mirror { topic, change } => mirror::stored_change(*topic, change),
         CatalogCommand::Audited(record, command) => stored_audited(record, command),
         CatalogCommand::CreateTopic { .. } => stored_create(command)?,
         CatalogCommand::AlterTopic { .. } => stored_alter(command)?,
@@ -116,6 +117,7 @@ fn stored_create(command: &CatalogCommand) -> Option<Kind> {
         KeySet::Kafka => Kind::CreateTopicWithKafkaKeys,
         KeySet::Compaction => Kind::CreateTopicWithCompaction,
         KeySet::LargeMessageLimit => Kind::CreateTopicWithLargeMessageLimit,
+        KeySet::ReadOnly => Kind::CreateTopicWithReadOnly,
     };
     Some(kind(stored::CreateTopicEntry {
         topic_id: topic_bytes(*topic),
@@ -140,6 +142,7 @@ fn stored_alter(command: &CatalogCommand) -> Option<Kind> {
         KeySet::Kafka => Kind::AlterTopicWithKafkaKeys,
         KeySet::Compaction => Kind::AlterTopicWithCompaction,
         KeySet::LargeMessageLimit => Kind::AlterTopicWithLargeMessageLimit,
+        KeySet::ReadOnly => Kind::AlterTopicWithReadOnly,
     };
     Some(kind(stored::AlterTopicEntry {
         topic_id: topic_bytes(*topic),
@@ -273,6 +276,7 @@ impl fmt::Display for CatalogCommand {
                 write!(f, "raise topic {topic} to {total} partitions")
             }
             Self::DeleteTopic { topic, .. } => write!(f, "delete topic {topic}"),
+            Self::Mirror { topic, .. } => write!(f, "change the mirror topic {topic}"),
             Self::PreferLeader { shard, node } => write!(f, "node {node} leads shard {shard}"),
             Self::AdmitDisk { node, journal } => {
                 write!(f, "admit the disk of node {node} with journal {journal:016x}")

@@ -11,6 +11,7 @@ pub(crate) mod client_assigned;
 mod compaction;
 pub(crate) mod group_commands;
 pub(crate) mod group_values;
+pub(crate) mod mirror;
 mod shard_commands;
 pub(crate) mod topology;
 pub(crate) mod transactions;
@@ -27,7 +28,7 @@ use waymark_proto::stored::{AuditedEntry, StoredCommand};
 
 use self::catalog_commands::{alter, create, delete};
 use self::shard_commands::ProduceKind;
-use self::values::{compacted_settings, plain_settings};
+use self::values::{compacted_settings, plain_settings, settings_with_role};
 use super::command::{CatalogCommand, Command};
 use super::feature::{Features, InactiveFeature, UnknownFeature};
 use super::topic_config::KeySet;
@@ -151,7 +152,15 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::ProduceInTransactions(it) => shard_commands::produce(it, ProduceKind::InTransactions),
         Kind::OpenPartitions(it) => shard_commands::open_partitions(it, false),
         Kind::OpenSuccessors(it) => shard_commands::open_partitions(it, true),
-        Kind::OpenCompacted(it) => shard_commands::open_compacted(it),
+        Kind::OpenCompacted(it) => shard_commands::open_with(it, compacted_settings),
+        Kind::OpenWithRole(entry) => shard_commands::open_with(entry, settings_with_role),
+        Kind::AlterWithRole(entry) => shard_commands::alter_partitions(&entry, settings_with_role),
+        Kind::Import(entry) => mirror::import(entry),
+        Kind::ConfirmVerified(entry) => mirror::confirm_verified(&entry),
+        Kind::ImportOffsets(entry) => mirror::import_offsets(entry),
+        Kind::MirrorTopic(entry) => catalog(mirror::change(entry)?),
+        Kind::CreateTopicWithReadOnly(entry) => catalog(create(entry, KeySet::ReadOnly)?),
+        Kind::AlterTopicWithReadOnly(entry) => catalog(alter(entry, KeySet::ReadOnly)?),
         Kind::AlterPartitions(it) => shard_commands::alter_partitions(&it, plain_settings),
         Kind::AlterCompacted(it) => shard_commands::alter_partitions(&it, compacted_settings),
         Kind::Compaction(it) => compaction::entry(it).map(Command::Compaction),
@@ -249,6 +258,7 @@ impl fmt::Display for Command {
             Self::DeleteOffsets { group, partitions, .. } => {
                 write!(f, "delete {} offsets of group {group:?}", partitions.len())
             }
+            Self::Mirror(_) => f.write_str("import from another cluster"),
             Self::Transaction(_) => f.write_str("take a step of a transaction"),
             Self::ForgetTransactionalIds { ids, .. } => {
                 write!(f, "forget {} transactional ids", ids.len())

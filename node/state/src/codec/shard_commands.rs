@@ -7,13 +7,12 @@ use waymark_proto::stored::{self, stored_command::Kind};
 
 use super::DecodeError;
 use super::values::{
-    actor, compacted_settings, plain_settings, stored_actor, stored_settings, topic, topic_bytes,
-    topic_partition,
+    actor, plain_settings, stored_actor, stored_settings, topic, topic_bytes, topic_partition,
 };
-use super::{catalog_commands, compaction, group_commands, transactions};
+use super::{catalog_commands, compaction, group_commands, mirror, transactions};
 use crate::command::{
-    Command, CommitOffsets, Committer, Inheritance, LogStartRise, OffsetCommit, PartitionSettings,
-    Produce, ProduceItem,
+    Command, CommitOffsets, Committer, Inheritance, LogStartRise, OffsetCommit, PartitionRole,
+    PartitionSettings, Produce, ProduceItem,
 };
 use crate::producer::SequenceRule;
 use crate::retention_holds::Hold;
@@ -37,14 +36,8 @@ pub(super) fn to_stored(command: &Command) -> Option<Kind> {
         Command::OpenPartitions { topic, settings, partitions, inheritance } => {
             stored_open(*topic, settings, partitions, *inheritance)
         }
-        Command::AlterPartitions { topic, settings } => {
-            let is_compacted = settings.compaction.is_some();
-            let kind = if is_compacted { Kind::AlterCompacted } else { Kind::AlterPartitions };
-            kind(stored::AlterPartitions {
-                topic_id: topic_bytes(*topic),
-                settings: Some(stored_settings(settings)),
-            })
-        }
+        Command::AlterPartitions { topic, settings } => stored_alter(*topic, settings),
+        Command::Mirror(entry) => mirror::to_stored(entry),
         Command::ClosePartitions { topic } => {
             Kind::ClosePartitions(stored::ClosePartitions { topic_id: topic_bytes(*topic) })
         }
@@ -80,6 +73,16 @@ pub(super) fn to_stored(command: &Command) -> Option<Kind> {
     })
 }
 
+fn stored_alter(topic: TopicId, settings: &PartitionSettings) -> Kind {
+    let kind = match settings.compaction {
+        _ if settings.role != PartitionRole::Writable => Kind::AlterWithRole,
+        Some(_) => Kind::AlterCompacted,
+        None => Kind::AlterPartitions,
+    };
+    let settings = Some(stored_settings(settings));
+    kind(stored::AlterPartitions { topic_id: topic_bytes(topic), settings })
+}
+
 fn stored_open(
     topic: TopicId,
     settings: &PartitionSettings,
@@ -87,7 +90,9 @@ fn stored_open(
     inheritance: Option<Inheritance>,
 ) -> Kind {
     let Inheritance { first_epoch, first_new_producer } = inheritance.unwrap_or_default();
+    let has_role = settings.role != PartitionRole::Writable;
     let kind = match (settings.compaction, inheritance) {
+        _ if has_role => Kind::OpenWithRole,
         (Some(_), _) => Kind::OpenCompacted,
         (None, Some(_)) => Kind::OpenSuccessors,
         (None, None) => Kind::OpenPartitions,
@@ -98,7 +103,7 @@ fn stored_open(
         partitions: partitions.to_vec(),
         first_epoch,
         first_new_producer,
-        inherits: settings.compaction.and(inheritance).is_some(),
+        inherits: inheritance.is_some() && (has_role || settings.compaction.is_some()),
     })
 }
 
@@ -236,9 +241,13 @@ pub(super) fn open_partitions(
     open(entry, inherits, plain_settings)
 }
 
-pub(super) fn open_compacted(entry: stored::OpenPartitions) -> Result<Command, DecodeError> {
+/// Reads a kind that says itself whether the partitions inherit.
+pub(super) fn open_with(
+    entry: stored::OpenPartitions,
+    settings: ReadSettings,
+) -> Result<Command, DecodeError> {
     let inherits = entry.inherits;
-    open(entry, inherits, compacted_settings)
+    open(entry, inherits, settings)
 }
 
 fn open(

@@ -6,7 +6,7 @@ use waymark_proto::ids::{NodeId, PartitionId, ReplicaId, ShardId, TopicId, Topic
 use waymark_proto::stored;
 
 use super::DecodeError;
-use crate::command::{NodeEntry, PartitionSettings, ShardEntry};
+use crate::command::{NodeEntry, PartitionRole, PartitionSettings, ShardEntry};
 use crate::compaction::CompactionSettings;
 use crate::groups::Actor;
 
@@ -69,6 +69,11 @@ pub(crate) fn settings(
             max_lag_ms: it.max_lag_ms,
             dirty_millionths: it.dirty_millionths,
         }),
+        role: match (stored.mirror_link, stored.read_only) {
+            (Some(link), _) => PartitionRole::Mirror { link },
+            (None, true) => PartitionRole::ReadOnly,
+            (None, false) => PartitionRole::Writable,
+        },
         version: stored.version,
     })
 }
@@ -77,14 +82,23 @@ pub(crate) fn settings(
 pub(super) fn plain_settings(
     stored: Option<&stored::PartitionSettings>,
 ) -> Result<PartitionSettings, DecodeError> {
-    Ok(PartitionSettings { compaction: None, ..settings(stored)? })
+    Ok(PartitionSettings { compaction: None, role: PartitionRole::Writable, ..settings(stored)? })
 }
 
 pub(super) fn compacted_settings(
     stored: Option<&stored::PartitionSettings>,
 ) -> Result<PartitionSettings, DecodeError> {
-    let settings = Some(settings(stored)?).filter(|settings| settings.compaction.is_some());
+    let settings = PartitionSettings { role: PartitionRole::Writable, ..settings(stored)? };
+    let settings = Some(settings).filter(|settings| settings.compaction.is_some());
     settings.ok_or(DecodeError::Missing("settings of compaction"))
+}
+
+pub(super) fn settings_with_role(
+    stored: Option<&stored::PartitionSettings>,
+) -> Result<PartitionSettings, DecodeError> {
+    let settings = Some(settings(stored)?);
+    let settings = settings.filter(|settings| settings.role != PartitionRole::Writable);
+    settings.ok_or(DecodeError::Missing("role"))
 }
 
 pub(crate) fn stored_settings(settings: &PartitionSettings) -> stored::PartitionSettings {
@@ -104,6 +118,11 @@ pub(crate) fn stored_settings(settings: &PartitionSettings) -> stored::Partition
             max_lag_ms: it.max_lag_ms,
             dirty_millionths: it.dirty_millionths,
         }),
+        mirror_link: match settings.role {
+            PartitionRole::Mirror { link } => Some(link),
+            PartitionRole::Writable | PartitionRole::ReadOnly => None,
+        },
+        read_only: settings.role == PartitionRole::ReadOnly,
         version: settings.version,
     }
 }

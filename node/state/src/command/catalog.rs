@@ -5,6 +5,7 @@ use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ShardId, TopicId};
 use super::topology::TopologyChange;
 use crate::access::{AccessChange, AuditRecord};
 use crate::feature::Features;
+use crate::mirror::MirrorChange;
 use crate::topic_config::KeySet;
 
 /// A node as the catalog knows it.
@@ -111,6 +112,13 @@ pub enum CatalogCommand {
         topic: TopicId,
         /// The first leader epoch of the next topic of the same name.
         successor_epoch: Option<i32>,
+    },
+    /// Create, follow, promote or adopt a mirror topic. Idempotent.
+    Mirror {
+        /// The topic.
+        topic: TopicId,
+        /// The change.
+        change: MirrorChange,
     },
     /// From now on another replica of an initialized shard is the preferred leader.
     PreferLeader {

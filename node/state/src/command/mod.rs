@@ -13,6 +13,7 @@ use waymark_proto::ids::{TopicId, TopicPartition};
 
 use super::compaction::{CompactionEntry, CompactionSettings};
 use super::groups::{Actor, GroupEntry};
+use super::mirror::MirrorEntry;
 use super::producer::SequenceRule;
 use super::retention_holds::Hold;
 use super::transactions::{TransactionEntry, TransactionalWrite};
@@ -86,6 +87,8 @@ pub enum Command {
     Group(GroupEntry),
     /// Take a step of a transaction, as its coordinator or as a participant.
     Transaction(TransactionEntry),
+    /// Import batches or offsets of another cluster.
+    Mirror(MirrorEntry),
     /// Make room for new transactional ids. One that was used in the meantime stays.
     ForgetTransactionalIds {
         /// The ids.
@@ -186,8 +189,25 @@ pub struct PartitionSettings {
     pub hold_max_bytes: Option<i64>,
     /// `None`: the topic is not compacted.
     pub compaction: Option<CompactionSettings>,
+    /// Who may add records.
+    pub role: PartitionRole,
     /// The catalog's version of the topic; an older one never replaces a newer one.
     pub version: u64,
+}
+
+/// Who may add records to a partition.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum PartitionRole {
+    /// Producers.
+    #[default]
+    Writable,
+    /// Nobody. Open transactions still get their markers.
+    ReadOnly,
+    /// Only a mirror.
+    Mirror {
+        /// The topic's version when it became a mirror, which every import must name.
+        link: u64,
+    },
 }
 
 /// An offset commit of a group.

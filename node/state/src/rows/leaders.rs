@@ -18,6 +18,7 @@ pub(super) fn drain(leaders: &mut Leaders, rows: &mut Vec<Row>) {
         leader_term: last.term,
         leader: Some(stored_replica(last.replica)),
         leaders_seen: leaders.seen,
+        epoch_raises: leaders.epoch_raises,
     });
     rows.push(row(KeyWriter::new(LEADERS).finish(), message));
 }
@@ -31,5 +32,6 @@ pub(super) fn load(leaders: &mut Leaders, key: &[u8], value: &[u8]) -> Result<()
     let term = message.leader_term;
     leaders.last = message.leader.map(|leader| LeaderId { term, replica: replica(leader) });
     leaders.seen = message.leaders_seen;
+    leaders.epoch_raises = message.epoch_raises;
     Ok(())
 }

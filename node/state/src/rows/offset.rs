@@ -5,6 +5,7 @@ use waymark_proto::stored::OffsetRow;
 
 use super::key::{KeyWriter, OFFSET, read_key};
 use super::{RowError, read, row};
+use crate::codec::mirror::{origin, stored_origin};
 use crate::offsets::{CommittedOffset, Offsets};
 use crate::reply::Row;
 
@@ -36,6 +37,7 @@ fn to_stored(offset: &CommittedOffset) -> OffsetRow {
         fencing_epoch: offset.fencing_epoch,
         member_id: offset.member.clone(),
         highest_seq: offset.highest_seq,
+        origin: offset.origin.map(stored_origin),
     }
 }
 
@@ -51,6 +53,7 @@ pub(super) fn load(offsets: &mut Offsets, key: &[u8], value: &[u8]) -> Result<()
         fencing_epoch: message.fencing_epoch,
         member: message.member_id,
         highest_seq: message.highest_seq,
+        origin: message.origin.map(origin),
     };
     offsets.groups.entry(group.to_owned()).or_default().insert(at, offset);
     Ok(())

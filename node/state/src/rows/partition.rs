@@ -7,6 +7,7 @@ use waymark_proto::stored::{self, PartitionRow};
 
 use super::key::{KeyReader, KeyWriter, PARTITION, read_key};
 use super::{RowError, compaction, partition_transactions, read, row};
+use crate::codec::mirror::{progress, stored_progress};
 use crate::codec::values::{settings, stored_settings};
 use crate::compaction::Rewrite;
 use crate::partition::{EpochStart, OpenSegment, Partition};
@@ -85,6 +86,7 @@ fn to_stored(partition: &Partition) -> PartitionRow {
         first_new_producer: partition.first_new_producer,
         compaction: partition.compaction.as_deref().map(compaction::to_stored),
         transactions: partition.transactions.as_deref().map(partition_transactions::to_stored),
+        mirror: partition.mirror.as_deref().map(stored_progress),
     }
 }
 
@@ -126,6 +128,7 @@ pub(super) fn load(partitions: &mut Partitions, key: &[u8], value: &[u8]) -> Res
         floors: message.floors.into_iter().map(floor).collect(),
         compaction: message.compaction.map(compaction::from_stored).map(Box::new),
         transactions: message.transactions.map(partition_transactions::from_stored).map(Box::new),
+        mirror: message.mirror.map(progress).map(Box::new),
     };
     partitions.by_id.insert(at, partition);
     Ok(())

@@ -6,6 +6,7 @@ use waymark_proto::stored::TopicRow;
 use super::key::{KeyReader, KeyWriter, TOPIC, read_key};
 use super::{RowError, read, row};
 use crate::catalog::{Catalog, TopicEntry, TopicPhase};
+use crate::codec::mirror::{stored_topic_mirror, topic_mirror};
 use crate::codec::values::stored_config;
 use crate::reply::Row;
 use crate::topic_config::TopicConfig;
@@ -33,6 +34,7 @@ fn to_stored(topic: &TopicEntry) -> TopicRow {
         },
         version: topic.version,
         created_ms: topic.created_ms,
+        mirror: topic.mirror.as_ref().map(stored_topic_mirror),
     }
 }
 
@@ -47,6 +49,7 @@ pub(super) fn load(catalog: &mut Catalog, key: &[u8], value: &[u8]) -> Result<()
         _ => return Err(RowError::Impossible { family: FAMILY, what: "it is in a known phase" }),
     };
     let configs = message.configs.iter().map(|pair| (pair.key.as_str(), pair.value.as_str()));
+    let malformed = |source| RowError::Value { family: FAMILY, source };
     let entry = TopicEntry {
         id,
         config: TopicConfig::parse(configs)?,
@@ -57,6 +60,7 @@ pub(super) fn load(catalog: &mut Catalog, key: &[u8], value: &[u8]) -> Result<()
         phase,
         version: message.version,
         created_ms: message.created_ms,
+        mirror: message.mirror.map(topic_mirror).transpose().map_err(malformed)?,
     };
     let named = phase != TopicPhase::Deleting;
     if named && catalog.names.insert(entry.name.clone(), id).is_some() {

@@ -17,7 +17,7 @@ use crate::access::tests::any_change;
 use crate::batch::tests::{SequenceStart, batch};
 use crate::command::{
     CatalogCommand, Command, CommitOffsets, Committer, Inheritance, LogStartRise, NodeEntry,
-    OffsetCommit, PartitionSettings, Produce, ProduceItem,
+    OffsetCommit, PartitionRole, PartitionSettings, Produce, ProduceItem,
 };
 use crate::compaction::{
     CompactionEntry, CompactionSettings, CompactionStep, FinishedPass, RewrittenBatch,
@@ -49,7 +49,7 @@ pub(crate) fn create(id: TopicId, name: &str, partitions: i32) -> CatalogCommand
     }
 }
 
-fn any_topic() -> impl Strategy<Value = TopicId> {
+pub(super) fn any_topic() -> impl Strategy<Value = TopicId> {
     (1_u8..4).prop_map(topic)
 }
 
@@ -84,6 +84,11 @@ fn settings() -> impl Strategy<Value = PartitionSettings> {
                     max_lag_ms: limit * 3,
                     dirty_millionths: 5,
                 }),
+                role: match (version, log_append_time) {
+                    (3, true) => PartitionRole::Mirror { link: 3 },
+                    (4, true) => PartitionRole::ReadOnly,
+                    _ => PartitionRole::Writable,
+                },
                 version,
             }
         },
@@ -391,7 +396,8 @@ fn keys() -> impl Strategy<Value = KeySet> {
         Just(KeySet::Original),
         Just(KeySet::Kafka),
         Just(KeySet::Compaction),
-        Just(KeySet::LargeMessageLimit)
+        Just(KeySet::LargeMessageLimit),
+        Just(KeySet::ReadOnly)
     ]
 }
 
@@ -472,7 +478,7 @@ fn of_catalog() -> impl Strategy<Value = Command> {
 
 /// Any command at all.
 pub(crate) fn command() -> impl Strategy<Value = Command> {
-    prop_oneof![3 => of_shard(), 2 => of_catalog()]
+    prop_oneof![12 => of_shard(), 8 => of_catalog(), 3 => super::arbitrary_mirror::command()]
 }
 
 /// Generates a log of shard 0 with leader changes. Setup commands come first, so that the random

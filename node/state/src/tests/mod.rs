@@ -8,6 +8,7 @@ use proptest::test_runner::{Config, TestCaseResult, TestRunner};
 use waymark_proto::ids::{ShardId, TopicPartition};
 
 pub(crate) mod arbitrary;
+mod arbitrary_mirror;
 mod arbitrary_topology;
 mod arbitrary_transactions;
 mod effects;
@@ -130,6 +131,8 @@ fn what_is_held_stays(log: LogEntries) -> TestCaseResult {
                     prop_assert!(may || view.log_start == *log_start);
                 }
                 Command::OpenPartitions { .. } | Command::AlterPartitions { .. } => {}
+                // A floor is never below the log start, which an import raises.
+                Command::Mirror(_) => prop_assert!(view.hold_floor >= *floor),
                 _ => prop_assert_eq!(view.hold_floor, *floor),
             }
         }

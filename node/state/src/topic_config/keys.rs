@@ -1,4 +1,4 @@
-//! The topic keys that have an effect: Kafka's, and two of our own (`retention.hold.…`).
+//! The topic keys that have an effect: Kafka's, and three of our own.
 
 /// A supported key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub enum ValueKind {
 }
 
 /// Every key that has an effect, in the order of names.
-pub const TOPIC_KEYS: [TopicKey; 17] = [
+pub const TOPIC_KEYS: [TopicKey; 18] = [
     TopicKey {
         name: "cleanup.policy",
         kind: ValueKind::List,
@@ -123,6 +123,14 @@ pub const TOPIC_KEYS: [TopicKey; 17] = [
         default: "1",
         range: "1 to the majority of the topic's replicas",
         doc: "How many replicas have a record before it is acknowledged: always a majority, so a smaller number changes nothing.",
+    },
+    TopicKey {
+        name: "read.only",
+        kind: ValueKind::Boolean,
+        unit: "",
+        default: "false",
+        range: "true or false",
+        doc: "The topic refuses new records, as before a switch to its mirror. Open transactions can still end. Not a key of Kafka.",
     },
     TopicKey {
         name: "retention.bytes",

@@ -17,7 +17,7 @@ use thiserror::Error;
 
 use self::inert_keys::INERT_KEYS;
 pub use self::keys::{TOPIC_KEYS, TopicKey, ValueKind};
-use super::command::PartitionSettings;
+use super::command::{PartitionRole, PartitionSettings};
 use super::compaction::CompactionSettings;
 use super::feature::{Feature, InactiveFeature};
 use super::majority;
@@ -35,6 +35,8 @@ pub enum KeySet {
     /// A `max.message.bytes` above [`MAX_BATCH_BYTES`] too, from the feature `large-message-limit`
     /// on.
     LargeMessageLimit,
+    /// `read.only` too, from the feature `mirror` on.
+    ReadOnly,
 }
 
 impl KeySet {
@@ -52,6 +54,7 @@ impl KeySet {
             {
                 Self::LargeMessageLimit
             }
+            "read.only" => Self::ReadOnly,
             "compression.type" if value.trim() != "producer" => Self::Kafka,
             "delete.retention.ms"
             | "max.compaction.lag.ms"
@@ -130,6 +133,8 @@ pub struct TopicConfig {
     pub log_append_time: bool,
     /// `min.insync.replicas`.
     pub min_insync_replicas: i32,
+    /// `read.only`.
+    pub is_read_only: bool,
     /// `retention.bytes`; `None`: no limit.
     pub retention_bytes: Option<i64>,
     /// `retention.hold.groups`, sorted.
@@ -160,6 +165,7 @@ impl Default for TopicConfig {
             timestamp_before_max_ms: i64::MAX,
             log_append_time: false,
             min_insync_replicas: 1,
+            is_read_only: false,
             retention_bytes: None,
             hold_groups: Vec::new(),
             hold_max_bytes: Some(10 << 30),
@@ -178,7 +184,7 @@ impl TopicConfig {
     pub fn parse<'a>(
         configs: impl IntoIterator<Item = (&'a str, &'a str)>,
     ) -> Result<Self, TopicConfigError> {
-        Self::parse_within(KeySet::LargeMessageLimit, configs)
+        Self::parse_within(KeySet::ReadOnly, configs)
     }
 
     /// Like [`TopicConfig::parse`], but takes only these keys.
@@ -194,6 +200,7 @@ impl TopicConfig {
             config.set(find(key)?, value)?;
             if !keys.has(key, value) {
                 let feature = match KeySet::first_with(key, value) {
+                    KeySet::ReadOnly => Feature::Mirror,
                     KeySet::LargeMessageLimit => Feature::LargeMessageLimit,
                     KeySet::Compaction => Feature::Compaction,
                     KeySet::Original | KeySet::Kafka => Feature::KafkaCompatibility,
@@ -239,6 +246,9 @@ impl TopicConfig {
                 self.log_append_time = word(key, value, &["CreateTime", "LogAppendTime"])? == 1;
             }
             "min.insync.replicas" => self.min_insync_replicas = number(key, value, 1..=i32::MAX)?,
+            "read.only" => {
+                self.is_read_only = word(key, &value.to_lowercase(), &["false", "true"])? == 1;
+            }
             "retention.bytes" => self.retention_bytes = limit(key, value)?,
             "retention.hold.groups" => self.hold_groups = groups(key, value)?,
             "retention.hold.max.bytes" => self.hold_max_bytes = limit(key, value)?,
@@ -285,6 +295,7 @@ impl TopicConfig {
             hold_groups: self.hold_groups.clone(),
             hold_max_bytes: self.hold_max_bytes,
             compaction: self.is_compacted.then_some(self.compaction),
+            role: if self.is_read_only { PartitionRole::ReadOnly } else { PartitionRole::Writable },
             version,
         }
     }

@@ -121,6 +121,11 @@ impl PartitionTransactions {
         Some((max_timestamp, page))
     }
 
+    /// Notes a marker of another cluster, whose transaction was never open here.
+    pub(crate) fn note_imported_marker(&mut self, offset: i64, most_samples: usize) {
+        self.markers.push(offset, most_samples);
+    }
+
     /// Forgets the aborted transactions that end below an offset, because their records are gone.
     pub(crate) fn forget_below(&mut self, offset: i64) {
         self.aborted.retain(|it| it.marker_offset >= offset);

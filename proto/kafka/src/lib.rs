@@ -1,5 +1,5 @@
 //! Decodes messages with `kafka_protocol` while bounding its allocations. The library preallocates
-//! an array's declared length, so a few bytes of garbage could otherwise crash the node.
+//! an array's declared length, so a few bytes of garbage could otherwise crash the process.
 
 use bytes::{Buf, Bytes, TryGetError};
 use kafka_protocol::protocol::Decodable;
@@ -18,7 +18,7 @@ const MOST_FIELDS: usize = 1 << 20;
 
 /// The encoding of array lengths.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Lengths {
+pub enum Lengths {
     /// 32-bit integers, indistinguishable from other fields.
     Fixed,
     /// Varints, which only lengths and tags use.
@@ -26,18 +26,20 @@ pub(super) enum Lengths {
 }
 
 /// Decodes a message from the start of `bytes` and advances past it.
-pub(super) fn read<T: Decodable>(
-    bytes: &mut Bytes,
-    version: i16,
-    lengths: Lengths,
-) -> Result<T, String> {
+///
+/// # Errors
+/// When the bytes are no such message, or it has too many fields.
+pub fn read<T: Decodable>(bytes: &mut Bytes, version: i16, lengths: Lengths) -> Result<T, String> {
     let rules = Decoding { version, lengths, is_lossy: false, most_fields: MOST_FIELDS };
     rules.read(bytes).map(|(read, _)| read)
 }
 
 /// As [`read`], for a message without fields of bytes. Like Kafka, replaces what is not UTF-8 in
 /// its strings, where some programs put binary data.
-pub(super) fn read_lossy<T: Decodable>(
+///
+/// # Errors
+/// When the bytes are no such message, or it has too many fields.
+pub fn read_lossy<T: Decodable>(
     bytes: &mut Bytes,
     version: i16,
     lengths: Lengths,
@@ -48,18 +50,23 @@ pub(super) fn read_lossy<T: Decodable>(
 
 /// How to decode one message.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Decoding {
-    pub(super) version: i16,
-    pub(super) lengths: Lengths,
+pub struct Decoding {
+    /// The version of the message.
+    pub version: i16,
+    /// How that version encodes lengths.
+    pub lengths: Lengths,
     /// As in [`read_lossy`].
-    pub(super) is_lossy: bool,
+    pub is_lossy: bool,
     /// Decoding stops after this many fields: a field of one byte may take a hundred once decoded.
-    pub(super) most_fields: usize,
+    pub most_fields: usize,
 }
 
 impl Decoding {
     /// As [`read`], and returns the number of fields too.
-    pub(super) fn read<T: Decodable>(self, bytes: &mut Bytes) -> Result<(T, usize), String> {
+    ///
+    /// # Errors
+    /// When the bytes are no such message, or it has too many fields.
+    pub fn read<T: Decodable>(self, bytes: &mut Bytes) -> Result<(T, usize), String> {
         let Self { version, lengths, is_lossy, most_fields } = self;
         let read = |cuts_numbers| {
             let mut bounded =

@@ -1,0 +1,77 @@
+//! Finds where partitions of one topic end at the destination, and whether the source continues them.
+
+use futures::{StreamExt as _, stream};
+use waymark_proto::mirror::{MirrorProblemKind, problem_text};
+use waymark_proto::v1 as wire;
+
+use crate::context::{Mirror, id_of, name_of, partition_of, source_id_of};
+use crate::continuity::Continuity;
+use crate::error::Result;
+use crate::source::SourceTopic;
+
+/// The partitions of a topic that are checked at a time.
+const PARTITIONS_AT_ONCE: usize = 8;
+
+/// What to do with a partition.
+#[derive(Debug)]
+pub(super) enum CheckVerdict {
+    /// Go on at this end, or report a new problem there.
+    Copy(i64, Continuity),
+    /// The destination knows why the copy has stopped.
+    Stopped,
+    /// The topic was promoted or replaced.
+    Gone,
+}
+
+/// Returns a verdict for each of these partitions.
+pub(super) async fn check_partitions(
+    mirror: &Mirror,
+    known: &wire::MirrorTopic,
+    numbers: Vec<i32>,
+) -> Result<Vec<Result<CheckVerdict>>> {
+    let described = mirror.calls.describe(&[name_of(known).to_owned()]).await;
+    let described = match described {
+        Err(error) if error.is(waymark_client::ErrorCode::TopicNotFound) => Vec::new(),
+        described => described?,
+    };
+    let is_same = |now: &&wire::MirrorTopic| {
+        mirror.fills(now) && now.link == known.link && id_of(now) == id_of(known)
+    };
+    let Some(topic) = described.iter().find(is_same) else {
+        return Ok(numbers.iter().map(|_| Ok(CheckVerdict::Gone)).collect());
+    };
+    let at_source = mirror.source.topic(name_of(topic)).await?;
+    let checks = stream::iter(numbers).map(|number| check(mirror, topic, &at_source, number));
+    Ok(checks.buffered(PARTITIONS_AT_ONCE).collect().await)
+}
+
+async fn check(
+    mirror: &Mirror,
+    topic: &wire::MirrorTopic,
+    at_source: &SourceTopic,
+    number: i32,
+) -> Result<CheckVerdict> {
+    let copied = partition_of(topic, number)?;
+    let continuity = match copied.problem {
+        Some(known) if known.kind() == MirrorProblemKind::Diverged => Continuity::Broken(known),
+        _ => Box::pin(mirror.continuity(at_source, source_id_of(topic), copied)).await?,
+    };
+    if let Continuity::Broken(problem) = continuity {
+        warn_of(mirror, name_of(topic), number, copied.high_watermark, problem);
+        if copied.problem == Some(problem) {
+            return Ok(CheckVerdict::Stopped);
+        }
+    }
+    Ok(CheckVerdict::Copy(copied.high_watermark, continuity))
+}
+
+/// Logs why the copy of a partition stops at the offset `end`.
+pub(super) fn warn_of(
+    mirror: &Mirror,
+    topic: &str,
+    partition: i32,
+    end: i64,
+    wire::MirrorProblem { kind, offset }: wire::MirrorProblem,
+) {
+    mirror.warn(&format!("topic {topic}"), problem_text(topic, partition, end, kind, offset));
+}

@@ -1,0 +1,85 @@
+//! The errors of a mirror, and which of them may pass by themselves.
+
+use kafka_protocol::error::ResponseError;
+use waymark_client::ErrorClass;
+
+/// The result of a mirror's calls.
+pub type Result<T, E = MirrorError> = std::result::Result<T, E>;
+
+/// Why a step of a mirror has failed.
+#[derive(Debug, Clone, thiserror::Error)]
+#[non_exhaustive]
+pub enum MirrorError {
+    /// A broker of the source does not answer.
+    #[error(
+        "the source's broker {address} does not answer: {why}. Check that it runs, that this is its \
+         port for Kafka's clients, and that security.protocol in the source's profile matches it"
+    )]
+    Unreachable {
+        /// The broker.
+        address: String,
+        /// The cause.
+        why: String,
+    },
+    /// The source has refused a call with one of Kafka's error codes.
+    #[error("the source refused to {what}: {code}{}", cure(*.code))]
+    Source {
+        /// What the mirror has tried, such as `read orders/0`.
+        what: String,
+        /// Kafka's error.
+        code: ResponseError,
+    },
+    /// A setting, a credential or a source cannot be used. The text names the cure.
+    #[error("{0}")]
+    Unusable(String),
+    /// The step is not allowed now. The text names the cure.
+    #[error("{0}")]
+    Refused(String),
+    /// A leader changes, or has not answered.
+    #[error("{0}")]
+    NotYet(String),
+    /// The destination has refused a call, or does not answer.
+    #[error("the destination: {0}")]
+    Destination(#[from] waymark_client::Error),
+}
+
+fn cure(code: ResponseError) -> &'static str {
+    match code {
+        ResponseError::TopicAuthorizationFailed => {
+            ". Grant the mirror's user READ and DESCRIBE_CONFIGS on the topic there"
+        }
+        ResponseError::GroupAuthorizationFailed => {
+            ". Grant the mirror's user DESCRIBE on the group there"
+        }
+        ResponseError::ClusterAuthorizationFailed => {
+            ". Grant the mirror's user DESCRIBE on the cluster there"
+        }
+        _ => "",
+    }
+}
+
+impl MirrorError {
+    /// Turns one of Kafka's error codes into a result.
+    pub(crate) fn check(code: i16, what: impl FnOnce() -> String) -> Result<()> {
+        ResponseError::try_from_code(code)
+            .map_or(Ok(()), |code| Err(Self::Source { what: what(), code }))
+    }
+
+    /// Returns Kafka's error, if the source has refused a call.
+    pub(crate) fn source_code(&self) -> Option<ResponseError> {
+        if let Self::Source { code, .. } = self { Some(*code) } else { None }
+    }
+
+    /// Returns whether the same step may succeed later, without anybody's help.
+    #[must_use]
+    pub fn may_pass(&self) -> bool {
+        match self {
+            Self::Unreachable { .. } | Self::NotYet(_) => true,
+            Self::Source { code, .. } => code.is_retriable(),
+            Self::Destination(error) => {
+                matches!(error.class(), ErrorClass::Retryable | ErrorClass::Ambiguous)
+            }
+            Self::Unusable(_) | Self::Refused(_) => false,
+        }
+    }
+}

@@ -1,0 +1,234 @@
+//! Promotes mirror topics: planned, once nothing is left to copy, or forced, without the source.
+
+use std::time::Duration;
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use tokio::time::{Instant, sleep};
+use waymark_client::{Admin, MirrorTopic, TopicPartition};
+use waymark_proto::suggested_command::SuggestedCommand;
+use waymark_proto::v1 as wire;
+use wire::change_mirror_request::Change;
+
+use crate::context::{Mirror, id_of, name_of, partition_of, patiently, source_id_of};
+use crate::error::{MirrorError, Result};
+use crate::source::{LogBound, SourceTopic};
+use crate::topic_settings::copied;
+use crate::topics::differing;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The calls of one kind that are in flight at a time.
+const AT_ONCE: usize = 8;
+
+/// Returns the names of all topics that are mirrors now.
+///
+/// # Errors
+/// If the cluster does not answer.
+pub async fn mirror_topics(admin: &Admin) -> Result<Vec<String>> {
+    let described = admin.mirror_calls().describe(&[]).await?;
+    let mirroring = described.iter().filter(|topic| is_mirroring(topic));
+    Ok(mirroring.map(|topic| name_of(topic).to_owned()).collect())
+}
+
+fn is_mirroring(topic: &wire::MirrorTopic) -> bool {
+    topic.state() == wire::MirrorTopicState::Mirroring
+}
+
+/// Describes topics, all of which must be mirrors or have been.
+pub(crate) async fn described(admin: &Admin, names: &[String]) -> Result<Vec<wire::MirrorTopic>> {
+    let topics =
+        if names.is_empty() { Vec::new() } else { admin.mirror_calls().describe(names).await? };
+    match topics.iter().find(|topic| topic.source.is_none()) {
+        Some(own) => Err(MirrorError::Refused(format!(
+            "topic {} is no mirror: `waymark mirror status` lists those that are",
+            name_of(own)
+        ))),
+        None => Ok(topics),
+    }
+}
+
+/// Promotes topics at once, and returns what was last known of each.
+///
+/// # Errors
+/// If a topic is no mirror, or the cluster does not answer. The call may be repeated.
+pub async fn force_promotion(admin: &Admin, names: &[String]) -> Result<Vec<MirrorTopic>> {
+    let topics = described(admin, names).await?;
+    promote_all(admin, &topics).await?;
+    Ok(topics.iter().map(MirrorTopic::of).collect())
+}
+
+async fn promote_all(admin: &Admin, topics: &[wire::MirrorTopic]) -> Result<()> {
+    let calls = &admin.mirror_calls();
+    let each =
+        topics.iter().map(|topic| wire::PromoteMirror { topic_id: id_of(topic), link: topic.link });
+    let each = stream::iter(Vec::from_iter(each)).map(Ok);
+    Ok(each
+        .try_for_each_concurrent(AT_ONCE, |promote| calls.change(Change::Promote(promote)))
+        .await?)
+}
+
+fn waits(why: String) -> MirrorError {
+    MirrorError::NotYet(why)
+}
+
+impl Mirror {
+    /// Waits until the source has rested and everything is copied, and then promotes the topics.
+    /// `waiting` hears what the promotion waits for. Returns a sentence for each partition that has
+    /// grown at the source since.
+    ///
+    /// # Errors
+    /// If a topic has a problem, or is still in use at the source after `within`.
+    pub async fn promote(
+        &self,
+        names: &[String],
+        within: Duration,
+        mut waiting: impl FnMut(&str),
+    ) -> Result<Vec<String>> {
+        let (deadline, quiet) = (Instant::now() + within, self.options.intervals.quiet);
+        let mut rest: Option<(Instant, Vec<(TopicPartition, i64)>)> = None;
+        let (topics, ends) = loop {
+            let topics = described(&self.admin, names).await?;
+            match Box::pin(self.copied_ends(&topics)).await {
+                Ok(ends) => {
+                    let (since, ends) = rest
+                        .take()
+                        .filter(|(_, seen)| *seen == ends)
+                        .unwrap_or((Instant::now(), ends));
+                    if since.elapsed() >= quiet || ends.is_empty() {
+                        break (topics, ends);
+                    }
+                    // A slow producer lets the mirror catch up between two records.
+                    if since > deadline {
+                        return Err(gave_up("the source still gets records"));
+                    }
+                    waiting("all is copied, and the source must rest a little longer");
+                    rest = Some((since, ends));
+                }
+                Err(error) if error.may_pass() && Instant::now() < deadline => {
+                    waiting(&error.to_string());
+                    rest = None;
+                }
+                Err(error) if error.may_pass() => return Err(gave_up(error)),
+                Err(error) => return Err(error),
+            }
+            sleep(POLL_INTERVAL).await;
+        };
+        promote_all(&self.admin, &topics).await?;
+        let grown = patiently(self.options.patience, || self.grown_since(&topics, &ends)).await;
+        let unknown = |error| vec![format!("the source may have grown meanwhile: {error}")];
+        Ok(grown.unwrap_or_else(unknown))
+    }
+
+    /// Returns the ends of all partitions, if records, settings and offsets are copied.
+    async fn copied_ends(
+        &self,
+        topics: &[wire::MirrorTopic],
+    ) -> Result<Vec<(TopicPartition, i64)>> {
+        let topics: Vec<_> = topics.iter().filter(|topic| is_mirroring(topic)).cloned().collect();
+        let mut ends = Vec::new();
+        for topic in &topics {
+            let name = name_of(topic);
+            let at_source = self.checked_source(topic).await?;
+            for (at, theirs) in self.high_watermarks(&at_source).await? {
+                let ours = partition_of(topic, at.partition)?.high_watermark;
+                if ours != theirs {
+                    return Err(waits(format!(
+                        "{at} ends at {theirs} at the source, and at {ours} here"
+                    )));
+                }
+                ends.push((at, ours));
+            }
+            let settings =
+                self.source.settings(&[name.to_owned()]).await?.remove(name).transpose()?;
+            if let Some(config) = differing(topic, &copied(&settings.unwrap_or_default())).first() {
+                return Err(waits(format!(
+                    "the setting {} of {name} is not copied yet",
+                    config.key
+                )));
+            }
+        }
+        for compared in self.compare_groups(&topics).await {
+            let compared = compared?;
+            let group = &compared.group.name;
+            if compared.group.has_members {
+                return Err(waits(format!("group {group:?} has members at the source")));
+            }
+            if let Some((theirs, _)) = compared.uncopied().next() {
+                return Err(waits(format!(
+                    "the offset of group {group:?} in {} is not copied yet",
+                    theirs.at
+                )));
+            }
+        }
+        Ok(ends)
+    }
+
+    /// Returns the source of a topic that has no problem, and all of its partitions.
+    async fn checked_source(&self, topic: &wire::MirrorTopic) -> Result<SourceTopic> {
+        let name = name_of(topic);
+        let force = SuggestedCommand::new("mirror promote").operand(name).flag("force");
+        let refused = |why: &str| {
+            MirrorError::Refused(format!("topic {name}: {why}. `{force}` promotes it as it is"))
+        };
+        if !self.is_source_of(topic) {
+            return Err(refused("it copies another cluster than this source"));
+        }
+        if let Some(stopped) =
+            topic.partitions.iter().find(|own| own.problem.is_some() || own.needs_verify)
+        {
+            return Err(MirrorError::Refused(format!(
+                "{name}/{}: {}",
+                stopped.partition, stopped.warning
+            )));
+        }
+        let at_source = self.source.topic(name).await?;
+        at_source.check()?;
+        if at_source.is_other_than(source_id_of(topic)) {
+            return Err(refused("the source's topic was created again"));
+        }
+        if at_source.partitions() != topic.partition_count {
+            return Err(waits(format!(
+                "{name} has partitions at the source that are not here yet"
+            )));
+        }
+        Ok(at_source)
+    }
+
+    async fn high_watermarks(&self, topic: &SourceTopic) -> Result<Vec<(TopicPartition, i64)>> {
+        let each = stream::iter(0..topic.partitions()).map(|number| async move {
+            let at = TopicPartition::new(topic.name.as_str(), number);
+            let end =
+                self.source.log_bound(topic.leader(number)?, &at, LogBound::HighWatermark).await?;
+            Ok((at, end))
+        });
+        each.buffered(AT_ONCE).try_collect().await
+    }
+
+    async fn grown_since(
+        &self,
+        topics: &[wire::MirrorTopic],
+        ends: &[(TopicPartition, i64)],
+    ) -> Result<Vec<String>> {
+        let ends = std::collections::BTreeMap::from_iter(ends.iter().cloned());
+        let mut grown = Vec::new();
+        for topic in topics.iter().filter(|topic| is_mirroring(topic)) {
+            let at_source = self.source.topic(name_of(topic)).await?;
+            at_source.check()?;
+            for (at, now) in self.high_watermarks(&at_source).await? {
+                let before = ends.get(&at).copied().unwrap_or(0);
+                if now > before {
+                    grown.push(format!(
+                        "{at} has grown at the source from offset {before} to {now}"
+                    ));
+                }
+            }
+        }
+        Ok(grown)
+    }
+}
+
+fn gave_up(why: impl std::fmt::Display) -> MirrorError {
+    MirrorError::Refused(format!(
+        "nothing was promoted: {why}. Stop the producers and the consumers at the source, keep \
+         `waymark mirror run` running, and try again"
+    ))
+}

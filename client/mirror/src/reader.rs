@@ -1,0 +1,126 @@
+//! Reads the records of either side as a consumer of committed records gets them.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use waymark_client::TopicPartition;
+use waymark_proto::batch::{PlainRecord, decode};
+
+use crate::batches::SourceBatches;
+use crate::context::{Mirror, patiently};
+use crate::error::{MirrorError, Result};
+use crate::source::{FetchFrom, FetchLimits, SourceTopic};
+
+/// The stored bytes of one read. Decompressed, they may be many times more.
+const READ_BYTES: i32 = 512 << 10;
+
+/// Returns the records of one read from an offset on, with the offset of the next read.
+pub(crate) async fn read_source(
+    mirror: &Mirror,
+    topic: &SourceTopic,
+    at: &TopicPartition,
+    offset: i64,
+    bytes: i32,
+) -> Result<(Vec<PlainRecord>, i64)> {
+    let leader = topic.leader(at.partition)?;
+    let position =
+        FetchFrom { at: at.clone(), topic_id: topic.id, leader_epoch: leader.epoch, offset };
+    let limits = FetchLimits { wait: Duration::ZERO, partition_bytes: bytes, bytes };
+    let fetched = mirror.source.fetch(&leader.address, &[position], limits).await?;
+    let (mut records, mut next) = (Vec::new(), offset);
+    for batch in fetched.into_iter().next().transpose()?.into_iter().flat_map(SourceBatches::of) {
+        let unreadable = || {
+            MirrorError::Refused(format!(
+                "the source's batch at offset {next} of {at} is unreadable"
+            ))
+        };
+        let batch = batch.map_err(|_| unreadable())?;
+        if !batch.is_dropped {
+            records.extend(decode(batch.batch.whole.clone()).map_err(|_| unreadable())?);
+        }
+        next = next.max(batch.batch.last_offset() + 1);
+    }
+    records.retain(|record| record.offset >= offset);
+    Ok((records, next))
+}
+
+/// As [`read_source`], at the destination.
+pub(crate) async fn read_destination(
+    mirror: &Mirror,
+    at: &TopicPartition,
+    offset: i64,
+    bytes: i32,
+) -> Result<(Vec<PlainRecord>, i64)> {
+    let mut read = mirror.admin.read_records(at, offset, bytes).await?;
+    let mut records = Vec::new();
+    while let Some(record) = read.next_record()? {
+        records.push(PlainRecord {
+            key: record.key,
+            value: record.value,
+            headers: record.headers.into_iter().map(|header| (header.key, header.value)).collect(),
+            timestamp_ms: record.timestamp_ms,
+            offset: record.offset,
+        });
+    }
+    Ok((records, read.next_offset))
+}
+
+/// One of the two clusters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Cluster {
+    Source,
+    Destination,
+}
+
+/// The records of a range of offsets on one side, one at a time.
+pub(crate) struct RangeReader<'a> {
+    mirror: &'a Mirror,
+    cluster: Cluster,
+    at: &'a TopicPartition,
+    /// The offsets that are not read yet.
+    unread: std::ops::Range<i64>,
+    records: VecDeque<PlainRecord>,
+}
+
+impl<'a> RangeReader<'a> {
+    pub(crate) fn new(
+        mirror: &'a Mirror,
+        cluster: Cluster,
+        at: &'a TopicPartition,
+        unread: std::ops::Range<i64>,
+    ) -> Self {
+        Self { mirror, cluster, at, unread, records: VecDeque::new() }
+    }
+
+    /// Returns the offset of the next record.
+    pub(crate) async fn peek(&mut self) -> Result<Option<i64>> {
+        while self.records.is_empty() && !self.unread.is_empty() {
+            let (records, next) = patiently(self.mirror.options.patience, || self.read()).await?;
+            let end = self.unread.end;
+            self.records.extend(records.into_iter().filter(|record| record.offset < end));
+            self.unread.start = next;
+        }
+        Ok(self.records.front().map(|record| record.offset))
+    }
+
+    /// Takes the next record, if [`Self::peek`] has found it at this offset.
+    pub(crate) fn take_at(&mut self, offset: i64) -> Option<PlainRecord> {
+        self.records.front().filter(|record| record.offset == offset)?;
+        self.records.pop_front()
+    }
+
+    async fn read(&self) -> Result<(Vec<PlainRecord>, i64)> {
+        let (mirror, at, offset) = (self.mirror, self.at, self.unread.start);
+        let (records, next) = match self.cluster {
+            Cluster::Source => {
+                let topic = mirror.source.topic(&at.topic).await?;
+                read_source(mirror, &topic, at, offset, READ_BYTES).await?
+            }
+            Cluster::Destination => read_destination(mirror, at, offset, READ_BYTES).await?,
+        };
+        if next <= offset {
+            return Err(MirrorError::NotYet(format!("a read of {at} at offset {offset} is empty")));
+        }
+        Ok((records, next))
+    }
+}

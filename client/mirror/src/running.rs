@@ -1,0 +1,99 @@
+//! Runs a mirror: follows topics, copies records and copies offsets, each in a loop of its own.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::acls::AclPlan;
+use crate::context::{Mirror, patiently};
+use crate::copier::{self, FilledTopics};
+use crate::error::Result;
+use crate::topics::PlannedTopic;
+
+/// The pause after a search for topics that has failed.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// What a mirror would copy.
+#[derive(Debug, Clone, serde::Serialize)]
+#[non_exhaustive]
+pub struct DryRun {
+    /// The selected topics.
+    pub topics: Vec<PlannedTopic>,
+    /// The selected groups.
+    pub groups: Vec<String>,
+    /// The ACLs, if both clusters show theirs.
+    pub acls: Option<AclPlan>,
+    /// What could not be learnt, and why.
+    pub unknown: Vec<String>,
+}
+
+impl Mirror {
+    /// Mirrors for as long as it is polled. Every failure is logged, and tried again.
+    pub async fn run(self: Arc<Self>) {
+        let (name, source) = (&self.options.name, &self.source_cluster);
+        tracing::info!(name, source, "the mirror has started");
+        let (topics, watched) = watch::channel(FilledTopics::new());
+        futures::join!(
+            Box::pin(self.keep_following(topics)),
+            Box::pin(copier::run(Arc::clone(&self), watched)),
+            Box::pin(self.keep_copying_offsets()),
+        );
+    }
+
+    async fn keep_following(&self, topics: watch::Sender<FilledTopics>) {
+        loop {
+            let followed = self.follow_topics().await;
+            // Also after a failure: the topics that exist may still be copied.
+            let listed = self.calls.describe(&[]).await.map(|described| {
+                let filled = described.into_iter().filter(|topic| self.fills(topic));
+                topics.send_replace(filled.map(Arc::new).collect());
+            });
+            match followed.and(listed.map_err(Into::into)) {
+                Ok(()) => sleep(self.options.intervals.topics).await,
+                Err(error) => {
+                    self.warn("topics", error);
+                    sleep(RETRY_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    async fn keep_copying_offsets(&self) {
+        loop {
+            sleep(self.options.intervals.offsets).await;
+            if let Err(error) = self.copy_offsets().await {
+                self.warn("offsets", error);
+            }
+        }
+    }
+
+    /// Lists what would be copied, and what would not. Changes nothing.
+    ///
+    /// # Errors
+    /// If either cluster does not list its topics.
+    pub async fn dry_run(&self) -> Result<DryRun> {
+        let mut topics = patiently(self.options.patience, || self.plan_topics()).await?;
+        let mut unknown = Vec::new();
+        match self.source.sizes().await {
+            Ok(sizes) => {
+                topics.iter_mut().for_each(|topic| topic.bytes = sizes.get(&topic.name).copied())
+            }
+            Err(error) => unknown.push(format!("the bytes are not known: {error}")),
+        }
+        let mut groups = Vec::new();
+        for listed in self.source.groups().await {
+            match listed {
+                Ok(listed) => groups.extend(listed.into_iter().map(|group| group.name)),
+                Err(error) => unknown.push(format!("some groups are not known: {error}")),
+            }
+        }
+        groups.retain(|group| self.options.groups.has(group));
+        groups.sort_unstable();
+        groups.dedup();
+        let acls = self.plan_acls().await;
+        let acls = acls.map_err(|error| unknown.push(format!("the ACLs are not known: {error}")));
+        Ok(DryRun { topics, groups, acls: acls.ok(), unknown })
+    }
+}

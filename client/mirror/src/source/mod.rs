@@ -1,0 +1,27 @@
+//! A small client of Kafka's protocol, for Kafka 2.1 and later. Each call makes one attempt.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `options` | the addresses and the credential, from a profile |
+//! | `connection`, `sasl` | frames, versions and the login |
+//! | `pool` | idle connections, and that all lead to one cluster |
+//! | `metadata` | brokers, topics and leaders |
+//! | `logs` | fetching, and the bounds of logs and epochs |
+//! | `groups` | groups and their committed offsets |
+//! | `settings` | the settings and sizes of topics, and ACLs |
+
+mod connection;
+mod groups;
+mod logs;
+mod metadata;
+mod options;
+mod pool;
+mod sasl;
+mod settings;
+
+pub(crate) use self::groups::{SourceGroup, SourceOffset};
+pub(crate) use self::logs::{FetchFrom, FetchLimits, Fetched, LogBound};
+pub(crate) use self::metadata::{SourceLeader, SourceTopic};
+pub use self::options::SourceOptions;
+pub(crate) use self::pool::Source;
+pub(crate) use self::settings::{SourceAcl, SourceSetting};

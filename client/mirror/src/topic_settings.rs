@@ -1,0 +1,83 @@
+//! Chooses the settings that a mirror topic takes from its source, and names those that stay behind.
+
+use std::collections::BTreeMap;
+
+use waymark_node_base::mutants;
+use waymark_proto::mirror::{COPIED_KEYS, READ_ONLY_KEY};
+
+use crate::source::SourceSetting;
+
+/// Before Kafka 3.6, this one setting limited timestamps in both directions.
+const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
+
+/// Returns the effective values: a broker's default of 30 days must not become our 7 at promotion.
+pub(crate) fn copied(settings: &BTreeMap<String, SourceSetting>) -> BTreeMap<String, String> {
+    let is_taken = |(key, setting): &(&String, &SourceSetting)| {
+        COPIED_KEYS.contains(&key.as_str())
+            && (setting.is_own || !mutants::planted!("default-retention-copied"))
+    };
+    let taken = settings.iter().filter(is_taken);
+    let mut copied: BTreeMap<String, String> =
+        taken.map(|(key, setting)| (key.clone(), setting.value.clone())).collect();
+    if let Some(difference) = settings.get(TIMESTAMP_DIFFERENCE) {
+        for key in ["message.timestamp.after.max.ms", "message.timestamp.before.max.ms"] {
+            copied.entry(key.to_owned()).or_insert_with(|| difference.value.clone());
+        }
+    }
+    // In Kafka an empty policy keeps everything, and so does every negative limit.
+    let keeps_all = copied.get("cleanup.policy").is_some_and(|policy| policy.trim().is_empty());
+    for key in ["retention.bytes", "retention.ms"] {
+        if keeps_all || copied.get(key).is_some_and(|limit| limit.starts_with('-')) {
+            copied.insert(key.to_owned(), "-1".to_owned());
+        }
+    }
+    if keeps_all {
+        copied.insert("cleanup.policy".to_owned(), "delete".to_owned());
+    }
+    copied
+}
+
+/// Returns the topic's own settings that are not copied, as `key=value`.
+pub(crate) fn omitted(settings: &BTreeMap<String, SourceSetting>) -> Vec<String> {
+    let is_omitted = |(key, setting): &(&String, &SourceSetting)| {
+        let is_of_mirrors = [TIMESTAMP_DIFFERENCE, READ_ONLY_KEY].contains(&key.as_str());
+        setting.is_own && !is_of_mirrors && !COPIED_KEYS.contains(&key.as_str())
+    };
+    let each = settings.iter().filter(is_omitted);
+    each.map(|(key, setting)| format!("{key}={}", setting.value)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn settings(all: &[(&str, &str, bool)]) -> BTreeMap<String, SourceSetting> {
+        let setting = |&(key, value, is_own): &(&str, &str, bool)| {
+            (key.to_owned(), SourceSetting { value: value.to_owned(), is_own })
+        };
+        all.iter().map(setting).collect()
+    }
+
+    #[test]
+    fn a_default_of_the_source_is_copied_and_a_local_setting_is_named() {
+        let source = settings(&[
+            ("retention.ms", "2592000000", false),
+            ("segment.bytes", "1000000", true),
+            ("flush.ms", "5", false),
+        ]);
+        let expected = BTreeMap::from([("retention.ms".to_owned(), "2592000000".to_owned())]);
+        mutants::holds_unless("default-retention-copied", || copied(&source) == expected);
+        assert_eq!(omitted(&source), ["segment.bytes=1000000"]);
+    }
+
+    #[test]
+    fn values_that_only_kafka_takes_keep_their_meaning() {
+        let source = settings(&[
+            ("cleanup.policy", "", true),
+            ("retention.ms", "5", false),
+            (TIMESTAMP_DIFFERENCE, "9", false),
+        ]);
+        let values = Vec::from_iter(copied(&source).into_values());
+        assert_eq!(values, ["delete", "9", "9", "-1", "-1"]);
+    }
+}

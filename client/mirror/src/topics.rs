@@ -1,0 +1,205 @@
+//! Decides which topics a mirror copies, creates them, and gives them the partitions and the settings
+//! of their source. Never touches a topic that is not this mirror's.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::{StreamExt as _, stream};
+use waymark_proto::ids::TopicId;
+use waymark_proto::suggested_command::SuggestedCommand;
+use waymark_proto::v1 as wire;
+use wire::change_mirror_request::Change;
+
+use crate::context::{Mirror, id_of, name_of, source_id_of};
+use crate::error::{MirrorError, Result};
+use crate::source::SourceTopic;
+use crate::topic_settings;
+
+/// The topics that are created or changed at a time.
+const TOPICS_AT_ONCE: usize = 8;
+
+/// What a mirror does with one of the source's topics.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "kebab-case", tag = "action", content = "reason")]
+#[non_exhaustive]
+pub enum PlannedAction {
+    /// It creates the topic, and copies it.
+    Create,
+    /// It goes on copying.
+    Continue,
+    /// It leaves the topic alone, which was promoted.
+    Promoted,
+    /// It cannot copy the topic. The text names the cure.
+    Blocked(String),
+}
+
+/// A selected topic of the source.
+#[derive(Debug, Clone, serde::Serialize)]
+#[non_exhaustive]
+pub struct PlannedTopic {
+    /// Its name.
+    pub name: String,
+    /// The number of its partitions.
+    pub partitions: i32,
+    /// What the mirror does with it.
+    #[serde(flatten)]
+    pub action: PlannedAction,
+    /// The settings that it takes from the source.
+    pub settings: BTreeMap<String, String>,
+    /// Its own settings at the source that are not copied, as `key=value`.
+    pub omitted_settings: Vec<String>,
+    /// Its bytes at the source, if a dry run has learnt them.
+    pub bytes: Option<u64>,
+    #[serde(skip)]
+    source_id: Option<TopicId>,
+    #[serde(skip)]
+    present: Option<wire::MirrorTopic>,
+}
+
+/// Returns the settings of `wanted` that a topic does not have yet.
+pub(crate) fn differing(
+    present: &wire::MirrorTopic,
+    wanted: &BTreeMap<String, String>,
+) -> Vec<wire::ConfigValue> {
+    let mut configs = as_configs(wanted);
+    configs.retain(|config| !present.configs.contains(config));
+    configs
+}
+
+fn as_configs(settings: &BTreeMap<String, String>) -> Vec<wire::ConfigValue> {
+    let config = |(key, value): (&String, &String)| wire::ConfigValue {
+        key: key.clone(),
+        value: Some(value.clone()),
+    };
+    settings.iter().map(config).collect()
+}
+
+impl Mirror {
+    /// Compares the selected topics of the source with the destination's. Changes nothing.
+    pub(crate) async fn plan_topics(&self) -> Result<Vec<PlannedTopic>> {
+        let mut selected = self.source.metadata(None).await?.topics;
+        selected.retain(|name, _| self.options.selects_topic(name));
+        let mut settings = self.source.settings(&Vec::from_iter(selected.keys().cloned())).await?;
+        // First the list: a topic that another process creates in between is no local one.
+        let listed = self.admin.list_topics().await?;
+        let local: BTreeSet<String> = listed.into_iter().map(|topic| topic.name).collect();
+        let mirrors = self.calls.describe(&[]).await?.into_iter();
+        let mut mirrors: BTreeMap<String, wire::MirrorTopic> =
+            mirrors.map(|topic| (name_of(&topic).to_owned(), topic)).collect();
+        let plan = |(name, topic): (String, SourceTopic)| {
+            let present = mirrors.remove(&name);
+            let unshown = || Err(MirrorError::NotYet("the source omits its settings".to_owned()));
+            let settings =
+                topic.check().and_then(|()| settings.remove(&name).unwrap_or_else(unshown));
+            let action =
+                match (self.action(&topic, present.as_ref(), local.contains(&name)), &settings) {
+                    (PlannedAction::Create | PlannedAction::Continue, Err(error)) => {
+                        PlannedAction::Blocked(error.to_string())
+                    }
+                    (action, _) => action,
+                };
+            let settings = settings.unwrap_or_default();
+            PlannedTopic {
+                partitions: topic.partitions(),
+                action,
+                settings: topic_settings::copied(&settings),
+                omitted_settings: topic_settings::omitted(&settings),
+                bytes: None,
+                source_id: topic.id,
+                present,
+                name,
+            }
+        };
+        Ok(selected.into_iter().map(plan).collect())
+    }
+
+    fn action(
+        &self,
+        topic: &SourceTopic,
+        present: Option<&wire::MirrorTopic>,
+        is_listed: bool,
+    ) -> PlannedAction {
+        let delete = SuggestedCommand::new("topic delete").operand(&topic.name);
+        let is_mirroring =
+            |own: &wire::MirrorTopic| own.state() == wire::MirrorTopicState::Mirroring;
+        PlannedAction::Blocked(match present {
+            None if !is_listed => return PlannedAction::Create,
+            Some(own) if self.is_source_of(own) && !is_mirroring(own) => {
+                return PlannedAction::Promoted;
+            }
+            Some(own) if self.is_source_of(own) && !topic.is_other_than(source_id_of(own)) => {
+                return PlannedAction::Continue;
+            }
+            Some(own) if self.is_source_of(own) => {
+                format!(
+                    "the source's topic was created again. Start the copy again with `{delete}`"
+                )
+            }
+            Some(own) if is_mirroring(own) => format!(
+                "the topic here copies cluster {:?}, but the source is {:?}. Correct the source's \
+                 address, or exclude the topic",
+                own.source.as_ref().map_or("", |source| &source.cluster_id),
+                self.source_cluster
+            ),
+            _ => format!(
+                "a topic of this name exists here, and stays as it is. Exclude it, remove it with \
+                 `{delete}`, or for a failback run `{}`",
+                SuggestedCommand::new("mirror adopt").operand(&topic.name)
+            ),
+        })
+    }
+
+    /// Creates and changes topics as the source demands. A topic that fails gets a warning.
+    pub(crate) async fn follow_topics(&self) -> Result<()> {
+        let plan = self.plan_topics().await?;
+        if plan.is_empty() {
+            let why = "no topic matches. Check the patterns, and the right to read at the source";
+            self.warn("topics", why);
+        }
+        let each = stream::iter(plan).for_each_concurrent(TOPICS_AT_ONCE, |topic| async move {
+            if let Err(error) = self.follow_topic(&topic).await {
+                self.warn(&format!("topic {}", topic.name), error);
+            }
+        });
+        each.await;
+        Ok(())
+    }
+
+    async fn follow_topic(&self, topic: &PlannedTopic) -> Result<()> {
+        match (&topic.action, &topic.present) {
+            (PlannedAction::Blocked(why), _) => Err(MirrorError::Refused(why.clone())),
+            (PlannedAction::Create, _) => self.create_topic(topic).await,
+            (PlannedAction::Continue, Some(present)) => {
+                let configs = differing(present, &topic.settings);
+                if configs.is_empty() && topic.partitions <= present.partition_count {
+                    return Ok(());
+                }
+                let (link, partitions) = (present.link, topic.partitions);
+                let follow =
+                    wire::FollowSource { topic_id: id_of(present), link, partitions, configs };
+                self.calls.change(Change::Follow(follow)).await?;
+                tracing::info!(topic = topic.name, partitions, "the topic has followed its source");
+                Ok(())
+            }
+            (PlannedAction::Continue | PlannedAction::Promoted, _) => Ok(()),
+        }
+    }
+
+    async fn create_topic(&self, topic: &PlannedTopic) -> Result<()> {
+        let mut configs = as_configs(&topic.settings);
+        configs.extend(as_configs(&self.options.local_settings));
+        let new = wire::NewTopic {
+            name: topic.name.clone(),
+            // With an id, a retry finds the topic of its first attempt.
+            topic_id: self.client.config().random.next_id().to_vec().into(),
+            partitions: Some(topic.partitions),
+            replication_factor: self.options.replication_factor,
+            configs,
+        };
+        let source = Some(self.identity(topic.source_id));
+        self.calls.change(Change::Create(wire::CreateMirror { topic: Some(new), source })).await?;
+        let omitted_settings = topic.omitted_settings.join(", ");
+        let (topic, partitions) = (&topic.name, topic.partitions);
+        tracing::info!(topic, partitions, omitted_settings, "the mirror has created a topic");
+        Ok(())
+    }
+}

@@ -1,0 +1,221 @@
+//! The progress of mirror topics, and the groups that are ready to move. Needs only this cluster.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use futures::{StreamExt as _, stream};
+use waymark_proto::v1 as wire;
+
+use super::{Admin, GroupFilter};
+use crate::error::Result;
+
+/// The groups whose offsets are read at a time.
+const GROUPS_AT_ONCE: usize = 16;
+/// The most warnings of one topic.
+const MOST_WARNINGS: usize = 8;
+/// A copy that lags by no more than this keeps up with its source.
+const CAUGHT_UP_MS: i64 = 5_000;
+
+/// The mirror topics of a cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[non_exhaustive]
+pub struct MirrorStatus {
+    /// The topics that are mirrors or were, sorted by name.
+    pub topics: Vec<MirrorTopic>,
+    /// The groups with offsets in topics that are still mirrors, sorted by name.
+    pub groups: Vec<MirrorGroup>,
+    /// Nodes whose groups are missing, because they did not answer.
+    pub silent_nodes: Vec<i32>,
+}
+
+/// What a mirror topic is doing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize), serde(rename_all = "kebab-case"))]
+#[non_exhaustive]
+pub enum MirrorState {
+    /// A partition has had no import yet, or lags by more than five seconds.
+    Copying,
+    /// Every partition keeps up with the source.
+    CaughtUp,
+    /// A partition has a warning.
+    Problem,
+    /// The leader of a partition has not answered.
+    Unknown,
+    /// It is an ordinary topic now.
+    Promoted,
+}
+
+/// The progress of a mirror topic, over the partitions whose leaders have answered.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[non_exhaustive]
+pub struct MirrorTopic {
+    /// Its name, here and at the source.
+    pub name: String,
+    /// The name that the operator gave the mirror.
+    pub mirror: String,
+    /// The source's cluster id.
+    pub source_cluster: String,
+    /// What it is doing.
+    pub state: MirrorState,
+    /// The number of partitions.
+    pub partitions: i32,
+    /// The offsets that its logs hold.
+    pub copied_records: i64,
+    /// The offsets that the source had beyond them at the last import.
+    pub lag_records: i64,
+    /// For how long the source may have had records that are missing here.
+    pub lag_ms: Option<i64>,
+    /// The longest time since a partition's last import.
+    pub silent_ms: Option<i64>,
+    /// The offsets that were skipped, or that the source removed before they were copied.
+    pub missed_records: i64,
+    /// What is wrong, each with its partitions and the cure.
+    pub warnings: Vec<String>,
+}
+
+/// Whether a group can leave the source.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize), serde(rename_all = "kebab-case"))]
+#[non_exhaustive]
+pub enum MirrorGroupState {
+    /// It has no members at the source, and its offsets here are those there.
+    Ready,
+    /// It has members at the source, which must stop first.
+    AtSource,
+    /// It has read records at the source that are not copied yet.
+    Behind,
+    /// One of its topics has a problem, or a leader that has not answered.
+    Blocked,
+    /// It has members here, or has committed here.
+    Moved,
+}
+
+/// A group with offsets in mirror topics.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize))]
+#[non_exhaustive]
+pub struct MirrorGroup {
+    /// Its name.
+    pub group: String,
+    /// Whether it can leave the source.
+    pub state: MirrorGroupState,
+    /// The offsets that it has committed at the source beyond those here.
+    pub behind_records: i64,
+}
+
+impl Admin {
+    /// Describes the topics that copy those of another cluster, and their groups.
+    ///
+    /// # Errors
+    /// When no node answers in time.
+    pub async fn mirror_status(&self) -> Result<MirrorStatus> {
+        let calls = self.mirror_calls();
+        let (mut status, mut mirroring) = (MirrorStatus::default(), BTreeMap::new());
+        for described in calls.describe(&[]).await? {
+            let topic = MirrorTopic::of(&described);
+            if topic.state != MirrorState::Promoted {
+                mirroring.insert(described.topic.unwrap_or_default().topic_id, topic.state);
+            }
+            status.topics.push(topic);
+        }
+        if mirroring.is_empty() {
+            return Ok(status);
+        }
+        let listed = self.list_groups(&GroupFilter::default()).await?;
+        status.silent_nodes = listed.silent_nodes;
+        let calls = &calls;
+        let reads = stream::iter(listed.groups).map(|listing| async move {
+            calls.offsets(&listing.group).await.map(|stored| (listing.group, stored))
+        });
+        let mut reads = reads.buffered(GROUPS_AT_ONCE);
+        while let Some((group, stored)) = reads.next().await.transpose()? {
+            status.groups.extend(MirrorGroup::of(group, &stored, &mirroring));
+        }
+        Ok(status)
+    }
+}
+
+impl MirrorTopic {
+    /// Sums up the partitions of a topic.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of(described: &wire::MirrorTopic) -> Self {
+        let partitions = || described.partitions.iter();
+        let sum = |of: fn(&wire::MirrorPartition) -> i64| {
+            partitions().map(of).fold(0, i64::saturating_add)
+        };
+        let warnings = warnings(&described.partitions);
+        let keeps_up = |lag_ms: i64| lag_ms <= CAUGHT_UP_MS;
+        let state = if described.state() == wire::MirrorTopicState::Promoted {
+            MirrorState::Promoted
+        } else if !warnings.is_empty() {
+            MirrorState::Problem
+        } else if usize::try_from(described.partition_count) != Ok(described.partitions.len()) {
+            MirrorState::Unknown
+        } else if partitions().all(|partition| partition.lag_ms.is_some_and(keeps_up)) {
+            MirrorState::CaughtUp
+        } else {
+            MirrorState::Copying
+        };
+        let source = described.source.clone().unwrap_or_default();
+        Self {
+            name: described.topic.as_ref().map(|topic| topic.name.clone()).unwrap_or_default(),
+            mirror: source.mirror_name,
+            source_cluster: source.cluster_id,
+            state,
+            partitions: described.partition_count,
+            copied_records: sum(|partition| partition.high_watermark - partition.log_start_offset),
+            lag_records: sum(|partition| partition.source_end - partition.high_watermark),
+            lag_ms: partitions().filter_map(|partition| partition.lag_ms).max(),
+            silent_ms: partitions().filter_map(|partition| partition.silent_ms).max(),
+            missed_records: sum(|partition| partition.missed),
+            warnings,
+        }
+    }
+}
+
+/// Lists each warning once, with the partitions that have it.
+fn warnings(partitions: &[wire::MirrorPartition]) -> Vec<String> {
+    let mut alike: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
+    for partition in partitions.iter().filter(|partition| !partition.warning.is_empty()) {
+        alike.entry(&partition.warning).or_default().push(partition.partition);
+    }
+    let line = |(warning, numbers): (&str, Vec<i32>)| match numbers[..] {
+        [only] => format!("partition {only}: {warning}"),
+        _ => format!("{} partitions: {warning}", numbers.len()),
+    };
+    alike.into_iter().take(MOST_WARNINGS).map(line).collect()
+}
+
+impl MirrorGroup {
+    /// Returns `None` for a group without an offset in these topics.
+    fn of(
+        group: String,
+        stored: &wire::DescribeMirroredOffsetsResponse,
+        mirroring: &BTreeMap<Bytes, MirrorState>,
+    ) -> Option<Self> {
+        let offsets =
+            || stored.offsets.iter().filter(|offset| mirroring.contains_key(&offset.topic_id));
+        offsets().next()?;
+        let behind = offsets().filter_map(|offset| Some(offset.source_offset? - offset.offset));
+        let behind_records = behind.fold(0, i64::saturating_add);
+        let is_in_doubt = |offset: &wire::MirroredOffset| {
+            matches!(mirroring[&offset.topic_id], MirrorState::Problem | MirrorState::Unknown)
+        };
+        let is_local = |offset: &wire::MirroredOffset| offset.source_offset.is_none();
+        let state = if stored.has_members || offsets().any(is_local) {
+            MirrorGroupState::Moved
+        } else if offsets().any(is_in_doubt) {
+            MirrorGroupState::Blocked
+        } else if offsets().any(|offset| offset.source_has_members) {
+            MirrorGroupState::AtSource
+        } else if behind_records > 0 {
+            MirrorGroupState::Behind
+        } else {
+            MirrorGroupState::Ready
+        };
+        Some(Self { group, state, behind_records })
+    }
+}

@@ -1,0 +1,126 @@
+//! The rights that mirrors need. An import chooses offsets and removes records, so it needs more
+//! than a producer does.
+
+use async_trait::async_trait;
+use tokio::time::Instant;
+use waymark_node_state::mirror::{Import, ImportOffsets, MirrorChange, TopicMirror};
+use waymark_proto::failure::Failure;
+use waymark_proto::ids::{TopicId, TopicPartition};
+
+use super::Operation::{
+    Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, Read, Write,
+};
+use super::{Guard, Resource};
+use crate::admin::{DescribedMirror, GroupOffsets, MirrorAdmin, MirrorRequest};
+
+impl Guard {
+    /// Checks the rights to a change, and words it for the history.
+    async fn check_mirror_change(&self, request: &MirrorRequest) -> Result<String, Failure> {
+        let (topic, change) = match request {
+            MirrorRequest::Change(topic, change) => (*topic, change),
+            MirrorRequest::Create(topic, source) => {
+                for operation in [Create, Alter] {
+                    self.check(operation, Resource::topic(&topic.name))?;
+                }
+                let cluster = &source.cluster_id;
+                return Ok(format!(
+                    "create topic {} as a mirror of cluster {cluster:?}",
+                    topic.name
+                ));
+            }
+        };
+        for operation in [Alter, AlterConfigs] {
+            self.check_id(operation, topic).await?;
+        }
+        let name = self.name_of(topic);
+        Ok(match change {
+            MirrorChange::Promote { .. } => format!("promote the mirror topic {name}"),
+            MirrorChange::Adopt { source, .. } => {
+                self.check_id(Delete, topic).await?;
+                format!("adopt topic {name} as a mirror of cluster {:?}", source.cluster_id)
+            }
+            MirrorChange::Follow { .. } | MirrorChange::Create { .. } => {
+                format!("give the mirror topic {name} the partitions and settings of its source")
+            }
+        })
+    }
+}
+
+#[async_trait]
+impl MirrorAdmin for Guard {
+    fn topic_mirror(&self, topic: TopicId) -> Option<TopicMirror> {
+        self.parts().admin.topic_mirror(topic).filter(|_| self.may_describe(topic) == Ok(true))
+    }
+
+    async fn describe_mirrors(
+        &self,
+        topics: Option<Vec<TopicId>>,
+        deadline: Instant,
+    ) -> Result<Vec<DescribedMirror>, Failure> {
+        let described = self.parts().admin.describe_mirrors(topics, deadline).await?;
+        let mut described = self.describable(described, |mirror| mirror.topic.id).await?;
+        for DescribedMirror { topic, .. } in &mut described {
+            if !self.may(DescribeConfigs, Resource::topic(&topic.name))? {
+                topic.configs.clear();
+            }
+        }
+        Ok(described)
+    }
+
+    async fn change_mirror(
+        &self,
+        request: MirrorRequest,
+        deadline: Instant,
+    ) -> Result<(), Failure> {
+        let what = self.check_mirror_change(&request).await?;
+        self.logging(&what, self.recording(&what).change_mirror(request, deadline)).await
+    }
+
+    async fn import_batches(&self, import: Import, deadline: Instant) -> Result<(), Failure> {
+        let at = import.at;
+        for operation in [Write, Delete, Alter] {
+            self.check_id(operation, at.topic).await?;
+        }
+        let _share = self.take_share(import.batches.iter().map(|batch| batch.len()).sum())?;
+        let skipped_from = import.skips.then_some(import.expected_end);
+        let importing = self.parts().admin.import_batches(import, deadline);
+        let Some(from) = skipped_from else { return importing.await };
+        let (topic, partition) = (self.name_of(at.topic), at.partition.0);
+        let what = format!("skip records of the mirror {topic}/{partition} from offset {from} on");
+        self.logging(&what, importing).await
+    }
+
+    async fn confirm_verified(
+        &self,
+        at: TopicPartition,
+        link: u64,
+        end: i64,
+        deadline: Instant,
+    ) -> Result<(), Failure> {
+        self.check_id(Alter, at.topic).await?;
+        self.parts().admin.confirm_verified(at, link, end, deadline).await
+    }
+
+    async fn mirrored_offsets(
+        &self,
+        group: &str,
+        deadline: Instant,
+    ) -> Result<GroupOffsets, Failure> {
+        self.check(Describe, Resource::group(group))?;
+        let stored = self.parts().admin.mirrored_offsets(group, deadline).await?;
+        let offsets = self.describable(stored.offsets, |(at, _)| at.topic).await?;
+        Ok(GroupOffsets { offsets, ..stored })
+    }
+
+    async fn import_offsets(
+        &self,
+        import: ImportOffsets,
+        deadline: Instant,
+    ) -> Result<Vec<bool>, Failure> {
+        self.check(Read, Resource::group(&import.group))?;
+        for item in &import.items {
+            self.check_id(Read, item.at.topic).await?;
+        }
+        self.parts().admin.import_offsets(import, deadline).await
+    }
+}

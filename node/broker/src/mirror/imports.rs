@@ -1,0 +1,118 @@
+//! Admits and proposes the imports of a mirror. Batches pass the limits of disks and memory like
+//! any others, but not their topic's rules: the source has judged them.
+
+use tokio::time::Instant;
+use waymark_node_consensus::Shard;
+use waymark_node_state::catalog::{Catalog, TopicEntry};
+use waymark_node_state::mirror::{Import, ImportOffsets, MirrorEntry, MirrorRefusal};
+use waymark_node_state::{Command, Refusal, Reply};
+use waymark_proto::batch::header::ReceivedBatch;
+use waymark_proto::failure::{Failure, FailureCode};
+
+use super::of_mirror;
+use crate::BrokerCore;
+use crate::refusal::{failure, not_open, refused, unexpected};
+use crate::routing::moved_coordinator;
+
+/// Bytes that count as waiting for the disks until this is dropped.
+struct Admitted<'a> {
+    core: &'a BrokerCore,
+    bytes: usize,
+}
+
+impl Drop for Admitted<'_> {
+    fn drop(&mut self) {
+        self.core.release(self.bytes);
+    }
+}
+
+pub(super) async fn propose(
+    core: &BrokerCore,
+    shard: &Shard,
+    entry: MirrorEntry,
+    deadline: Instant,
+) -> Result<Reply, Failure> {
+    let done = shard.propose(Command::Mirror(entry), deadline).await;
+    match done.map_err(|error| core.unwritten(&error))?.reply {
+        Reply::Refused(Refusal::NoPartition(_)) => Err(not_open()),
+        Reply::Refused(refusal) => Err(refused(&refusal)),
+        reply => Ok(reply),
+    }
+}
+
+pub(super) async fn import_batches(
+    core: &BrokerCore,
+    mut import: Import,
+    deadline: Instant,
+) -> Result<(), Failure> {
+    let at = import.at;
+    let shard = core.serving_known(at).await?;
+    let bytes: usize = import.batches.iter().map(|batch| batch.len()).sum();
+    // An import without batches may raise the log start, and so free a full disk.
+    if bytes > 0 {
+        core.check_room(&shard)?;
+    }
+    core.admit(bytes)?;
+    let _admitted = Admitted { core, bytes };
+    let (batches, records) = check_batches(&import)?;
+    import.time_ms = core.env.clock.now_ms();
+    propose(core, &shard, MirrorEntry::Import(import), deadline).await?;
+    let stats = core.topic_stats(at.topic);
+    stats.produced_batches.add(batches);
+    stats.produced_records.add(records);
+    stats.produced_bytes.add(bytes as u64);
+    Ok(())
+}
+
+/// Checks every checksum, and returns the numbers of batches with records and of records.
+fn check_batches(import: &Import) -> Result<(u64, u64), Failure> {
+    let (mut batches, mut records) = (0, 0);
+    for bytes in &import.batches {
+        let batch = ReceivedBatch::split_from(&mut bytes.clone(), true);
+        let batch = batch.map_err(|bad| failure(FailureCode::CorruptBatch, bad.to_string()))?;
+        if batch.header.count > 0 && !batch.is_control() {
+            batches += 1;
+            records += u64::from(batch.header.count.unsigned_abs());
+        }
+    }
+    Ok((batches, records))
+}
+
+pub(super) async fn import_offsets(
+    core: &BrokerCore,
+    mut import: ImportOffsets,
+    deadline: Instant,
+) -> Result<Vec<bool>, Failure> {
+    let shard = core.coordinating(&import.group)?;
+    if core.catalog(|catalog| check_topics(catalog, &import))?.is_err() {
+        core.catalog_barrier(deadline).await?;
+        core.catalog(|catalog| check_topics(catalog, &import))??;
+    }
+    import.time_ms = core.env.clock.now_ms();
+    let reply = propose(core, &shard, MirrorEntry::ImportOffsets(import), deadline).await;
+    match reply.map_err(moved_coordinator)? {
+        Reply::Committed(verdicts) => Ok(verdicts.iter().map(Result::is_ok).collect()),
+        _ => Err(unexpected()),
+    }
+}
+
+/// A group's shard knows no topic, so the catalog says here whose offsets may be imported.
+fn check_topics(catalog: &Catalog, import: &ImportOffsets) -> Result<(), Failure> {
+    let is_importable = |topic: &TopicEntry| match topic.mirror_link() {
+        Some(_) => !import.takes_over,
+        None => import.takes_over && topic.config.is_read_only,
+    };
+    for item in &import.items {
+        let topic = catalog.topic(item.at.topic).ok_or(Refusal::NoTopic(item.at.topic));
+        let topic = topic.map_err(|refusal| refused(&refusal))?;
+        if topic.shard_of(item.at.partition).is_none() {
+            return Err(refused(&Refusal::NoPartition(item.at)));
+        }
+        match (is_importable(topic), import.takes_over) {
+            (true, _) => {}
+            (false, true) => return Err(of_mirror(MirrorRefusal::NotFenced)),
+            (false, false) => return Err(of_mirror(MirrorRefusal::NotMirrored)),
+        }
+    }
+    Ok(())
+}

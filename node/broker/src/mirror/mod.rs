@@ -1,0 +1,95 @@
+//! Serves mirror topics (S32). A node never calls a mirror's source, and holds none of its secrets.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `changes` | creating, following, promoting and adopting |
+//! | `imports` | admitting and proposing batches and offsets |
+//! | `status` | the lag and the problems, for callers, metrics and health |
+
+mod changes;
+mod imports;
+mod status;
+
+use async_trait::async_trait;
+use tokio::time::Instant;
+use waymark_node_state::mirror::{Import, ImportOffsets, MirrorEntry, MirrorRefusal, TopicMirror};
+use waymark_node_state::{PartitionRole, ShardState};
+use waymark_proto::failure::Failure;
+use waymark_proto::ids::{TopicId, TopicPartition};
+
+pub use self::status::MirrorLag;
+pub(crate) use self::status::health_notes;
+use crate::Broker;
+use crate::admin::{DescribedMirror, GroupOffsets, MirrorAdmin, MirrorRequest};
+use crate::refusal::refused;
+
+/// Returns whether a partition copies another cluster's.
+pub(crate) fn is_mirror(state: &ShardState, at: TopicPartition) -> bool {
+    let role = state.partition(at).map(|view| view.settings.role);
+    matches!(role, Some(PartitionRole::Mirror { .. }))
+}
+
+pub(crate) fn of_mirror(refusal: MirrorRefusal) -> Failure {
+    refused(&refusal.into())
+}
+
+#[async_trait]
+impl MirrorAdmin for Broker {
+    fn topic_mirror(&self, topic: TopicId) -> Option<TopicMirror> {
+        self.core.catalog(|catalog| catalog.topic(topic)?.mirror.clone()).ok().flatten()
+    }
+
+    async fn describe_mirrors(
+        &self,
+        topics: Option<Vec<TopicId>>,
+        deadline: Instant,
+    ) -> Result<Vec<DescribedMirror>, Failure> {
+        self.core.catalog_barrier(deadline).await?;
+        status::describe(&self.core, topics, deadline).await
+    }
+
+    async fn change_mirror(
+        &self,
+        request: MirrorRequest,
+        deadline: Instant,
+    ) -> Result<(), Failure> {
+        changes::change(self, request, deadline).await
+    }
+
+    async fn import_batches(&self, import: Import, deadline: Instant) -> Result<(), Failure> {
+        imports::import_batches(&self.core, import, deadline).await
+    }
+
+    async fn confirm_verified(
+        &self,
+        at: TopicPartition,
+        link: u64,
+        end: i64,
+        deadline: Instant,
+    ) -> Result<(), Failure> {
+        let shard = self.core.serving_known(at).await?;
+        let entry = MirrorEntry::ConfirmVerified { at, link, end };
+        imports::propose(&self.core, &shard, entry, deadline).await.map(drop)
+    }
+
+    async fn mirrored_offsets(
+        &self,
+        group: &str,
+        deadline: Instant,
+    ) -> Result<GroupOffsets, Failure> {
+        let shard = self.core.coordinating(group)?;
+        self.core.confirm_coordinator(&shard, deadline).await?;
+        Ok(shard.read(|state| GroupOffsets {
+            offsets: state.group_commits(group).map(|(at, stored)| (at, stored.clone())).collect(),
+            has_members: state.group(group).is_some_and(|group| !group.members.is_empty()),
+        }))
+    }
+
+    async fn import_offsets(
+        &self,
+        import: ImportOffsets,
+        deadline: Instant,
+    ) -> Result<Vec<bool>, Failure> {
+        imports::import_offsets(&self.core, import, deadline).await
+    }
+}

@@ -1,0 +1,154 @@
+//! `mirror promote`, `adopt` and `skip`: the operator's changes of mirror topics.
+
+use std::time::Duration;
+
+use serde_json::json;
+use waymark_client::cli::{Exit, HostCommand};
+use waymark_client::{MirrorState, MirrorTopic, TopicPartition};
+use waymark_mirror::{force_promotion, mirror_topics};
+
+use super::settings::{FileArgument, SourceArguments};
+use super::{Invocation, Printed, failure, lines};
+
+/// The time between two notes on what a promotion waits for.
+const NOTE_INTERVAL: Duration = Duration::from_secs(3);
+
+#[derive(Debug, clap::Args)]
+pub(in crate::commands) struct PromoteArguments {
+    /// The topics to promote
+    #[arg(value_name = "TOPIC", required_unless_present = "all")]
+    names: Vec<String>,
+    /// All mirror topics of this cluster
+    #[arg(long, conflicts_with = "names")]
+    all: bool,
+    /// At once and without the source; what is not copied yet is lost
+    #[arg(long)]
+    force: bool,
+    /// Give up if the source is still in use after this time
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration, default_value = "2m")]
+    wait: Duration,
+    #[command(flatten)]
+    source: SourceArguments,
+}
+
+#[derive(Debug, clap::Args)]
+pub(in crate::commands) struct AdoptArguments {
+    /// The topics to adopt
+    #[arg(value_name = "TOPIC", required = true)]
+    names: Vec<String>,
+    #[command(flatten)]
+    source: SourceArguments,
+}
+
+#[derive(Debug, clap::Args)]
+pub(in crate::commands) struct SkipArguments {
+    /// The partition whose copy has stopped
+    #[arg(value_name = "TOPIC/PARTITION", value_parser = partition)]
+    at: TopicPartition,
+    /// The offset at which the copy goes on; `mirror status` suggests one
+    #[arg(long, value_name = "OFFSET")]
+    to: i64,
+    #[command(flatten)]
+    file: FileArgument,
+}
+
+fn partition(text: &str) -> Result<TopicPartition, String> {
+    let parts =
+        text.rsplit_once('/').and_then(|(topic, number)| Some((topic, number.parse().ok()?)));
+    let (topic, number) = parts.ok_or("write the topic and the partition, such as orders/3")?;
+    Ok(TopicPartition::new(topic, number))
+}
+
+pub(super) async fn promote(given: &PromoteArguments, invocation: &Invocation<'_>) -> Printed {
+    let admin = given.source.file.connect(invocation).await?.admin();
+    let names = match given.all {
+        true => mirror_topics(&admin).await.map_err(failure)?,
+        false => given.names.clone(),
+    };
+    if names.is_empty() {
+        return Ok((Exit::Done, json!({ "promoted": names }), "no topic is a mirror".to_owned()));
+    }
+    if given.force {
+        let last = force_promotion(&admin, &names).await.map_err(failure)?;
+        let result = json!({ "promoted": names, "last_known": last });
+        return Ok((Exit::Done, result, lines(last.iter().map(forced))));
+    }
+    let mirror = given.source.connect(invocation).await?;
+    let mut noted: Option<tokio::time::Instant> = None;
+    let waiting = |why: &str| {
+        if noted.is_none_or(|at| at.elapsed() >= NOTE_INTERVAL) {
+            noted = Some(tokio::time::Instant::now());
+            print_note!("waiting: {}", waymark_proto::printable::printable(why));
+        }
+    };
+    let wait = given.wait.min(Duration::from_secs(u32::MAX.into()));
+    let grown = mirror.promote(&names, wait, waiting).await.map_err(failure)?;
+    let exit = if grown.is_empty() { Exit::Done } else { Exit::Different };
+    let closing = match grown.is_empty() {
+        true => {
+            "Nothing was lost. Start the producers here, and take their right to write at the source."
+        }
+        false => "A producer still writes to the source. Stop it, and produce those records here.",
+    };
+    let promoted = names.iter().map(|name| format!("promoted {name}"));
+    let text = lines(promoted.chain(grown.iter().cloned()).chain([closing.to_owned()]));
+    Ok((exit, json!({ "promoted": names, "grown_at_source": grown }), text))
+}
+
+/// Says what a forced promotion has lost, as far as this cluster knows.
+fn forced(topic: &MirrorTopic) -> String {
+    let name = &topic.name;
+    let known = match topic.silent_ms {
+        _ if topic.state == MirrorState::Promoted => return format!("{name} was promoted before"),
+        None => return format!("promoted {name}: nothing had been copied yet"),
+        Some(silent_ms) => format!(
+            "{} records of the source were not copied, and whatever it has taken in the last {}",
+            topic.lag_records,
+            HostCommand::span(silent_ms)
+        ),
+    };
+    let unknown = if topic.state == MirrorState::Unknown {
+        "; some partitions have not answered"
+    } else {
+        ""
+    };
+    format!("promoted {name}: {known}{unknown}")
+}
+
+pub(super) async fn adopt(given: &AdoptArguments, invocation: &Invocation<'_>) -> Printed {
+    let mirror = given.source.connect(invocation).await?;
+    let (mut adopted, mut refused, mut text) = (Vec::new(), Vec::new(), Vec::new());
+    for name in &given.names {
+        match mirror.adopt(name).await {
+            Ok(staying) => {
+                text.push(format!(
+                    "adopted {name}: `waymark mirror run` now copies it from the source"
+                ));
+                text.extend(staying.iter().map(|group| {
+                    format!(
+                        "group {group:?} has members here, so its offsets in {name} stay its own"
+                    )
+                }));
+                adopted.push(json!({ "topic": name, "groups_with_members": staying }));
+            }
+            Err(error) if given.names.len() == 1 => return Err(failure(error)),
+            Err(error) => {
+                text.push(format!("error: {error}"));
+                refused.push(json!({ "topic": name, "error": error.to_string() }));
+            }
+        }
+    }
+    let exit = if refused.is_empty() { Exit::Done } else { Exit::Refused };
+    Ok((exit, json!({ "adopted": adopted, "refused": refused }), lines(text)))
+}
+
+pub(super) async fn skip(given: &SkipArguments, invocation: &Invocation<'_>) -> Printed {
+    let admin = given.file.connect(invocation).await?.admin();
+    let at = &given.at;
+    let skipped = waymark_mirror::skip(&admin, at, given.to, invocation.host.timeout()).await;
+    let std::ops::Range { start, end } = skipped.map_err(failure)?;
+    let result = json!({ "topic": &*at.topic, "partition": at.partition, "from_offset": start, "to_offset": end });
+    let text =
+        format!("skipped offsets {start} to {} of {at}; the copy goes on within 10 s", end - 1);
+    Ok((Exit::Done, result, lines([text])))
+}

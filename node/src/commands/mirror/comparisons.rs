@@ -1,0 +1,84 @@
+//! `mirror verify` and `acls`: what differs between the two clusters.
+
+use serde_json::json;
+use waymark_client::Acl;
+use waymark_client::cli::{Exit, HostCommand};
+use waymark_mirror::{AclPlan, VerifiedTopic};
+
+use super::settings::SourceArguments;
+use super::{Invocation, Printed, blocks, failure, json_of, lines};
+
+#[derive(Debug, clap::Args)]
+pub(in crate::commands) struct VerifyArguments {
+    /// Only these topics, which may be promoted [default: all that the mirror copies]
+    #[arg(value_name = "TOPIC")]
+    names: Vec<String>,
+    #[command(flatten)]
+    source: SourceArguments,
+}
+
+#[derive(Debug, clap::Args)]
+pub(in crate::commands) struct AclsArguments {
+    /// Add the missing ACLs, the denials first
+    #[arg(long)]
+    apply: bool,
+    /// Also remove the allowances that the source does not have, also those that were added here
+    #[arg(long, requires = "apply")]
+    prune: bool,
+    #[command(flatten)]
+    source: SourceArguments,
+}
+
+pub(super) async fn verify(given: &VerifyArguments, invocation: &Invocation<'_>) -> Printed {
+    let mirror = given.source.connect(invocation).await?;
+    let topics = mirror.verify(&given.names).await.map_err(failure)?;
+    if topics.is_empty() {
+        let why = "nothing was compared: no topic here mirrors this source. Name promoted topics";
+        return Err(HostCommand::failure(Exit::Refused, why.to_owned()));
+    }
+    let is_identical = topics.iter().all(|topic| topic.differences.is_empty());
+    let row = |topic: &VerifiedTopic| {
+        let verdict = if topic.differences.is_empty() { "identical" } else { "DIFFERENT" };
+        let counts = [topic.records.to_string(), topic.uncopied_records.to_string()];
+        [topic.name.clone()].into_iter().chain(counts).chain([verdict.to_owned()]).collect()
+    };
+    let header = ["topic", "compared records", "not copied yet", "verdict"];
+    let table = HostCommand::table(&header, topics.iter().map(row).collect());
+    let differences = topics.iter().flat_map(|topic| {
+        topic.differences.iter().map(|difference| format!("topic {}: {difference}", topic.name))
+    });
+    let text = blocks([table, lines(differences)]);
+    let exit = if is_identical { Exit::Done } else { Exit::Different };
+    Ok((exit, json!({ "identical": is_identical, "topics": topics }), text))
+}
+
+pub(super) async fn acls(given: &AclsArguments, invocation: &Invocation<'_>) -> Printed {
+    let mirror = given.source.connect(invocation).await?;
+    let plan = mirror.plan_acls().await.map_err(failure)?;
+    if given.apply {
+        mirror.apply_acls(&plan, given.prune).await.map_err(failure)?;
+    }
+    let listed = |word: &str, acls: &[Acl]| {
+        lines(acls.iter().map(|acl| format!("{word}: {}", AclPlan::text_of(acl))))
+    };
+    let missing = listed(if given.apply { "added" } else { "missing" }, &plan.missing);
+    let revoked = listed(if given.prune { "removed" } else { "not at the source" }, &plan.revoked);
+    let users = plan.users_to_create.iter().map(|command| {
+        format!("no password is copied, so unless the user has a certificate or a token: {command}")
+    });
+    let closing = match (plan.missing.is_empty(), given.apply) {
+        (true, _) => "No ACL that can be copied is missing.",
+        (false, false) => "Nothing was changed: add the missing ones with --apply.",
+        (false, true) => "",
+    };
+    let mut result = json_of(&plan);
+    result["applied"] = given.apply.into();
+    result["pruned"] = given.prune.into();
+    let text = blocks([
+        missing,
+        revoked,
+        lines(plan.notes.iter().cloned().chain(users)),
+        closing.to_owned(),
+    ]);
+    Ok((Exit::Done, result, text))
+}

@@ -1,0 +1,107 @@
+//! `waymark mirror`: copies another cluster into this one. The shared options name this one.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `settings` | the file and the flags that describe a mirror |
+//! | `copying` | `run`, and its dry run |
+//! | `status` | `status` |
+//! | `changes` | `promote`, `adopt` and `skip` |
+//! | `comparisons` | `verify` and `acls` |
+
+mod changes;
+mod comparisons;
+mod copying;
+mod settings;
+mod status;
+
+use std::process::ExitCode;
+
+use clap::{ArgMatches, Command, Subcommand};
+use waymark_client::cli::{EXIT_CODES, Exit, Failure, HostCommand};
+use waymark_mirror::MirrorError;
+
+#[derive(Debug, Subcommand)]
+pub(super) enum MirrorCommand {
+    /// Copy topics, records and committed offsets from another cluster, until Ctrl-C.
+    ///
+    /// The source speaks Kafka's protocol: Kafka, Redpanda or Waymark. Every record keeps its
+    /// offset. The copies are read-only until they are promoted. This cluster stores all progress,
+    /// so the command may be stopped at any moment, and two may run at once.
+    #[command(after_help = EXIT_CODES)]
+    Run(copying::RunArguments),
+    /// Show the progress of mirror topics, and the groups that are ready to move
+    #[command(after_help = EXIT_CODES)]
+    Status(status::StatusArguments),
+    /// Compare records, partitions, settings and committed offsets with the source
+    #[command(after_help = EXIT_CODES)]
+    Verify(comparisons::VerifyArguments),
+    /// Make mirror topics writable, for good.
+    ///
+    /// It waits until everything is copied, the source has rested for 10 s, and its groups have no
+    /// members. It exits with 4 if the source has grown nevertheless.
+    #[command(after_help = EXIT_CODES)]
+    Promote(changes::PromoteArguments),
+    /// Turn topics with read.only=true into mirrors of the topics that were promoted from them
+    #[command(after_help = EXIT_CODES)]
+    Adopt(changes::AdoptArguments),
+    /// Pass over a batch that cannot be copied; its records stay missing
+    #[command(after_help = EXIT_CODES)]
+    Skip(changes::SkipArguments),
+    /// Show the source's ACLs that are missing here, and copy them
+    #[command(after_help = EXIT_CODES)]
+    Acls(comparisons::AclsArguments),
+}
+
+/// A command's exit code, and its result as JSON and as text.
+type Printed = Result<(Exit, serde_json::Value, String), Failure>;
+
+/// The environment of a command.
+struct Invocation<'a> {
+    host: &'a HostCommand,
+    matches: &'a ArgMatches,
+}
+
+/// Gives the command the options that all client commands share.
+pub(super) fn added_to(grammar: Command) -> Command {
+    grammar.mut_subcommand("mirror", |command| HostCommand::with_shared_options(&command))
+}
+
+pub(super) fn run(command: &MirrorCommand, matches: &ArgMatches) -> ExitCode {
+    HostCommand::run_to_exit(matches, async |host| {
+        let invocation = &Invocation { host, matches };
+        match command {
+            MirrorCommand::Run(given) => Box::pin(copying::run(given, invocation)).await,
+            MirrorCommand::Status(given) => Box::pin(status::run(given, invocation)).await,
+            MirrorCommand::Verify(given) => Box::pin(comparisons::verify(given, invocation)).await,
+            MirrorCommand::Promote(given) => Box::pin(changes::promote(given, invocation)).await,
+            MirrorCommand::Adopt(given) => Box::pin(changes::adopt(given, invocation)).await,
+            MirrorCommand::Skip(given) => Box::pin(changes::skip(given, invocation)).await,
+            MirrorCommand::Acls(given) => Box::pin(comparisons::acls(given, invocation)).await,
+        }
+    })
+}
+
+fn failure(error: MirrorError) -> Failure {
+    let exit = match error {
+        MirrorError::Destination(error) => return error.into(),
+        MirrorError::Unreachable { .. } => Exit::Unreachable,
+        MirrorError::Unusable(_) => Exit::Unusable,
+        _ => Exit::Refused,
+    };
+    HostCommand::failure(exit, error.to_string())
+}
+
+/// Joins lines, and escapes each so that it stays one.
+fn lines(all: impl IntoIterator<Item = String>) -> String {
+    let escaped: Vec<String> = all.into_iter().map(waymark_proto::printable::printable).collect();
+    escaped.join("\n")
+}
+
+/// Joins the blocks of a text that are not empty.
+fn blocks<const N: usize>(all: [String; N]) -> String {
+    Vec::from_iter(all.into_iter().filter(|block| !block.is_empty())).join("\n\n")
+}
+
+fn json_of(value: &impl serde::Serialize) -> serde_json::Value {
+    serde_json::to_value(value).unwrap_or_default()
+}

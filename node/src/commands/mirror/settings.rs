@@ -1,0 +1,168 @@
+//! The file and the flags that describe a mirror. A flag wins over the file, and only profiles hold
+//! secrets.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use serde::Deserialize;
+use waymark_client::Client;
+use waymark_client::cli::{Failure, HostCommand, read_text_file};
+use waymark_mirror::{Mirror, MirrorOptions, Selection, SourceOptions};
+use waymark_node::config::Size;
+use waymark_proto::local_path::url_refusal;
+
+use super::{Invocation, failure};
+
+/// The flag of the commands that need only this cluster.
+#[derive(Debug, clap::Args)]
+pub(super) struct FileArgument {
+    /// The mirror's settings, in TOML; docs/move-from-kafka.md lists them
+    #[arg(long, value_name = "FILE", env = "WAYMARK_MIRROR_CONFIG")]
+    config: Option<PathBuf>,
+}
+
+/// The flags of the commands that call the source.
+#[derive(Debug, clap::Args)]
+pub(super) struct SourceArguments {
+    #[command(flatten)]
+    pub(super) file: FileArgument,
+    /// Addresses of the source, at its port for Kafka's clients
+    #[arg(long, value_name = "HOST:PORT,…")]
+    from: Option<String>,
+    /// File with a line KEY=VALUE for each setting of TLS and of the credential at the source
+    #[arg(long, value_name = "FILE")]
+    from_profile: Option<PathBuf>,
+    /// Only the topics whose whole name matches this regular expression; may be repeated
+    #[arg(long = "topics", value_name = "PATTERN")]
+    topic_patterns: Vec<String>,
+    /// Not these topics; may be repeated
+    #[arg(long, value_name = "PATTERN")]
+    exclude_topics: Vec<String>,
+    /// Only the offsets of these groups; may be repeated
+    #[arg(long, value_name = "PATTERN")]
+    groups: Vec<String>,
+    /// Not these groups; may be repeated
+    #[arg(long, value_name = "PATTERN")]
+    exclude_groups: Vec<String>,
+}
+
+/// The file that `--config` names.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct MirrorFile {
+    name: Option<String>,
+    source: Option<PathBuf>,
+    destination: Option<PathBuf>,
+    topics: Option<Vec<String>>,
+    exclude_topics: Vec<String>,
+    groups: Option<Vec<String>>,
+    exclude_groups: Vec<String>,
+    bytes_per_second: Option<toml::Value>,
+    buffer_bytes: Option<toml::Value>,
+    replication_factor: Option<i32>,
+    local_settings: BTreeMap<String, String>,
+}
+
+fn unusable(path: &Path, why: impl std::fmt::Display) -> Failure {
+    HostCommand::unusable(format!("{}: {why}", path.display()))
+}
+
+impl FileArgument {
+    fn read(&self) -> Result<MirrorFile, Failure> {
+        let Some(path) = &self.config else { return Ok(MirrorFile::default()) };
+        let text = read_text_file(path)?;
+        let mut file: MirrorFile = toml::from_str(&text).map_err(|error| {
+            // No line is quoted: the file may be a profile with a password, given by mistake.
+            let before = text.get(..error.span().map_or(0, |span| span.start)).unwrap_or_default();
+            unusable(path, format!("line {}: {}", before.split('\n').count(), error.message()))
+        })?;
+        for profile in [&mut file.source, &mut file.destination].into_iter().flatten() {
+            if let Some(why) = url_refusal(&profile.to_string_lossy()) {
+                return Err(unusable(path, why));
+            }
+            *profile = path.parent().unwrap_or(Path::new("")).join(&profile);
+        }
+        Ok(file)
+    }
+
+    /// Connects to this cluster.
+    pub(super) async fn connect(&self, invocation: &Invocation<'_>) -> Result<Client, Failure> {
+        match self.read()?.destination {
+            Some(path) => invocation.host.with_profile(&path, invocation.matches)?.connect().await,
+            None => invocation.host.connect().await,
+        }
+    }
+}
+
+fn size(key: &str, value: Option<&toml::Value>) -> Result<Option<u64>, Failure> {
+    let text = value.map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
+    let size = text.map(|text| text.parse::<Size>()).transpose();
+    Ok(size.map_err(|why| HostCommand::unusable(format!("{key}: {why}")))?.map(|size| size.0))
+}
+
+/// `flags` replace the file's patterns. A list in the file that is empty selects nothing.
+fn selection(
+    flags: &[String],
+    of_file: Option<Vec<String>>,
+    excluded: &[&[String]],
+) -> Result<Selection, Failure> {
+    let selection = match of_file.filter(|_| flags.is_empty()) {
+        Some(none) if none.is_empty() => Selection::new(&[], &[".*".to_owned()]),
+        Some(included) => Selection::new(&included, &excluded.concat()),
+        None => Selection::new(flags, &excluded.concat()),
+    };
+    selection.map_err(failure)
+}
+
+impl SourceArguments {
+    /// Reads all settings, before anything is connected.
+    pub(super) fn read(&self) -> Result<(SourceOptions, MirrorOptions), Failure> {
+        let file = self.file.read()?;
+        let profile = self.from_profile.as_ref().or(file.source.as_ref());
+        let mut settings =
+            profile.map(|path| HostCommand::read_profile(path)).transpose()?.unwrap_or_default();
+        settings.extend(self.from.clone().map(|from| ("bootstrap.servers".to_owned(), from)));
+        if !settings.iter().any(|(key, _)| key == "bootstrap.servers") {
+            let why = "the source has no address: give --from HOST:PORT, or --config with a source";
+            return Err(HostCommand::unusable(why.to_owned()));
+        }
+        let source = SourceOptions::from_settings(settings).map_err(failure)?;
+        let first_address = || source.bootstrap().first().cloned().unwrap_or_default();
+        let mut options = MirrorOptions::new(file.name.unwrap_or_else(first_address));
+        let excluded = [&self.exclude_topics[..], &file.exclude_topics];
+        options.topics = selection(&self.topic_patterns, file.topics, &excluded)?;
+        let excluded = [&self.exclude_groups[..], &file.exclude_groups];
+        options.groups = selection(&self.groups, file.groups, &excluded)?;
+        options.bytes_per_second = size("bytes_per_second", file.bytes_per_second.as_ref())?;
+        if let Some(bytes) = size("buffer_bytes", file.buffer_bytes.as_ref())? {
+            options.buffer_bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        }
+        options.replication_factor = file.replication_factor;
+        options.local_settings = file.local_settings;
+        Ok((source, options))
+    }
+
+    /// Connects to both clusters, with the settings as `adjust` leaves them.
+    pub(super) async fn connect_with(
+        &self,
+        invocation: &Invocation<'_>,
+        adjust: impl FnOnce(&mut MirrorOptions),
+    ) -> Result<Arc<Mirror>, Failure> {
+        let (source, mut options) = self.read()?;
+        options.patience = invocation.host.timeout();
+        adjust(&mut options);
+        let client = self.file.connect(invocation).await?;
+        let mirror = Mirror::connect(source, client, options).await.map_err(failure)?;
+        mirror.check_two_clusters().await.map_err(failure)?;
+        Ok(mirror)
+    }
+
+    /// Connects to both clusters.
+    pub(super) async fn connect(
+        &self,
+        invocation: &Invocation<'_>,
+    ) -> Result<Arc<Mirror>, Failure> {
+        self.connect_with(invocation, |_| {}).await
+    }
+}

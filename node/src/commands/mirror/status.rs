@@ -1,0 +1,134 @@
+//! `mirror status`: the progress of each mirror topic, and the groups that are ready to move.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use waymark_client::cli::{Exit, HostCommand};
+use waymark_client::{MirrorGroup, MirrorGroupState, MirrorState, MirrorStatus, MirrorTopic};
+
+use super::settings::FileArgument;
+use super::{Invocation, Printed, blocks, json_of, lines};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const BAR_CELLS: i128 = 20;
+
+#[derive(Debug, clap::Args)]
+pub(in crate::commands) struct StatusArguments {
+    #[command(flatten)]
+    file: FileArgument,
+    /// Wait so long until every topic has caught up and every --group is ready; exit with 4 if not
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    wait: Option<Duration>,
+    /// A group to wait for; may be repeated
+    #[arg(long = "group", value_name = "GROUP", requires = "wait")]
+    groups: Vec<String>,
+}
+
+pub(super) async fn run(given: &StatusArguments, invocation: &Invocation<'_>) -> Printed {
+    let admin = given.file.connect(invocation).await?.admin();
+    let began = Instant::now();
+    let (status, is_well) = loop {
+        let status = admin.mirror_status().await?;
+        let Some(wait) = given.wait else {
+            let is_well = |topic: &MirrorTopic| {
+                !matches!(topic.state, MirrorState::Problem | MirrorState::Unknown)
+            };
+            let is_well = status.topics.iter().all(is_well);
+            break (status, is_well);
+        };
+        let is_ready = is_ready(&status, &given.groups);
+        if is_ready || began.elapsed() >= wait {
+            break (status, is_ready);
+        }
+        sleep(POLL_INTERVAL).await;
+    };
+    Ok((if is_well { Exit::Done } else { Exit::Different }, json_of(&status), text(&status)))
+}
+
+fn is_ready(status: &MirrorStatus, groups: &[String]) -> bool {
+    let keeps_up =
+        |topic: &MirrorTopic| matches!(topic.state, MirrorState::CaughtUp | MirrorState::Promoted);
+    let can_move = |name: &String| {
+        status.groups.iter().any(|group| {
+            group.group == *name
+                && matches!(group.state, MirrorGroupState::Ready | MirrorGroupState::Moved)
+        })
+    };
+    !status.topics.is_empty() && status.topics.iter().all(keeps_up) && groups.iter().all(can_move)
+}
+
+/// Draws the share of the source's offsets that is copied.
+fn bar(topic: &MirrorTopic) -> String {
+    let copied = i128::from(topic.copied_records);
+    let all = copied + i128::from(topic.lag_records);
+    let has_begun = topic.lag_ms.is_some();
+    let percent = (copied * 100).checked_div(all).unwrap_or(if has_begun { 100 } else { 0 });
+    let cells = (0..BAR_CELLS).map(|cell| if cell < percent * BAR_CELLS / 100 { '#' } else { '.' });
+    format!("[{}] {percent:>3}%", String::from_iter(cells))
+}
+
+fn topic_row(topic: &MirrorTopic) -> Vec<String> {
+    let state = match topic.state {
+        MirrorState::Promoted => {
+            return vec![topic.name.clone(), topic.mirror.clone(), "promoted".to_owned()];
+        }
+        MirrorState::Copying => "copying",
+        MirrorState::CaughtUp => "caught up",
+        MirrorState::Problem => "PROBLEM",
+        _ => "UNKNOWN",
+    };
+    let lag = topic.lag_ms.map_or("-".to_owned(), HostCommand::span);
+    vec![
+        topic.name.clone(),
+        topic.mirror.clone(),
+        state.to_owned(),
+        bar(topic),
+        topic.lag_records.to_string(),
+        lag,
+    ]
+}
+
+fn group_row(group: &MirrorGroup) -> Vec<String> {
+    let state = match group.state {
+        MirrorGroupState::Ready => "ready to move".to_owned(),
+        MirrorGroupState::AtSource => "reads at the source: stop it there first".to_owned(),
+        MirrorGroupState::Behind => {
+            format!("waits for {} records that it has read", group.behind_records)
+        }
+        MirrorGroupState::Moved => "reads here".to_owned(),
+        _ => "waits: one of its topics has a problem".to_owned(),
+    };
+    vec![group.group.clone(), state]
+}
+
+fn notes(topic: &MirrorTopic) -> impl Iterator<Item = String> {
+    let missed = (topic.missed_records > 0).then(|| {
+        format!(
+            "{} offsets were skipped, or removed at the source before they were copied",
+            topic.missed_records
+        )
+    });
+    let unled = (topic.state == MirrorState::Unknown).then(|| {
+        "the leader of a partition has not answered: see `waymark cluster health`".to_owned()
+    });
+    let all = topic.warnings.iter().cloned().chain(missed).chain(unled);
+    all.map(|note| format!("topic {}: {note}", topic.name))
+}
+
+fn text(status: &MirrorStatus) -> String {
+    if status.topics.is_empty() {
+        return "no topic is a mirror; start one with: waymark mirror run --from HOST:PORT"
+            .to_owned();
+    }
+    let header = ["topic", "mirror", "state", "progress", "lag records", "lag time"];
+    let topics = HostCommand::table(&header, status.topics.iter().map(topic_row).collect());
+    let groups = match status.groups.is_empty() {
+        true => String::new(),
+        false => {
+            HostCommand::table(&["group", "state"], status.groups.iter().map(group_row).collect())
+        }
+    };
+    let silent =
+        status.silent_nodes.iter().map(|node| format!("node {node} has not listed its groups"));
+    blocks([topics, groups, lines(status.topics.iter().flat_map(notes).chain(silent))])
+}

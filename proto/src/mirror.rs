@@ -1,0 +1,89 @@
+//! What a mirror's process and the nodes share: the settings that follow the source, and the words
+//! for a partition whose copy has stopped.
+
+use std::time::Duration;
+
+use crate::suggested_command::SuggestedCommand;
+pub use crate::v1::MirrorProblemKind;
+
+/// The topic settings that a mirror copies, and that nobody else may change in a mirror topic. The
+/// list never changes, because stored entries were judged by it.
+pub const COPIED_KEYS: [&str; 15] = [
+    "cleanup.policy",
+    "compression.type",
+    "delete.retention.ms",
+    "max.compaction.lag.ms",
+    "max.message.bytes",
+    "message.timestamp.after.max.ms",
+    "message.timestamp.before.max.ms",
+    "message.timestamp.type",
+    "min.cleanable.dirty.ratio",
+    "min.compaction.lag.ms",
+    "retention.bytes",
+    "retention.hold.groups",
+    "retention.hold.max.bytes",
+    "retention.ms",
+    "segment.ms",
+];
+
+/// The topic setting that refuses new records.
+pub const READ_ONLY_KEY: &str = "read.only";
+/// The entry of Kafka's `DescribeConfigs` that names the source of a mirror topic, also after its
+/// promotion.
+pub const ORIGIN_KEY: &str = "mirror.origin";
+/// The time between two imports into an idle partition.
+pub const IDLE_IMPORT_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Returns the value of [`ORIGIN_KEY`].
+#[must_use]
+pub fn origin(cluster_id: &str, topic_id: Option<crate::ids::TopicId>) -> String {
+    format!("{cluster_id}/{}", topic_id.map(|id| id.to_string()).unwrap_or_default())
+}
+
+/// Says why the copy of a partition has stopped at the offset `end`, and what to do. `kind` and
+/// `offset` are the fields of a `MirrorProblem`.
+#[must_use]
+pub fn problem_text(
+    topic: &str,
+    partition: i32,
+    end: i64,
+    kind: i32,
+    offset: Option<i64>,
+) -> String {
+    use MirrorProblemKind as Kind;
+    let promote = SuggestedCommand::new("mirror promote").operand(topic).flag("force");
+    let delete = SuggestedCommand::new("topic delete").operand(topic);
+    let choose = format!("Keep the copy with `{promote}`, or start it again with `{delete}`");
+    let skip = SuggestedCommand::new("mirror skip")
+        .operand(format_args!("{topic}/{partition}"))
+        .option("to", offset.unwrap_or(end.saturating_add(1)));
+    match Kind::try_from(kind).unwrap_or_default() {
+        Kind::Diverged => {
+            let from = offset.map(|offset| format!(" from offset {offset} on"));
+            let from = from.unwrap_or_default();
+            format!("the source no longer has the records that were copied{from}. {choose}")
+        }
+        Kind::Recreated => format!("the source's topic was deleted and created again. {choose}"),
+        Kind::Deleted => format!(
+            "the source no longer has this partition. Keep the copy with `{promote}`, or remove it \
+             with `{delete}`"
+        ),
+        Kind::Denied => {
+            "the source denies the right to read the topic. Grant the mirror's user READ there"
+                .to_owned()
+        }
+        Kind::OldFormat => format!(
+            "the source has records of message format 0 or 1 at offset {end}. Wait until its \
+             retention removes them, or pass over them with `{skip}`"
+        ),
+        Kind::Corrupt => format!(
+            "the source's batch at offset {end} is damaged. Move the partition's leader there to \
+             another replica, or pass over the batch with `{skip}`"
+        ),
+        Kind::TooLarge => format!(
+            "a record of the source's batch at offset {end} is larger than an entry here: 16 MiB, \
+             or a quarter of journal.file_bytes. Pass over the batch with `{skip}`"
+        ),
+        Kind::Unspecified => "a later program has stopped the copy. Read its log".to_owned(),
+    }
+}
