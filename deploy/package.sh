@@ -42,14 +42,14 @@ if grep --quiet --text ack-before-fsync "$program"; then
     exit 1
 fi
 
-install --mode 644 deploy/waymark.service "$out/tree/usr/lib/systemd/system/"
+install --mode 644 deploy/waymark.service deploy/waymark-mirror@.service "$out/tree/usr/lib/systemd/system/"
 install --mode 644 -D deploy/debian/tls.conf "$out/tree/usr/lib/systemd/system/waymark.service.d/tls.conf"
 install --mode 644 -D deploy/debian/sysusers.conf "$out/tree/usr/lib/sysusers.d/waymark.conf"
 install --mode 644 -D deploy/debian/tmpfiles.conf "$out/tree/usr/lib/tmpfiles.d/waymark.conf"
 install --mode 644 deploy/debian/node.toml "$out/tree/etc/waymark/"
 install --mode 644 deploy/debian/needrestart.conf "$out/tree/etc/needrestart/conf.d/waymark.conf"
 install --mode 644 LICENSE "$out/tree/usr/share/doc/waymark/copyright"
-install --mode 644 docs/{certificates,install,production,operating,security,upgrades}.md "$out/tree/usr/share/doc/waymark/"
+install --mode 644 docs/{certificates,install,move-from-kafka,production,operating,security,upgrades}.md "$out/tree/usr/share/doc/waymark/"
 install --mode 755 deploy/debian/postinst deploy/debian/prerm "$out/tree/DEBIAN/"
 printf '%s\n' /etc/waymark/node.toml /etc/needrestart/conf.d/waymark.conf >"$out/tree/DEBIAN/conffiles"
 architecture=$(dpkg --print-architecture)

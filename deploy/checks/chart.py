@@ -204,6 +204,9 @@ def check_values(helm):
     assert "Job" not in rendered({}) and "Job" not in rendered({"upgradeCheck": False}, "--is-upgrade")
     assert len(rendered({}, "--is-upgrade", release="w" * 52)["Job"]["metadata"]["name"]) <= 63
     assert "preferred or required" in helm.refuses("template", CHART, "--kube-version", "1.37", "--set", "antiAffinity=hard")
+    assert "Deployment" not in rendered({}) and "Deployment" not in rendered({"mirror": None})
+    mirror = rendered({"mirror": {"secretName": "123"}})["Deployment"]["spec"]["template"]["spec"]
+    assert mirror["volumes"][0]["secret"]["secretName"] == "123" and mirror["containers"][0]["args"][:2] == ["mirror", "run"], mirror
     print("Helm chart: values arrive as they were written")
 
     tls = {"tls": {"secretName": "123"}}

@@ -37,6 +37,10 @@ if has systemd-analyze systemd; then
     # It succeeds with a warning about a key that it does not know.
     if ! said=$(systemd-analyze verify "$unit" 2>&1) || [ -n "$said" ]; then fail "deploy/waymark.service: $said"; fi
     systemd-analyze security --offline=true --threshold=20 "$unit" >/dev/null
+    mirror=$units/waymark-mirror@checks.service
+    sed 's#^ExecStart=/usr/bin/waymark#ExecStart=/bin/true#' deploy/waymark-mirror@.service >"$mirror"
+    if ! said=$(systemd-analyze verify "$mirror" 2>&1) || [ -n "$said" ]; then fail "deploy/waymark-mirror@.service: $said"; fi
+    systemd-analyze security --offline=true --threshold=20 "$mirror" >/dev/null
     # With a disk where the manual mounts it. At this level, systemd lists the dependencies that it derives.
     disk=var-lib-private-waymark.mount
     printf '[Mount]\nWhat=LABEL=waymark\nWhere=/var/lib/private/waymark\nOptions=nofail\n' >"$units/$disk"

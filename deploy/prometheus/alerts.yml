@@ -253,3 +253,25 @@ groups:
         annotations:
           summary: "group {{ $labels.group }} is {{ $value | humanizeDuration }} behind and does not catch up"
           description: "`waymark group explain` says what happened to it."
+
+      - alert: WaymarkMirrorLags
+        expr: max by (topic) (waymark_mirror_lag_seconds) > 300
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the mirror of {{ $labels.topic }} is {{ $value | humanizeDuration }} behind its source"
+          description: "`waymark mirror status` shows its progress, and whether its process runs."
+
+      - alert: WaymarkMirrorNeedsAnOperator
+        expr: >-
+          max by (topic) (waymark_mirror_problem) > 0
+          or max by (topic) (
+            max_over_time(waymark_mirror_missed_offsets[1h]) - min_over_time(waymark_mirror_missed_offsets[1h])
+          ) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "the mirror of {{ $labels.topic }} has stopped, or has missed records"
+          description: "`waymark mirror status` names the cause and the cure."

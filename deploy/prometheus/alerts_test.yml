@@ -346,3 +346,24 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 30m
         exp_samples: [{ labels: '{alertname="WaymarkManyFailedLogins"}', value: 1 }]
+
+  - name: a mirror keeps up, and later its process dies
+    interval: 1m
+    input_series:
+      - { series: 'waymark_mirror_lag_seconds{instance="a", topic="orders", partition="0"}', values: '1x10 60+60x20' }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"})', eval_time: 15m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{ labels: '{alertname="WaymarkMirrorLags"}', value: 1 }]
+
+  - name: one mirror topic stops, and another misses records
+    interval: 1m
+    input_series:
+      - { series: 'waymark_mirror_problem{instance="a", topic="orders", partition="0"}', values: '0x10 1x10' }
+      - { series: 'waymark_mirror_missed_offsets{instance="a", topic="logs", partition="0"}', values: '5x10 9x10' }
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkMirrorNeedsAnOperator"}', value: 2 }]

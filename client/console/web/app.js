@@ -18,6 +18,7 @@ const SIDEBAR = [
   ['topics', 'Topics', 'M3 4.500h12M3 9h9M3 13.500h12'],
   ['groups', 'Consumer groups', 'M2 9h4m0 0c3 0 3-5 6-5h3M6 9h9M6 9c3 0 3 5 6 5h3'],
   ['transactions', 'Transactions', 'M5 3H3v12h2M13 3h2v12h-2M6 9l2 2 4-4'],
+  ['mirrors', 'Mirrors', 'M9 2v14M6 5l-4 4 4 4zM12 5l4 4-4 4z'],
   ['nodes', 'Nodes', 'M3 3h12v5H3zM3 10h12v5H3zM6 5.500h0M6 12.500h0'],
   ['access', 'Users and ACLs', 'M4 8h10v7H4zM6 8V6a3 3 0 0 1 6 0v2'],
 ];
@@ -30,6 +31,7 @@ const PAGES = {
   groups: ['groups', () => import('./pages/groups.js')],
   group: ['groups', () => import('./pages/group.js')],
   transactions: ['transactions', () => import('./pages/transactions.js')],
+  mirrors: ['mirrors', () => import('./pages/mirrors.js')],
   nodes: ['nodes', () => import('./pages/nodes.js')],
   access: ['access', () => import('./pages/access.js')],
 };

@@ -120,3 +120,10 @@ interface TransactionRow {
   age_ms: Maybe<number>; time_left_ms: Maybe<number>; partitions: string[]; partition_count: number; groups: string[];
 }
 interface TransactionList extends Page<TransactionRow> { silent_nodes: number[] }
+
+interface MirrorRow {
+  name: string; mirror: string; state: string; copied_records: number; lag_records: number; lag_ms: Maybe<number>;
+  missed_records: number; warnings: string[];
+}
+interface MirrorGroup { group: string; state: string }
+interface MirrorStatus extends Page<MirrorRow> { groups: MirrorGroup[]; group_count: number; silent_nodes: number[] }

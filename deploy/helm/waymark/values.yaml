@@ -88,3 +88,12 @@ console:
   expose: false
   # Further host names under which browsers reach that Service, such as an Ingress's.
   hosts: []
+
+# Copies Kafka or another cluster into this one: see docs/move-from-kafka.md.
+mirror:
+  # A Secret with mirror.toml, and with the profiles and certificates that it names. Empty: no mirror runs.
+  secretName: ""
+  resources:
+    requests:
+      cpu: 250m
+      memory: 512Mi

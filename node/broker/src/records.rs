@@ -27,7 +27,7 @@ use super::mirror::is_mirror;
 use super::refusal::{failure, not_open, out_of_range, unfollowed, unproposed, unread};
 use super::sequence_starts::PossibleStart;
 use super::stats::FetchWait;
-use super::{Broker, BrokerCore, batch_validation};
+use super::{Broker, batch_validation};
 
 /// The maximum number of producers listed for a partition.
 const MOST_PRODUCERS: usize = 10_000;

@@ -50,6 +50,7 @@ fn run(command: &mut Command) {
 /// A running node of Kafka. Dropping it kills the process and removes its data.
 pub(crate) struct KafkaNode {
     pub(crate) address: String,
+    command: Command,
     process: Child,
     folder: TempDir,
 }
@@ -57,11 +58,22 @@ pub(crate) struct KafkaNode {
 impl KafkaNode {
     /// Returns before the node listens.
     pub(crate) fn start(installation: &Path) -> Self {
+        Self::start_with(installation, "", "", &[])
+    }
+
+    /// As [`Self::start`], with further listeners, each after a comma, further settings, and
+    /// further arguments of the tool that formats the storage.
+    pub(crate) fn start_with(
+        installation: &Path,
+        listeners: &str,
+        settings: &str,
+        format: &[&str],
+    ) -> Self {
         let folder = TempDir::new().unwrap();
         let [address, controller] = free_ports().map(|port| format!("127.0.0.1:{port}"));
         let settings = format!(
-            "{SETTINGS}listeners=PLAINTEXT://{address},CONTROLLER://{controller}\n\
-             controller.quorum.voters=1@{controller}\nlog.dirs={}\n",
+            "{SETTINGS}listeners=PLAINTEXT://{address},CONTROLLER://{controller}{listeners}\n\
+             controller.quorum.voters=1@{controller}\nlog.dirs={}\n{settings}",
             folder.path().join("data").display()
         );
         fs::write(folder.path().join("settings"), settings).unwrap();
@@ -72,11 +84,19 @@ impl KafkaNode {
             java
         };
         let id = "4L6g3nShT-eMCtK--X86sw";
-        run(&mut java(&["kafka.tools.StorageTool", "format", "-t", id, "-c", "settings"]));
+        run(java(&["kafka.tools.StorageTool", "format", "-t", id, "-c", "settings"]).args(format));
         let log = File::create(folder.path().join("log")).unwrap();
-        let mut kafka = java(&["kafka.Kafka", "settings"]);
-        let process = kafka.stdout(Stdio::null()).stderr(log).spawn().unwrap();
-        Self { address, process, folder }
+        let mut command = java(&["kafka.Kafka", "settings"]);
+        let process = command.stdout(Stdio::null()).stderr(log).spawn().unwrap();
+        Self { address, command, process, folder }
+    }
+
+    /// Kills the node with SIGKILL, and starts it again.
+    #[allow(dead_code, reason = "only the end-to-end tests use it")]
+    pub(crate) fn restart(&mut self) {
+        self.process.kill().unwrap();
+        self.process.wait().unwrap();
+        self.process = self.command.spawn().unwrap();
     }
 }
 

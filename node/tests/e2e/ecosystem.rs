@@ -1,12 +1,8 @@
 //! Runs the programs of Kafka's ecosystem that `.ci/run` leaves out, each while a node is killed.
 
-#[path = "../differential/oracle.rs"]
-mod oracle;
-
 use std::fs;
 use std::path::Path;
 
-use self::oracle::KafkaNode;
 use crate::cluster::{Cluster, TOPIC, eventually};
 use crate::commands::waymark;
 use crate::compacted_topic::{FREQUENT_PASSES, compact};
@@ -18,6 +14,7 @@ use crate::kafka_clients::member::{ConsumerProcess, Read};
 use crate::kafka_clients::requests::{coordinator, leader};
 use crate::kafka_clients::steps::Steps;
 use crate::kafka_clients::word_count::restores_its_counts;
+use crate::oracle::{self, KafkaNode};
 use crate::python::run;
 
 /// The name that `MirrorMaker` gives to the copy of [`TOPIC`].

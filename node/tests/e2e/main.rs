@@ -42,9 +42,12 @@ mod lost_disk;
 mod lost_files;
 mod lost_majority;
 mod metrics;
+mod mirror;
 mod observing;
 mod open_files;
 mod operating;
+#[path = "../differential/oracle.rs"]
+mod oracle;
 mod overload;
 mod portable_io;
 mod python;

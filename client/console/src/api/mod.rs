@@ -4,6 +4,7 @@
 mod access;
 mod charts;
 mod groups;
+mod mirrors;
 mod nodes;
 mod overview;
 mod records;
@@ -77,6 +78,7 @@ pub(crate) async fn read(path: &str, call: &ApiCall) -> ApiResult {
         "group/members" => groups::members,
         "group/explain" => groups::explain,
         "group/history" => groups::history,
+        "mirror/status" => mirrors::status,
         "transaction/list" => transactions::list,
         "cluster/describe" => nodes::describe,
         "user/list" => access::users,

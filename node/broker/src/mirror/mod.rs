@@ -1,4 +1,4 @@
-//! Serves mirror topics (S32). A node never calls a mirror's source, and holds none of its secrets.
+//! Serves mirror topics (S33). A node never calls a mirror's source, and holds none of its secrets.
 //!
 //! | file | owns |
 //! |---|---|

@@ -1,5 +1,5 @@
 //! Mirror topics: read-only copies of another cluster's topics, in which every record keeps its
-//! offset (S32). Never reads the source: a process does, and each of its imports names the end that
+//! offset (S33). Never reads the source: a process does, and each of its imports names the end that
 //! it continues, so that retries and a second process are harmless.
 //!
 //! | file | owns |

@@ -43,6 +43,11 @@ fn transactions() {
 }
 
 #[test]
+fn mirrors() {
+    run("mirrors.test.js");
+}
+
+#[test]
 fn nodes_that_leave_and_die() {
     run("nodes.test.js");
 }

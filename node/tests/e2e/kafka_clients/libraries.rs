@@ -36,7 +36,7 @@ struct ProgramFolders {
 pub(crate) const JAVA: Library = Library { package: "kafka-clients", build: java };
 pub(crate) const JAVA_3: Library = Library { package: "kafka-clients-3", build: java };
 pub(super) const JAVA_3_3: Library = Library { package: "kafka-clients-3-3", build: java };
-pub(super) const STREAMS: Library = Library { package: "kafka-streams", build: streams };
+pub(crate) const STREAMS: Library = Library { package: "kafka-streams", build: streams };
 /// The scripts of Kafka's distribution: each command begins with the name of a class.
 pub(super) const SCRIPTS: Library = Library { package: "kafka-tools", build: any_class };
 pub(crate) const LIBRDKAFKA: Library = Library { package: "confluent-kafka", build: librdkafka };

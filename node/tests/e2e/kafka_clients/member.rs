@@ -71,7 +71,7 @@ impl ConsumerProcess {
     }
 
     /// Waits until the consumer has written this text to its standard error.
-    pub(super) async fn logs(&self, text: &str) {
+    pub(crate) async fn logs(&self, text: &str) {
         let what = format!("{} logs {text:?}", self.notes.name);
         eventually(&what, async || self.notes.contain(text).then_some(()).ok_or("not yet")).await;
     }

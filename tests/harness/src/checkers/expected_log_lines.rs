@@ -50,6 +50,10 @@ const SLOW: &[FaultKind] = &[FaultKind::DiskSlow, FaultKind::DiskFull, FaultKind
 pub(super) const EXPECTED: &[(&str, &[Expected])] = &[
     ("audit", &[expected("a login failed", ALWAYS, "a user goes on with a revoked password")]),
     (
+        "waymark_mirror",
+        &[expected("the mirror cannot copy something now", ALWAYS, "its source fails or diverges")],
+    ),
+    (
         "waymark_node_server::serving",
         &[expected("this node is open", ALWAYS, "a simulation has no TLS")],
     ),

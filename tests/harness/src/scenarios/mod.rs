@@ -18,6 +18,7 @@ mod kafka;
 mod late_commits;
 pub(crate) mod late_retries;
 pub(crate) mod lost_writes;
+mod mirror;
 pub mod profile;
 mod rare_fields;
 pub(crate) mod replaced_leaders;

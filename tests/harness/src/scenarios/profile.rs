@@ -72,6 +72,7 @@ profiles! {
     FileDamage = super::file_damage::SCENARIO,
     Compaction = super::compaction::SCENARIO,
     Transactions = super::transactions::SCENARIO,
+    Mirror = super::mirror::SCENARIO,
     Revocation = super::revocation::SCENARIO,
     Grow = super::elastic::growing::SCENARIO,
     Shrink = super::elastic::shrinking::SCENARIO,

@@ -58,6 +58,10 @@ impl FieldCaller {
         self.random.random_range(range)
     }
 
+    pub(super) fn topic_id(&mut self) -> Vec<u8> {
+        (0..4).flat_map(|_| self.draw(1..i32::MAX).to_be_bytes()).collect()
+    }
+
     /// Draws a timeout that ends before the call's deadline.
     pub(super) fn timeout_ms(&mut self) -> i32 {
         self.draw(1_000..2_500)

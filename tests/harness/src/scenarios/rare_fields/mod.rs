@@ -31,6 +31,7 @@ mod backup;
 pub(super) mod caller;
 mod groups;
 mod metrics;
+mod mirror;
 mod nodes;
 mod records;
 mod topics;
@@ -105,6 +106,7 @@ async fn round(caller: &mut FieldCaller, name: &str) -> Checked {
     topics::inspect(caller, &topic).await?;
     transactions::write_and_abort(caller, &topic).await?;
     topics::compact(caller, &topic).await?;
+    mirror::import_and_promote(caller, name).await?;
     backup::read_shard(caller).await?;
     nodes::plan(caller).await?;
     metrics::history(caller).await?;

@@ -10,7 +10,7 @@ pub(super) const PARTITIONS: i32 = 2;
 const KEY: &str = "segment.bytes";
 
 pub(super) async fn create(caller: &mut FieldCaller, name: &str) -> Checked<TopicRef> {
-    let id: Vec<u8> = (0..4).flat_map(|_| caller.draw(1..i32::MAX).to_be_bytes()).collect();
+    let id = caller.topic_id();
     let topic = v1!(TopicRef { name: name, topic_id: id.clone() });
     let config = v1!(ConfigValue { key: KEY, value: caller.draw(65_536..99_999).to_string() });
     let new = v1! { NewTopic {

@@ -1,0 +1,70 @@
+// Mirrors: how far each copy has come, and which groups are ready to move.
+
+import { command } from '../command.js';
+import { Banner, Card, Empty, PageHead, groupLink, meter, name, none, prose, state, topicLink } from '../components/basics.js';
+import { Filter, PagedTable, Table, useTable } from '../components/table.js';
+import { count, duration, nodeNames, plural } from '../format.js';
+import { html } from '../html.js';
+
+/** @type {Record<string, [Tone, string]>} */
+const STATES = {
+  copying: ['note', 'Copying'],
+  'caught-up': ['healthy', 'Caught up'],
+  problem: ['warning', 'Problem'],
+  promoted: ['note', 'Promoted'],
+  ready: ['healthy', 'Ready to move'],
+  'at-source': ['note', 'Reads at the source'],
+  behind: ['note', 'Waits for records that it has read'],
+  blocked: ['warning', 'Waits for a topic with a problem'],
+  moved: ['healthy', 'Reads here'],
+};
+
+/** @param {{ state: string }} row */
+const stateOf = (row) => state(...(STATES[row.state] ?? ['unknown', 'Unknown']));
+
+/** @param {MirrorRow} row */
+function progress({ copied_records: copied, lag_records: lag, lag_ms: time }) {
+  if (time == null) return none();
+  const part = lag > 0 ? copied / (copied + lag) : 1;
+  return meter(part, `${Math.floor(part * 100)} % copied`);
+}
+
+/** @type {import('../components/table.js').Column<MirrorRow>[]} */
+const TOPICS = [
+  { label: 'Topic', sort: 'name', cell: (row) => topicLink(row.name) },
+  { label: 'Mirror', cell: (row) => name(row.mirror) },
+  { label: 'State', cell: stateOf },
+  { label: 'Progress', kind: 'wide', cell: progress },
+  { label: 'Lag in records', sort: '-lag_records', kind: 'number', cell: (row) => (row.lag_ms == null ? none() : count(row.lag_records)) },
+  { label: 'Lag in time', sort: '-lag_ms', kind: 'number', cell: (row) => (row.lag_ms == null ? none() : duration(row.lag_ms)) },
+  { label: 'Missed offsets', kind: 'number', cell: (row) => (row.missed_records ? count(row.missed_records) : none()) },
+];
+
+/** @type {import('../components/table.js').Column<MirrorGroup>[]} */
+const GROUPS = [
+  { label: 'Group', kind: 'wide', cell: (row) => groupLink(row.group) },
+  { label: 'State', cell: stateOf },
+];
+
+/** @param {MirrorRow} row */
+const warnings = (row) => row.warnings.map((warning) => html`<${Banner} tone="warning"><b>${name(row.name)}:</b> ${prose(warning)}<//>`);
+
+export default function MirrorsPage() {
+  /** @type {import('../poll.js').Polled<MirrorStatus>} */
+  const polled = useTable('mirror/status', {}, 'name');
+  const { rows = [], groups = [], silent_nodes: silent = [], group_count: all = 0 } = polled.data ?? {};
+  const empty = html`<${Empty} title="No topic is a mirror">
+    ${prose('`waymark mirror run --from HOST:PORT` copies topics and groups from Kafka or from another cluster. Every record keeps its offset.')}
+  <//>`;
+  const groupsTitle = all > groups.length ? `The first ${count(groups.length)} of ${plural(all, 'group')}` : plural(all, 'group');
+  return html`<${PageHead} title="Mirrors" command=${command('mirror status', [], {})} />
+    ${rows.map(warnings)}
+    ${silent.length > 0 && html`<${Banner} tone="unknown"><b>No answer from ${nodeNames(silent)}:</b> groups that are coordinated there may be missing.<//>`}
+    <${Card} title=${polled.data ? plural(polled.data.total, 'topic') : 'Topics'} tools=${html`<${Filter} label="Filter by topic" />`}>
+      <${PagedTable} label="Mirror topics" polled=${polled} columns=${TOPICS} usualSort="name" empty=${empty}
+        id=${(/** @type {MirrorRow} */ row) => row.name} />
+    <//>
+    ${all > 0 && html`<${Card} title=${groupsTitle}>
+      <${Table} label="Mirrored groups" columns=${GROUPS} rows=${groups} id=${(/** @type {MirrorGroup} */ row) => row.group} />
+    <//>`}`;
+}

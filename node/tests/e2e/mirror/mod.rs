@@ -1,0 +1,11 @@
+//! Tests `waymark mirror` with real processes.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `guide` | running the commands of `docs/move-from-kafka.md` |
+//! | `from_kafka` | a move from Apache Kafka under load and kills |
+//! | `standby` | two Waymark clusters: switch, failback and bad input |
+
+mod from_kafka;
+mod guide;
+mod standby;

@@ -1,0 +1,137 @@
+//! Mirrors one Waymark cluster into another: a planned switch and its failback, a forced
+//! promotion, and the operator's slips.
+
+use std::ops::Range;
+
+use super::guide::Guide;
+use crate::cluster::{Cluster, TOPIC, eventually};
+use crate::commands::waymark;
+use crate::running::Running;
+
+fn produce(cluster: &Cluster, topic: &str, numbers: Range<u32>) {
+    let lines: String = numbers.map(|number| format!("k{number}:{number}\n")).collect();
+    cluster.run_with(&format!("produce {topic} --key-separator :"), &lines);
+}
+
+/// Returns the partition, the offset, the key and the value of each record.
+fn records(cluster: &Cluster, topic: &str) -> Vec<String> {
+    let printed = cluster.run(&format!("consume {topic} -e -f %p@%o:%k:%v\\n"));
+    let mut records: Vec<String> = printed.lines().map(str::to_owned).collect();
+    records.sort_unstable();
+    records
+}
+
+/// Reads what the group `billing` has not read yet.
+fn unread(cluster: &Cluster) -> Vec<u32> {
+    let printed = cluster.run(&format!("consume {TOPIC} --group billing -e"));
+    let mut numbers: Vec<u32> = printed.lines().map(|line| line.parse().unwrap()).collect();
+    numbers.sort_unstable();
+    numbers
+}
+
+async fn two_clusters() -> (Cluster, Cluster) {
+    let (main, _) = Cluster::start_for_kafka("").await.with_topic(3).await;
+    (main, Cluster::start_for_kafka("").await)
+}
+
+fn start_mirror(from: &Cluster, to: &Cluster) -> Running {
+    Running::start(to, &format!("mirror run --from {}", from.kafka_addresses()))
+}
+
+async fn status_shows(cluster: &Cluster, text: &str) {
+    eventually(&format!("the status shows {text:?}"), async || {
+        let printed = String::from_utf8(waymark(cluster, "mirror status", "").stdout).unwrap();
+        if printed.contains(text) { Ok(()) } else { Err(printed) }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_planned_switch_and_its_failback_lose_nothing() {
+    let (main, standby) = two_clusters().await;
+    let variables = vec![
+        ("MAIN", main.addresses().join(",")),
+        ("MAIN_KAFKA", main.kafka_addresses()),
+        ("STANDBY", standby.addresses().join(",")),
+        ("STANDBY_KAFKA", standby.kafka_addresses()),
+    ];
+    let mut guide = Guide::section("Disaster recovery", variables);
+    produce(&main, TOPIC, 0..100);
+    assert_eq!(unread(&main), Vec::from_iter(0..100));
+    let _mirror = start_mirror(&main, &standby);
+    standby.run("mirror status --wait 60s");
+    let refused = waymark(&standby, &format!("produce {TOPIC}"), "early\n");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("mirror promote"), "{refused:?}");
+    produce(&main, TOPIC, 100..200);
+
+    guide.run("read.only=true");
+    assert!(!waymark(&main, &format!("produce {TOPIC}"), "late\n").status.success());
+    guide.run("promote");
+    assert_eq!(records(&standby, TOPIC), records(&main, TOPIC));
+    produce(&standby, TOPIC, 200..300);
+    assert_eq!(unread(&standby), Vec::from_iter(100..300));
+    produce(&standby, TOPIC, 300..400);
+
+    guide.run("adopt");
+    let _back = guide.start_mirror();
+    guide.run("read.only=true");
+    guide.run("promote");
+    guide.assert_finished();
+    assert_eq!(records(&main, TOPIC), records(&standby, TOPIC));
+    produce(&main, TOPIC, 400..500);
+    assert_eq!(unread(&main), Vec::from_iter(300..500));
+    assert!(main.run("cluster verify").contains("all replicas are identical"));
+}
+
+/// Finds the planted bug `adopt-unchecked`.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_topic_with_records_that_a_forced_promotion_has_lost_is_not_adopted() {
+    let (main, standby) = two_clusters().await;
+    produce(&main, TOPIC, 0..100);
+    let mirror = start_mirror(&main, &standby);
+    standby.run("mirror status --wait 60s");
+    drop(mirror);
+    produce(&main, TOPIC, 100..200);
+    let promoted = standby.run("mirror promote --all --force");
+    assert!(promoted.contains("and whatever it has taken in the last"), "{promoted}");
+    produce(&standby, TOPIC, 200..400);
+
+    let adopt = format!("mirror adopt {TOPIC} --from {}", standby.kafka_addresses());
+    assert!(main.fail(&adopt).contains("read.only=true"));
+    main.run(&format!("topic alter {TOPIC} --set read.only=true"));
+    let refusal = main.fail(&adopt);
+    assert!(refusal.contains("offsets ") && refusal.contains("orders/2"), "{refusal}");
+    assert_eq!(records(&main, TOPIC).len(), 200);
+}
+
+/// Finds the planted bug `divergence-ignored`.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_recreated_source_and_a_local_topic_of_the_same_name_stop_only_themselves() {
+    let (main, standby) = two_clusters().await;
+    for topic in ["logs", "taken"] {
+        main.run(&format!("topic create {topic} --partitions 1"));
+        produce(&main, topic, 0..10);
+    }
+    standby.run("topic create taken --partitions 1");
+    let itself = format!("mirror run --from {}", standby.kafka_addresses());
+    assert!(standby.fail(&itself).contains("same cluster"), "{}", standby.fail(&itself));
+    let mut mirror = start_mirror(&main, &standby);
+    mirror.read_stderr_until("taken").await;
+    standby.run("mirror status --wait 60s");
+    let copied = records(&standby, "logs");
+    assert_eq!(copied.len(), 10);
+
+    main.run("topic delete logs --yes");
+    main.run("topic create logs --partitions 1");
+    produce(&main, "logs", 10..50);
+    produce(&main, TOPIC, 0..30);
+    status_shows(&standby, "created again").await;
+    eventually("the other topic is copied", async || {
+        let count = records(&standby, TOPIC).len();
+        if count == 30 { Ok(()) } else { Err(count) }
+    })
+    .await;
+    assert_eq!((records(&standby, "logs"), records(&standby, "taken")), (copied, Vec::new()));
+    let promote = format!("mirror promote logs --from {}", main.kafka_addresses());
+    assert!(standby.fail(&promote).contains("--force"));
+}
