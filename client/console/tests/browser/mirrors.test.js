@@ -19,7 +19,7 @@ test('a mirror topic shows that it has caught up, and later why it has stopped',
   cluster.children.push(spawn(PROGRAM, ['mirror', 'run', '--from', from], { env: cluster.env, stdio: 'ignore' }));
   await eventually(async () => assert.deepEqual((await rowsOf(tab, 'Mirror topics'))[0].slice(0, 3), ['orders', from, 'Caught up']));
   await eventually(async () => assert.deepEqual(await rowsOf(tab, 'Mirrored groups'), [['billing', 'Ready to move']]));
-  await source.run('topic delete orders --yes');
+  await source.run('topic delete orders');
   await sees(tab, /the source no longer has this partition/);
   await checkAccessibility(tab);
 });

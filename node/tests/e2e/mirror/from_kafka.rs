@@ -19,6 +19,7 @@ const MIRROR: &str = "waymark mirror run --config mirror.toml";
 /// The tests' own clients use the plaintext listener, as super users.
 const SETTINGS: &str = "
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_SSL:SASL_SSL
 super.users=User:ANONYMOUS
 sasl.enabled.mechanisms=SCRAM-SHA-512
 listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=\

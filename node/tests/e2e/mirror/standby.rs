@@ -121,7 +121,7 @@ async fn a_recreated_source_and_a_local_topic_of_the_same_name_stop_only_themsel
     let copied = records(&standby, "logs");
     assert_eq!(copied.len(), 10);
 
-    main.run("topic delete logs --yes");
+    main.run("topic delete logs");
     main.run("topic create logs --partitions 1");
     produce(&main, "logs", 10..50);
     produce(&main, TOPIC, 0..30);

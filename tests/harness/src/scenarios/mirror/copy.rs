@@ -46,7 +46,7 @@ pub(super) async fn contents(client: &Client, topic: &str) -> Result<LogContents
     let (at, mut values) = (TopicPartition::new(topic, 0), BTreeMap::new());
     let consumer = client.consumer(ConsumerConfig::default().enable_auto_commit(false))?;
     consumer.assign_from([at.clone()], StartAt::Offset(start)).await?;
-    while consumer.position(at.clone()).await? < end {
+    while consumer.position(at.clone())? < end {
         let records = consumer.poll(Duration::from_millis(200)).await?.into_iter();
         values.extend(records.map(|record| (record.offset, record.value.unwrap_or_default())));
     }

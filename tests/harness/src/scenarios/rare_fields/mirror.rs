@@ -59,7 +59,7 @@ pub(super) async fn import_and_promote(caller: &mut FieldCaller, name: &str) -> 
     let version = describe(caller, &topic).await?.version;
     let adopt = v1!(AdoptTopic { topic_id: id, expected_version: version, source: source });
     change(caller, Change::Adopt(adopt)).await?;
-    super::topics::delete(caller, &topic).await
+    caller.send(&v1!(DeleteTopicsRequest { topics: [topic] })).await
 }
 
 async fn import_offset(
