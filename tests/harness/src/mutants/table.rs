@@ -213,7 +213,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("seal-drops-files", "G9", Profile::Compaction, Says("does not become clean"), 1),
     mutant("spare-keeps-erased", "G9", Profile::Compaction, Says("an erased value is still in"), 1),
     mutant("edge-block-kept", "G9", Profile::Compaction, Says("an erased value is still in"), 1),
-    mutant("removed-node-keeps-records", "G9", Profile::Shrink, Says("keeps records on its"), 1),
+    mutant("removed-node-keeps-records", "G9", Profile::Shrink, Says("keeps records on its"), 2),
     mutant("read-past-lso", "G10", Profile::Transactions, Breaks("G10"), 1),
     mutant("page-ignored", "G10", Profile::Transactions, Breaks("G10"), 1),
     mutant("aborts-not-checkpointed", "G10", Profile::Transactions, Breaks("G10"), 1),
