@@ -360,10 +360,13 @@ tests:
   - name: one mirror topic stops, and another misses records
     interval: 1m
     input_series:
-      - { series: 'waymark_mirror_problem{instance="a", topic="orders", partition="0"}', values: '0x10 1x10' }
+      - { series: 'waymark_mirror_problem{instance="a", topic="orders", partition="0"}', values: '0x15 1x10' }
       - { series: 'waymark_mirror_missed_offsets{instance="a", topic="logs", partition="0"}', values: '5x10 9x10' }
     promql_expr_test:
       - { expr: 'count(ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 14m
+        exp_samples: [{ labels: '{alertname="WaymarkMirrorNeedsAnOperator"}', value: 1 }]
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="WaymarkMirrorNeedsAnOperator"}', value: 2 }]

@@ -1,5 +1,5 @@
-//! Translates the ACLs of a source so that nobody gains a right: what has no equal here is dropped if
-//! it allows, and widened if it denies.
+//! Translates the ACLs of a source so that nobody gains a right: what has no equal here is dropped
+//! if it allows, and widened if it denies.
 
 use std::collections::BTreeSet;
 

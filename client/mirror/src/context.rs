@@ -12,7 +12,7 @@ use waymark_proto::v1 as wire;
 
 use crate::error::{MirrorError, Result};
 use crate::options::MirrorOptions;
-use crate::source::{Source, SourceOptions};
+use crate::source::{SourceCluster, SourceOptions};
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// The log repeats a warning after this time.
@@ -23,7 +23,7 @@ const MOST_WARNINGS: usize = 1_000;
 /// A mirror from one cluster into another.
 #[derive(Debug)]
 pub struct Mirror {
-    pub(crate) source: Source,
+    pub(crate) source: SourceCluster,
     /// The source's cluster id, which every new connection must show again.
     pub(crate) source_cluster: String,
     pub(crate) client: Client,
@@ -86,7 +86,7 @@ impl Mirror {
         options: MirrorOptions,
     ) -> Result<Arc<Self>> {
         options.check()?;
-        let source = Source::new(source, options.intervals.call);
+        let source = SourceCluster::new(source, options.intervals.call);
         let metadata = patiently(options.patience, || source.metadata(Some(&[]))).await?;
         let admin = client.admin();
         Ok(Arc::new(Self {

@@ -1,6 +1,6 @@
 //! Copies topics and committed offsets from a cluster that speaks Kafka's protocol into Waymark, so
-//! that every record keeps its offset (S33). It is a client of both clusters. The destination stores
-//! all progress, so a process may die at any moment, and two may run at once.
+//! that every record keeps its offset (S33). It is a client of both clusters. The destination
+//! stores all progress, so a process may die at any moment, and two may run at once.
 //!
 //! | file | owns |
 //! |---|---|

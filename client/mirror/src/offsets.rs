@@ -1,5 +1,5 @@
-//! Copies the committed offsets of groups. An offset never exceeds the mirrored log, so a group that
-//! moves skips nothing, and the destination refuses one that would replace local progress.
+//! Copies the committed offsets of groups. An offset never exceeds the mirrored log, so a group
+//! that moves skips nothing, and the destination refuses one that would replace local progress.
 
 use std::collections::BTreeMap;
 

@@ -9,7 +9,7 @@ use waymark_proto::batch::{PlainRecord, decode};
 use crate::batches::SourceBatches;
 use crate::context::{Mirror, patiently};
 use crate::error::{MirrorError, Result};
-use crate::source::{FetchFrom, FetchLimits, SourceTopic};
+use crate::source::{FetchFrom, SourceFetchLimits, SourceTopic};
 
 /// The stored bytes of one read. Decompressed, they may be many times more.
 const READ_BYTES: i32 = 512 << 10;
@@ -25,7 +25,7 @@ pub(crate) async fn read_source(
     let leader = topic.leader(at.partition)?;
     let position =
         FetchFrom { at: at.clone(), topic_id: topic.id, leader_epoch: leader.epoch, offset };
-    let limits = FetchLimits { wait: Duration::ZERO, partition_bytes: bytes, bytes };
+    let limits = SourceFetchLimits { wait: Duration::ZERO, partition_bytes: bytes, bytes };
     let fetched = mirror.source.fetch(&leader.address, &[position], limits).await?;
     let (mut records, mut next) = (Vec::new(), offset);
     for batch in fetched.into_iter().next().transpose()?.into_iter().flat_map(SourceBatches::of) {
@@ -67,7 +67,7 @@ pub(crate) async fn read_destination(
 
 /// One of the two clusters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Cluster {
+pub(crate) enum Side {
     Source,
     Destination,
 }
@@ -75,7 +75,7 @@ pub(crate) enum Cluster {
 /// The records of a range of offsets on one side, one at a time.
 pub(crate) struct RangeReader<'a> {
     mirror: &'a Mirror,
-    cluster: Cluster,
+    cluster: Side,
     at: &'a TopicPartition,
     /// The offsets that are not read yet.
     unread: std::ops::Range<i64>,
@@ -85,7 +85,7 @@ pub(crate) struct RangeReader<'a> {
 impl<'a> RangeReader<'a> {
     pub(crate) fn new(
         mirror: &'a Mirror,
-        cluster: Cluster,
+        cluster: Side,
         at: &'a TopicPartition,
         unread: std::ops::Range<i64>,
     ) -> Self {
@@ -112,11 +112,11 @@ impl<'a> RangeReader<'a> {
     async fn read(&self) -> Result<(Vec<PlainRecord>, i64)> {
         let (mirror, at, offset) = (self.mirror, self.at, self.unread.start);
         let (records, next) = match self.cluster {
-            Cluster::Source => {
+            Side::Source => {
                 let topic = mirror.source.topic(&at.topic).await?;
                 read_source(mirror, &topic, at, offset, READ_BYTES).await?
             }
-            Cluster::Destination => read_destination(mirror, at, offset, READ_BYTES).await?,
+            Side::Destination => read_destination(mirror, at, offset, READ_BYTES).await?,
         };
         if next <= offset {
             return Err(MirrorError::NotYet(format!("a read of {at} at offset {offset} is empty")));

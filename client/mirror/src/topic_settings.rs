@@ -1,4 +1,5 @@
-//! Chooses the settings that a mirror topic takes from its source, and names those that stay behind.
+//! Chooses the settings that a mirror topic takes from its source, and names those that stay
+//! behind.
 
 use std::collections::BTreeMap;
 

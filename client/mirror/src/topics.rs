@@ -1,5 +1,5 @@
-//! Decides which topics a mirror copies, creates them, and gives them the partitions and the settings
-//! of their source. Never touches a topic that is not this mirror's.
+//! Decides which topics a mirror copies, creates them, and gives them the partitions and the
+//! settings of their source. Never touches a topic that is not this mirror's.
 
 use std::collections::{BTreeMap, BTreeSet};
 

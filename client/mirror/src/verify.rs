@@ -15,7 +15,7 @@ use waymark_proto::v1 as wire;
 use crate::context::{Mirror, id_of, name_of, partition_of, patiently, source_id_of};
 use crate::error::{MirrorError, Result};
 use crate::promotion::described;
-use crate::reader::{Cluster, RangeReader};
+use crate::reader::{RangeReader, Side};
 use crate::source::LogBound;
 use crate::topic_settings::copied;
 use crate::topics::differing;
@@ -211,8 +211,8 @@ impl Mirror {
         let mut attempts = 1..ATTEMPTS;
         let (common, source_end, our_end, compared) = loop {
             // Ours first: the source then reaches at least as far, unless it has lost records.
-            let ours = self.bounds(Cluster::Destination, &at).await?;
-            let theirs = self.bounds(Cluster::Source, &at).await?;
+            let ours = self.bounds(Side::Destination, &at).await?;
+            let theirs = self.bounds(Side::Source, &at).await?;
             let common = theirs.start.max(ours.start)..theirs.end.min(ours.end);
             match Box::pin(self.compare_range(&at, common.clone(), is_compacted)).await {
                 Err(error) if is_overtaken(&error) && attempts.next().is_some() => {}
@@ -253,8 +253,8 @@ impl Mirror {
     }
 
     /// Returns the offsets that a consumer of committed records can read.
-    async fn bounds(&self, cluster: Cluster, at: &TopicPartition) -> Result<Range<i64>> {
-        if cluster == Cluster::Source {
+    async fn bounds(&self, cluster: Side, at: &TopicPartition) -> Result<Range<i64>> {
+        if cluster == Side::Source {
             return patiently(self.options.patience, || async {
                 let topic = self.source.topic(&at.topic).await?;
                 let leader = topic.leader(at.partition)?;
@@ -305,8 +305,8 @@ impl Mirror {
         range: Range<i64>,
         share: Option<KeyShare>,
     ) -> Result<RangeComparison> {
-        let mut theirs = RangeReader::new(self, Cluster::Source, at, range.clone());
-        let mut ours = RangeReader::new(self, Cluster::Destination, at, range);
+        let mut theirs = RangeReader::new(self, Side::Source, at, range.clone());
+        let mut ours = RangeReader::new(self, Side::Destination, at, range);
         let mut compared = RangeComparison::default();
         while compared.newest.len() <= MOST_KEYS {
             let next = [theirs.peek().await?, ours.peek().await?];
@@ -324,7 +324,7 @@ impl Mirror {
         from: i64,
         keys: &mut NewestValues,
     ) -> Result<()> {
-        for cluster in [Cluster::Source, Cluster::Destination] {
+        for cluster in [Side::Source, Side::Destination] {
             if keys.is_empty() {
                 break;
             }

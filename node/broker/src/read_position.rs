@@ -14,7 +14,7 @@ impl BrokerCore {
     pub(super) fn check_read(&self, shard: &Shard, at: &ReadAt) -> Result<Watermarks, Failure> {
         let (seen, ended) = shard.read(|state| {
             let seen = state.partition(at.at).map(Watermarks::from);
-            // A reader that comes from a mirror's source may be ahead, and has diverged from nothing.
+            // A reader from a mirror's source may be ahead, and has diverged from nothing.
             let last = at.last_fetched_epoch.filter(|_| !is_mirror(state, at.at));
             (seen, last.map(|epoch| (epoch, state.epoch_end_offset(at.at, epoch))))
         });

@@ -1,4 +1,5 @@
-//! The mirror service: changes of mirror topics, imports of batches and offsets, and their progress.
+//! The mirror service: changes of mirror topics, imports of batches and offsets, and their
+//! progress.
 
 use tonic::{Request, Response, Status};
 use waymark_node_broker::access::Rate;

@@ -386,7 +386,7 @@ mod tests {
     /// The codes that Java's clients handle for each family. Any other code is fatal to a consumer,
     /// or makes a producer give up.
     const HANDLED: [(Family, &[i16]); 10] = [
-        (Family::Produce, &[-1, 2, 3, 6, 7, 10, 19, 32, 42, 45, 46, 47, 56, 59, 76, 87]),
+        (Family::Produce, &[-1, 2, 3, 6, 7, 10, 19, 32, 42, 44, 45, 46, 47, 56, 59, 76, 87]),
         (Family::Fetch, &[-1, 0, 1, 3, 6, 56, 74, 75]),
         (Family::Offsets, &[-1, 1, 3, 5, 6, 56, 74, 75]),
         (Family::Metadata, &[3, 5, 17]),

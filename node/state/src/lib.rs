@@ -10,7 +10,7 @@
 //! | `feature` | kinds of entries that not every program knows |
 //! | `shard` | the whole state, one line per command |
 //! | `leader` | the latest leader and the leader count |
-//! | `partition_table`, `partition`, `batch`, `producer` | offsets, stamps, segments, idempotence |
+//! | `partition_table`, `partition`, `log_start`, `batch`, `producer` | offsets, stamps, segments, idempotence |
 //! | `producer_status` | what a leader asks about producers |
 //! | `compaction` | rewrites of segments, and how far a log is clean |
 //! | `groups`, `offsets` | consumer groups: members, hand-off, committed offsets and their history |
@@ -35,6 +35,7 @@ pub mod feature;
 pub mod group_slot;
 pub mod groups;
 mod leader;
+mod log_start;
 pub mod majority;
 pub mod mirror;
 pub mod offsets;

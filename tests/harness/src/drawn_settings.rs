@@ -197,8 +197,9 @@ mod tests {
 
     use super::*;
 
-    /// The compacted topic chooses these itself.
-    const OF_COMPACTION: [&str; 4] = [
+    /// The compacted topic and the scenario of the mirror choose these themselves.
+    const OF_SIDE_TOPICS: [&str; 5] = [
+        "read.only",
         "delete.retention.ms",
         "max.compaction.lag.ms",
         "min.cleanable.dirty.ratio",
@@ -225,7 +226,7 @@ mod tests {
         let (drawn, not) = (keys(&NODE), reasons.collect::<BTreeSet<_>>());
         assert!(drawn.is_disjoint(&not), "a reason is out of date");
         assert_eq!(&drawn | &not, there_are);
-        let of_topics = TOPIC_KEYS.iter().filter(|key| !OF_COMPACTION.contains(&key.name));
+        let of_topics = TOPIC_KEYS.iter().filter(|key| !OF_SIDE_TOPICS.contains(&key.name));
         assert_eq!(keys(&TOPIC), of_topics.map(|key| key.name.to_owned()).collect());
     }
 

@@ -11,7 +11,7 @@ use waymark_proto::v1 as wire;
 use super::check::check_partitions;
 use super::{CallOutcome, CopiedPartition, Copier, CopyPhase};
 use crate::context::{id_of, source_id_of};
-use crate::source::{FetchFrom, FetchLimits};
+use crate::source::{FetchFrom, SourceFetchLimits};
 
 /// The most topics that are checked at a time.
 const MOST_CHECKS: usize = 8;
@@ -157,7 +157,7 @@ impl Copier {
 
     fn start_fetch(&mut self, address: Arc<str>, fetch: NextFetch) {
         let rate = self.mirror.options.bytes_per_second.unwrap_or(u64::MAX);
-        let limits = FetchLimits {
+        let limits = SourceFetchLimits {
             wait: if fetch.omits_full { SHORT_FETCH_WAIT } else { FETCH_WAIT },
             partition_bytes: PARTITION_FETCH_BYTES,
             bytes: i32::try_from(rate.min(FETCH_BYTES as u64)).unwrap_or(i32::MAX),

@@ -1,4 +1,5 @@
-//! Finds where partitions of one topic end at the destination, and whether the source continues them.
+//! Finds where partitions of one topic end at the destination, and whether the source continues
+//! them.
 
 use futures::{StreamExt as _, stream};
 use waymark_proto::mirror::{MirrorProblemKind, problem_text};

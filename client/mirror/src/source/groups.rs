@@ -7,7 +7,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use waymark_client::TopicPartition;
 
-use super::pool::Source;
+use super::pool::SourceCluster;
 use crate::error::{MirrorError, Result};
 
 /// A group, as its coordinator lists it.
@@ -30,7 +30,7 @@ fn has_members(state: &str) -> bool {
     !matches!(state, "Empty" | "Dead")
 }
 
-impl Source {
+impl SourceCluster {
     /// Lists the groups of each broker of the last metadata, or says why it has not.
     pub(crate) async fn groups(&self) -> Vec<Result<Vec<SourceGroup>>> {
         let brokers = self.brokers.lock().clone();

@@ -19,7 +19,7 @@ use waymark_client::TopicPartition;
 use waymark_proto::ids::TopicId;
 
 use super::metadata::{SourceLeader, topic_name};
-use super::pool::Source;
+use super::pool::SourceCluster;
 use crate::error::{MirrorError, Result};
 
 /// The replica id of a consumer.
@@ -41,7 +41,7 @@ pub(crate) struct FetchFrom {
 
 /// The limits of a fetch. The first batch comes whole, whatever its size.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct FetchLimits {
+pub(crate) struct SourceFetchLimits {
     pub(crate) wait: Duration,
     pub(crate) partition_bytes: i32,
     pub(crate) bytes: i32,
@@ -70,13 +70,13 @@ fn unanswered(at: &TopicPartition) -> MirrorError {
     MirrorError::NotYet(format!("the source's response omits {at}"))
 }
 
-impl Source {
+impl SourceCluster {
     /// Fetches partitions of one broker, and returns an outcome for each, in their order.
     pub(crate) async fn fetch(
         &self,
         address: &str,
         positions: &[FetchFrom],
-        limits: FetchLimits,
+        limits: SourceFetchLimits,
     ) -> Result<Vec<Result<Fetched>>> {
         let runs = positions.chunk_by(|one, next| one.at.topic == next.at.topic);
         let request = FetchRequest::default()

@@ -10,7 +10,7 @@ use kafka_protocol::messages::{MetadataRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use waymark_proto::ids::TopicId;
 
-use super::pool::{METADATA_VERSIONS, Source};
+use super::pool::{METADATA_VERSIONS, SourceCluster};
 use crate::error::{MirrorError, Result};
 
 /// What one broker knows of its cluster.
@@ -69,7 +69,7 @@ impl SourceTopic {
     }
 }
 
-impl Source {
+impl SourceCluster {
     /// Describes these topics, or else all that the mirror's user may see.
     pub(crate) async fn metadata(&self, names: Option<&[String]>) -> Result<SourceMetadata> {
         let named =

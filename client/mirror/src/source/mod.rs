@@ -20,8 +20,8 @@ mod sasl;
 mod settings;
 
 pub(crate) use self::groups::{SourceGroup, SourceOffset};
-pub(crate) use self::logs::{FetchFrom, FetchLimits, Fetched, LogBound};
+pub(crate) use self::logs::{FetchFrom, Fetched, LogBound, SourceFetchLimits};
 pub(crate) use self::metadata::{SourceLeader, SourceTopic};
 pub use self::options::SourceOptions;
-pub(crate) use self::pool::Source;
+pub(crate) use self::pool::SourceCluster;
 pub(crate) use self::settings::{SourceAcl, SourceSetting};

@@ -29,7 +29,7 @@ const LONGEST_IDLE: Duration = Duration::from_secs(60);
 
 /// A cluster that speaks Kafka's protocol.
 #[derive(Debug)]
-pub(crate) struct Source {
+pub(crate) struct SourceCluster {
     options: SourceOptions,
     call_timeout: Duration,
     cluster_id: OnceLock<String>,
@@ -41,7 +41,7 @@ pub(crate) struct Source {
     down: Mutex<BTreeMap<String, (Instant, MirrorError)>>,
 }
 
-impl Source {
+impl SourceCluster {
     pub(crate) fn new(options: SourceOptions, call_timeout: Duration) -> Self {
         Self {
             options,

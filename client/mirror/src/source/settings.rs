@@ -10,7 +10,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::pool::Source;
+use super::pool::SourceCluster;
 use crate::error::{MirrorError, Result};
 
 /// Kafka's resource type of a topic's settings, and its source of a topic's own value.
@@ -43,7 +43,7 @@ pub(crate) struct SourceAcl {
     pub(crate) name: String,
 }
 
-impl Source {
+impl SourceCluster {
     /// Returns the settings of each topic, or why the source does not show them.
     pub(crate) async fn settings(
         &self,

@@ -153,6 +153,21 @@ fn mirror_progress(encoded: bytes::Bytes) -> Result<MirrorProgress, Malformed> {
     MirrorProgress::decode(encoded).map_err(|_| Malformed("the progress of a mirror"))
 }
 
+fn status_from(status: peer::PartitionStand) -> Result<PartitionStatus, Malformed> {
+    Ok(PartitionStatus {
+        at: wire::partition_from(status.at.as_ref())?,
+        leader_epoch: status.leader_epoch,
+        log_start: status.log_start,
+        high_watermark: status.high_watermark,
+        bytes: status.bytes,
+        compaction: status.compaction.map(|it| {
+            let peer::CompactionStand { clean_to, dirty_bytes, last_pass_ms } = it;
+            CompactionStatus { clean_to, dirty_bytes, last_pass_ms }
+        }),
+        mirror: status.mirror.map(mirror_progress).transpose()?,
+    })
+}
+
 pub(super) fn response_from(answer: peer::SurveyResponse) -> Result<NodeReport, Malformed> {
     let led = |led: peer::LedShard| LedShard {
         shard: ShardId(led.shard),
@@ -160,20 +175,6 @@ pub(super) fn response_from(answer: peer::SurveyResponse) -> Result<NodeReport, 
         in_sync: led.in_sync.into_iter().map(NodeId).collect(),
         followed: led.followed,
         epoch_raises: led.epoch_raises,
-    };
-    let status = |status: peer::PartitionStand| {
-        Ok(PartitionStatus {
-            at: wire::partition_from(status.at.as_ref())?,
-            leader_epoch: status.leader_epoch,
-            log_start: status.log_start,
-            high_watermark: status.high_watermark,
-            bytes: status.bytes,
-            compaction: status.compaction.map(|it| {
-                let peer::CompactionStand { clean_to, dirty_bytes, last_pass_ms } = it;
-                CompactionStatus { clean_to, dirty_bytes, last_pass_ms }
-            }),
-            mirror: status.mirror.map(mirror_progress).transpose()?,
-        })
     };
     let issue = |issue: peer::Trouble| {
         let peer::Trouble { shard, what, never_runs } = issue;
@@ -198,7 +199,7 @@ pub(super) fn response_from(answer: peer::SurveyResponse) -> Result<NodeReport, 
     Ok(NodeReport {
         version: answer.version,
         led: answer.led.into_iter().map(led).collect(),
-        statuses: answer.stands.into_iter().map(status).collect::<Result<_, _>>()?,
+        statuses: answer.stands.into_iter().map(status_from).collect::<Result<_, _>>()?,
         issues: answer.troubles.into_iter().map(issue).collect(),
         catching: answer.catching.into_iter().map(catching).collect(),
         condition: answer.fate.map(convert).transpose()?,

@@ -15,7 +15,7 @@ use waymark_proto::v1;
 use waymark_proto::v1::change_mirror_request::Change;
 
 use super::fields::{by_id, count, known, optional, topic_id, unsigned};
-use super::topics::{id_bytes, new_topic, topic_ref};
+use crate::convert::topics::{id_bytes, new_topic, topic_ref};
 use crate::refusal::{invalid, missing};
 
 /// The longest name of a mirror, and the longest id of its source, in bytes.
@@ -24,8 +24,9 @@ const MAX_NAME: usize = 255;
 pub(crate) fn change(request: v1::ChangeMirrorRequest) -> Result<MirrorRequest, Failure> {
     let (topic, change) = match request.change.ok_or_else(|| missing("change"))? {
         Change::Create(create) => {
-            let topic = new_topic(create.topic.ok_or_else(|| missing("create.topic"))?)?;
-            return Ok(MirrorRequest::Create(topic, source(create.source)?));
+            let (topic, given) = (create.topic, create.source);
+            let topic = new_topic(topic.ok_or_else(|| missing("create.topic"))?)?;
+            return Ok(MirrorRequest::Create(topic, source(given)?));
         }
         Change::Follow(follow) => {
             let link = unsigned("link", follow.link)?;

@@ -140,12 +140,8 @@ fn unknown_kind(payload: &[u8]) -> DecodeError {
     }
 }
 
-/// Has no wildcard arm, so that a new kind does not compile without its decoder.
 fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
-    use CatalogCommand as Catalog;
-    use KeySet::LargeMessageLimit;
     use shard_commands::commit_offsets;
-    let catalog = |command| Ok(Command::Catalog(command));
     match kind {
         Kind::Produce(it) => shard_commands::produce(it, ProduceKind::Original),
         Kind::ProduceResuming(it) => shard_commands::produce(it, ProduceKind::Resuming),
@@ -158,9 +154,6 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::Import(entry) => mirror::import(entry),
         Kind::ConfirmVerified(entry) => mirror::confirm_verified(&entry),
         Kind::ImportOffsets(entry) => mirror::import_offsets(entry),
-        Kind::MirrorTopic(entry) => catalog(mirror::change(entry)?),
-        Kind::CreateTopicWithReadOnly(entry) => catalog(create(entry, KeySet::ReadOnly)?),
-        Kind::AlterTopicWithReadOnly(entry) => catalog(alter(entry, KeySet::ReadOnly)?),
         Kind::AlterPartitions(it) => shard_commands::alter_partitions(&it, plain_settings),
         Kind::AlterCompacted(it) => shard_commands::alter_partitions(&it, compacted_settings),
         Kind::Compaction(it) => compaction::entry(it).map(Command::Compaction),
@@ -184,40 +177,51 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::CommitInTransaction(it) => shard_commands::commit_in_transaction(it),
         Kind::Marker(it) => transactions::marker(it),
         Kind::ForgetTopic(it) => Ok(Command::ForgetTopic { topic: values::topic(&it.topic_id)? }),
-        Kind::FoundCluster(it) => catalog(catalog_commands::bootstrap(it)?),
-        Kind::CreatePool(it) => catalog(catalog_commands::create_pool(it)),
-        Kind::ShardBorn(it) => catalog(Catalog::ShardInitialized { shard: ShardId(it.shard) }),
-        Kind::CreateTopic(it) => catalog(create(it, KeySet::Original)?),
-        Kind::CreateTopicWithKafkaKeys(it) => catalog(create(it, KeySet::Kafka)?),
-        Kind::CreateTopicWithCompaction(it) => catalog(create(it, KeySet::Compaction)?),
-        Kind::CreateTopicWithLargeMessageLimit(entry) => catalog(create(entry, LargeMessageLimit)?),
-        Kind::TopicStep(it) => catalog(catalog_commands::topic_step(&it)?),
-        Kind::AlterTopic(it) => catalog(alter(it, KeySet::Original)?),
-        Kind::AlterTopicWithKafkaKeys(it) => catalog(alter(it, KeySet::Kafka)?),
-        Kind::AlterTopicWithCompaction(it) => catalog(alter(it, KeySet::Compaction)?),
-        Kind::AlterTopicWithLargeMessageLimit(entry) => catalog(alter(entry, LargeMessageLimit)?),
-        Kind::ScatterSlots(_) => catalog(CatalogCommand::ScatterSlots),
-        Kind::AddPartitions(it) => catalog(catalog_commands::add_partitions(&it)?),
-        Kind::DeleteTopic(it) => catalog(delete(&it, None)?),
-        Kind::DeleteTopicKeepingEpoch(it) => catalog(delete(&it, Some(it.successor_epoch))?),
-        Kind::PreferLeader(it) => catalog(catalog_commands::prefer_leader(it)),
-        Kind::AdmitDisk(it) => catalog(catalog_commands::admit_disk(it)),
-        Kind::ReplaceReplica(it) => catalog(catalog_commands::replace_replica(it)?),
-        Kind::ReplicaReplaced(it) => catalog(catalog_commands::replica_replaced(it)?),
-        Kind::AllocateProducerIds(it) => catalog(catalog_commands::allocate_producer_ids(it)),
-        Kind::Access(it) => catalog(Catalog::Access(access::change(it)?)),
-        Kind::Topology(it) => catalog(Catalog::Topology(topology::change(it)?)),
-        Kind::Audited(it) => catalog(audited(*it)?),
-        Kind::ActivateFeatures(it) => catalog(catalog_commands::activate_features(it)?),
+        other => from_catalog_kind(other).map(Command::Catalog),
     }
+}
+
+/// A new kind compiles without its decoder, but the tests of round trips then fail.
+fn from_catalog_kind(kind: Kind) -> Result<CatalogCommand, DecodeError> {
+    use CatalogCommand as Catalog;
+    use KeySet::LargeMessageLimit;
+    Ok(match kind {
+        Kind::MirrorTopic(entry) => mirror::change(entry)?,
+        Kind::CreateTopicWithReadOnly(entry) => create(entry, KeySet::ReadOnly)?,
+        Kind::AlterTopicWithReadOnly(entry) => alter(entry, KeySet::ReadOnly)?,
+        Kind::FoundCluster(it) => catalog_commands::bootstrap(it)?,
+        Kind::CreatePool(it) => catalog_commands::create_pool(it),
+        Kind::ShardBorn(it) => Catalog::ShardInitialized { shard: ShardId(it.shard) },
+        Kind::CreateTopic(it) => create(it, KeySet::Original)?,
+        Kind::CreateTopicWithKafkaKeys(it) => create(it, KeySet::Kafka)?,
+        Kind::CreateTopicWithCompaction(it) => create(it, KeySet::Compaction)?,
+        Kind::CreateTopicWithLargeMessageLimit(entry) => create(entry, LargeMessageLimit)?,
+        Kind::TopicStep(it) => catalog_commands::topic_step(&it)?,
+        Kind::AlterTopic(it) => alter(it, KeySet::Original)?,
+        Kind::AlterTopicWithKafkaKeys(it) => alter(it, KeySet::Kafka)?,
+        Kind::AlterTopicWithCompaction(it) => alter(it, KeySet::Compaction)?,
+        Kind::AlterTopicWithLargeMessageLimit(entry) => alter(entry, LargeMessageLimit)?,
+        Kind::ScatterSlots(_) => CatalogCommand::ScatterSlots,
+        Kind::AddPartitions(it) => catalog_commands::add_partitions(&it)?,
+        Kind::DeleteTopic(it) => delete(&it, None)?,
+        Kind::DeleteTopicKeepingEpoch(it) => delete(&it, Some(it.successor_epoch))?,
+        Kind::PreferLeader(it) => catalog_commands::prefer_leader(it),
+        Kind::AdmitDisk(it) => catalog_commands::admit_disk(it),
+        Kind::ReplaceReplica(it) => catalog_commands::replace_replica(it)?,
+        Kind::ReplicaReplaced(it) => catalog_commands::replica_replaced(it)?,
+        Kind::AllocateProducerIds(it) => catalog_commands::allocate_producer_ids(it),
+        Kind::Access(it) => Catalog::Access(access::change(it)?),
+        Kind::Topology(it) => Catalog::Topology(topology::change(it)?),
+        Kind::Audited(it) => audited(*it)?,
+        Kind::ActivateFeatures(it) => catalog_commands::activate_features(it)?,
+        _ => return Err(DecodeError::Missing("command of the catalog")),
+    })
 }
 
 fn audited(entry: AuditedEntry) -> Result<CatalogCommand, DecodeError> {
     let record = access::record(entry.record.unwrap_or_default());
     let kind = entry.command.and_then(|command| command.kind);
-    let Command::Catalog(command) = from_kind(kind.ok_or(DecodeError::Missing("command"))?)? else {
-        return Err(DecodeError::Missing("command of the catalog"));
-    };
+    let command = from_catalog_kind(kind.ok_or(DecodeError::Missing("command"))?)?;
     Ok(CatalogCommand::Audited(record, Box::new(command)))
 }
 

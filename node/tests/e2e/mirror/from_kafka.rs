@@ -197,6 +197,6 @@ fn describe_mirror(guide: &Guide, keys: &Path, secured: &str) {
     };
     write_profile("wrong-horse");
     let refusal = String::from_utf8(guide.shell(MIRROR).output().unwrap().stderr).unwrap();
-    assert!(refusal.contains("sasl.password") && !refusal.contains("horse"), "{refusal}");
+    assert!(refusal.contains("Check the credential") && !refusal.contains("horse"), "{refusal}");
     write_profile(PASSWORD);
 }

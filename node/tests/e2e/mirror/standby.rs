@@ -83,7 +83,6 @@ async fn a_planned_switch_and_its_failback_lose_nothing() {
     assert!(main.run("cluster verify").contains("all replicas are identical"));
 }
 
-/// Finds the planted bug `adopt-unchecked`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_topic_with_records_that_a_forced_promotion_has_lost_is_not_adopted() {
     let (main, standby) = two_clusters().await;
@@ -104,7 +103,6 @@ async fn a_topic_with_records_that_a_forced_promotion_has_lost_is_not_adopted() 
     assert_eq!(records(&main, TOPIC).len(), 200);
 }
 
-/// Finds the planted bug `divergence-ignored`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recreated_source_and_a_local_topic_of_the_same_name_stop_only_themselves() {
     let (main, standby) = two_clusters().await;

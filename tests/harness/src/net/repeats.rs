@@ -16,7 +16,7 @@ use crate::checkers::repeated_calls::{RepeatableRequest, RepeatedAnswer};
 const HEAD: usize = 5;
 
 /// Idempotent calls. Their responses vary over time, so they are checked through the history.
-const HARMLESS: [&str; 36] = [
+const HARMLESS: [&str; 42] = [
     "AccessService/ListUsers",
     "AccessService/ListAcls",
     "AccessService/TestAcls",
@@ -41,6 +41,12 @@ const HARMLESS: [&str; 36] = [
     "GroupService/ListOffsetHistory",
     "GroupService/ListGroupEvents",
     "GroupService/GetLag",
+    "MirrorService/DescribeMirrors",
+    "MirrorService/ChangeMirror",
+    "MirrorService/ImportBatches",
+    "MirrorService/ConfirmVerified",
+    "MirrorService/DescribeMirroredOffsets",
+    "MirrorService/ImportOffsets",
     "NodeService/DescribeLayout",
     "ClusterService/GetMetricHistory",
     "OffsetService/ListOffsets",

@@ -16,7 +16,7 @@ use std::time::Duration;
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 use tokio::time::{Instant, sleep};
-use waymark_client::{Client, MirrorState, OffsetSpec, TopicPartition};
+use waymark_client::{Client, ConfigChange, MirrorState, OffsetSpec, TopicPartition};
 use waymark_mirror::{Intervals, Mirror, MirrorOptions, SourceOptions};
 
 use self::copy::LogContents;
@@ -64,6 +64,7 @@ fn run(sim: &mut SimRun) -> Result<(), Broken> {
     group_moves(sim, &broker)?;
     diverged_topics_stop(sim, &broker, &mut random)?;
     promotion_is_final(sim, &broker, &mut random)?;
+    stranger_is_not_adopted(sim, &broker)?;
     PROCESSES.iter().for_each(|name| sim.hosts.crash_member(name));
     Ok(())
 }
@@ -114,7 +115,7 @@ fn eventually<T: 'static>(
     check: impl AsyncFn(&Client) -> Result<T, Box<dyn std::error::Error>> + 'static,
 ) -> Result<T, Broken> {
     let client = sim.cluster.new_client(sim.hosts.draw(0, u64::MAX));
-    let checked = sim.complete("a reader of a mirror does not reach the end", async move {
+    let checked = sim.complete("mirror: a reader does not reach the end", async move {
         let (client, deadline) = (connect(client).await, Instant::now() + PATIENCE);
         loop {
             match check(&client).await.map_err(|why| why.to_string()) {
@@ -244,4 +245,22 @@ fn promotion_is_final(
     sim.pause(1_000..2_000)?;
     Fault::PowerLossAll.strike(sim)?;
     assert_contents(sim, KEPT, promoted)
+}
+
+/// The scripted source was never a mirror of this cluster, so no failback may follow it.
+fn stranger_is_not_adopted(sim: &mut SimRun, broker: &SourceBroker) -> Result<(), Broken> {
+    let source = broker.clone();
+    let is_adopted = eventually(sim, async move |client| {
+        let fence = ConfigChange::Set("read.only".to_owned(), "true".to_owned());
+        client.admin().alter_configs(KEPT, [fence], None).await?;
+        match connected(client, &source).await.adopt(KEPT).await {
+            Err(error) if error.to_string().contains("never a mirror") => Ok(false),
+            outcome => Ok(outcome.map(|_| true)?),
+        }
+    })?;
+    if is_adopted {
+        Err(Broken("mirror: a stranger's topic is adopted".to_owned()))
+    } else {
+        Ok(())
+    }
 }
