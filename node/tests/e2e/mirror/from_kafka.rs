@@ -16,7 +16,8 @@ use crate::resources::free_ports;
 
 const PASSWORD: &str = "correct-horse";
 const MIRROR: &str = "waymark mirror run --config mirror.toml";
-/// The tests' own clients use the plaintext listener, as super users.
+/// The tests' own clients use the plaintext listener, as super users. Kafka stores its log starts
+/// often here, because deleted records would otherwise return after its kill.
 const SETTINGS: &str = "
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_SSL:SASL_SSL
@@ -26,6 +27,7 @@ listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=\
 org.apache.kafka.common.security.scram.ScramLoginModule required;
 ssl.keystore.type=PEM
 log.cleaner.backoff.ms=500
+log.flush.start.offset.checkpoint.interval.ms=500
 log.retention.hours=720
 broker.session.timeout.ms=3000
 broker.heartbeat.interval.ms=500

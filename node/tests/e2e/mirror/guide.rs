@@ -54,17 +54,15 @@ impl Guide {
 
     /// Runs the next command, which must contain `expected` and print each line that the page
     /// shows, except for its numbers.
-    pub(super) fn run(&mut self, expected: &str) -> String {
+    pub(super) fn run(&mut self, expected: &str) {
         let (command, shown) = self.next(expected);
         let ran = self.shell(command).output().unwrap();
         let (printed, notes) = (String::from_utf8(ran.stdout).unwrap(), ran.stderr);
         assert!(ran.status.success(), "{command}: {printed}{}", String::from_utf8_lossy(&notes));
-        eprintln!("$ {command}\n{printed}");
         let printed_lines = words(&printed);
         for line in words(shown).iter().filter(|line| !line.is_empty()) {
             assert!(printed_lines.contains(line), "{command} prints no {line:?}: {printed}");
         }
-        printed
     }
 
     /// Starts the next command, which must be a mirror in the background.

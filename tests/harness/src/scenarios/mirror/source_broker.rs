@@ -44,6 +44,8 @@ pub(super) const GROUP: &str = "mirrored";
 pub(super) const RETENTION_MS: &str = "-1";
 /// Every fetch takes so long, whether it finds records or not.
 const FETCH_TIME: Duration = Duration::from_millis(40);
+/// Every other call takes so long.
+const CALL_TIME: Duration = Duration::from_millis(2);
 /// The most batches of a fetch.
 const FETCHED_BATCHES: usize = 20;
 const VERSIONS: [(ApiKey, i16); 7] = [
@@ -78,9 +80,8 @@ impl SourceBroker {
             stream.read_exact(&mut frame).await?;
             let mut body = Bytes::from(frame);
             let header = decode_request_header_from_buffer(&mut body).expect("a mirror's header");
-            if header.request_api_key == ApiKey::Fetch as i16 {
-                sleep(FETCH_TIME).await;
-            }
+            let is_fetch = header.request_api_key == ApiKey::Fetch as i16;
+            sleep(if is_fetch { FETCH_TIME } else { CALL_TIME }).await;
             let Some(response) = answer(&self.0.lock(), &header, body) else { return Ok(()) };
             stream.write_u32(u32::try_from(response.len()).expect("a small response")).await?;
             stream.write_all(&response).await?;
