@@ -15,7 +15,7 @@ use crate::metrics::get;
 
 const REWRITE: &str = "WAYMARK_REWRITE_REFERENCE";
 /// The labels of the metrics that have no series in a quiet cluster.
-const RARE_SERIES: [(&str, &str); 9] = [
+const RARE_SERIES: [(&str, &str); 13] = [
     ("waymark_tls_certificate_expiry_seconds", "certificate"),
     ("waymark_produce_failures_total", "code"),
     ("waymark_fetch_failures_total", "code"),
@@ -23,6 +23,10 @@ const RARE_SERIES: [(&str, &str); 9] = [
     ("waymark_kafka_requests_total", "call"),
     ("waymark_partition_dirty_bytes", "topic, partition"),
     ("waymark_partition_last_compaction_timestamp_seconds", "topic, partition"),
+    ("waymark_mirror_lag_records", "topic, partition"),
+    ("waymark_mirror_lag_seconds", "topic, partition"),
+    ("waymark_mirror_problem", "topic, partition"),
+    ("waymark_mirror_missed_offsets", "topic, partition"),
     ("waymark_group_catching_up", "group, topic, partition"),
     ("waymark_group_until_loss_seconds", "group, topic, partition"),
 ];

@@ -140,6 +140,7 @@ fn unknown_kind(payload: &[u8]) -> DecodeError {
     }
 }
 
+/// Has no wildcard arm, so that a new kind does not compile without its decoder.
 fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
     use shard_commands::commit_offsets;
     match kind {
@@ -177,11 +178,22 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::CommitInTransaction(it) => shard_commands::commit_in_transaction(it),
         Kind::Marker(it) => transactions::marker(it),
         Kind::ForgetTopic(it) => Ok(Command::ForgetTopic { topic: values::topic(&it.topic_id)? }),
-        other => from_catalog_kind(other).map(Command::Catalog),
+        #[rustfmt::skip]
+        Kind::MirrorTopic(_) | Kind::CreateTopicWithReadOnly(_) | Kind::AlterTopicWithReadOnly(_)
+        | Kind::FoundCluster(_) | Kind::CreatePool(_) | Kind::ShardBorn(_) | Kind::CreateTopic(_)
+        | Kind::CreateTopicWithKafkaKeys(_) | Kind::CreateTopicWithCompaction(_)
+        | Kind::CreateTopicWithLargeMessageLimit(_) | Kind::TopicStep(_) | Kind::AlterTopic(_)
+        | Kind::AlterTopicWithKafkaKeys(_) | Kind::AlterTopicWithCompaction(_)
+        | Kind::AlterTopicWithLargeMessageLimit(_) | Kind::ScatterSlots(_)
+        | Kind::AddPartitions(_) | Kind::DeleteTopic(_) | Kind::DeleteTopicKeepingEpoch(_)
+        | Kind::PreferLeader(_) | Kind::AdmitDisk(_) | Kind::ReplaceReplica(_)
+        | Kind::ReplicaReplaced(_) | Kind::AllocateProducerIds(_) | Kind::Access(_)
+        | Kind::Topology(_) | Kind::Audited(_) | Kind::ActivateFeatures(_)
+        => from_catalog_kind(kind).map(Command::Catalog),
     }
 }
 
-/// A new kind compiles without its decoder, but the tests of round trips then fail.
+#[allow(clippy::wildcard_enum_match_arm, reason = "`from_kind` names every kind")]
 fn from_catalog_kind(kind: Kind) -> Result<CatalogCommand, DecodeError> {
     use CatalogCommand as Catalog;
     use KeySet::LargeMessageLimit;

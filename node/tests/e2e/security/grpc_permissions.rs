@@ -10,6 +10,7 @@ use prost::Message as _;
 use waymark_client::{Clock as _, NewTopic, SystemClock};
 use waymark_node::mutants;
 use waymark_proto::batch::{Compression, PlainRecord, encode};
+use waymark_proto::v1::change_mirror_request::Change;
 use waymark_proto::v1::{ConfigOp, OffsetSpec, ResetTo};
 
 use super::calls::{GrpcCall, wire};
@@ -161,6 +162,25 @@ fn of_transactions(id: &Bytes) -> GrpcRows {
     ]
 }
 
+#[rustfmt::skip]
+fn of_mirrors(id: &Bytes) -> GrpcRows {
+    let source = || Some(wire!(MirrorSource, cluster_id: "other".into()));
+    let create = Change::Create(wire!(CreateMirror, topic: Some(wire!(NewTopic, name: TOPIC.into())), source: source()));
+    let promote = Change::Promote(wire!(PromoteMirror, topic_id: id.clone(), link: 1));
+    let adopt = Change::Adopt(wire!(AdoptTopic, topic_id: id.clone(), expected_version: 1, source: source()));
+    let offsets = vec![wire!(OffsetImport, topic_id: id.clone(), partition: Some(0), offset: Some(0))];
+    vec![
+        row!("describe topic", "MirrorService/DescribeMirrors", DescribeMirrorsRequest, topics: Vec::from_iter(named(TOPIC))),
+        row!("create topic, alter topic", "MirrorService/ChangeMirror", ChangeMirrorRequest, change: Some(create)),
+        row!("alter topic, alter-configs topic", "MirrorService/ChangeMirror", ChangeMirrorRequest, change: Some(promote)),
+        row!("alter topic, alter-configs topic, delete topic", "MirrorService/ChangeMirror", ChangeMirrorRequest, change: Some(adopt)),
+        row!("write topic, delete topic, alter topic", "MirrorService/ImportBatches", ImportBatchesRequest, topic_id: id.clone(), partition: Some(0), link: 1),
+        row!("alter topic", "MirrorService/ConfirmVerified", ConfirmVerifiedRequest, topic_id: id.clone(), partition: Some(0), link: 1),
+        row!("describe group", "MirrorService/DescribeMirroredOffsets", DescribeMirroredOffsetsRequest, group_id: GROUP.into()),
+        row!("read group, read topic", "MirrorService/ImportOffsets", ImportOffsetsRequest, group_id: GROUP.into(), offsets: offsets),
+    ]
+}
+
 async fn check(row: &Row<GrpcCall>, nodes: &Nodes, users: &mut Users<'_>) -> Result<(), String> {
     let ask = async |call: &GrpcCall, user: PathBuf| {
         join_all(ALL.map(|node| call.answer(nodes.channel_of(node, &user))))
@@ -177,11 +197,17 @@ async fn every_grpc_call_needs_exactly_its_rights_at_every_node() {
     let (nodes, admin) = Nodes::start().await;
     let mut users = Users::new(&nodes, &admin).await;
     let id = Bytes::from(admin.describe_topic(TOPIC).await.unwrap().id.0.to_vec());
-    let rows: GrpcRows =
-        [of_cluster(), of_records(&id), of_topics(), of_transactions(&id), of_groups()]
-            .into_iter()
-            .flatten()
-            .collect();
+    let rows: GrpcRows = [
+        of_cluster(),
+        of_records(&id),
+        of_topics(),
+        of_transactions(&id),
+        of_mirrors(&id),
+        of_groups(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect();
     let listed = rows.iter().map(|row| row.call.path.replace("/waymark.v1.", ""));
     assert_eq!(listed.collect::<BTreeSet<_>>(), methods(), "every call needs a row");
     let mut wrong = Vec::new();
