@@ -64,7 +64,8 @@ impl Programs {
     fn install() -> Option<Self> {
         let [java, librdkafka, streams] = [JAVA, LIBRDKAFKA, STREAMS].map(ClientProgram::install);
         let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join("Migration.java"), include_str!("Migration.java")).unwrap();
+        let migration = include_str!("../kafka_clients/Migration.java");
+        fs::write(folder.path().join("Migration.java"), migration).unwrap();
         let word_count = include_str!("../kafka_clients/WordCount.java");
         fs::write(folder.path().join("WordCount.java"), word_count).unwrap();
         Some(Self { java: java?, librdkafka: librdkafka?, streams: streams?, folder })
