@@ -54,9 +54,10 @@ const NOT_RUN: [(&str, &str); 10] = [
 ];
 
 /// The commands in the text that are run: those that only call the test's cluster.
-const RUN_IN_TEXT: [&str; 6] = [
+const RUN_IN_TEXT: [&str; 7] = [
     "waymark cluster ",
     "waymark group ",
+    "waymark mirror ",
     "waymark offsets ",
     "waymark probe ",
     "waymark topic ",

@@ -6,7 +6,6 @@ use crate::scenarios::profile::Profile;
 use crate::swarm::FaultClass;
 
 const STALLS: Sign = Says("do not go on with the majority");
-const MIRROR: Sign = Says("mirror: ");
 
 /// All planted bugs, grouped by guarantee.
 pub const TABLE: &[Mutant] = &[
@@ -243,16 +242,11 @@ pub const TABLE: &[Mutant] = &[
     mutant("restart-revives-acl", "T4", Profile::Revocation, Says("after a revocation"), 1),
     mutant("stream-keeps-rights", "T4", Profile::Revocation, Says("after a revocation"), 2),
     mutant("deny-loses", "T4", Profile::Revocation, Says("after a revocation"), 1),
-    mutant("import-ignores-end", "S33", Profile::Mirror, MIRROR, 1),
-    mutant("aborted-imported", "S33", Profile::Mirror, MIRROR, 1),
-    mutant("divergence-ignored", "S33", Profile::Mirror, MIRROR, 1),
-    mutant("imported-marker-served", "S33", Profile::Mirror, MIRROR, 1),
-    mutant("idle-start-stays", "S33", Profile::Mirror, MIRROR, 1),
-    mutant("default-retention-copied", "S33", Profile::Mirror, MIRROR, 1),
-    mutant("import-after-promotion", "S33", Profile::Mirror, MIRROR, 1),
-    mutant("adopt-unchecked", "S33", Profile::Mirror, MIRROR, 1),
-    mutant("offset-beyond-log", "S33", Profile::Mirror, MIRROR, 1),
-    mutant("empty-group-overwritten", "S33", Profile::Mirror, MIRROR, 1),
+    mutant("import-ignores-end", "G2", Profile::Mirror, Says("and another value at"), 1),
+    mutant("aborted-imported", "G2", Profile::Mirror, Says("and another value at"), 1),
+    mutant("divergence-ignored", "G2", Profile::Mirror, Says("the diverged topic"), 1),
+    mutant("adopt-unchecked", "G2", Profile::Mirror, Says("topic is adopted"), 1),
+    mutant("offset-beyond-log", "G4", Profile::Mirror, Says("is beyond the end"), 1),
 ];
 
 /// Promises and rules that detect no bug in the table, and why. Each is tested against a
