@@ -34,7 +34,7 @@ pub struct MirrorStatus {
 #[cfg_attr(feature = "cli", derive(serde::Serialize), serde(rename_all = "kebab-case"))]
 #[non_exhaustive]
 pub enum MirrorState {
-    /// A partition has had no import yet, or lags by more than five seconds.
+    /// A partition lacks most of its records, or lags by more than five seconds.
     Copying,
     /// Every partition keeps up with the source.
     CaughtUp,
@@ -137,6 +137,14 @@ impl Admin {
     }
 }
 
+/// In a first copy the lag in time counts from its beginning, so it is small while most is missing.
+fn keeps_up(partition: &wire::MirrorPartition) -> bool {
+    let end = partition.high_watermark;
+    let is_mostly_copied =
+        partition.source_end.saturating_sub(end) <= end.saturating_sub(partition.log_start_offset);
+    is_mostly_copied && partition.lag_ms.is_some_and(|lag_ms| lag_ms <= CAUGHT_UP_MS)
+}
+
 impl MirrorTopic {
     /// Sums up the partitions of a topic.
     #[doc(hidden)]
@@ -147,14 +155,13 @@ impl MirrorTopic {
             partitions().map(of).fold(0, i64::saturating_add)
         };
         let warnings = warnings(&described.partitions);
-        let keeps_up = |lag_ms: i64| lag_ms <= CAUGHT_UP_MS;
         let state = if described.state() == wire::MirrorTopicState::Promoted {
             MirrorState::Promoted
         } else if !warnings.is_empty() {
             MirrorState::Problem
         } else if usize::try_from(described.partition_count) != Ok(described.partitions.len()) {
             MirrorState::Unknown
-        } else if partitions().all(|partition| partition.lag_ms.is_some_and(keeps_up)) {
+        } else if partitions().all(keeps_up) {
             MirrorState::CaughtUp
         } else {
             MirrorState::Copying
@@ -217,5 +224,22 @@ impl MirrorGroup {
             MirrorGroupState::Ready
         };
         Some(Self { group, state, behind_records })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_first_copy_that_has_just_begun_has_not_caught_up() {
+        let copied = |high_watermark| wire::MirrorPartition {
+            log_start_offset: 5_000,
+            high_watermark,
+            source_end: 6_000,
+            lag_ms: Some(500),
+            ..Default::default()
+        };
+        assert_eq!([5_010, 5_990].map(|end| keeps_up(&copied(end))), [false, true]);
     }
 }
