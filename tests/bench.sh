@@ -2,7 +2,8 @@
 # Measures a three-node cluster on this machine: real processes, real disks, every acknowledgement after a sync on a quorum.
 # bench.sh RESULTS [FOLDER]: appends lines of text and JSON to RESULTS; data goes to FOLDER (up to 25 GB, removed at the end).
 # Run nothing else meanwhile. About ten minutes after the build. ONLY=load runs one part; the others are beside and passes,
-# for compaction, security, moves, and console, which needs Chromium and `npm ci` in client/console.
+# for compaction, security, moves, mirror, which needs a JDK with Maven, and console,
+# which needs Chromium and `npm ci` in client/console.
 set -eu
 out=$(realpath "$1"); folder=${2:-$(mktemp -d)}
 cd "$(dirname "$0")/.."
@@ -20,6 +21,8 @@ usage() {
     done
 }
 
+kafka_line() { [ -z "${has_kafka:-}" ] || echo "kafka = \"127.0.0.1:$((port + $1 + 399))\""; }
+
 # start [SETTINGS]
 start() {
     mkdir -p "$folder"
@@ -29,6 +32,7 @@ start() {
 id = $node
 client = \"127.0.0.1:$((port + node - 1))\"
 peer = \"127.0.0.1:$((port + node + 99))\"
+$(kafka_line $node)
 "
     done
     for node in 1 2 3; do
@@ -39,6 +43,7 @@ data = "$folder/data-$node"
 [listen]
 client = "127.0.0.1:$((port + node - 1))"
 peer = "127.0.0.1:$((port + node + 99))"
+$(kafka_line $node)
 [metrics]
 address = "127.0.0.1:$((port + node + 199))"
 [console]
@@ -238,7 +243,9 @@ console() {
     usage | say "cpu,rss after the pages:"
 }
 
-for part in ${ONLY:-load beside passes security moves console}; do
+. tests/bench-mirror.sh
+
+for part in ${ONLY:-load beside passes security moves mirror console}; do
     $part
     stop
 done

@@ -7,7 +7,7 @@ use waymark_client::{Acl, AclOperation, AclResource};
 use waymark_node_base::mutants;
 use waymark_proto::suggested_command::SuggestedCommand;
 
-use crate::context::{Mirror, patiently};
+use crate::context::{Mirror, name_of, patiently};
 use crate::error::Result;
 use crate::source::SourceAcl;
 
@@ -28,8 +28,8 @@ pub struct AclPlan {
     /// The ACLs that are missing here, the denials first.
     #[serde(serialize_with = "as_texts")]
     pub missing: Vec<Acl>,
-    /// The allowances here that the source does not have, apart from the caller's own and those on
-    /// the cluster.
+    /// The allowances here that the source does not have, apart from those of the caller and of the
+    /// spared users, and those on the cluster.
     #[serde(serialize_with = "as_texts")]
     pub revoked: Vec<Acl>,
     /// A sentence for each ACL that does not carry over as it is.
@@ -57,8 +57,13 @@ impl AclPlan {
         format!("{verb} {:?} to {operation} {resource}", acl.principal)
     }
 
-    /// Takes one ACL of the source.
-    fn translate(&mut self, given: &SourceAcl) -> Option<Acl> {
+    /// Takes one ACL of the source. `lost` are its denials that have no equal here.
+    fn translate(
+        &mut self,
+        given: &SourceAcl,
+        lost: &[&SourceAcl],
+        here: &Destination,
+    ) -> Option<Acl> {
         let Some(acl) = as_it_is(given) else {
             let SourceAcl { principal, operation, resource_type, name, .. } = given;
             self.notes.push(format!(
@@ -83,12 +88,50 @@ impl AclPlan {
             "a right to the cluster may open every record here. Grant it by hand".to_owned()
         } else if acl.principal == "User:ANONYMOUS" {
             "a denial for User:* does not cover anonymous callers here. Grant it by hand".to_owned()
+        } else if let Some(denial) = lost.iter().find(|denial| overlap(given, denial)) {
+            format!(
+                "the source denies {:?} there, and that is not copied. Grant it by hand",
+                denial.principal
+            )
+        } else if let Some(topic) = here.local_topic_under(given) {
+            format!("it would open topic {topic:?}, which is no copy. Grant it by hand")
         } else {
             return Some(acl);
         };
         self.notes.push(format!("not copied: {text}: {why}"));
         None
     }
+}
+
+/// What a comparison must know of the destination.
+#[derive(Debug, Default)]
+struct Destination {
+    acls: Vec<Acl>,
+    /// The principals whose allowances stay.
+    spared: Vec<String>,
+    /// The users with a password.
+    users: BTreeSet<String>,
+    /// The topics that never were mirrors of this source.
+    local_topics: Vec<String>,
+}
+
+impl Destination {
+    /// Returns a local topic that an ACL names. One for all topics means the future ones too.
+    fn local_topic_under(&self, acl: &SourceAcl) -> Option<&String> {
+        self.local_topics.iter().find(|topic| acl.resource_type == TOPIC && covers(acl, topic))
+    }
+}
+
+/// Returns whether an ACL has this name, or a prefix of it.
+fn covers(acl: &SourceAcl, name: &str) -> bool {
+    acl.name == name || (acl.pattern_type == PREFIXED && name.starts_with(&acl.name))
+}
+
+/// Returns whether two ACLs may concern the same resource.
+fn overlap(one: &SourceAcl, other: &SourceAcl) -> bool {
+    let includes =
+        |wide: &SourceAcl, narrow: &SourceAcl| wide.name == "*" || covers(wide, &narrow.name);
+    one.resource_type == other.resource_type && (includes(one, other) || includes(other, one))
 }
 
 /// Returns whether an ACL has a star that is no wildcard, in the name of a topic. No topic has one.
@@ -114,15 +157,14 @@ fn as_it_is(given: &SourceAcl) -> Option<Acl> {
     Some(acl)
 }
 
-/// Compares the ACLs of the source with those here. `caller` and `users` are principals here.
-fn compare(
-    theirs: &[SourceAcl],
-    ours: Vec<Acl>,
-    caller: &str,
-    users: &BTreeSet<String>,
-) -> AclPlan {
+/// Compares the ACLs of the source with those here.
+fn compare(theirs: &[SourceAcl], here: Destination) -> AclPlan {
     let mut plan = AclPlan::default();
-    let mut wanted: Vec<Acl> = theirs.iter().filter_map(|given| plan.translate(given)).collect();
+    let is_lost = |acl: &&SourceAcl| acl.permission != ALLOW && !acl.principal.starts_with("User:");
+    let lost = Vec::from_iter(theirs.iter().filter(is_lost));
+    let mut wanted =
+        Vec::from_iter(theirs.iter().filter_map(|given| plan.translate(given, &lost, &here)));
+    let Destination { acls: ours, spared, users, .. } = here;
     wanted.sort_by_cached_key(|acl| (!acl.denies, AclPlan::text_of(acl)));
     wanted.dedup();
     let principals: BTreeSet<&str> =
@@ -138,12 +180,14 @@ fn compare(
         }
     }
     let texts = |acls: &[Acl]| BTreeSet::from_iter(acls.iter().map(AclPlan::text_of));
-    let (present, kept) = (texts(&ours), texts(&wanted));
+    // What was granted by hand, as a note has advised, is not revoked.
+    let (present, kept) =
+        (texts(&ours), texts(&Vec::from_iter(theirs.iter().filter_map(as_it_is))));
     plan.missing =
         wanted.into_iter().filter(|acl| !present.contains(&AclPlan::text_of(acl))).collect();
     let is_revoked = |acl: &Acl| {
         let is_local =
-            acl.denies || acl.resource == AclResource::Cluster || acl.principal == caller;
+            acl.denies || acl.resource == AclResource::Cluster || spared.contains(&acl.principal);
         !is_local && !kept.contains(&AclPlan::text_of(acl))
     };
     plan.revoked = ours.into_iter().filter(is_revoked).collect();
@@ -151,11 +195,12 @@ fn compare(
 }
 
 impl Mirror {
-    /// Compares the ACLs of the two clusters. Changes nothing.
+    /// Compares the ACLs of the two clusters. No allowance of the `spared` users counts as revoked.
+    /// Changes nothing.
     ///
     /// # Errors
     /// Without the right to describe either cluster.
-    pub async fn plan_acls(&self) -> Result<AclPlan> {
+    pub async fn plan_acls(&self, spared: &[String]) -> Result<AclPlan> {
         let Some(theirs) = patiently(self.options.patience, || self.source.acls()).await? else {
             let notes = vec!["the source enforces no ACLs, so none are compared".to_owned()];
             return Ok(AclPlan { notes, ..AclPlan::default() });
@@ -163,7 +208,15 @@ impl Mirror {
         let ours = self.admin.list_acls().await?;
         let users = self.admin.list_users().await?.into_iter().map(|user| user.name).collect();
         let caller = self.admin.test_acls("", AclOperation::Describe, AclResource::Cluster).await?;
-        let mut plan = compare(&theirs, ours.acls, &caller.principal, &users);
+        let spared = spared.iter().map(|user| format!("User:{}", user.trim_start_matches("User:")));
+        let spared = spared.chain([caller.principal]).collect();
+        let listed = self.admin.list_topics().await?.into_iter().map(|topic| topic.name);
+        let mirrors = self.calls.describe(&[]).await?;
+        let copies = mirrors.iter().filter(|topic| self.is_source_of(topic)).map(name_of);
+        let copies = BTreeSet::from_iter(copies);
+        let local_topics = listed.filter(|name| !copies.contains(name.as_str())).collect();
+        let mut plan =
+            compare(&theirs, Destination { acls: ours.acls, spared, users, local_topics });
         if ours.mode != "enforce" {
             let mode = ours.mode;
             plan.notes.push(format!("auth.mode is {mode:?} here, so no ACL has an effect yet"));
@@ -218,7 +271,7 @@ mod tests {
             reading(ALLOW, GROUP, "g", "10.0.0.1"),
             reading(ALLOW, CLUSTER, "kafka-cluster", "*"),
         ];
-        let plan = || compare(&theirs, Vec::new(), "", &BTreeSet::new());
+        let plan = || compare(&theirs, Destination::default());
         let expected =
             [r#"deny "User:app" to read topic "pii""#, r#"allow "User:app" to read topic "*""#];
         mutants::holds_unless("host-denial-dropped", || texts(&plan().missing) == expected);
@@ -226,6 +279,20 @@ mod tests {
             (plan().notes.len(), plan().users_to_create),
             (3, vec!["waymark user add app".to_owned()])
         );
+    }
+
+    #[test]
+    fn an_allowance_opens_no_local_topic_and_outlives_no_denial() {
+        let of_role = SourceAcl {
+            principal: "RedpandaRole:guests".to_owned(),
+            pattern_type: PREFIXED,
+            ..reading(DENY, TOPIC, "pii-", "*")
+        };
+        let allowed =
+            ["*", "pii-eu", "taken", "orders"].map(|name| reading(ALLOW, TOPIC, name, "*"));
+        let here = Destination { local_topics: vec!["taken".to_owned()], ..Destination::default() };
+        let plan = compare(&[&allowed[..], &[of_role]].concat(), here);
+        assert_eq!(texts(&plan.missing), [r#"allow "User:app" to read topic "orders""#]);
     }
 
     #[test]
@@ -238,8 +305,9 @@ mod tests {
             Acl::allow("User:app", AclOperation::Describe, AclResource::Cluster),
             Acl::allow("User:mirror", AclOperation::All, topic("*")),
         ];
-        let plan =
-            compare(&[reading(ALLOW, TOPIC, "kept", "*")], ours, "User:mirror", &BTreeSet::new());
+        let spared = vec!["User:mirror".to_owned()];
+        let here = Destination { acls: ours, spared, ..Destination::default() };
+        let plan = compare(&[reading(ALLOW, TOPIC, "kept", "10.0.0.1")], here);
         assert_eq!(texts(&plan.revoked), [r#"allow "User:app" to read topic "revoked""#]);
         assert!(plan.missing.is_empty());
     }

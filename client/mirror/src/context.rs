@@ -133,6 +133,13 @@ impl Mirror {
             && self.options.selects_topic(name_of(topic))
     }
 
+    /// Describes the topics that this mirror fills.
+    pub(crate) async fn filled_topics(&self) -> Result<Vec<wire::MirrorTopic>> {
+        let mut topics = self.calls.describe(&[]).await?;
+        topics.retain(|topic| self.fills(topic));
+        Ok(topics)
+    }
+
     /// Returns the identity of one of the source's topics, for the destination's catalog.
     pub(crate) fn identity(&self, topic_id: Option<TopicId>) -> wire::MirrorSource {
         wire::MirrorSource {

@@ -38,7 +38,7 @@ pub use acls::AclPlan;
 pub use context::Mirror;
 pub use error::{MirrorError, Result};
 pub use options::{Intervals, MirrorOptions, Selection};
-pub use promotion::{force_promotion, mirror_topics};
+pub use promotion::{Promotion, force_promotion, mirror_topics};
 pub use running::DryRun;
 pub use skipping::skip;
 pub use source::SourceOptions;

@@ -28,13 +28,18 @@ pub(crate) struct ComparedGroup {
 }
 
 impl ComparedGroup {
+    /// Names the cure, if the group itself keeps its offsets from being copied.
+    pub(crate) fn obstacle(&self) -> &'static str {
+        if self.has_members_here { ". It has members here: stop them for 10 s" } else { "" }
+    }
+
     /// Returns the offsets that are neither copied nor replaced by local progress.
     pub(crate) fn uncopied(&self) -> impl Iterator<Item = (&SourceOffset, Option<i64>)> {
         let is_uncopied = |(theirs, ours): &&(SourceOffset, Option<wire::MirroredOffset>)| {
             let differs = |ours: &wire::MirroredOffset| {
                 ours.source_offset.is_some() && ours.offset != theirs.offset
             };
-            !self.has_members_here && ours.as_ref().is_none_or(differs)
+            ours.as_ref().is_none_or(differs)
         };
         let uncopied = self.offsets.iter().filter(is_uncopied);
         uncopied.map(|(theirs, ours)| (theirs, ours.as_ref().map(|ours| ours.offset)))
@@ -91,10 +96,21 @@ impl Mirror {
         Ok(ComparedGroup { group, has_members_here: stored.has_members, offsets })
     }
 
+    /// Returns whether each of these groups has stopped at the source, and has its last offsets here.
+    ///
+    /// # Errors
+    /// If the destination does not answer.
+    pub async fn has_copied_offsets(&self, groups: &[&String]) -> Result<bool> {
+        let compared = self.compare_groups(&self.filled_topics().await?).await;
+        let is_copied =
+            |one: &&ComparedGroup| !one.group.has_members && one.uncopied().count() == 0;
+        let copied = compared.iter().flatten().filter(is_copied);
+        Ok(groups.iter().all(|name| copied.clone().any(|one| one.group.name == **name)))
+    }
+
     /// Copies the offsets of all selected groups once. A group that fails gets a warning.
     pub(crate) async fn copy_offsets(&self) -> Result<()> {
-        let mut topics = self.calls.describe(&[]).await?;
-        topics.retain(|topic| self.fills(topic));
+        let mut topics = self.filled_topics().await?;
         if topics.is_empty() {
             return Ok(());
         }
@@ -153,13 +169,14 @@ fn offset_import(
     ours: Option<wire::MirroredOffset>,
     source_has_members: bool,
 ) -> Option<wire::OffsetImport> {
-    use MirrorProblemKind::{Diverged, Recreated};
+    use MirrorProblemKind::{Deleted, Diverged, Recreated};
     let number = theirs.at.partition;
     let copied = partition_of(topic, number).ok();
     let problem = copied.and_then(|copied| copied.problem).map(|problem| problem.kind());
     let is_local = ours.as_ref().is_some_and(|ours| ours.source_offset.is_none());
-    if is_local || matches!(problem, Some(Diverged | Recreated)) || number >= topic.partition_count
-    {
+    // Without topic ids, the offsets of a deleted topic's successor look like a reset.
+    let is_stopped = matches!(problem, Some(Deleted | Diverged | Recreated));
+    if is_local || is_stopped || number >= topic.partition_count {
         return None;
     }
     // A leader that is silent or deposed must not lower what an earlier import has reached.

@@ -11,6 +11,7 @@ use wire::change_mirror_request::Change;
 
 use crate::context::{Mirror, id_of, name_of, partition_of, patiently, source_id_of};
 use crate::error::{MirrorError, Result};
+use crate::options::Selection;
 use crate::source::{LogBound, SourceTopic};
 use crate::topic_settings::copied;
 use crate::topics::differing;
@@ -19,14 +20,29 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The calls of one kind that are in flight at a time.
 const AT_ONCE: usize = 8;
 
-/// Returns the names of all topics that are mirrors now.
+/// The outcome of a planned promotion.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Promotion {
+    /// What was last known of each topic.
+    pub topics: Vec<MirrorTopic>,
+    /// A sentence for each partition that has grown at the source since.
+    pub grown: Vec<String>,
+}
+
+/// Returns the selected topics that are mirrors now. With a name, only those of that mirror.
 ///
 /// # Errors
 /// If the cluster does not answer.
-pub async fn mirror_topics(admin: &Admin) -> Result<Vec<String>> {
+pub async fn mirror_topics(
+    admin: &Admin,
+    selection: &Selection,
+    mirror: Option<&str>,
+) -> Result<Vec<String>> {
     let described = admin.mirror_calls().describe(&[]).await?;
-    let mirroring = described.iter().filter(|topic| is_mirroring(topic));
-    Ok(mirroring.map(|topic| name_of(topic).to_owned()).collect())
+    let mirroring = described.iter().filter(|topic| is_mirroring(topic)).map(MirrorTopic::of);
+    let own = mirroring.filter(|topic| mirror.is_none_or(|name| name == topic.mirror));
+    Ok(own.map(|topic| topic.name).filter(|name| selection.has(name)).collect())
 }
 
 fn is_mirroring(topic: &wire::MirrorTopic) -> bool {
@@ -71,9 +87,21 @@ fn waits(why: String) -> MirrorError {
 }
 
 impl Mirror {
+    /// Returns the topics that this mirror fills, if they are all that it selects at the source.
+    ///
+    /// # Errors
+    /// If a selected topic is not being copied: a move would leave it behind.
+    pub async fn promotable_topics(&self) -> Result<Vec<String>> {
+        if let Some((topic, why)) = self.uncopied_topics().await?.first() {
+            return Err(MirrorError::Refused(format!(
+                "nothing was promoted, because topic {topic} would stay behind: {why}"
+            )));
+        }
+        Ok(self.filled_topics().await?.iter().map(|topic| name_of(topic).to_owned()).collect())
+    }
+
     /// Waits until the source has rested and everything is copied, and then promotes the topics.
-    /// `waiting` hears what the promotion waits for. Returns a sentence for each partition that has
-    /// grown at the source since.
+    /// `waiting` hears what the promotion waits for.
     ///
     /// # Errors
     /// If a topic has a problem, or is still in use at the source after `within`.
@@ -82,7 +110,7 @@ impl Mirror {
         names: &[String],
         within: Duration,
         mut waiting: impl FnMut(&str),
-    ) -> Result<Vec<String>> {
+    ) -> Result<Promotion> {
         let (deadline, quiet) = (Instant::now() + within, self.options.intervals.quiet);
         let mut rest: Option<(Instant, Vec<(TopicPartition, i64)>)> = None;
         let (topics, ends) = loop {
@@ -115,7 +143,8 @@ impl Mirror {
         promote_all(&self.admin, &topics).await?;
         let grown = patiently(self.options.patience, || self.grown_since(&topics, &ends)).await;
         let unknown = |error| vec![format!("the source may have grown meanwhile: {error}")];
-        Ok(grown.unwrap_or_else(unknown))
+        let topics = topics.iter().map(MirrorTopic::of).collect();
+        Ok(Promotion { topics, grown: grown.unwrap_or_else(unknown) })
     }
 
     /// Returns the ends of all partitions, if records, settings and offsets are copied.
@@ -154,8 +183,9 @@ impl Mirror {
             }
             if let Some((theirs, _)) = compared.uncopied().next() {
                 return Err(waits(format!(
-                    "the offset of group {group:?} in {} is not copied yet",
-                    theirs.at
+                    "the offset of group {group:?} in {} is not copied yet{}",
+                    theirs.at,
+                    compared.obstacle()
                 )));
             }
         }

@@ -7,7 +7,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::acls::AclPlan;
-use crate::context::{Mirror, patiently};
+use crate::context::Mirror;
 use crate::copier::{self, FilledTopics};
 use crate::error::Result;
 use crate::topics::PlannedTopic;
@@ -46,11 +46,10 @@ impl Mirror {
         loop {
             let followed = self.follow_topics().await;
             // Also after a failure: the topics that exist may still be copied.
-            let listed = self.calls.describe(&[]).await.map(|described| {
-                let filled = described.into_iter().filter(|topic| self.fills(topic));
-                topics.send_replace(filled.map(Arc::new).collect());
+            let listed = self.filled_topics().await.map(|filled| {
+                topics.send_replace(filled.into_iter().map(Arc::new).collect());
             });
-            match followed.and(listed.map_err(Into::into)) {
+            match followed.and(listed) {
                 Ok(()) => sleep(self.options.intervals.topics).await,
                 Err(error) => {
                     self.warn("topics", error);
@@ -74,7 +73,7 @@ impl Mirror {
     /// # Errors
     /// If either cluster does not list its topics.
     pub async fn dry_run(&self) -> Result<DryRun> {
-        let mut topics = patiently(self.options.patience, || self.plan_topics()).await?;
+        let mut topics = self.checked_plan().await?;
         let mut unknown = Vec::new();
         match self.source.sizes().await {
             Ok(sizes) => {
@@ -92,7 +91,7 @@ impl Mirror {
         groups.retain(|group| self.options.groups.has(group));
         groups.sort_unstable();
         groups.dedup();
-        let acls = self.plan_acls().await;
+        let acls = self.plan_acls(&[]).await;
         let acls = acls.map_err(|error| unknown.push(format!("the ACLs are not known: {error}")));
         Ok(DryRun { topics, groups, acls: acls.ok(), unknown })
     }

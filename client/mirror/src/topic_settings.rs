@@ -10,6 +10,13 @@ use crate::source::SourceSetting;
 
 /// Before Kafka 3.6, this one setting limited timestamps in both directions.
 const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
+const FOR_EVER: &str = "9223372036854775807";
+/// The values that switch a setting off here.
+const SWITCHED_OFF: [(&str, &str); 3] = [
+    ("delete.retention.ms", FOR_EVER),
+    ("min.cleanable.dirty.ratio", "0"),
+    ("segment.ms", FOR_EVER),
+];
 
 /// Returns the effective values: a broker's default of 30 days must not become our 7 at promotion.
 pub(crate) fn copied(settings: &BTreeMap<String, SourceSetting>) -> BTreeMap<String, String> {
@@ -25,8 +32,17 @@ pub(crate) fn copied(settings: &BTreeMap<String, SourceSetting>) -> BTreeMap<Str
             copied.entry(key.to_owned()).or_insert_with(|| difference.value.clone());
         }
     }
+    // Redpanda shows -1 for a setting that is switched off.
+    for (key, off) in SWITCHED_OFF {
+        copied.entry(key.to_owned()).and_modify(|value| {
+            if value.starts_with('-') {
+                off.clone_into(value);
+            }
+        });
+    }
     // In Kafka an empty policy keeps everything, and so does every negative limit.
-    let keeps_all = copied.get("cleanup.policy").is_some_and(|policy| policy.trim().is_empty());
+    let keeps_all =
+        copied.get("cleanup.policy").is_some_and(|policy| matches!(policy.trim(), "" | "none"));
     for key in ["retention.bytes", "retention.ms"] {
         if keeps_all || copied.get(key).is_some_and(|limit| limit.starts_with('-')) {
             copied.insert(key.to_owned(), "-1".to_owned());
@@ -80,5 +96,11 @@ mod tests {
         ]);
         let values = Vec::from_iter(copied(&source).into_values());
         assert_eq!(values, ["delete", "9", "9", "-1", "-1"]);
+    }
+
+    #[test]
+    fn a_tombstone_that_redpanda_keeps_for_ever_stays() {
+        let source = settings(&[("delete.retention.ms", "-1", false), ("segment.ms", "7", false)]);
+        assert_eq!(Vec::from_iter(copied(&source).into_values()), [FOR_EVER, "7"]);
     }
 }

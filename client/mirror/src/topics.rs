@@ -9,7 +9,7 @@ use waymark_proto::suggested_command::SuggestedCommand;
 use waymark_proto::v1 as wire;
 use wire::change_mirror_request::Change;
 
-use crate::context::{Mirror, id_of, name_of, source_id_of};
+use crate::context::{Mirror, id_of, name_of, patiently, source_id_of};
 use crate::error::{MirrorError, Result};
 use crate::source::SourceTopic;
 use crate::topic_settings;
@@ -75,7 +75,7 @@ fn as_configs(settings: &BTreeMap<String, String>) -> Vec<wire::ConfigValue> {
 
 impl Mirror {
     /// Compares the selected topics of the source with the destination's. Changes nothing.
-    pub(crate) async fn plan_topics(&self) -> Result<Vec<PlannedTopic>> {
+    async fn plan_topics(&self) -> Result<Vec<PlannedTopic>> {
         let mut selected = self.source.metadata(None).await?.topics;
         selected.retain(|name, _| self.options.selects_topic(name));
         let mut settings = self.source.settings(&Vec::from_iter(selected.keys().cloned())).await?;
@@ -110,6 +110,32 @@ impl Mirror {
             }
         };
         Ok(selected.into_iter().map(plan).collect())
+    }
+
+    /// Like [`Self::plan_topics`], and asks the destination whether it would take each new topic.
+    pub(crate) async fn checked_plan(&self) -> Result<Vec<PlannedTopic>> {
+        let plan = patiently(self.options.patience, || self.plan_topics()).await?;
+        let each = stream::iter(plan).map(|mut topic| async move {
+            if topic.action == PlannedAction::Create
+                && let Err(error) = self.calls.validate(self.new_topic(&topic)).await
+            {
+                topic.action =
+                    PlannedAction::Blocked(format!("it cannot be created here: {error}"));
+            }
+            topic
+        });
+        Ok(each.buffered(TOPICS_AT_ONCE).collect().await)
+    }
+
+    /// Returns the selected topics of the source that are not being copied, each with the reason.
+    pub(crate) async fn uncopied_topics(&self) -> Result<Vec<(String, String)>> {
+        let new = "it is not copied yet. `waymark mirror run` finds a new topic within 30 s";
+        let uncopied = |topic: PlannedTopic| match topic.action {
+            PlannedAction::Create => Some((topic.name, new.to_owned())),
+            PlannedAction::Blocked(why) => Some((topic.name, why)),
+            PlannedAction::Continue | PlannedAction::Promoted => None,
+        };
+        Ok(self.checked_plan().await?.into_iter().filter_map(uncopied).collect())
     }
 
     fn action(
@@ -184,18 +210,21 @@ impl Mirror {
         }
     }
 
-    async fn create_topic(&self, topic: &PlannedTopic) -> Result<()> {
+    fn new_topic(&self, topic: &PlannedTopic) -> wire::NewTopic {
         let mut configs = as_configs(&topic.settings);
         configs.extend(as_configs(&self.options.local_settings));
-        let new = wire::NewTopic {
+        wire::NewTopic {
             name: topic.name.clone(),
             // With an id, a retry finds the topic of its first attempt.
             topic_id: self.client.config().random.next_id().to_vec().into(),
             partitions: Some(topic.partitions),
             replication_factor: self.options.replication_factor,
             configs,
-        };
-        let source = Some(self.identity(topic.source_id));
+        }
+    }
+
+    async fn create_topic(&self, topic: &PlannedTopic) -> Result<()> {
+        let (new, source) = (self.new_topic(topic), Some(self.identity(topic.source_id)));
         self.calls.change(Change::Create(wire::CreateMirror { topic: Some(new), source })).await?;
         let omitted_settings = topic.omitted_settings.join(", ");
         let (topic, partitions) = (&topic.name, topic.partitions);

@@ -102,20 +102,26 @@ fn one_sided(offset: i64, is_at_source: bool) -> String {
 }
 
 impl Mirror {
-    /// Compares topics with their source, or else all that this mirror fills.
+    /// Compares topics with their source, or else all that this mirror selects there.
     ///
     /// # Errors
     /// If a topic is no mirror of this source, or a side cannot be read.
     pub async fn verify(&self, names: &[String]) -> Result<Vec<VerifiedTopic>> {
         let mut topics = described(&self.admin, names).await?;
-        if names.is_empty() {
-            topics = self.calls.describe(&[]).await?;
-            topics.retain(|topic| self.fills(topic));
-        }
         let mut verified = BTreeMap::new();
+        if names.is_empty() {
+            for (name, why) in self.uncopied_topics().await? {
+                let differences = vec![why];
+                verified.insert(
+                    name.clone(),
+                    VerifiedTopic { name, differences, ..Default::default() },
+                );
+            }
+            topics = self.filled_topics().await?;
+        }
         for topic in &topics {
             let one = patiently(self.options.patience, || self.verify_topic(topic)).await?;
-            verified.insert(one.name.clone(), one);
+            verified.entry(one.name.clone()).or_insert(one);
         }
         let mut of_offsets =
             patiently(self.options.patience, || self.offset_differences(&topics)).await?;
@@ -147,7 +153,8 @@ impl Mirror {
                 let (at, offset) = (&theirs.at, theirs.offset);
                 let ours = ours.map_or("none".to_owned(), |ours| ours.to_string());
                 let text = format!(
-                    "group {group:?} has offset {offset} in {at} at the source, and {ours} here"
+                    "group {group:?} has offset {offset} in {at} at the source, and {ours} here{}",
+                    compared.obstacle()
                 );
                 differences.push((at.clone(), text));
             }

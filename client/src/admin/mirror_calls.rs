@@ -11,6 +11,7 @@ use super::access::call;
 use crate::connections::NodeLink;
 use crate::error::{Error, Result};
 use crate::rpc::{self, topic_ref};
+use crate::server_error::check;
 
 /// The mirror service of a cluster. All calls but [`Self::import_batches`] are retried.
 #[derive(Debug, Clone)]
@@ -45,6 +46,15 @@ impl MirrorCalls {
         let request = wire::ChangeMirrorRequest { change: Some(change) };
         call!(self.0, "changing a mirror topic", change_mirror, request);
         Ok(())
+    }
+
+    /// Asks whether a topic could be created, and creates nothing.
+    pub async fn validate(&self, topic: wire::NewTopic) -> Result<()> {
+        use super::topics::service;
+        let request =
+            wire::CreateTopicsRequest { topics: vec![topic], validate_only: true, timeout_ms: 0 };
+        let results = call!(self.0, "checking a new topic", create_topics, request).results;
+        results.iter().try_for_each(|result| check(result.failure.as_ref()))
     }
 
     /// Makes one attempt at the partition's leader, and looks the leader up again if that fails.

@@ -29,6 +29,7 @@ pub mod invariants;
 mod links;
 pub mod log_client;
 pub mod meta;
+mod mirrored;
 pub mod mutants;
 pub mod net;
 pub mod node_start;

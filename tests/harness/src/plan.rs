@@ -33,6 +33,7 @@ impl StormShare {
     pub(crate) const COMPACTED_TOPIC: Self = Self { divisor: 7, remainders: &[2, 5] };
     const KAFKA_CLIENTS: Self = Self { divisor: 9, remainders: &[0] };
     pub(crate) const TRANSACTIONS: Self = Self { divisor: 13, remainders: &[6, 10, 11] };
+    pub(crate) const MIRROR: Self = Self { divisor: 17, remainders: &[6, 13] };
 }
 
 /// Cluster size of most storms.

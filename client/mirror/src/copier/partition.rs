@@ -13,6 +13,7 @@ use crate::source::{Fetched, SourceLeader};
 
 /// A partition is not fetched while so many of its bytes wait.
 const QUEUED_BYTES: usize = 4 << 20;
+const STALLED_IMPORT: Duration = Duration::from_millis(250);
 /// The most high watermarks of the source that a partition remembers.
 const MOST_SAMPLES: usize = 64;
 
@@ -97,7 +98,7 @@ impl PartitionCopy {
     /// Takes what a fetch from the queue's end has returned.
     pub(super) fn take(
         &mut self,
-        fetched: Fetched,
+        mut fetched: Fetched,
         entry_bytes: usize,
         idle_import: Duration,
     ) -> Result<(), wire::MirrorProblem> {
@@ -109,6 +110,10 @@ impl PartitionCopy {
         self.note_bounds(fetched.log_start, fetched.high_watermark, now);
         if !fetched.records.is_empty() {
             self.fetched_at = now;
+        }
+        // Waiting batches would keep the whole response of all partitions in memory.
+        if self.failures > 0 || (self.is_importing && now - self.import_due > STALLED_IMPORT) {
+            fetched.records = bytes::Bytes::copy_from_slice(&fetched.records);
         }
         self.queue.extend(fetched, entry_bytes)?;
         let is_known =

@@ -34,7 +34,7 @@ pub struct MirrorLag {
     pub time_ms: i64,
     /// See [`MirrorProgress::missed`].
     pub missed: i64,
-    /// Whether the copy has stopped, or needs a verification.
+    /// Whether the copy has stopped, has not begun, or needs a verification.
     pub has_problem: bool,
 }
 
@@ -46,7 +46,9 @@ impl MirrorLag {
             records: progress.source_end - end,
             time_ms: progress.lag_ms(end, now_ms).unwrap_or(0),
             missed: progress.missed,
-            has_problem: progress.stop.is_some() || progress.unverified_below.is_some(),
+            has_problem: progress.stop.is_some()
+                || progress.unverified_below.is_some()
+                || progress.reported_ms.is_none(),
         })
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 use waymark_client::cli::{Exit, HostCommand};
 use waymark_client::{MirrorState, MirrorTopic, TopicPartition};
-use waymark_mirror::{force_promotion, mirror_topics};
+use waymark_mirror::{Promotion, force_promotion, mirror_topics};
 
 use super::settings::{FileArgument, SourceArguments};
 use super::{Invocation, Printed, failure, lines};
@@ -18,7 +18,7 @@ pub(in crate::commands) struct PromoteArguments {
     /// The topics to promote
     #[arg(value_name = "TOPIC", required_unless_present = "all")]
     names: Vec<String>,
-    /// All mirror topics of this cluster
+    /// All topics that the mirror selects
     #[arg(long, conflicts_with = "names")]
     all: bool,
     /// At once and without the source; what is not copied yet is lost
@@ -60,20 +60,37 @@ fn partition(text: &str) -> Result<TopicPartition, String> {
 }
 
 pub(super) async fn promote(given: &PromoteArguments, invocation: &Invocation<'_>) -> Printed {
+    let printed = match given.force {
+        true => promote_by_force(given, invocation).await?,
+        false => promote_as_planned(given, invocation).await?,
+    };
+    let is_idle = printed.2.is_empty();
+    Ok(if is_idle { (printed.0, printed.1, "no mirror topic matches".to_owned()) } else { printed })
+}
+
+fn newly_promoted(topics: &[MirrorTopic]) -> Vec<&str> {
+    let new = topics.iter().filter(|topic| topic.state != MirrorState::Promoted);
+    new.map(|topic| topic.name.as_str()).collect()
+}
+
+async fn promote_by_force(given: &PromoteArguments, invocation: &Invocation<'_>) -> Printed {
     let admin = given.source.file.connect(invocation).await?.admin();
+    let (selection, mirror) = given.source.topics_and_name()?;
     let names = match given.all {
-        true => mirror_topics(&admin).await.map_err(failure)?,
+        true => mirror_topics(&admin, &selection, mirror.as_deref()).await.map_err(failure)?,
         false => given.names.clone(),
     };
-    if names.is_empty() {
-        return Ok((Exit::Done, json!({ "promoted": names }), "no topic is a mirror".to_owned()));
-    }
-    if given.force {
-        let last = force_promotion(&admin, &names).await.map_err(failure)?;
-        let result = json!({ "promoted": names, "last_known": last });
-        return Ok((Exit::Done, result, lines(last.iter().map(forced))));
-    }
+    let last = force_promotion(&admin, &names).await.map_err(failure)?;
+    let result = json!({ "promoted": newly_promoted(&last), "last_known": last });
+    Ok((Exit::Done, result, lines(last.iter().map(forced))))
+}
+
+async fn promote_as_planned(given: &PromoteArguments, invocation: &Invocation<'_>) -> Printed {
     let mirror = given.source.connect(invocation).await?;
+    let names = match given.all {
+        true => mirror.promotable_topics().await.map_err(failure)?,
+        false => given.names.clone(),
+    };
     let mut noted: Option<tokio::time::Instant> = None;
     let waiting = |why: &str| {
         if noted.is_none_or(|at| at.elapsed() >= NOTE_INTERVAL) {
@@ -82,17 +99,42 @@ pub(super) async fn promote(given: &PromoteArguments, invocation: &Invocation<'_
         }
     };
     let wait = given.wait.min(Duration::from_secs(u32::MAX.into()));
-    let grown = mirror.promote(&names, wait, waiting).await.map_err(failure)?;
-    let exit = if grown.is_empty() { Exit::Done } else { Exit::Different };
-    let closing = match grown.is_empty() {
-        true => {
-            "Nothing was lost. Start the producers here, and take their right to write at the source."
-        }
-        false => "A producer still writes to the source. Stop it, and produce those records here.",
+    let Promotion { topics, grown, .. } =
+        mirror.promote(&names, wait, waiting).await.map_err(failure)?;
+    let promoted = newly_promoted(&topics);
+    let start = "Start the producers here, and take their right to write at the source.";
+    let closing = if !grown.is_empty() {
+        Some(
+            "A producer still writes to the source. Stop it, and produce those records here."
+                .into(),
+        )
+    } else if promoted.is_empty() {
+        None
+    } else if promoted.len() < topics.len() || topics.iter().any(|topic| topic.missed_records > 0) {
+        Some(start.to_owned())
+    } else {
+        Some(format!("Nothing was lost. {start}"))
     };
-    let promoted = names.iter().map(|name| format!("promoted {name}"));
-    let text = lines(promoted.chain(grown.iter().cloned()).chain([closing.to_owned()]));
-    Ok((exit, json!({ "promoted": names, "grown_at_source": grown }), text))
+    let text = lines(topics.iter().map(planned).chain(grown.iter().cloned()).chain(closing));
+    let exit = if grown.is_empty() { Exit::Done } else { Exit::Different };
+    Ok((
+        exit,
+        json!({ "promoted": promoted, "last_known": topics, "grown_at_source": grown }),
+        text,
+    ))
+}
+
+fn planned(topic: &MirrorTopic) -> String {
+    match topic.state {
+        MirrorState::Promoted => {
+            format!("{} was promoted before, so nothing was checked", topic.name)
+        }
+        _ => format!("promoted {}{}", topic.name, missed(topic)),
+    }
+}
+
+fn missed(topic: &MirrorTopic) -> String {
+    super::status::missed(topic).map(|missed| format!("; {missed}")).unwrap_or_default()
 }
 
 /// Says what a forced promotion has lost, as far as this cluster knows.
@@ -112,7 +154,7 @@ fn forced(topic: &MirrorTopic) -> String {
     } else {
         ""
     };
-    format!("promoted {name}: {known}{unknown}")
+    format!("promoted {name}: {known}{unknown}{}", missed(topic))
 }
 
 pub(super) async fn adopt(given: &AdoptArguments, invocation: &Invocation<'_>) -> Printed {

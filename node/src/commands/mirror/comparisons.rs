@@ -10,7 +10,7 @@ use super::{Invocation, Printed, blocks, failure, json_of, lines};
 
 #[derive(Debug, clap::Args)]
 pub(in crate::commands) struct VerifyArguments {
-    /// Only these topics, which may be promoted [default: all that the mirror copies]
+    /// Only these topics, which may be promoted [default: all that the mirror selects]
     #[arg(value_name = "TOPIC")]
     names: Vec<String>,
     #[command(flatten)]
@@ -25,6 +25,9 @@ pub(in crate::commands) struct AclsArguments {
     /// Also remove the allowances that the source does not have, also those that were added here
     #[arg(long, requires = "apply")]
     prune: bool,
+    /// Never remove the allowances of this user, such as the mirror's own; may be repeated
+    #[arg(long, value_name = "USER")]
+    keep: Vec<String>,
     #[command(flatten)]
     source: SourceArguments,
 }
@@ -54,7 +57,7 @@ pub(super) async fn verify(given: &VerifyArguments, invocation: &Invocation<'_>)
 
 pub(super) async fn acls(given: &AclsArguments, invocation: &Invocation<'_>) -> Printed {
     let mirror = given.source.connect(invocation).await?;
-    let plan = mirror.plan_acls().await.map_err(failure)?;
+    let plan = mirror.plan_acls(&given.keep).await.map_err(failure)?;
     if given.apply {
         mirror.apply_acls(&plan, given.prune).await.map_err(failure)?;
     }

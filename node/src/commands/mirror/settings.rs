@@ -15,7 +15,7 @@ use waymark_proto::local_path::url_refusal;
 use super::{Invocation, failure};
 
 /// The flag of the commands that need only this cluster.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, Default, clap::Args)]
 pub(super) struct FileArgument {
     /// The mirror's settings, in TOML; docs/move-from-kafka.md lists them
     #[arg(long, value_name = "FILE", env = "WAYMARK_MIRROR_CONFIG")]
@@ -23,7 +23,7 @@ pub(super) struct FileArgument {
 }
 
 /// The flags of the commands that call the source.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 pub(super) struct SourceArguments {
     #[command(flatten)]
     pub(super) file: FileArgument,
@@ -86,6 +86,14 @@ impl FileArgument {
         Ok(file)
     }
 
+    /// Returns the flags that call the source, if the file names one.
+    pub(super) fn source(&self) -> Result<Option<SourceArguments>, Failure> {
+        Ok(self
+            .read()?
+            .source
+            .map(|_| SourceArguments { file: self.clone(), ..Default::default() }))
+    }
+
     /// Connects to this cluster.
     pub(super) async fn connect(&self, invocation: &Invocation<'_>) -> Result<Client, Failure> {
         match self.read()?.destination {
@@ -116,6 +124,13 @@ fn selection(
 }
 
 impl SourceArguments {
+    /// Returns the selected topics, and the mirror's name if the file has one.
+    pub(super) fn topics_and_name(&self) -> Result<(Selection, Option<String>), Failure> {
+        let file = self.file.read()?;
+        let excluded = [&self.exclude_topics[..], &file.exclude_topics];
+        Ok((selection(&self.topic_patterns, file.topics, &excluded)?, file.name))
+    }
+
     /// Reads all settings, before anything is connected.
     pub(super) fn read(&self) -> Result<(SourceOptions, MirrorOptions), Failure> {
         let file = self.file.read()?;
@@ -130,8 +145,7 @@ impl SourceArguments {
         let source = SourceOptions::from_settings(settings).map_err(failure)?;
         let first_address = || source.bootstrap().first().cloned().unwrap_or_default();
         let mut options = MirrorOptions::new(file.name.unwrap_or_else(first_address));
-        let excluded = [&self.exclude_topics[..], &file.exclude_topics];
-        options.topics = selection(&self.topic_patterns, file.topics, &excluded)?;
+        options.topics = self.topics_and_name()?.0;
         let excluded = [&self.exclude_groups[..], &file.exclude_groups];
         options.groups = selection(&self.groups, file.groups, &excluded)?;
         options.bytes_per_second = size("bytes_per_second", file.bytes_per_second.as_ref())?;

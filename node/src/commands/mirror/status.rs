@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use waymark_client::cli::{Exit, HostCommand};
+use waymark_client::cli::{Exit, Failure, HostCommand};
 use waymark_client::{MirrorGroup, MirrorGroupState, MirrorState, MirrorStatus, MirrorTopic};
+use waymark_mirror::{Intervals, Mirror};
 
 use super::settings::FileArgument;
-use super::{Invocation, Printed, blocks, json_of, lines};
+use super::{Invocation, Printed, blocks, failure, json_of, lines};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const BAR_CELLS: i128 = 20;
@@ -19,13 +20,17 @@ pub(in crate::commands) struct StatusArguments {
     /// Wait so long until every topic has caught up and every --group is ready; exit with 4 if not
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     wait: Option<Duration>,
-    /// A group to wait for; may be repeated
+    /// A group whose last commit to wait for: 10 s at least, unless --config names the source; may be repeated
     #[arg(long = "group", value_name = "GROUP", requires = "wait")]
     groups: Vec<String>,
 }
 
 pub(super) async fn run(given: &StatusArguments, invocation: &Invocation<'_>) -> Printed {
     let admin = given.file.connect(invocation).await?.admin();
+    let mirror = match given.file.source()?.filter(|_| !given.groups.is_empty()) {
+        Some(source) => Some(source.connect(invocation).await?),
+        None => None,
+    };
     let began = Instant::now();
     let (status, is_well) = loop {
         let status = admin.mirror_status().await?;
@@ -36,7 +41,8 @@ pub(super) async fn run(given: &StatusArguments, invocation: &Invocation<'_>) ->
             let is_well = status.topics.iter().all(is_well);
             break (status, is_well);
         };
-        let is_ready = is_ready(&status, &given.groups);
+        let is_ready = is_ready(&status, &given.groups)
+            && has_last_commits(&status, &given.groups, mirror.as_deref(), began).await?;
         if is_ready || began.elapsed() >= wait {
             break (status, is_ready);
         }
@@ -55,6 +61,24 @@ fn is_ready(status: &MirrorStatus, groups: &[String]) -> bool {
         })
     };
     !status.topics.is_empty() && status.topics.iter().all(keeps_up) && groups.iter().all(can_move)
+}
+
+/// A consumer that assigns its partitions itself is no member, so its group is ready even before
+/// its last commit is copied. Asks the source, or else waits for a whole copy of the offsets.
+async fn has_last_commits(
+    status: &MirrorStatus,
+    groups: &[String],
+    mirror: Option<&Mirror>,
+    began: Instant,
+) -> Result<bool, Failure> {
+    let ready = status.groups.iter().filter(|group| group.state == MirrorGroupState::Ready);
+    let ready =
+        Vec::from_iter(ready.map(|ready| &ready.group).filter(|name| groups.contains(name)));
+    match mirror {
+        _ if ready.is_empty() => Ok(true),
+        Some(mirror) => mirror.has_copied_offsets(&ready).await.map_err(failure),
+        None => Ok(began.elapsed() > 2 * Intervals::default().offsets),
+    }
 }
 
 /// Draws the share of the source's offsets that is copied.
@@ -101,17 +125,20 @@ fn group_row(group: &MirrorGroup) -> Vec<String> {
     vec![group.group.clone(), state]
 }
 
-fn notes(topic: &MirrorTopic) -> impl Iterator<Item = String> {
-    let missed = (topic.missed_records > 0).then(|| {
+pub(super) fn missed(topic: &MirrorTopic) -> Option<String> {
+    (topic.missed_records > 0).then(|| {
         format!(
             "{} offsets were skipped, or removed at the source before they were copied",
             topic.missed_records
         )
-    });
+    })
+}
+
+fn notes(topic: &MirrorTopic) -> impl Iterator<Item = String> {
     let unled = (topic.state == MirrorState::Unknown).then(|| {
         "the leader of a partition has not answered: see `waymark cluster health`".to_owned()
     });
-    let all = topic.warnings.iter().cloned().chain(missed).chain(unled);
+    let all = topic.warnings.iter().cloned().chain(missed(topic)).chain(unled);
     all.map(|note| format!("topic {}: {note}", topic.name))
 }
 

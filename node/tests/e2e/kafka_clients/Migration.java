@@ -2,6 +2,7 @@
 //   prepare ADDRESS     creates the topics and the ACLs
 //   load ADDRESS        produces until SIGTERM, with aborted transactions and tombstones
 //   truncate ADDRESS    deletes the first records of the topic logs
+//   grant ADDRESS       lets the mirror read the topic payments, which prepare has denied
 //   dump ADDRESS TOPIC  prints all that a consumer of committed records reads
 //   words ADDRESS       writes each of ten words once
 
@@ -39,6 +40,7 @@ public class Migration {
             case "prepare" -> prepare(settings);
             case "load" -> load(settings);
             case "truncate" -> truncate(settings);
+            case "grant" -> grant(settings);
             case "words" -> words(settings);
             default -> dump(settings, args[2]);
         }
@@ -47,6 +49,16 @@ public class Migration {
     static AclBinding allow(String user, AclOperation operation, ResourceType type, String name) {
         var entry = new AccessControlEntry("User:" + user, "*", operation, AclPermissionType.ALLOW);
         return new AclBinding(new ResourcePattern(type, name, PatternType.LITERAL), entry);
+    }
+
+    static final AclBinding DENIAL = new AclBinding(
+            new ResourcePattern(ResourceType.TOPIC, "payments", PatternType.LITERAL),
+            new AccessControlEntry("User:mirror", "*", AclOperation.READ, AclPermissionType.DENY));
+
+    static void grant(Properties settings) throws Exception {
+        try (Admin admin = Admin.create(settings)) {
+            admin.deleteAcls(List.of(DENIAL.toFilter())).all().get();
+        }
     }
 
     static void prepare(Properties settings) throws Exception {
@@ -58,6 +70,7 @@ public class Migration {
         try (Admin admin = Admin.create(settings)) {
             admin.createTopics(topics).all().get();
             admin.createAcls(List.of(
+                    DENIAL,
                     allow("mirror", AclOperation.READ, ResourceType.TOPIC, "*"),
                     allow("mirror", AclOperation.DESCRIBE_CONFIGS, ResourceType.TOPIC, "*"),
                     allow("mirror", AclOperation.DESCRIBE, ResourceType.GROUP, "*"),

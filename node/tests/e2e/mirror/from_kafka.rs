@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::guide::Guide;
+use super::standby::status_shows;
 use crate::cluster::{Cluster, TOPIC, eventually};
 use crate::kafka_clients::libraries::{ClientProgram, JAVA, LIBRDKAFKA, STREAMS};
 use crate::kafka_clients::member::{ConsumerProcess, Read};
@@ -157,6 +158,8 @@ async fn records_groups_and_a_streams_program_move_from_kafka_at_their_offsets()
     guide.run("--dry-run");
     describe_mirror(&guide, keys.path(), &secured);
     let mirror = guide.start_mirror();
+    status_shows(&cluster, "topic payments: partition 0: the source denies the right").await;
+    succeeds(programs.migration(&["grant", &from]));
     guide.run("status --wait");
     drop(mirror);
     load_goes_on(&reads[0]).await;

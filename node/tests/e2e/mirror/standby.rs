@@ -38,7 +38,7 @@ fn start_mirror(from: &Cluster, to: &Cluster) -> Running {
     Running::start(to, &format!("mirror run --from {}", from.kafka_addresses()))
 }
 
-async fn status_shows(cluster: &Cluster, text: &str) {
+pub(super) async fn status_shows(cluster: &Cluster, text: &str) {
     eventually(&format!("the status shows {text:?}"), async || {
         let printed = String::from_utf8(waymark(cluster, "mirror status", "").stdout).unwrap();
         if printed.contains(text) { Ok(()) } else { Err(printed) }
@@ -132,4 +132,60 @@ async fn a_recreated_source_and_a_local_topic_of_the_same_name_stop_only_themsel
     assert_eq!((records(&standby, "logs"), records(&standby, "taken")), (copied, Vec::new()));
     let promote = format!("mirror promote logs --from {}", main.kafka_addresses());
     assert!(standby.fail(&promote).contains("--force"));
+
+    let source = format!("--from {} --exclude-topics logs", main.kafka_addresses());
+    let verified = waymark(&standby, &format!("mirror verify {source}"), "");
+    assert!(String::from_utf8_lossy(&verified.stdout).contains("topic taken: "), "{verified:?}");
+    assert_eq!(verified.status.code(), Some(4));
+    let refusal = standby.fail(&format!("mirror promote --all {source}"));
+    assert!(refusal.contains("topic taken would stay behind"), "{refusal}");
+    let promoted = standby.run("mirror promote --all --force --exclude-topics orders");
+    assert!(promoted.contains("promoted logs") && !promoted.contains(TOPIC), "{promoted}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_record_that_is_too_large_stops_its_partition_until_it_is_skipped() {
+    let (main, _) = Cluster::start_for_kafka("").await.with_topic(3).await;
+    let standby = Cluster::start_for_kafka("[journal]\nfile_bytes = \"1 MiB\"").await;
+    main.run("topic create logs --partitions 1");
+    produce(&main, "logs", 0..5);
+    main.run_with("produce logs", &format!("{}\n", "x".repeat(600_000)));
+    produce(&main, "logs", 6..10);
+    produce(&main, TOPIC, 0..30);
+    let _mirror = start_mirror(&main, &standby);
+    status_shows(&standby, "waymark mirror skip logs/0 --to 6").await;
+    assert_eq!(records(&standby, "logs").len(), 5);
+    for wrong in ["logs/0 --to 5", "logs/0 --to 11", "orders/0 --to 1"] {
+        assert!(standby.fail(&format!("mirror skip {wrong}")).contains("nothing was skipped"));
+    }
+
+    standby.run("mirror skip logs/0 --to 6");
+    standby.run("mirror status --wait 60s");
+    let promote = format!("mirror promote --all --from {}", main.kafka_addresses());
+    let promoted = standby.run(&promote);
+    assert!(promoted.contains("1 offsets were skipped") && !promoted.contains("Nothing"));
+    let mut expected = records(&main, "logs");
+    expected.retain(|record| !record.starts_with("0@5:"));
+    assert_eq!((records(&standby, "logs"), records(&standby, TOPIC).len()), (expected, 30));
+    let again = standby.run(&promote.replace("--all", "logs"));
+    assert_eq!(again.trim(), "logs was promoted before, so nothing was checked");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nothing_is_copied_from_another_cluster_at_the_address_of_the_source() {
+    let (mut main, standby) = two_clusters().await;
+    produce(&main, TOPIC, 0..30);
+    let mut mirror = start_mirror(&main, &standby);
+    standby.run("mirror status --wait 60s");
+    let copied = records(&main, TOPIC);
+    main.nodes().for_each(|node| main.kill(node));
+    main.nodes().for_each(|node| main.lose_disk(node));
+    main.nodes().for_each(|node| main.boot(node));
+    main.run("cluster health --wait 60s");
+    main.run(&format!("topic create {TOPIC} --partitions 3"));
+    produce(&main, TOPIC, 100..200);
+
+    mirror.read_stderr_until("Nothing is copied from it").await;
+    start_mirror(&main, &standby).read_stderr_until("Correct the source's address").await;
+    assert_eq!(records(&standby, TOPIC), copied);
 }

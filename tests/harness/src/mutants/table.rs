@@ -246,7 +246,31 @@ pub const TABLE: &[Mutant] = &[
     mutant("aborted-imported", "G2", Profile::Mirror, Says("and another value at"), 1),
     mutant("divergence-ignored", "G2", Profile::Mirror, Says("the diverged topic"), 1),
     mutant("adopt-unchecked", "G2", Profile::Mirror, Says("topic is adopted"), 1),
+    mutant("imported-marker-served", "G2", Profile::Mirror, Says("every record lags by"), 1),
+    mutant("filler-at-end", "G2", Profile::Mirror, Says("has ended with a filler"), 1),
+    mutant("raised-epoch-unreported", "G2", Profile::Mirror, Says("reports the stale epoch"), 1),
+    mutant("idle-start-stays", "G2", Profile::Mirror, Says("and another value at"), 1),
+    mutant("import-after-promotion", "G2", Profile::Mirror, Says("has followed the promotion"), 1),
+    mutant(
+        "imported-producer-deduplicates",
+        "G1",
+        Profile::Mirror,
+        Says("a new producer is answered"),
+        1,
+    ),
+    mutant("default-retention-copied", "G1", Profile::Mirror, Says("default retention is lost"), 1),
+    mutant("dead-mirror-no-lag", "G1", Profile::Mirror, Says("shows no lag"), 1),
+    mutant(
+        "missed-tombstone-unreported",
+        "G9",
+        Profile::Mirror,
+        Says("names a missed tombstone"),
+        1,
+    ),
+    mutant("host-denial-dropped", "T4", Profile::Mirror, Says("gains a right"), 1),
     mutant("offset-beyond-log", "G4", Profile::Mirror, Says("is beyond the end"), 1),
+    mutant("stale-process-commits", "G4", Profile::Mirror, Says("a newer import has replaced"), 1),
+    mutant("empty-group-overwritten", "G4", Profile::Mirror, Says("the group's own offset"), 1),
 ];
 
 /// Promises and rules that detect no bug in the table, and why. Each is tested against a

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::admin_workload;
 use crate::compacted::{Clocks, CompactedTopic};
+use crate::mirrored::{MirroredTopics, kill_processes};
 use crate::plan::{Plan, StormShare};
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
@@ -35,6 +36,7 @@ pub(super) fn begin_all(
         begin_in::<CompactedTopic>(StormShare::COMPACTED_TOPIC, plan, sim)?,
         begin_in::<TransactionalWorkers>(StormShare::TRANSACTIONS, plan, sim)?,
         begin_in::<Administration>(StormShare::EVERY, plan, sim)?,
+        begin_in::<MirroredTopics>(StormShare::MIRROR, plan, sim)?,
     ];
     Ok(workloads.into_iter().flatten().collect())
 }
@@ -70,6 +72,24 @@ impl StormWorkload for TransactionalWorkers {
 
     fn settle(self: Box<Self>, sim: &mut SimRun) -> Result<(), Broken> {
         Self::settle(*self, sim)
+    }
+}
+
+impl StormWorkload for MirroredTopics {
+    fn begin(_: &Plan, sim: &mut SimRun) -> Result<Self, Broken> {
+        let mut topics = Self::begin(sim);
+        topics.stir(sim);
+        Ok(topics)
+    }
+
+    fn after_faults(&mut self) {
+        self.calm();
+    }
+
+    fn settle(self: Box<Self>, sim: &mut SimRun) -> Result<(), Broken> {
+        self.assert_copied(sim)?;
+        kill_processes(sim);
+        Ok(())
     }
 }
 

@@ -11,6 +11,7 @@ use kafka_protocol::protocol::StrBytes;
 use tokio::time::sleep;
 
 use super::super::side_topics::side_topic;
+use super::super::translation::failed;
 use super::nodes::KafkaNodes;
 use crate::readers::Names;
 
@@ -34,6 +35,13 @@ pub(super) async fn metadata(
         }
     }
     Ok(answer)
+}
+
+/// Returns the leader epoch that a node reports for the first partition of the client's topic.
+pub(crate) async fn reported_epoch(nodes: &mut KafkaNodes, node: u32) -> io::Result<i32> {
+    let answer = metadata(nodes, node, Some(nodes.topic.clone())).await?;
+    let first = answer.topics.first().and_then(|topic| topic.partitions.first());
+    first.map(|partition| partition.leader_epoch).ok_or_else(|| failed("the topic is unknown"))
 }
 
 /// Asks one node in turn for the newest temporary topic and for all topics, until `stop` is set.

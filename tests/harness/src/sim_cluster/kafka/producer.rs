@@ -188,17 +188,7 @@ async fn exchange(
 ) -> io::Result<bool> {
     for batch in open.iter() {
         let records = encoded(batch.value, id, batch.sequence.unwrap_or_default())?;
-        let data = PartitionProduceData::default()
-            .with_index(number(partition))
-            .with_records(Some(records));
-        let data = TopicProduceData::default()
-            .with_name(nodes.topic.clone())
-            .with_partition_data(vec![data]);
-        let request = ProduceRequest::default()
-            .with_transactional_id(None)
-            .with_acks(-1)
-            .with_timeout_ms(i32::try_from(nodes.attempt.as_millis()).map_err(failed)?)
-            .with_topic_data(vec![data]);
+        let request = produce_request(nodes, partition, records)?;
         connection.send(&request, PRODUCE).await?;
     }
     let (mut has_lost_its_place, mut waits) = (false, false);
@@ -236,6 +226,41 @@ async fn exchange(
         }
     }
     Ok(has_lost_its_place)
+}
+
+fn produce_request(
+    nodes: &KafkaNodes,
+    partition: u32,
+    records: Bytes,
+) -> io::Result<ProduceRequest> {
+    let data =
+        PartitionProduceData::default().with_index(number(partition)).with_records(Some(records));
+    let data =
+        TopicProduceData::default().with_name(nodes.topic.clone()).with_partition_data(vec![data]);
+    Ok(ProduceRequest::default()
+        .with_transactional_id(None)
+        .with_acks(-1)
+        .with_timeout_ms(i32::try_from(nodes.attempt.as_millis()).map_err(failed)?)
+        .with_topic_data(vec![data]))
+}
+
+/// Sends the first batch of a producer with this id. Returns its offset and its value, or the code
+/// of a final refusal.
+pub(crate) async fn first_batch_of(
+    nodes: &mut KafkaNodes,
+    id: i64,
+) -> io::Result<Result<(i64, Bytes), i16>> {
+    let request = produce_request(nodes, 0, encoded(1, ProducerId { id, epoch: 0 }, 0)?)?;
+    let leader = nodes.leader(0).await?;
+    let answer = nodes.call(leader.node, &request, PRODUCE).await?;
+    let told = answer.responses.first().and_then(|topic| topic.partition_responses.first());
+    let told = told.ok_or_else(|| failed("an answer without the partition"))?;
+    nodes.note_error(ApiKey::Produce, told.error_code);
+    match verdict(told.error_code) {
+        Verdict::Written => Ok(Ok((told.base_offset, bytes_of(1).into()))),
+        Verdict::Again | Verdict::Unknown => Err(failed("the batch must go again")),
+        _ => Ok(Err(told.error_code)),
+    }
 }
 
 /// Gives up the retries of batches before one that is stored, whatever they were told.

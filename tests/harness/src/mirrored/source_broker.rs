@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
+use kafka_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 use kafka_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult,
 };
@@ -39,28 +40,33 @@ use waymark_proto::transport::{BoxedIo, Connecting, Dial};
 use super::source_log::{PRODUCER, ScriptedSource, SourceLog};
 
 pub(super) const ADDRESS: &str = "source:9092";
-pub(super) const GROUP: &str = "mirrored";
+pub(crate) const GROUP: &str = "mirrored";
 /// The broker's default of `retention.ms`, which differs from Waymark's.
-pub(super) const RETENTION_MS: &str = "-1";
+pub(crate) const RETENTION_MS: &str = "-1";
+/// The one compacted topic, and for how long it keeps a tombstone.
+pub(crate) const COMPACTED: &str = "keyed";
+pub(crate) const DELETE_RETENTION_MS: u64 = 2_000;
 /// Every fetch takes so long, whether it finds records or not.
 const FETCH_TIME: Duration = Duration::from_millis(40);
 /// Every other call takes so long.
 const CALL_TIME: Duration = Duration::from_millis(2);
 /// The most batches of a fetch.
 const FETCHED_BATCHES: usize = 20;
-const VERSIONS: [(ApiKey, i16); 7] = [
-    (ApiKey::Metadata, 12),
-    (ApiKey::Fetch, 13),
-    (ApiKey::ListOffsets, 7),
-    (ApiKey::OffsetForLeaderEpoch, 4),
-    (ApiKey::DescribeConfigs, 4),
-    (ApiKey::ListGroups, 4),
-    (ApiKey::OffsetFetch, 7),
+/// Each call's version at Kafka 4, and at Redpanda 24.
+const VERSIONS: [(ApiKey, i16, i16); 8] = [
+    (ApiKey::Metadata, 12, 8),
+    (ApiKey::Fetch, 13, 11),
+    (ApiKey::ListOffsets, 7, 4),
+    (ApiKey::OffsetForLeaderEpoch, 4, 4),
+    (ApiKey::DescribeConfigs, 4, 4),
+    (ApiKey::DescribeAcls, 3, 1),
+    (ApiKey::ListGroups, 4, 4),
+    (ApiKey::OffsetFetch, 7, 7),
 ];
 
 /// Connects to a scripted source inside the caller's process.
 #[derive(Debug, Clone, Default)]
-pub(super) struct SourceBroker(pub(super) Arc<Mutex<ScriptedSource>>);
+pub(crate) struct SourceBroker(pub(crate) Arc<Mutex<ScriptedSource>>);
 
 impl Dial for SourceBroker {
     fn connect(&self, _: &str) -> Connecting {
@@ -98,6 +104,7 @@ fn answer(source: &ScriptedSource, header: &RequestHeader, body: Bytes) -> Optio
         ApiKey::ListOffsets => respond(call, list_offsets),
         ApiKey::OffsetForLeaderEpoch => respond(call, epoch_end),
         ApiKey::DescribeConfigs => respond(call, settings),
+        ApiKey::DescribeAcls => respond(call, acls),
         ApiKey::ListGroups => respond(call, groups),
         ApiKey::OffsetFetch => respond(call, committed),
         _ => return None,
@@ -129,8 +136,9 @@ fn fenced(log: &SourceLog, epoch: i32) -> i16 {
     }
 }
 
-fn versions(_: &ScriptedSource, _: &kafka::ApiVersionsRequest) -> kafka::ApiVersionsResponse {
-    let served = VERSIONS.map(|(key, version)| {
+fn versions(source: &ScriptedSource, _: &kafka::ApiVersionsRequest) -> kafka::ApiVersionsResponse {
+    let served = VERSIONS.map(|(key, newer, older)| {
+        let version = if source.is_like_redpanda { older } else { newer };
         let served = ApiVersion::default().with_api_key(key as i16);
         served.with_min_version(version).with_max_version(version)
     });
@@ -155,7 +163,9 @@ fn metadata(source: &ScriptedSource, _: &kafka::MetadataRequest) -> kafka::Metad
 
 fn fetch(source: &ScriptedSource, request: &kafka::FetchRequest) -> kafka::FetchResponse {
     let responses = request.topics.iter().map(|topic| {
-        let response = FetchableTopicResponse::default().with_topic_id(topic.topic_id);
+        let response = FetchableTopicResponse::default()
+            .with_topic_id(topic.topic_id)
+            .with_topic(topic.topic.clone());
         response.with_partitions(vec![fetch_topic(source, topic)])
     });
     kafka::FetchResponse::default().with_responses(responses.collect())
@@ -163,7 +173,8 @@ fn fetch(source: &ScriptedSource, request: &kafka::FetchRequest) -> kafka::Fetch
 
 fn fetch_topic(source: &ScriptedSource, topic: &FetchTopic) -> PartitionData {
     let failed = |code| PartitionData::default().with_error_code(code);
-    let Some(log) = source.logs.values().find(|log| log.id == topic.topic_id) else {
+    let by_id = source.logs.values().find(|log| log.id == topic.topic_id);
+    let Some(log) = by_id.or(source.logs.get(topic.topic.as_str())) else {
         return failed(ResponseError::UnknownTopicId.code());
     };
     let (epoch, from) =
@@ -216,17 +227,39 @@ fn epoch_end(
 }
 
 fn settings(
-    _: &ScriptedSource,
+    source: &ScriptedSource,
     request: &kafka::DescribeConfigsRequest,
 ) -> kafka::DescribeConfigsResponse {
-    let retention = DescribeConfigsResourceResult::default()
-        .with_name(text("retention.ms"))
-        .with_value(Some(text(RETENTION_MS)));
+    let setting = |name, value: String| {
+        DescribeConfigsResourceResult::default()
+            .with_name(text(name))
+            .with_value(Some(value.into()))
+    };
     let results = request.resources.iter().map(|topic| {
-        let result = DescribeConfigsResult::default().with_configs(vec![retention.clone()]);
+        let mut configs = vec![setting("retention.ms", RETENTION_MS.to_owned())];
+        let own = |name, value| setting(name, value).with_config_source(1);
+        if topic.resource_name.as_str() == COMPACTED {
+            configs.push(own("cleanup.policy", "compact".to_owned()));
+            configs.push(own("delete.retention.ms", DELETE_RETENTION_MS.to_string()));
+        } else if source.is_like_redpanda {
+            configs.push(setting("delete.retention.ms", "-1".to_owned()));
+        }
+        let result = DescribeConfigsResult::default().with_configs(configs);
         result.with_resource_name(topic.resource_name.clone())
     });
     kafka::DescribeConfigsResponse::default().with_results(results.collect())
+}
+
+/// Allows a user to read every topic, except from one host. The numbers are Kafka's.
+fn acls(_: &ScriptedSource, _: &kafka::DescribeAclsRequest) -> kafka::DescribeAclsResponse {
+    let (topic, literal, read, allow, deny) = (2, 3, 3, 3, 2);
+    let acls = [(allow, "*"), (deny, "192.0.2.1")].map(|(permission, host)| {
+        let acl = AclDescription::default().with_principal(text("User:app")).with_host(text(host));
+        acl.with_operation(read).with_permission_type(permission)
+    });
+    let topics = DescribeAclsResource::default().with_resource_type(topic).with_acls(acls.into());
+    let topics = topics.with_resource_name(text("*")).with_pattern_type(literal);
+    kafka::DescribeAclsResponse::default().with_resources(vec![topics])
 }
 
 fn groups(_: &ScriptedSource, _: &kafka::ListGroupsRequest) -> kafka::ListGroupsResponse {

@@ -11,46 +11,48 @@ use waymark_proto::batch::header::{CONTROL, TRANSACTIONAL, field, seal};
 use waymark_proto::batch::{Compression, PlainRecord, ProducerStamp, encode, filler};
 
 /// The id of every transactional producer.
-pub(super) const PRODUCER: i64 = 7;
+pub(crate) const PRODUCER: i64 = 7;
 
 /// The topics of the source, each with one partition, and the offset of its one group.
 #[derive(Debug, Default)]
-pub(super) struct ScriptedSource {
-    pub(super) logs: BTreeMap<&'static str, SourceLog>,
+pub(crate) struct ScriptedSource {
+    pub(crate) logs: BTreeMap<&'static str, SourceLog>,
     /// The topic in which the group has committed, and its offset.
-    pub(super) committed: Option<(&'static str, i64)>,
+    pub(crate) committed: Option<(&'static str, i64)>,
+    /// Whether it names topics only by their names, and has the settings of Redpanda.
+    pub(crate) is_like_redpanda: bool,
     /// While it is down, the source closes every connection.
-    pub(super) is_down: bool,
+    pub(crate) is_down: bool,
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct SourceBatch {
-    pub(super) last_offset: i64,
-    pub(super) epoch: i32,
-    pub(super) bytes: Bytes,
+pub(crate) struct SourceBatch {
+    pub(crate) last_offset: i64,
+    pub(crate) epoch: i32,
+    pub(crate) bytes: Bytes,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct SourceLog {
-    pub(super) id: Uuid,
-    pub(super) epoch: i32,
-    pub(super) start: i64,
-    pub(super) end: i64,
+pub(crate) struct SourceLog {
+    pub(crate) id: Uuid,
+    pub(crate) epoch: i32,
+    pub(crate) start: i64,
+    pub(crate) end: i64,
     /// By their base offsets.
-    pub(super) batches: BTreeMap<i64, SourceBatch>,
+    pub(crate) batches: BTreeMap<i64, SourceBatch>,
     /// The offsets of each aborted transaction's first record and of its marker.
-    pub(super) aborted: Vec<(i64, i64)>,
+    pub(crate) aborted: Vec<(i64, i64)>,
     /// The values that a reader of committed records gets, by their offsets.
-    pub(super) values: BTreeMap<i64, Bytes>,
+    pub(crate) values: BTreeMap<i64, Bytes>,
 }
 
 impl SourceLog {
-    pub(super) fn new(id: u128) -> Self {
+    pub(crate) fn new(id: u128) -> Self {
         Self { id: Uuid::from_u128(id), ..Self::default() }
     }
 
     /// Appends records, a transaction, or the traces of compaction, after an election or not.
-    pub(super) fn grow(&mut self, random: &mut SmallRng) {
+    pub(crate) fn grow(&mut self, random: &mut SmallRng) {
         let count = random.random_range(1..6);
         match random.random_range(0..10) {
             0 => self.epoch += 1,
@@ -63,11 +65,15 @@ impl SourceLog {
         self.append(count, None, true);
     }
 
-    fn append(&mut self, count: i32, producer: Option<ProducerStamp>, is_visible: bool) {
+    /// Each value is its own key, so compaction removes no record.
+    pub(crate) fn append(&mut self, count: i32, producer: Option<ProducerStamp>, is_visible: bool) {
         let value = |offset| Bytes::from(format!("{} {} {offset}", self.id.as_u128(), self.epoch));
         let values = Vec::from_iter((self.end..).take(count.unsigned_abs() as usize).map(value));
-        let record =
-            |value: &Bytes| PlainRecord { value: Some(value.clone()), ..Default::default() };
+        let record = |value: &Bytes| PlainRecord {
+            key: Some(value.clone()),
+            value: Some(value.clone()),
+            ..Default::default()
+        };
         let records = Vec::from_iter(values.iter().map(record));
         let batch = encode(&records, Compression::None, producer).expect("a few records");
         if is_visible {
@@ -76,7 +82,7 @@ impl SourceLog {
         self.push(batch, count, producer.map_or(0, |_| TRANSACTIONAL));
     }
 
-    fn transact(&mut self, count: i32, commits: bool) {
+    pub(crate) fn transact(&mut self, count: i32, commits: bool) {
         let (first, stamp) = (self.end, ProducerStamp { id: PRODUCER, epoch: 0, base_sequence: 0 });
         self.append(count, Some(stamp), commits);
         if !commits {
@@ -104,14 +110,14 @@ impl SourceLog {
     }
 
     /// Deletes the records below an offset, which may lie inside a batch.
-    pub(super) fn delete_before(&mut self, offset: i64) {
+    pub(crate) fn delete_before(&mut self, offset: i64) {
         self.start = self.start.max(offset);
         self.batches.retain(|_, batch| batch.last_offset >= offset);
         self.values = self.values.split_off(&offset);
     }
 
     /// Loses the last batches, as after an unclean election.
-    pub(super) fn truncate(&mut self, batches: usize) {
+    pub(crate) fn truncate(&mut self, batches: usize) {
         self.end = self.batches.keys().nth_back(batches).copied().unwrap_or(self.start);
         self.batches.split_off(&self.end);
         self.values.split_off(&self.end);
@@ -120,7 +126,7 @@ impl SourceLog {
     }
 
     /// Returns the highest epoch up to this one that the log has, and the offset at which it ends.
-    pub(super) fn epoch_end(&self, epoch: i32) -> (i32, i64) {
+    pub(crate) fn epoch_end(&self, epoch: i32) -> (i32, i64) {
         let later = self.batches.iter().find(|(_, batch)| batch.epoch > epoch);
         let epochs = self.batches.values().map(|batch| batch.epoch).chain([self.epoch]);
         let own = epochs.filter(|own| *own <= epoch).max();
