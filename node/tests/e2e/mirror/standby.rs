@@ -8,6 +8,8 @@ use crate::cluster::{Cluster, TOPIC, eventually};
 use crate::commands::waymark;
 use crate::running::Running;
 
+const SMALL_ENTRIES: &str = "[journal]\nfile_bytes = \"1 MiB\"\n[broker]\nentry_bytes = \"64 KiB\"";
+
 fn produce(cluster: &Cluster, topic: &str, numbers: Range<u32>) {
     let lines: String = numbers.map(|number| format!("k{number}:{number}\n")).collect();
     cluster.run_with(&format!("produce {topic} --key-separator :"), &lines);
@@ -146,7 +148,7 @@ async fn a_recreated_source_and_a_local_topic_of_the_same_name_stop_only_themsel
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_record_that_is_too_large_stops_its_partition_until_it_is_skipped() {
     let (main, _) = Cluster::start_for_kafka("").await.with_topic(3).await;
-    let standby = Cluster::start_for_kafka("[journal]\nfile_bytes = \"1 MiB\"").await;
+    let standby = Cluster::start_for_kafka(SMALL_ENTRIES).await;
     main.run("topic create logs --partitions 1");
     produce(&main, "logs", 0..5);
     main.run_with("produce logs", &format!("{}\n", "x".repeat(600_000)));

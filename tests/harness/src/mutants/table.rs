@@ -242,7 +242,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("restart-revives-acl", "T4", Profile::Revocation, Says("after a revocation"), 1),
     mutant("stream-keeps-rights", "T4", Profile::Revocation, Says("after a revocation"), 2),
     mutant("deny-loses", "T4", Profile::Revocation, Says("after a revocation"), 1),
-    mutant("import-ignores-end", "G2", Profile::Mirror, Says("and another value at"), 1),
+    mutant("import-ignores-end", "G2", Profile::Mirror, Says("the copy ends at"), 1),
     mutant("aborted-imported", "G2", Profile::Mirror, Says("and another value at"), 1),
     mutant("divergence-ignored", "G2", Profile::Mirror, Says("the diverged topic"), 1),
     mutant("adopt-unchecked", "G2", Profile::Mirror, Says("topic is adopted"), 1),

@@ -39,8 +39,10 @@ pub(super) async fn metadata(
 
 /// Returns the leader epoch that a node reports for the first partition of the client's topic.
 pub(crate) async fn reported_epoch(nodes: &mut KafkaNodes, node: u32) -> io::Result<i32> {
-    let answer = metadata(nodes, node, Some(nodes.topic.clone())).await?;
-    let first = answer.topics.first().and_then(|topic| topic.partitions.first());
+    // For a topic that is named, the node would ask the leader first.
+    let answer = metadata(nodes, node, None).await?;
+    let own = answer.topics.iter().find(|topic| topic.name.as_ref() == Some(&nodes.topic));
+    let first = own.and_then(|topic| topic.partitions.first());
     first.map(|partition| partition.leader_epoch).ok_or_else(|| failed("the topic is unknown"))
 }
 
