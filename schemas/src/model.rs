@@ -1,0 +1,67 @@
+//! What all formats share: references, errors, and the bounds on their work.
+
+use std::fmt;
+
+/// The most bytes of one schema's text.
+pub const MAX_TEXT_BYTES: usize = 1 << 20;
+/// The most bytes of a schema together with all that it refers to.
+pub const MAX_TOTAL_BYTES: usize = 4 << 20;
+/// The most schemas that one refers to, directly or not.
+pub const MAX_REFERENCES: usize = 100;
+/// The deepest nesting of a schema or a record. It counts through named types.
+pub(crate) const MAX_DEPTH: usize = 100;
+/// The most steps of one check of compatibility.
+pub(crate) const MAX_STEPS: usize = 1_000_000;
+/// The most bytes of a record as JSON.
+pub(crate) const MAX_RECORD_BYTES: usize = 16 << 20;
+/// A check ends after so many incompatibilities.
+pub(crate) const MAX_INCOMPATIBILITIES: usize = 20;
+
+/// The text of a schema that another one refers to.
+#[derive(Debug, Clone, Copy)]
+pub struct Referenced<'a> {
+    /// The name in the reference: a type's full name, the path of an import, or a `$ref`'s URL.
+    pub name: &'a str,
+    /// The schema as it was registered.
+    pub text: &'a str,
+}
+
+/// Why a schema or a record cannot be used. The text names the place and the cause.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct SchemaError(pub(crate) String);
+
+pub(crate) type Result<T, E = SchemaError> = std::result::Result<T, E>;
+
+impl SchemaError {
+    pub(crate) fn new(why: impl fmt::Display) -> Self {
+        Self(why.to_string())
+    }
+}
+
+/// How the texts of a refusal name the two sides, such as "the new schema" and "version 3".
+#[derive(Debug, Clone, Copy)]
+pub struct Sides<'a> {
+    /// The schema that reads.
+    pub reader: &'a str,
+    /// The schema that has written.
+    pub writer: &'a str,
+}
+
+/// One reason why a reader cannot read what a writer has written.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Incompatibility {
+    /// Confluent's name of the rule, such as `READER_FIELD_MISSING_DEFAULT_VALUE`.
+    pub rule: &'static str,
+    /// The field, such as `Order.address.zip`.
+    pub path: String,
+    /// A sentence with the cause, and one with the cure.
+    pub why: String,
+}
+
+impl fmt::Display for Incompatibility {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {} ({})", self.path, self.why, self.rule)
+    }
+}
