@@ -87,6 +87,10 @@ pub use admin::{
 #[doc(hidden)]
 pub use admin::{MirrorCalls, ShardReader};
 pub use admin::{MirrorGroup, MirrorGroupState, MirrorState, MirrorStatus, MirrorTopic};
+pub use admin::{
+    RegisteredSchema, RegistryChange, RegistrySettings, SchemaVersion, SubjectDescription,
+    SubjectListing, SubjectListings,
+};
 pub use async_trait::async_trait;
 pub use atomic_write::{AtomicReceipt, AtomicWrite, AtomicWriter};
 pub use client::Client;
@@ -107,6 +111,10 @@ pub use record::{
 };
 pub use waymark_proto::environment::{Clock, Random, SystemClock};
 pub use waymark_proto::ids::{ClusterId, TopicId};
+pub use waymark_proto::schemas::{
+    CompatibilityLevel, RegistryError, RegistryMode, SchemaDefinition, SchemaKey, SchemaReference,
+    SchemaType,
+};
 pub use waymark_proto::secret::Secret;
 pub use waymark_proto::transport::Dial;
 

@@ -13,6 +13,7 @@ pub mod names;
 pub mod partitioner;
 pub mod printable;
 pub mod rpc_status;
+pub mod schemas;
 pub mod secret;
 pub mod suggested_command;
 pub mod tls;

@@ -10,6 +10,7 @@
 //! - `topic_status`, `records`, `metrics`: logs, their records and their throughput, for consoles.
 //! - `transactions` lists, describes and aborts transactions.
 //! - `mirror_status` describes mirror topics; `mirror_calls` serves the process that fills them.
+//! - `schemas` reads and changes the schema registry.
 //! - `backup` reads the files of a shard.
 //! - `compaction` describes compacted topics, and erases a key.
 //! - `leader_transfer` moves all leaderships off a node.
@@ -34,6 +35,7 @@ mod model;
 mod nodes;
 mod offsets;
 mod records;
+mod schemas;
 mod topic_status;
 mod topics;
 mod transactions;
@@ -73,6 +75,10 @@ pub use model::{
 };
 pub use nodes::ClusterChange;
 pub use records::RecordsRead;
+pub use schemas::{
+    RegisteredSchema, RegistryChange, RegistrySettings, SchemaVersion, SubjectDescription,
+    SubjectListing, SubjectListings,
+};
 pub use topic_status::{PartitionStatus, TopicSetting, TopicSettings};
 pub use transactions::{
     BlockingTransaction, TransactionDescription, TransactionListings, TransactionState,

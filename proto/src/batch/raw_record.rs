@@ -25,7 +25,28 @@ pub struct RawRecord<'a> {
     pub(super) content: &'a [u8],
 }
 
-impl RawRecord<'_> {
+impl<'a> RawRecord<'a> {
+    /// Returns its value.
+    #[must_use]
+    pub fn value(&self) -> Option<&'a [u8]> {
+        let mut fields = UnreadFields(self.content);
+        fields.bytes().ok()?;
+        fields.bytes().ok()?
+    }
+
+    /// Returns the value of its last header with this key.
+    #[must_use]
+    pub fn header(&self, key: &str) -> Option<&'a [u8]> {
+        let mut fields = UnreadFields(self.content);
+        fields.bytes().and_then(|_key| fields.bytes()).ok()?;
+        let mut last = None;
+        for _ in 0..fields.number().ok()? {
+            let (own, value) = (fields.bytes().ok()?, fields.bytes().ok()?);
+            last = if own == Some(key.as_bytes()) { value } else { last };
+        }
+        last
+    }
+
     /// Returns the producer's timestamp, given the base timestamp of the record's batch.
     #[must_use]
     pub fn timestamp_ms(&self, base_timestamp: i64) -> i64 {

@@ -1,0 +1,145 @@
+//! The formats of the schema registry: parses schemas, compares them, and converts their records to
+//! and from JSON. Has no I/O, so it fetches nothing that a schema names. All its work is bounded.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `model` | references, errors and bounds |
+//! | `avro`, `protobuf`, `json` | one format each |
+
+mod avro;
+mod json;
+mod model;
+mod protobuf;
+
+pub use waymark_proto::schemas::SchemaType;
+
+use self::avro::AvroSchema;
+use self::json::JsonSchema;
+use self::model::Result;
+pub use self::model::{
+    Incompatibility, MAX_REFERENCES, MAX_TEXT_BYTES, MAX_TOTAL_BYTES, Referenced, SchemaError, Sides,
+};
+use self::protobuf::ProtobufSchema;
+
+/// A parsed schema, with all that it refers to.
+#[derive(Debug)]
+pub struct Schema(ParsedSchema);
+
+#[derive(Debug)]
+enum ParsedSchema {
+    Avro(AvroSchema),
+    Json(JsonSchema),
+    Protobuf(ProtobufSchema),
+}
+
+/// Evaluates an expression for whichever format a schema has.
+macro_rules! in_any_format {
+    ($schema:expr, $parsed:ident => $value:expr) => {
+        match &$schema.0 {
+            ParsedSchema::Avro($parsed) => $value,
+            ParsedSchema::Json($parsed) => $value,
+            ParsedSchema::Protobuf($parsed) => $value,
+        }
+    };
+}
+
+fn check_size(text: &str, references: &[Referenced<'_>]) -> Result<()> {
+    let total = text.len() + references.iter().map(|one| one.text.len()).sum::<usize>();
+    let why = if text.len() > MAX_TEXT_BYTES {
+        "the schema has more than 1 MiB: move some of its types into references"
+    } else if references.len() > MAX_REFERENCES {
+        "the schema refers to more than 100 others, directly or not: merge some of them"
+    } else if total > MAX_TOTAL_BYTES {
+        "the schema and its references have more than 4 MiB: remove what its records do not use"
+    } else {
+        return Ok(());
+    };
+    Err(SchemaError::new(why))
+}
+
+impl Schema {
+    /// Parses a schema. `references` has all that it refers to, each after those that it needs.
+    ///
+    /// # Errors
+    /// If it is invalid, too large or too deep.
+    pub fn parse(schema_type: SchemaType, text: &str, references: &[Referenced<'_>]) -> Result<Self> {
+        check_size(text, references)?;
+        Ok(Self(match schema_type {
+            SchemaType::Avro => ParsedSchema::Avro(AvroSchema::parse(text, references)?),
+            SchemaType::Json => ParsedSchema::Json(JsonSchema::parse(text, references)?),
+            SchemaType::Protobuf => ParsedSchema::Protobuf(ProtobufSchema::parse(text, references)?),
+            other => return Err(SchemaError::new(format!("this program cannot read {other}"))),
+        }))
+    }
+
+    /// Returns its format.
+    #[must_use]
+    pub fn schema_type(&self) -> SchemaType {
+        match self.0 {
+            ParsedSchema::Avro(_) => SchemaType::Avro,
+            ParsedSchema::Json(_) => SchemaType::Json,
+            ParsedSchema::Protobuf(_) => SchemaType::Protobuf,
+        }
+    }
+
+    /// Returns a text that is the same for all ways of writing this schema. Fingerprints are taken
+    /// from it, so it never changes.
+    #[must_use]
+    pub fn canonical(&self) -> String {
+        in_any_format!(self, parsed => parsed.canonical())
+    }
+
+    /// Returns the canonical form of an Avro schema with its references written out.
+    #[must_use]
+    pub fn expanded(&self) -> Option<String> {
+        if let ParsedSchema::Avro(avro) = &self.0 { Some(avro.expanded()) } else { None }
+    }
+
+    /// Returns a Protobuf schema as the text of a `.proto` file, or as a descriptor in Base64.
+    #[must_use]
+    pub fn protobuf_form(&self, is_serialized: bool) -> Option<String> {
+        let ParsedSchema::Protobuf(protobuf) = &self.0 else { return None };
+        Some(if is_serialized { protobuf.serialized() } else { protobuf.text() })
+    }
+
+    /// Returns why this schema cannot read what `writer` has written.
+    ///
+    /// # Errors
+    /// If the check would take too many steps.
+    pub fn incompatibilities(&self, writer: &Self, sides: Sides<'_>) -> Result<Vec<Incompatibility>> {
+        use ParsedSchema::{Avro, Json, Protobuf};
+        match (&self.0, &writer.0) {
+            (Avro(reader), Avro(writer)) => reader.incompatibilities(writer, sides),
+            (Json(reader), Json(writer)) => reader.incompatibilities(writer, sides),
+            (Protobuf(reader), Protobuf(writer)) => reader.incompatibilities(writer, sides),
+            _ => {
+                let (ours, theirs) = (self.schema_type(), writer.schema_type());
+                let Sides { reader, writer } = sides;
+                let why = format!("{reader} is {ours}, but {writer} is {theirs}. Use a new subject");
+                let path = "the whole schema".to_owned();
+                Ok(vec![Incompatibility { rule: "SCHEMA_TYPE_CHANGED", path, why }])
+            }
+        }
+    }
+
+    /// Returns a record as one line of JSON. `payload` is what follows the schema's id.
+    ///
+    /// # Errors
+    /// If the bytes are no such record, or it is deeper than 100 or larger than 16 MiB.
+    pub fn decode(&self, payload: &[u8]) -> Result<String> {
+        in_any_format!(self, parsed => parsed.decode(payload))
+    }
+
+    /// Reverses [`Self::decode`]. `message` names a message of Protobuf, other than the first.
+    ///
+    /// # Errors
+    /// If the value does not fit the schema.
+    pub fn encode(&self, json: &str, message: Option<&str>) -> Result<Vec<u8>> {
+        match &self.0 {
+            ParsedSchema::Protobuf(protobuf) => protobuf.encode(json, message),
+            _ if message.is_some() => Err(SchemaError::new("only Protobuf has messages to choose")),
+            ParsedSchema::Avro(avro) => avro.encode(json),
+            ParsedSchema::Json(schema) => schema.encode(json),
+        }
+    }
+}
