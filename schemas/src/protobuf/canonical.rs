@@ -1,0 +1,156 @@
+//! Writes the canonical form (R5). Its hash is stored, so nothing here may ever change.
+//!
+//! All is sorted but messages, whose positions are in records, and the values of an enum, whose
+//! first is the default. Options go by number, and strings are in hex. The options of a range of
+//! extensions do not count, because protoc leaves the standard ones out of generated code.
+
+use prost_reflect::{
+    DynamicMessage, EnumDescriptor, ExtensionDescriptor, FileDescriptor, MessageDescriptor,
+    ServiceDescriptor, Syntax, Value,
+};
+
+use super::field::{ProtobufField, oneof, type_name};
+
+pub(super) fn canonical(file: &FileDescriptor) -> String {
+    let declared = file.file_descriptor_proto();
+    let imports = (0..).zip(&declared.dependency).map(|(index, path)| {
+        let public = if declared.public_dependency.contains(&index) { " public" } else { "" };
+        let weak = if declared.weak_dependency.contains(&index) { " weak" } else { "" };
+        format!("import{public}{weak} {};", hex(path.as_bytes()))
+    });
+    let syntax = if file.syntax() == Syntax::Proto3 { "proto3" } else { "proto2" };
+    [
+        format!("{syntax} {}{};", file.package_name(), options(&file.options())),
+        sorted(imports),
+        file.messages().map(|declared| message(&declared)).collect(),
+        sorted(file.enums().map(|declared| enumeration(&declared))),
+        sorted(file.extensions().map(|declared| extension(&declared))),
+        sorted(file.services().map(|declared| service(&declared))),
+    ]
+    .concat()
+}
+
+fn sorted(parts: impl Iterator<Item = String>) -> String {
+    let mut parts: Vec<_> = parts.collect();
+    parts.sort_unstable();
+    parts.concat()
+}
+
+fn message(declared: &MessageDescriptor) -> String {
+    if declared.is_map_entry() {
+        // It takes a position. Which map it serves depends only on the order of fields.
+        return "entry;".to_owned();
+    }
+    let fields = declared.fields().map(|member| {
+        let oneof = oneof(&member).map(|oneof| format!(" in {}", oneof.name()));
+        format!("{}{};", field(&ProtobufField::of(&member)), oneof.unwrap_or_default())
+    });
+    let oneofs = declared.oneofs().filter(|oneof| !oneof.is_synthetic());
+    let oneofs =
+        oneofs.map(|oneof| format!("oneof {}{};", oneof.name(), options(&oneof.options())));
+    let ranges = declared.reserved_ranges().map(|range| (range.start, range.end.wrapping_sub(1)));
+    let extended = declared
+        .extension_ranges()
+        .map(|range| format!("extensions {} to {};", range.start, range.end.wrapping_sub(1)));
+    let body = [
+        sorted(fields),
+        sorted(oneofs),
+        reserved(ranges, declared.reserved_names()),
+        sorted(extended),
+        declared.child_messages().map(|nested| message(&nested)).collect(),
+        sorted(declared.child_enums().map(|nested| enumeration(&nested))),
+        sorted(declared.child_extensions().map(|nested| extension(&nested))),
+    ];
+    format!("message {}{}{{{}}}", declared.name(), options(&declared.options()), body.concat())
+}
+
+fn field(field: &ProtobufField<'_>) -> String {
+    let kind = match field.entry() {
+        Some((key, value)) => format!("map<{},{}>", type_name(&key), type_name(&value)),
+        None if field.is_group => format!("group {}", type_name(&field.kind)),
+        None => type_name(&field.kind),
+    };
+    let parts = [
+        Some(field.declared.number().to_string()),
+        Some(field.label.to_owned()).filter(|label| !label.is_empty()),
+        Some(kind),
+        Some(field.declared.name().to_owned()),
+        field.default.as_ref().map(|default| format!("default {}", value(default))),
+        field.json_name.map(|name| format!("json {}", hex(name.as_bytes()))),
+    ];
+    parts.into_iter().flatten().collect::<Vec<_>>().join(" ") + &options(&field.options)
+}
+
+fn extension(declared: &ExtensionDescriptor) -> String {
+    let member = field(&ProtobufField::of_extension(declared));
+    format!("extend .{} {member};", declared.containing_message().full_name())
+}
+
+fn enumeration(declared: &EnumDescriptor) -> String {
+    let values = declared.enum_descriptor_proto().value.iter();
+    let values: String = values
+        .filter_map(|value| declared.get_value_by_name(value.name()))
+        .map(|value| format!("{} {}{};", value.number(), value.name(), options(&value.options())))
+        .collect();
+    let ranges = declared.reserved_ranges().map(|range| range.into_inner());
+    let reserved = reserved(ranges, declared.reserved_names());
+    format!("enum {}{}{{{values}{reserved}}}", declared.name(), options(&declared.options()))
+}
+
+fn reserved<'a, N: std::fmt::Display>(
+    ranges: impl Iterator<Item = (N, N)>,
+    names: impl Iterator<Item = &'a str>,
+) -> String {
+    sorted(ranges.map(|(first, last)| format!("reserved {first} to {last};")))
+        + &sorted(names.map(|name| format!("reserved {};", hex(name.as_bytes()))))
+}
+
+fn service(declared: &ServiceDescriptor) -> String {
+    let side = |is_stream, message: MessageDescriptor| {
+        format!("({}.{})", if is_stream { "stream " } else { "" }, message.full_name())
+    };
+    let methods = sorted(declared.methods().map(|method| {
+        let input = side(method.is_client_streaming(), method.input());
+        let output = side(method.is_server_streaming(), method.output());
+        format!("rpc {}{input}{output}{};", method.name(), options(&method.options()))
+    }));
+    format!("service {}{}{{{methods}}}", declared.name(), options(&declared.options()))
+}
+
+/// Leaves out options that no import declares, as the printed text must.
+fn options(set: &DynamicMessage) -> String {
+    let fields = set.fields().map(|(field, set)| (field.number(), set));
+    let extensions = set.extensions().map(|(field, set)| (field.number(), set));
+    sorted(fields.chain(extensions).map(|(number, set)| format!("[{number}={}]", value(set))))
+}
+
+fn value(set: &Value) -> String {
+    match set {
+        Value::Bool(flag) => u8::from(*flag).to_string(),
+        Value::I32(number) | Value::EnumNumber(number) => number.to_string(),
+        Value::I64(number) => number.to_string(),
+        Value::U32(number) => number.to_string(),
+        Value::U64(number) => number.to_string(),
+        Value::F32(number) => float(f64::from(*number)),
+        Value::F64(number) => float(*number),
+        Value::String(text) => hex(text.as_bytes()),
+        Value::Bytes(bytes) => hex(bytes),
+        Value::Message(message) => format!("{{{}}}", options(message)),
+        Value::List(items) => items.iter().map(|item| value(item) + ",").collect(),
+        Value::Map(entries) => sorted(
+            entries
+                .iter()
+                .map(|(key, set)| format!("{}:{},", value(&key.clone().into()), value(set))),
+        ),
+    }
+}
+
+fn float(number: f64) -> String {
+    if number.is_nan() { "nan".to_owned() } else { hex(&number.to_be_bytes()) }
+}
+
+fn hex(bytes: &[u8]) -> String {
+    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    let digits = digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)]));
+    std::iter::once('x').chain(digits).collect()
+}

@@ -1,0 +1,113 @@
+//! Resolves a schema and its imports, which come from its references or are built in.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use prost_reflect::{DescriptorPool, FileDescriptor};
+use prost_types::FileDescriptorProto;
+
+use super::builtin;
+use super::limits::{MAX_NAME_BYTES, ProtobufLimits};
+use super::source::ProtobufSource;
+use crate::model::{Referenced, Result, SchemaError};
+
+/// The name of the schema's own file, as at Confluent.
+const OWN_NAME: &str = "default";
+
+pub(super) fn compile(text: &str, references: &[Referenced<'_>]) -> Result<FileDescriptor> {
+    let mut compiler = ProtobufCompiler { references, ..ProtobufCompiler::default() };
+    compiler.exports.insert(OWN_NAME.to_owned(), None);
+    let mut source = ProtobufSource::read(OWN_NAME, text)?;
+    compiler.add_imports(&source)?;
+    if compiler.check(&source)? {
+        // Some clients register `descriptor.proto` itself. The library would read the options
+        // by that file's declarations, and panic where they differ from its own.
+        source = source.without_options()?;
+    }
+    let added = match &source.encoded {
+        Some(bytes) => compiler.pool.decode_file_descriptor_proto(bytes.as_slice()),
+        None => compiler.pool.add_file_descriptor_proto(source.file.clone()),
+    };
+    added.map_err(|error| source.error_at(error.path().unwrap_or_default(), &error))?;
+    let file = compiler.pool.get_file_by_name(OWN_NAME);
+    file.ok_or_else(|| SchemaError::new("the schema has no file"))
+}
+
+#[derive(Default)]
+struct ProtobufCompiler<'a> {
+    references: &'a [Referenced<'a>],
+    pool: DescriptorPool,
+    limits: ProtobufLimits,
+    /// The files of the pool that an import shows; `None` while its own imports are added.
+    exports: BTreeMap<String, Option<BTreeSet<String>>>,
+}
+
+impl ProtobufCompiler<'_> {
+    /// Returns whether the file declares the messages that hold options.
+    fn check(&mut self, source: &ProtobufSource) -> Result<bool> {
+        self.limits.check(&source.file).map_err(|why| source.error_at(&self.limits.path, why))?;
+        Ok(std::mem::take(&mut self.limits.declares_options))
+    }
+
+    /// Recurses once for each reference at most, and their number is bounded.
+    fn add_imports(&mut self, source: &ProtobufSource) -> Result<()> {
+        let mut seen = BTreeSet::new();
+        for (index, name) in (0..).zip(&source.file.dependency) {
+            let refuse = |why: &str| {
+                source.error_at(&[3, index], format!("import \"{name:.MAX_NAME_BYTES$}\"{why}"))
+            };
+            if name.len() > MAX_NAME_BYTES || name.starts_with("./") {
+                return Err(refuse(" is not a valid path"));
+            } else if !seen.insert(name) {
+                return Err(refuse(" is there twice"));
+            }
+            match self.exports.get(name) {
+                Some(Some(_)) => {}
+                Some(None) => return Err(refuse(" is circular")),
+                None => self.add_import(name).map_err(|error| refuse(&format!(": {error}")))?,
+            }
+        }
+        Ok(())
+    }
+
+    fn add_import(&mut self, name: &str) -> Result<()> {
+        let well_known = builtin::well_known(name);
+        let is_well_known = well_known.is_some();
+        let reference = self.references.iter().rfind(|reference| reference.name == name);
+        let source = match (well_known, reference, builtin::text(name)) {
+            (Some(file), _, _) => ProtobufSource::built_in(file),
+            (_, Some(reference), _) => ProtobufSource::read(name, reference.text)?,
+            (_, _, Some(text)) => ProtobufSource::read(name, &text)?,
+            _ => return Err(SchemaError::new("no reference has this name: add one")),
+        };
+        self.exports.insert(name.to_owned(), None);
+        self.add_imports(&source)?;
+        if self.check(&source)? && !is_well_known {
+            return Err(SchemaError::new("its name must be google/protobuf/descriptor.proto"));
+        }
+        self.add_to_pool(name, &source)
+    }
+
+    /// The library follows public imports only one step, or else along every path. So a file
+    /// with any gets another name, and an empty file in its stead imports all that it shows.
+    fn add_to_pool(&mut self, name: &str, source: &ProtobufSource) -> Result<()> {
+        let mut file = source.file.clone();
+        let public: BTreeSet<i32> = file.public_dependency.drain(..).collect();
+        let mut shown = BTreeSet::new();
+        for (_, import) in (0..).zip(&file.dependency).filter(|(index, _)| public.contains(index)) {
+            shown.extend(self.exports.get(import).into_iter().flatten().flatten().cloned());
+        }
+        if !shown.is_empty() {
+            file.name = Some(format!("./{name}"));
+        }
+        shown.insert(file.name().to_owned());
+        let forwarder = (shown.len() > 1).then(|| FileDescriptorProto {
+            name: Some(name.to_owned()),
+            dependency: shown.iter().cloned().collect(),
+            public_dependency: (0..).take(shown.len()).collect(),
+            ..FileDescriptorProto::default()
+        });
+        self.exports.insert(name.to_owned(), Some(shown));
+        let added = self.pool.add_file_descriptor_protos([file].into_iter().chain(forwarder));
+        added.map_err(|error| source.error_at(error.path().unwrap_or_default(), &error))
+    }
+}

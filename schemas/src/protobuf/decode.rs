@@ -1,0 +1,290 @@
+//! Turns a record into JSON, straight from its bytes. Fields that the schema lacks are skipped.
+
+use std::collections::BTreeMap;
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use prost::Message;
+use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
+use prost_types::{Duration, Timestamp};
+
+use super::field::{declared_fields, type_name};
+use super::record::{
+    ProtobufBudget, ProtobufShape, RecordResult, is_null, shape, take_indexes, too_large, wire_type,
+};
+use super::wire::{ProtobufWireField, WireType, take_field, take_value, take_varint, unzigzag};
+use crate::model::{MAX_RECORD_BYTES, Result};
+
+/// The most values of a record, where a packed list is one. Each takes 24 bytes while it waits.
+const MAX_VALUES: usize = 1 << 20;
+/// From the year 1 to the year 9999.
+const TIMESTAMP_SECONDS: std::ops::Range<i64> = -62_135_596_800..253_402_300_800;
+
+pub(super) fn decode(file: &FileDescriptor, mut payload: &[u8]) -> Result<String> {
+    let message = take_indexes(file, &mut payload)?;
+    let mut decoder = ProtobufDecoder::default();
+    let whole = ProtobufWireField { number: 1, wire: WireType::LengthDelimited, bytes: payload };
+    decoder.message(&message, &[whole]).map_err(|fault| fault.in_record(&message))?;
+    Ok(decoder.json)
+}
+
+#[derive(Default)]
+struct ProtobufDecoder {
+    json: String,
+    budget: ProtobufBudget,
+    values: usize,
+}
+
+impl ProtobufDecoder {
+    fn put(&mut self, text: &str) -> RecordResult {
+        if self.json.len() + text.len() > MAX_RECORD_BYTES {
+            return Err(too_large().into());
+        }
+        self.json.push_str(text);
+        Ok(())
+    }
+
+    /// Puts a comma, unless an object or an array has just begun.
+    fn separate(&mut self) -> RecordResult {
+        if self.json.ends_with(['{', '[']) { Ok(()) } else { self.put(",") }
+    }
+
+    /// The values of a message, ordered by field. A message that came in parts is their sum.
+    fn split<'a>(
+        &mut self,
+        message: &MessageDescriptor,
+        parts: &[ProtobufWireField<'a>],
+    ) -> RecordResult<Vec<ProtobufWireField<'a>>> {
+        let mut values = Vec::new();
+        // Of each oneof: the field that came last, and where its run of values begins.
+        let mut chosen = BTreeMap::new();
+        let oneof = |field: FieldDescriptor| field.field_descriptor_proto().oneof_index;
+        for mut bytes in parts.iter().map(|part| part.bytes) {
+            while !bytes.is_empty() {
+                let value = take_field(&mut bytes)?;
+                let Some(field) = message.get_field(value.number) else { continue };
+                self.values += 1;
+                if self.values > MAX_VALUES {
+                    return Err(format!("the record has more than {MAX_VALUES} values").into());
+                }
+                if let Some(oneof) = oneof(field) {
+                    let run = chosen.entry(oneof).or_insert((value.number, values.len()));
+                    if run.0 != value.number {
+                        *run = (value.number, values.len());
+                    }
+                }
+                values.push(value);
+            }
+        }
+        if !chosen.is_empty() {
+            let mut positions = 0..;
+            values.retain(|value| {
+                let run = message.get_field(value.number).and_then(oneof);
+                positions.next() >= run.and_then(|oneof| chosen.get(&oneof)).map(|run| run.1)
+            });
+        }
+        values.sort_by_key(|value| value.number);
+        Ok(values)
+    }
+
+    fn message(
+        &mut self,
+        message: &MessageDescriptor,
+        parts: &[ProtobufWireField<'_>],
+    ) -> RecordResult {
+        self.budget.enter(message)?;
+        let values = self.split(message, parts)?;
+        let shape = shape(message);
+        let only = match shape {
+            ProtobufShape::Wrapper => message.get_field(1),
+            ProtobufShape::AnyJson => message.get_field(values.first().map_or(1, |set| set.number)),
+            _ => None,
+        };
+        if let Some(field) = only {
+            self.field(&field, &values)?;
+        } else if let Some(time) = time(shape, parts) {
+            self.put(&time)?;
+        } else {
+            self.put("{")?;
+            for field in declared_fields(message) {
+                let values = values_of(&field, &values);
+                if !values.is_empty() || !field.supports_presence() {
+                    self.separate()?;
+                    ["\"", field.name(), "\":"].into_iter().try_for_each(|text| self.put(text))?;
+                    self.field(&field, values).map_err(|fault| fault.in_field(field.name()))?;
+                }
+            }
+            self.put("}")?;
+        }
+        self.budget.leave();
+        Ok(())
+    }
+
+    fn field(&mut self, field: &FieldDescriptor, values: &[ProtobufWireField<'_>]) -> RecordResult {
+        match field.kind() {
+            Kind::Message(entry) if field.is_map() => {
+                check_wire_types(field, values)?;
+                self.map(&entry, values)
+            }
+            _ if field.is_list() => self.list(field, values),
+            _ => self.single(field, values),
+        }
+    }
+
+    fn list(&mut self, field: &FieldDescriptor, values: &[ProtobufWireField<'_>]) -> RecordResult {
+        let (wire, mut index) = (wire_type(field), 0);
+        let is_number = !matches!(wire, WireType::LengthDelimited | WireType::StartGroup);
+        self.put("[")?;
+        let mut item = |value| {
+            index += 1;
+            self.separate()?;
+            self.single(field, &[value]).map_err(|fault| fault.in_item(index - 1))
+        };
+        for &value in values {
+            if is_number && value.wire == WireType::LengthDelimited {
+                let mut packed = value.bytes;
+                while !packed.is_empty() {
+                    let bytes = take_value(&mut packed, wire)?;
+                    item(ProtobufWireField { wire, bytes, ..value })?;
+                }
+            } else {
+                item(value)?;
+            }
+        }
+        self.put("]")
+    }
+
+    /// Keys keep their order, and a repeated key has its last value.
+    fn map(
+        &mut self,
+        entry: &MessageDescriptor,
+        entries: &[ProtobufWireField<'_>],
+    ) -> RecordResult {
+        let (key_field, value_field) = (entry.map_entry_key_field(), entry.map_entry_value_field());
+        let (mut latest, mut key_bytes) = (BTreeMap::new(), 0);
+        for (position, part) in entries.iter().enumerate() {
+            let values = self.split(entry, &[*part])?;
+            let mut key = Self::default();
+            key.single(&key_field, values_of(&key_field, &values))?;
+            key_bytes += key.json.len();
+            if key_bytes > MAX_RECORD_BYTES {
+                return Err(too_large().into());
+            }
+            latest.insert(key.json, (position, values_of(&value_field, &values).to_vec()));
+        }
+        let mut latest: Vec<_> = latest.into_iter().collect();
+        latest.sort_unstable_by_key(|(_, (position, _))| *position);
+        self.put("{")?;
+        for (key, (_, values)) in latest {
+            self.separate()?;
+            let quote = if key.starts_with('"') { "" } else { "\"" };
+            [quote, &key, quote, ":"].into_iter().try_for_each(|text| self.put(text))?;
+            let value = self.single(&value_field, &values);
+            value.map_err(|fault| fault.in_field(key.trim_matches('"')))?;
+        }
+        self.put("}")
+    }
+
+    /// Puts one value: the last of a scalar, or else its default.
+    fn single(
+        &mut self,
+        field: &FieldDescriptor,
+        values: &[ProtobufWireField<'_>],
+    ) -> RecordResult {
+        check_wire_types(field, values)?;
+        let bytes = values.last().map_or(&[][..], |value| value.bytes);
+        match field.kind() {
+            Kind::Message(message) => self.message(&message, values),
+            _ if bytes.len() > MAX_RECORD_BYTES => Err(too_large().into()),
+            Kind::String => self.string(str::from_utf8(bytes).map_err(|_| "it is not UTF-8")?),
+            Kind::Bytes => self.string(&BASE64_STANDARD.encode(bytes)),
+            kind => self.put(&number(&kind, bytes)?),
+        }
+    }
+
+    /// Escapes piece by piece, because that can make a text six times as long.
+    fn string(&mut self, mut text: &str) -> RecordResult {
+        self.put("\"")?;
+        while !text.is_empty() {
+            let end = (1 << 16..text.len()).find(|end| text.is_char_boundary(*end));
+            let (piece, rest) = text.split_at(end.unwrap_or(text.len()));
+            let quoted = serde_json::to_string(piece)?;
+            self.put(&quoted[1..quoted.len() - 1])?;
+            text = rest;
+        }
+        self.put("\"")
+    }
+}
+
+fn values_of<'a, 'b>(
+    field: &FieldDescriptor,
+    values: &'a [ProtobufWireField<'b>],
+) -> &'a [ProtobufWireField<'b>] {
+    let number = field.number();
+    let values = &values[values.partition_point(|value| value.number < number)..];
+    &values[..values.partition_point(|value| value.number == number)]
+}
+
+fn check_wire_types(field: &FieldDescriptor, values: &[ProtobufWireField<'_>]) -> RecordResult {
+    let wire = wire_type(field);
+    let Some(other) = values.iter().find(|value| value.wire != wire) else { return Ok(()) };
+    let kind = type_name(&field.kind());
+    Err(format!("the schema has {kind}, but the record has the wire type {:?}", other.wire).into())
+}
+
+/// A number, a bool or an enum's value. No bytes are 0.
+#[allow(clippy::cast_possible_truncation, reason = "a type of 32 bits reads the low ones")]
+fn number(kind: &Kind, mut bytes: &[u8]) -> RecordResult<String> {
+    let long = if kind.wire_type() == WireType::Varint && !bytes.is_empty() {
+        take_varint(&mut bytes)?
+    } else {
+        bytes.iter().rev().fold(0, |bits, byte| bits << 8 | u64::from(*byte))
+    };
+    let short = long as u32;
+    Ok(match kind {
+        Kind::Bool => (long != 0).to_string(),
+        Kind::Int32 | Kind::Sfixed32 => short.cast_signed().to_string(),
+        Kind::Int64 | Kind::Sfixed64 => long.cast_signed().to_string(),
+        Kind::Uint32 | Kind::Fixed32 => short.to_string(),
+        Kind::Sint32 => unzigzag(short.into()).to_string(),
+        Kind::Sint64 => unzigzag(long).to_string(),
+        Kind::Float => float(&format!("{:?}", f32::from_bits(short))),
+        Kind::Double => float(&format!("{:?}", f64::from_bits(long))),
+        _ if is_null(kind) => "null".to_owned(),
+        Kind::Enum(declared) => match declared.get_value(short.cast_signed()) {
+            Some(value) => format!("\"{}\"", value.name()),
+            None => short.cast_signed().to_string(),
+        },
+        _ => long.to_string(),
+    })
+}
+
+fn float(printed: &str) -> String {
+    let json = match printed {
+        "NaN" => "\"NaN\"",
+        "inf" => "\"Infinity\"",
+        "-inf" => "\"-Infinity\"",
+        finite => finite,
+    };
+    json.to_owned()
+}
+
+/// A timestamp or a duration as a string. One that is out of range shows its fields instead.
+fn time(shape: ProtobufShape, parts: &[ProtobufWireField<'_>]) -> Option<String> {
+    if !matches!(shape, ProtobufShape::Timestamp | ProtobufShape::Duration) {
+        return None;
+    }
+    // Both have the same fields.
+    let mut time = Timestamp::default();
+    parts.iter().try_for_each(|part| time.merge(part.bytes)).ok()?;
+    let Timestamp { seconds, nanos } = time;
+    if nanos.unsigned_abs() > 999_999_999 {
+        None
+    } else if shape == ProtobufShape::Timestamp {
+        (TIMESTAMP_SECONDS.contains(&seconds) && nanos >= 0).then(|| format!("\"{time}\""))
+    } else {
+        let is_valid = seconds.unsigned_abs() <= 315_576_000_000
+            && seconds.signum() * i64::from(nanos.signum()) >= 0;
+        is_valid.then(|| format!("\"{}\"", Duration { seconds, nanos }))
+    }
+}

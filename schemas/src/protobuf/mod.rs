@@ -1,0 +1,111 @@
+//! Protobuf schemas, as `.proto` text or as a `FileDescriptorProto` in base64 (R6).
+//!
+//! | file | job |
+//! |---|---|
+//! | `source` | reads either form into a descriptor whose names are not resolved yet |
+//! | `limits` | refuses descriptors on which the library would panic or work without bound |
+//! | `builtin` | has the imports that clients do not register |
+//! | `compile` | resolves a schema and its imports |
+//! | `field` | shows fields and extensions alike |
+//! | `canonical` | writes the canonical form |
+//! | `print` | prints a descriptor as text |
+//! | `compatibility` | compares a reader with a writer |
+//! | `wire` | reads and writes the wire format |
+//! | `record` | has what both directions share: message indexes, bounds and errors |
+//! | `decode`, `encode` | turn a record into JSON, and back |
+
+mod builtin;
+mod canonical;
+mod compatibility;
+mod compile;
+mod decode;
+mod encode;
+mod field;
+mod limits;
+mod print;
+mod record;
+mod source;
+#[cfg(test)]
+mod tests;
+mod wire;
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use prost_reflect::FileDescriptor;
+
+use crate::model::{Incompatibility, Referenced, Result, SchemaError, Sides};
+
+/// A Protobuf schema with all that it imports.
+#[derive(Debug)]
+pub(crate) struct ProtobufSchema {
+    file: FileDescriptor,
+    registered: ProtobufForm,
+}
+
+/// A schema as it was registered.
+#[derive(Debug)]
+enum ProtobufForm {
+    Text(String),
+    Descriptor(Vec<u8>),
+}
+
+impl ProtobufSchema {
+    /// Takes either form, for the schema and for each reference.
+    pub(crate) fn parse(text: &str, references: &[Referenced<'_>]) -> Result<Self> {
+        let file = compile::compile(text, references)?;
+        let Some(bytes) = source::descriptor_bytes(text)? else {
+            return Ok(Self { file, registered: ProtobufForm::Text(text.to_owned()) });
+        };
+        // A descriptor can say more than text can, and some clients read only text.
+        let why = match compile::compile(&print::print(&file), references) {
+            Ok(again) if canonical::canonical(&again) == canonical::canonical(&file) => {
+                return Ok(Self { file, registered: ProtobufForm::Descriptor(bytes) });
+            }
+            Ok(_) => "its groups, map entries or oneofs are not arranged as protoc does".to_owned(),
+            Err(error) => error.to_string(),
+        };
+        Err(SchemaError::new(format!(
+            "the descriptor cannot be printed as .proto text, so register the text instead: {why}"
+        )))
+    }
+
+    /// R5: the same for both forms.
+    pub(crate) fn canonical(&self) -> String {
+        canonical::canonical(&self.file)
+    }
+
+    /// The text as registered, or the descriptor printed as text.
+    pub(crate) fn text(&self) -> String {
+        match &self.registered {
+            ProtobufForm::Text(text) => text.clone(),
+            ProtobufForm::Descriptor(_) => print::print(&self.file),
+        }
+    }
+
+    /// The descriptor in base64, for `format=serialized`.
+    pub(crate) fn serialized(&self) -> String {
+        match &self.registered {
+            ProtobufForm::Text(_) => BASE64_STANDARD.encode(self.file.encode_to_vec()),
+            ProtobufForm::Descriptor(bytes) => BASE64_STANDARD.encode(bytes),
+        }
+    }
+
+    /// R10: why this schema cannot read what `writer` wrote.
+    pub(crate) fn incompatibilities(
+        &self,
+        writer: &Self,
+        sides: Sides<'_>,
+    ) -> Result<Vec<Incompatibility>> {
+        compatibility::incompatibilities(&self.file, &writer.file, sides)
+    }
+
+    /// Turns message indexes and the message after them into one line of JSON.
+    pub(crate) fn decode(&self, payload: &[u8]) -> Result<String> {
+        decode::decode(&self.file, payload)
+    }
+
+    /// Turns JSON into message indexes and a message: the named one, else the first.
+    pub(crate) fn encode(&self, json: &str, message: Option<&str>) -> Result<Vec<u8>> {
+        encode::encode(&self.file, json, message)
+    }
+}
