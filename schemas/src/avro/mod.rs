@@ -1,0 +1,84 @@
+//! Avro, with the verdicts of its Java library.
+//!
+//! It uses no Avro crate: `apache-avro` refuses schemas that Java accepts, compares named types
+//! only by name, and builds a tree for each record.
+//!
+//! | file | job |
+//! |---|---|
+//! | `json.rs` | reads JSON with positions and exact numbers |
+//! | `logical.rs` | converts exact numbers, decimals and UUIDs |
+//! | `types.rs` | the model of a parsed schema |
+//! | `parse.rs` | builds that model |
+//! | `canonical.rs` | prints it in the form that is hashed |
+//! | `resolution.rs` | finds why a reader cannot read a writer |
+//! | `flaws.rs` | puts those reasons into words |
+//! | `decode.rs`, `encode.rs` | turn a record into JSON, and back |
+//! | `failure.rs` | names the field at which they fail |
+
+mod canonical;
+mod decode;
+mod encode;
+mod failure;
+mod flaws;
+mod json;
+mod logical;
+mod parse;
+mod resolution;
+#[cfg(test)]
+mod tests;
+mod types;
+
+use crate::model::{Incompatibility, Referenced, Result, Sides};
+use types::AvroTypes;
+
+/// A parsed schema, with all that it refers to.
+#[derive(Debug)]
+pub(crate) struct AvroSchema {
+    types: AvroTypes,
+    canonical: String,
+    expanded: String,
+}
+
+impl AvroSchema {
+    /// `references` are all that it refers to, directly or not, dependencies first.
+    pub(crate) fn parse(text: &str, references: &[Referenced<'_>]) -> Result<Self> {
+        let types = parse::parse(text, references)?;
+        let root = types.root();
+        let canonical = match &root.name {
+            Some(name) if !root.is_own => canonical::string(name),
+            _ => canonical::print(&types, root, |named| named.is_own)?,
+        };
+        // Printing follows names, so it also refuses what is too deep only through them.
+        let expanded = canonical::print(&types, root, |_| true)?;
+        Ok(Self { types, canonical, expanded })
+    }
+
+    /// Returns the canonical form of this schema's own text.
+    pub(crate) fn canonical(&self) -> String {
+        self.canonical.clone()
+    }
+
+    /// Returns the canonical form with each referenced type defined at its first use.
+    pub(crate) fn expanded(&self) -> String {
+        self.expanded.clone()
+    }
+
+    /// Returns why this schema cannot read what `writer` wrote: nothing if it can.
+    pub(crate) fn incompatibilities(
+        &self,
+        writer: &Self,
+        sides: Sides<'_>,
+    ) -> Result<Vec<Incompatibility>> {
+        resolution::incompatibilities(&self.types, &writer.types, sides)
+    }
+
+    /// Returns a record as one line of JSON.
+    pub(crate) fn decode(&self, payload: &[u8]) -> Result<String> {
+        decode::decode(&self.types, payload)
+    }
+
+    /// Returns the payload of a record that is given as JSON.
+    pub(crate) fn encode(&self, json: &str) -> Result<Vec<u8>> {
+        encode::encode(&self.types, json)
+    }
+}
