@@ -3,6 +3,7 @@
 # Commands run in a node's container, where every address is known:
 #   docker compose --file deploy/compose.yaml exec waymark-1 waymark cluster health
 # Kafka's clients connect to localhost:9092 on this machine, and to waymark-1:9092 in a container.
+# The schema registry is at http://localhost:8081, and at http://waymark-1:8081 in a container.
 # Waymark's own clients on this machine connect to localhost:7001 once /etc/hosts says "127.0.0.1 waymark-1 waymark-2 waymark-3":
 # clients go to the address that the cluster gives for each node.
 # Every client may do everything. compose.secure.yaml adds TLS and ACLs.
@@ -47,10 +48,11 @@ services:
       WAYMARK_NODE_ID: "1"
       WAYMARK_LISTEN_CLIENT: 0.0.0.0:7001
       WAYMARK_LISTEN_KAFKA: 0.0.0.0:9092
+      WAYMARK_REGISTRY_ADDRESS: 0.0.0.0:8081
       WAYMARK_CONSOLE_ADDRESS: 0.0.0.0:7301
       # The port is published on this machine's loopback only, which the node cannot know.
       WAYMARK_CONSOLE_READ_ONLY: "false"
-    ports: ["127.0.0.1:7001:7001", "127.0.0.1:7301:7301", "127.0.0.1:9092:19092"]
+    ports: ["127.0.0.1:7001:7001", "127.0.0.1:7301:7301", "127.0.0.1:8081:8081", "127.0.0.1:9092:19092"]
     volumes: ["waymark-1:/data"]
 
   waymark-2:

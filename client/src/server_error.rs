@@ -70,6 +70,8 @@ call_answers! {
     AccessChanged ListUsersResponse ListAclsResponse TestAclsResponse ListQuotasResponse
     ListHistoryResponse DescribeMirrorsResponse ChangeMirrorResponse ImportBatchesResponse
     ConfirmVerifiedResponse DescribeMirroredOffsetsResponse ImportOffsetsResponse
+    GetSchemaResponse ListSubjectsResponse DescribeSubjectResponse RegisterSchemaResponse
+    CheckSchemaResponse DeleteVersionsResponse AlterRegistryResponse
     AddPartitionsResponse AlterConfigsResponse CommitOffsetsResponse CoordinatorUpdate
     CreateTopicsResponse DeleteGroupsResponse DeleteOffsetsResponse DeleteRecordsResponse
     DeleteTopicsResponse DescribeClusterResponse DescribeConfigsResponse DescribeGroupsResponse

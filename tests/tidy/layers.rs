@@ -7,7 +7,7 @@ use crate::source::{Finding, RustFile, TextFile, is_ident};
 /// The crates under `node/`, from the edge to the core. A crate may use only those of later rows.
 const LAYERS: [&[&str]; 8] = [
     &["server"],
-    &["grpc", "kafka"],
+    &["grpc", "kafka", "registry"],
     &["budget"],
     &["broker"],
     &["consensus"],

@@ -89,6 +89,10 @@ console:
   # Further host names under which browsers reach that Service, such as an Ingress's.
   hosts: []
 
+# The schema registry, at port 8081 of the Service RELEASE: see docs/schemas.md. It has TLS if the clients' port does.
+registry:
+  enabled: false
+
 # Copies Kafka or another cluster into this one: see docs/move-from-kafka.md.
 mirror:
   # A Secret with mirror.toml, and with the profiles and certificates that it names. Empty: no mirror runs.

@@ -38,6 +38,7 @@ impl BrokerCore {
         BatchRules { log_append_time, is_compacted, version, .. }: BatchRules,
     ) -> Result<Bytes, Failure> {
         let times = batch_validation::check_records(&batch, is_compacted)?;
+        self.check_schemas(topic, &batch)?;
         if log_append_time {
             return Ok(batch);
         }

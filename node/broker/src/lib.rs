@@ -26,6 +26,7 @@
 //! | `retention`, `old_timestamps` | removal by age and size, and warnings about early removal |
 //! | `compaction` | removal of records whose keys have newer ones, and erasure |
 //! | `mirror` | topics that copy those of another cluster |
+//! | `schemas` | the schema registry, and topics that demand known schemas |
 //! | `backup` | serving checkpoints to a backup |
 //! | `producer_ids`, `idle_producers` | new producers, and the expiry of idle ones |
 //! | `producer_limit` | the bound on the producers of a shard |
@@ -70,6 +71,7 @@ mod refusal;
 mod retention;
 mod retention_holds;
 mod routing;
+pub mod schemas;
 mod sequence_starts;
 mod startup;
 mod stats;
@@ -99,7 +101,8 @@ use retention_holds::RetentionHolds;
 pub use stats::{BrokerStats, Failures, QueueUsage, TopicStats, TransactionCounts};
 use topics::Barrier;
 use waymark_node_config::{
-    AuthSection, BrokerSection, ClusterSection, CompactionSection, TransactionSection,
+    AuthSection, BrokerSection, ClusterSection, CompactionSection, RegistrySection,
+    TransactionSection,
 };
 use waymark_node_consensus::Consensus;
 use waymark_node_consensus::env::Env;
@@ -120,6 +123,8 @@ pub struct BrokerOptions {
     pub compaction: CompactionSection,
     /// The section `[transaction]`.
     pub transaction: TransactionSection,
+    /// The section `[registry]`.
+    pub registry: RegistrySection,
     /// A shard whose entries take longer than this to commit sends fewer of them at a time.
     pub commit_target: Duration,
     /// `network.pull_rate`, from which the duration of a repair is estimated.
@@ -176,6 +181,7 @@ struct BrokerCore {
     holds: RetentionHolds,
     erasures: compaction::Erasures,
     transaction_ages: transactions::Ages,
+    registry: schemas::RegistryWork,
     stats: BrokerStats,
     sampled: Mutex<metric_history::SampledMetrics>,
 }
@@ -219,6 +225,7 @@ impl Broker {
             holds: RetentionHolds::default(),
             erasures: compaction::Erasures::default(),
             transaction_ages: transactions::Ages::default(),
+            registry: schemas::RegistryWork::default(),
             stats: BrokerStats::default(),
             sampled: Mutex::default(),
         };
@@ -246,6 +253,7 @@ impl Broker {
             groups::measure(&self.core),
             retention_holds::run(&self.core),
             Box::pin(transactions::run(&self.core)),
+            Box::pin(schemas::confirm_unknown_ids(&self.core)),
         );
     }
 }

@@ -7,6 +7,7 @@
 //! | `connections` | the limit on connections, and which one makes room for a new one |
 //! | `shares` | the limits for one address and for one principal |
 //! | `login` | the handshake, and the cost of a connection that has yet to authenticate |
+//! | `http_login` | the credential of an HTTP request |
 //! | `account` | what one connection holds, and its socket |
 //! | `lanes` | the pools of memory, their sizes and their queues |
 //! | `lease` | the memory of one request or response |
@@ -15,6 +16,7 @@
 
 mod account;
 mod connections;
+mod http_login;
 mod lanes;
 mod lease;
 mod login;
@@ -30,6 +32,7 @@ use waymark_proto::transport::BoxedIo;
 
 pub use self::account::{Account, Transfer};
 pub use self::connections::{Connections, Socket};
+pub use self::http_login::login_over_tls;
 use self::lanes::Lanes;
 pub use self::lanes::{MEDIUM, Pool, SHORT};
 pub use self::lease::{ALLOWANCE, Lease, RECORDS_WAIT};

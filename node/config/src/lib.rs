@@ -21,6 +21,7 @@ mod listed_nodes;
 mod malformed;
 mod open_files;
 mod page;
+mod registry;
 mod section;
 mod sections;
 mod security;
@@ -39,6 +40,7 @@ use listed_nodes::{NODES, read_nodes};
 pub use malformed::MalformedAddress;
 pub use open_files::OpenFiles;
 pub use page::commented_defaults;
+pub use registry::RegistrySection;
 use section::Section;
 pub use section::Setting;
 pub use sections::{
@@ -145,6 +147,8 @@ pub struct Config {
     pub compaction: CompactionSection,
     /// `[transaction]`.
     pub transaction: TransactionSection,
+    /// `[registry]`.
+    pub registry: RegistrySection,
     /// `[metrics]`.
     pub metrics: MetricsSection,
     /// `[console]`.
@@ -169,6 +173,7 @@ macro_rules! each_section {
         $do!(broker: BrokerSection);
         $do!(compaction: CompactionSection);
         $do!(transaction: TransactionSection);
+        $do!(registry: RegistrySection);
         $do!(metrics: MetricsSection);
         $do!(console: ConsoleSection);
         $do!(log: LogSection);

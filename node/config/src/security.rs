@@ -180,6 +180,9 @@ impl Config {
             let tls = if it.protocol.has_tls() { TlsUse::Required } else { TlsUse::Off };
             (format!("the Kafka listener {:?}", it.name), it.address, tls)
         }));
+        let registry = self.registry.listens_at().map(str::to_owned);
+        let of_clients = tls.in_effect(tls.client);
+        listeners.extend(registry.map(|at| ("registry.address".to_owned(), at, of_clients)));
         let has_clients = listeners.iter().any(|(_, address, _)| !is_loopback(address));
         listeners.push((
             "listen.peer".to_owned(),

@@ -17,8 +17,8 @@ use tonic::Status;
 use tonic::body::Body;
 use waymark_node_base::mutants;
 use waymark_node_broker::access::{AccessControl, Caller, Login};
+use waymark_node_budget::login_over_tls;
 use waymark_proto::failure::{Failure, FailureCode};
-use waymark_proto::secret::Secret;
 use waymark_proto::transport::TlsPeer;
 
 use super::ApiParts;
@@ -37,8 +37,6 @@ const NEEDS_TLS: &str = "this port requires TLS: set security.protocol=SSL or SA
     ssl.ca.location; a command reads them from --profile FILE";
 const NEEDS_CREDENTIAL: &str = "this call needs a credential: set ssl.certificate.location and \
     ssl.key.location, or security.protocol=SASL_SSL with sasl.username and sasl.password";
-const MALFORMED: &str = "the header authorization must be Basic with USER:PASSWORD in Base64, or \
-    Bearer with a token";
 
 /// What the client listener demands of a connection.
 #[derive(Debug, Clone, Copy, Default)]
@@ -57,45 +55,6 @@ impl ClientPolicy {
             Some(peer) => self.allows_anonymous || Login::of_certificate(peer).is_some(),
             None => !self.requires_tls,
         }
-    }
-}
-
-/// A credential in a call's metadata.
-enum Presented {
-    Password(String, Secret),
-    Token(Secret),
-}
-
-fn presented(value: &HeaderValue) -> Option<Presented> {
-    let (scheme, rest) = value.to_str().ok()?.split_once(' ')?;
-    if scheme.eq_ignore_ascii_case("bearer") {
-        return Some(Presented::Token(rest.trim().into()));
-    }
-    let pair =
-        STANDARD.decode(rest.trim()).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
-    let (user, password) = std::str::from_utf8(&pair).ok()?.split_once(':')?;
-    Some(Presented::Password(user.to_owned(), password.into()))
-}
-
-/// Returns the login of a request over TLS. A password or a token overrides a certificate.
-///
-/// # Errors
-/// If the credential is wrong; retriably, while this node cannot check it.
-pub async fn login_over_tls(
-    access: &AccessControl,
-    headers: &HeaderMap,
-    peer: &TlsPeer,
-    from: Option<SocketAddr>,
-) -> Result<Login, Failure> {
-    let Some(value) = headers.get(AUTHORIZATION) else {
-        if let Some(why) = peer.removal() {
-            return Err(Failure::new(FailureCode::Unauthenticated, why));
-        }
-        return Ok(Login::of_certificate(peer).unwrap_or_default());
-    };
-    match presented(value).ok_or_else(|| refuse(FailureCode::Unauthenticated, MALFORMED))? {
-        Presented::Password(user, password) => access.check_password(&user, password, from).await,
-        Presented::Token(token) => access.check_token(&token, from).await,
     }
 }
 
@@ -226,16 +185,5 @@ mod tests {
         assert_eq!((forwarded(&headers), headers.get(AUTHORIZATION)), (caller, None));
         vouch(&Caller::default(), &mut headers);
         assert_eq!(forwarded(&headers), Caller::default(), "a client's own header is dropped");
-    }
-
-    #[test]
-    fn a_password_may_have_a_colon_and_no_header_causes_a_panic() {
-        let read = presented(&HeaderValue::from_static("basic YTpiOmM="));
-        assert!(
-            matches!(read, Some(Presented::Password(user, it)) if user == "a" && it.expose() == "b:c")
-        );
-        bolero::check!().for_each(|bytes: &[u8]| {
-            drop(HeaderValue::from_bytes(&[b"Basic ", bytes].concat()).map(|it| presented(&it)));
-        });
     }
 }

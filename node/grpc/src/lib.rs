@@ -56,6 +56,7 @@ mod receipt_order;
 mod records;
 mod reflection;
 mod refusal;
+mod schemas;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -92,10 +93,11 @@ use waymark_proto::v1::node_service_server::NodeServiceServer;
 use waymark_proto::v1::offset_service_server::OffsetServiceServer;
 use waymark_proto::v1::produce_service_server::ProduceServiceServer;
 use waymark_proto::v1::record_service_server::RecordServiceServer;
+use waymark_proto::v1::schema_service_server::SchemaServiceServer;
 use waymark_proto::v1::topic_service_server::TopicServiceServer;
 use waymark_proto::v1::transaction_service_server::TransactionServiceServer;
 
-pub use self::authentication::{ClientPolicy, login_over_tls};
+pub use self::authentication::ClientPolicy;
 pub use self::budget::{CountRequests, GrpcSocket};
 use self::call::CallContext;
 use self::middleware::{CallMiddleware, Entrance};
@@ -157,7 +159,7 @@ struct Api {
 }
 
 /// The public services, for health and reflection.
-pub const SERVICES: [&str; 14] = [
+pub const SERVICES: [&str; 15] = [
     "waymark.v1.AccessService",
     "waymark.v1.AtomicWriteService",
     "waymark.v1.BackupService",
@@ -170,6 +172,7 @@ pub const SERVICES: [&str; 14] = [
     "waymark.v1.OffsetService",
     "waymark.v1.ProduceService",
     "waymark.v1.RecordService",
+    "waymark.v1.SchemaService",
     "waymark.v1.TopicService",
     "waymark.v1.TransactionService",
 ];
@@ -210,6 +213,7 @@ fn with_services(routes: Routes, shared: &Arc<ApiShared>, entrance: Entrance) ->
         .add_service(served!(OffsetServiceServer))
         .add_service(served!(ProduceServiceServer))
         .add_service(served!(RecordServiceServer))
+        .add_service(served!(SchemaServiceServer))
         .add_service(served!(TopicServiceServer))
         .add_service(served!(TransactionServiceServer))
         .add_service(served!(|_| Reflection::<false>))

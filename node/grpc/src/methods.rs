@@ -74,7 +74,7 @@ const IMPORT: Method = here("import_batches", true).charged(Rate::Produce);
 const REFLECTION: Method = Method { unformed: true, ..here("reflection", false).stream() };
 
 /// Sorted by path.
-const METHODS: [(&str, Method); 73] = [
+const METHODS: [(&str, Method); 80] = [
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
     ("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", REFLECTION),
     ("/waymark.v1.AccessService/AlterAcls", here("alter_acls", true)),
@@ -136,6 +136,13 @@ const METHODS: [(&str, Method); 73] = [
     ("/waymark.v1.RecordService/Append", change("append").charged(Rate::Produce)),
     ("/waymark.v1.RecordService/Read", read("read").charged(Rate::Consume)),
     ("/waymark.v1.RecordService/Tail", read("tail").stream()),
+    ("/waymark.v1.SchemaService/AlterRegistry", change("alter_registry")),
+    ("/waymark.v1.SchemaService/CheckSchema", read("check_schema")),
+    ("/waymark.v1.SchemaService/DeleteVersions", change("delete_versions")),
+    ("/waymark.v1.SchemaService/DescribeSubject", read("describe_subject")),
+    ("/waymark.v1.SchemaService/GetSchema", read("get_schema")),
+    ("/waymark.v1.SchemaService/ListSubjects", read("list_subjects")),
+    ("/waymark.v1.SchemaService/RegisterSchema", change("register_schema")),
     ("/waymark.v1.TopicService/AddPartitions", change("add_partitions")),
     ("/waymark.v1.TopicService/AlterConfigs", change("alter_configs")),
     ("/waymark.v1.TopicService/CreateTopics", change("create_topics")),

@@ -58,6 +58,8 @@ pub struct Listeners {
     pub metrics: Option<MetricsListener>,
     /// The Kafka listeners, in the order of [`Config::all_kafka_listeners`].
     pub kafka: Vec<Incoming>,
+    /// The listener of the schema registry, if enabled.
+    pub registry: Option<Incoming>,
 }
 
 /// The listener that serves a node's metrics.

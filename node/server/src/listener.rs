@@ -1,4 +1,4 @@
-//! A gRPC listener: admits and secures its connections. Owns its task and its shutdown, and is
+//! A listener of gRPC or HTTP: admits and secures its connections. Owns its task and its shutdown, and is
 //! independent of the services.
 
 use std::io;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::ready;
 use futures::stream::BoxStream;
-use futures::{StreamExt as _, TryStreamExt as _};
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use http::Request;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -20,6 +20,7 @@ use tower::util::MapRequestLayer;
 use waymark_node_base::mutants;
 use waymark_node_budget::{Budget, Socket};
 use waymark_node_grpc::{ClientPolicy, CountRequests, GrpcSocket};
+use waymark_node_registry::{RegistryParts, serve_connection};
 use waymark_proto::transport::{Accept, Purpose, TlsPeer, server};
 
 use super::message_chunks::MessageChunks;
@@ -108,6 +109,22 @@ impl Listener {
             serving.serve_with_incoming_shutdown(sockets, closing.clone().cancelled_owned()),
         );
         Self { name: "peer", task, closing }
+    }
+
+    /// Opens the listener of the schema registry.
+    pub(super) fn for_registry(parts: RegistryParts, arrivals: Arrivals) -> Self {
+        let closing = CancellationToken::new();
+        let sockets = arrivals.secured().take_until(closing.clone().cancelled_owned());
+        let serving = sockets.for_each_concurrent(None, move |socket| {
+            let served = socket.map(|socket| tokio::spawn(serve_connection(parts.clone(), socket)));
+            async move {
+                match served {
+                    Ok(task) => drop(AbortOnDropHandle::new(task).await),
+                    Err(error) => tracing::warn!(%error, "a connection to the registry has failed"),
+                }
+            }
+        });
+        Self { name: "registry", task: tokio::spawn(serving.map(Ok)), closing }
     }
 
     /// Resolves when the server task ends, which is always a failure while the listener is open.

@@ -134,6 +134,7 @@ pub(super) fn broker(config: &Config) -> BrokerOptions {
         auth: config.auth.clone(),
         compaction: config.compaction.clone(),
         transaction: config.transaction.clone(),
+        registry: config.registry.clone(),
         // The window overshoots by up to a factor of two, which must not cause an election.
         commit_target: config.consensus.election_min / 2,
         repair_rate: config.network.pull_rate.0,

@@ -35,6 +35,7 @@ pub struct RunningNode {
     peers: Listener,
     metrics: Option<Endpoint>,
     kafka: Option<KafkaListener>,
+    registry: Option<Listener>,
     /// Signals to client streams that shutdown has begun.
     draining: CancellationToken,
     background: CancellationToken,
@@ -97,6 +98,7 @@ impl RunningNode {
         let serving = Serving::new(config, &env, &consensus, &broker, tls.clone(), token_keys);
         let (clients, peers) = serving.grpc(listeners.client, listeners.peer).await;
         let kafka = serving.kafka(listeners.kafka);
+        let registry = listeners.registry.map(|incoming| serving.registry(incoming));
         let Serving { access, draining, .. } = serving;
         let metrics = listeners.metrics.map(|listener| {
             let sources = Sources {
@@ -131,7 +133,18 @@ impl RunningNode {
             );
         };
         tokio::spawn(background.clone().run_until_cancelled_owned(upkeep));
-        Ok(Self { consensus, journal, store, clients, peers, metrics, kafka, draining, background })
+        Ok(Self {
+            consensus,
+            journal,
+            store,
+            clients,
+            peers,
+            metrics,
+            kafka,
+            registry,
+            draining,
+            background,
+        })
     }
 
     /// Returns the node's consensus layer, for external observers.
@@ -178,7 +191,12 @@ impl RunningNode {
         self.draining.cancel();
         self.background.cancel();
         let kafka = self.kafka.take().map(|listener| listener.close(GOODBYE));
-        futures::join!(self.clients.close(GOODBYE), OptionFuture::from(kafka));
+        let registry = self.registry.as_mut().map(|listener| listener.close(GOODBYE));
+        futures::join!(
+            self.clients.close(GOODBYE),
+            OptionFuture::from(kafka),
+            OptionFuture::from(registry)
+        );
         if timeout(LAST_CHECKPOINTS, self.consensus.shutdown()).await.is_err() {
             tracing::warn!("stopping without the last checkpoints");
         }

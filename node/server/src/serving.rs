@@ -11,6 +11,7 @@ use waymark_node_consensus::Consensus;
 use waymark_node_consensus::env::Env;
 use waymark_node_grpc::{ApiParts, NodeChannels, routes};
 use waymark_node_kafka::{KafkaListener, KafkaParts, ListenerSettings};
+use waymark_node_registry::RegistryParts;
 use waymark_proto::ids::NodeId;
 use waymark_proto::transport::Accept;
 
@@ -107,6 +108,20 @@ impl<'a> Serving<'a> {
         );
         tokio::spawn(health::report(reporter, consensus.clone(), self.draining.clone()));
         (clients, peers)
+    }
+
+    /// Opens the listener of the schema registry, which demands what the client listener does.
+    pub(super) fn registry(&self, incoming: Incoming) -> Listener {
+        let policy = options::policy(self.config, self.config.tls.client);
+        let parts = RegistryParts {
+            access: Arc::clone(&self.access),
+            budget: self.budget.clone(),
+            requires_tls: policy.requires_tls,
+            allows_anonymous: policy.allows_anonymous,
+            draining: self.draining.clone(),
+        };
+        let (budget, tls) = (self.budget_by_address(), self.acceptor(Port::Registry));
+        Listener::for_registry(parts, Arrivals { incoming, budget, tls })
     }
 
     /// Opens the Kafka listeners, if there are any.

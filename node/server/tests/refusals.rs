@@ -59,8 +59,13 @@ async fn start(disk: &SimDisk, node: u32) -> Result<RunningNode, NodeError> {
         dial: Arc::new(Nobody),
     };
     let nobody = || stream::pending().boxed();
-    let listeners =
-        Listeners { client: nobody(), peer: nobody(), metrics: None, kafka: Vec::new() };
+    let listeners = Listeners {
+        client: nobody(),
+        peer: nobody(),
+        metrics: None,
+        kafka: Vec::new(),
+        registry: None,
+    };
     RunningNode::start(&settings(node), env, listeners).await
 }
 

@@ -29,7 +29,7 @@ const DISK_MARKS: &str =
     "[store]\nmin_free_bytes = \"256 MiB\"\ncritical_free_bytes = \"128 MiB\"\n";
 /// Per-node settings. They are not inherited from the parent's environment, where they would
 /// describe a different node.
-const OWN: [&str; 16] = [
+const OWN: [&str; 17] = [
     "WAYMARK_TLS_DIR",
     "WAYMARK_LISTEN_KAFKA_LISTENERS",
     "WAYMARK_NODE_ID",
@@ -42,6 +42,7 @@ const OWN: [&str; 16] = [
     "WAYMARK_ADVERTISE_PEER",
     "WAYMARK_METRICS_ADDRESS",
     "WAYMARK_CONSOLE_ADDRESS",
+    "WAYMARK_REGISTRY_ADDRESS",
     "WAYMARK_CLUSTER_NODES",
     "WAYMARK_CLUSTER_SEEDS",
     "WAYMARK_CLUSTER_ID",
@@ -61,6 +62,8 @@ pub(super) struct LocalNode {
     pub(super) kafka: String,
     /// Address of the console, if it has one.
     pub(super) console: Option<String>,
+    /// Address of the schema registry, if it has one.
+    pub(super) registry: Option<String>,
     /// Address of the Kafka listener for passwords, if the node is secured.
     pub(super) sasl: Option<String>,
     pub(super) log: PathBuf,
@@ -98,6 +101,7 @@ impl LocalCluster {
                 metrics: format!("127.0.0.1:{}", ports.metrics),
                 kafka: format!("127.0.0.1:{}", ports.kafka),
                 console: ports.console.map(|port| format!("127.0.0.1:{port}")),
+                registry: ports.registry.map(|port| format!("127.0.0.1:{port}")),
                 sasl: None,
                 log: folder.join(format!("node-{id}.log")),
                 config: folder.join(format!("node-{id}.toml")),
@@ -272,13 +276,14 @@ fn settings(node: &LocalNode, nodes: &[LocalNode], data: &Path) -> String {
     let mut text = format!(
         "# Written at every start of the cluster; change a copy.\n[node]\nid = {}\ndata = {:?}\n\n[listen]\nclient = {:?}\n\
          peer = {:?}\nkafka = {:?}\n\n[broker]\nauto_create_topics = true\n\n{DISK_MARKS}\n[metrics]\naddress = {:?}\n\n\
-         [console]\naddress = {:?}\n",
+         [registry]\naddress = {:?}\n\n[console]\naddress = {:?}\n",
         node.id,
         data.display().to_string(),
         node.client,
         node.peer,
         node.kafka,
         node.metrics,
+        node.registry.as_deref().unwrap_or("off"),
         node.console.as_deref().unwrap_or("off")
     );
     for other in nodes {

@@ -48,6 +48,8 @@ mod ports;
 mod probe;
 mod process;
 mod recover;
+mod results;
+mod schema;
 mod telemetry;
 mod usage;
 
@@ -82,6 +84,9 @@ enum NodeCommand {
     /// Copy topics and committed offsets from another cluster, with identical offsets
     #[command(subcommand)]
     Mirror(Box<mirror::MirrorCommand>),
+    /// Register, list and check the schemas of records, and import those of another registry
+    #[command(subcommand)]
+    Schema(Box<schema::SchemaCommand>),
     #[command(flatten)]
     Client(Box<cli::Call>),
     #[command(flatten)]
@@ -103,7 +108,11 @@ impl CommandFailure {
 
 /// Returns the whole command line.
 fn grammar() -> clap::Command {
-    help::laid_out(mirror::added_to(console::added_to(backup::added_to(Arguments::command()))))
+    let with_shared_options =
+        [backup::added_to, console::added_to, mirror::added_to, schema::added_to];
+    help::laid_out(
+        with_shared_options.iter().fold(Arguments::command(), |grammar, add| add(grammar)),
+    )
 }
 
 /// Runs the command that the process was started with.
@@ -131,6 +140,7 @@ pub(crate) fn run() -> ExitCode {
         NodeCommand::Probe(arguments) => probe::run(&arguments),
         NodeCommand::Cert(command) => cert::run(command).map(|()| ExitCode::SUCCESS),
         NodeCommand::Mirror(command) => return mirror::run(&command, &matches),
+        NodeCommand::Schema(command) => return schema::run(&command, &matches),
         NodeCommand::Transaction(call) => return cli::run_transaction(*call),
         NodeCommand::Access(call) => return cli::run_access(*call),
         NodeCommand::Client(call) => return cli::run(*call),

@@ -220,11 +220,16 @@ async fn serve(config: &Config, stop: BoxFuture<'_, ()>) -> Result<(), NodeFailu
         let setting = if is_first { "listen.kafka" } else { "listen.kafka_listeners.address" };
         kafka.push(address::bind(setting, &listener.address).await?);
     }
+    let registry = match config.registry.listens_at() {
+        Some(at) => Some(address::bind("registry.address", at).await?),
+        None => None,
+    };
     let listeners = Listeners {
         client: address::bind("listen.client", &config.listen.client).await?,
         peer: address::bind("listen.peer", &config.listen.peer).await?,
         metrics,
         kafka,
+        registry,
     };
     let env = environment(config)?;
     console::start_beside(config)?;

@@ -10,6 +10,8 @@ const PEER_PORTS: u16 = 100;
 const METRICS_PORTS: u16 = 200;
 /// Offset of a node's console from its client port.
 const CONSOLE_PORTS: u16 = 300;
+/// The usual port of a schema registry, used for the first node.
+const REGISTRY_PORT: u16 = 8081;
 /// Kafka's default port, used for the first node.
 const KAFKA_PORT: u16 = 9092;
 
@@ -21,6 +23,7 @@ pub(super) struct Ports {
     pub(super) metrics: u16,
     pub(super) kafka: u16,
     pub(super) console: Option<u16>,
+    pub(super) registry: Option<u16>,
 }
 
 /// Ports for `count` nodes from `base` on, all free now.
@@ -38,7 +41,8 @@ pub(super) fn ports_from(base: u16, count: u16) -> Result<Vec<Ports>, CommandFai
         }
         let kafka = port_or_any(KAFKA_PORT + node, &mut held)?;
         let console = Some(port_or_any(client.checked_add(CONSOLE_PORTS).unwrap_or(0), &mut held)?);
-        ports.push(Ports { client, peer, metrics, kafka, console });
+        let registry = Some(port_or_any(REGISTRY_PORT + node, &mut held)?);
+        ports.push(Ports { client, peer, metrics, kafka, console, registry });
     }
     Ok(ports)
 }
@@ -74,6 +78,7 @@ pub(super) fn free_ports(count: u16) -> Result<Vec<Ports>, CommandFailure> {
             metrics: next()?,
             kafka: next()?,
             console: None,
+            registry: None,
         });
     }
     Ok(ports)

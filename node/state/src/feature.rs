@@ -47,11 +47,13 @@ pub enum Feature {
     RackAwareAssignment,
     /// Topics that copy those of another cluster, and topics that take no records.
     Mirror,
+    /// The schema registry, and topics that demand known schemas (S34).
+    Schemas,
 }
 
 impl Feature {
     /// Every feature that this program knows, in the order of their bits.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 17] = [
         Self::ResetKeepsHandOff,
         Self::JournalReferences,
         Self::KafkaCompatibility,
@@ -68,6 +70,7 @@ impl Feature {
         Self::RecoveryRaisesCounters,
         Self::RackAwareAssignment,
         Self::Mirror,
+        Self::Schemas,
     ];
 
     /// Returns the name that is stored on disks and in catalogs.
@@ -90,6 +93,7 @@ impl Feature {
             Self::RecoveryRaisesCounters => "recovery-raises-counters",
             Self::RackAwareAssignment => "rack-aware-assignment",
             Self::Mirror => "mirror",
+            Self::Schemas => "schemas",
         }
     }
 
@@ -125,6 +129,7 @@ impl Feature {
             Self::RecoveryRaisesCounters => "producers and consumers go on after `waymark recover`",
             Self::RackAwareAssignment => "groups give a partition to a member in one of its racks",
             Self::Mirror => "a topic may copy one of another cluster, with the same offsets",
+            Self::Schemas => "the cluster stores schemas, and a topic may demand a known one",
         }
     }
 
@@ -331,7 +336,9 @@ impl CatalogCommand {
                 KeySet::Compaction => return Some(Feature::Compaction),
                 KeySet::LargeMessageLimit => return Some(Feature::LargeMessageLimit),
                 KeySet::ReadOnly => return Some(Feature::Mirror),
+                KeySet::Schemas => return Some(Feature::Schemas),
             },
+            Self::Schema(_) => return Some(Feature::Schemas),
             Self::Mirror { .. } => return Some(Feature::Mirror),
             Self::ScatterSlots => return Some(Feature::ScatteredSlots),
             Self::Topology(TopologyChange::DeclareLost { .. }) => {

@@ -62,6 +62,7 @@ mod rolling;
 mod rot;
 mod running;
 mod scaling;
+mod schemas;
 mod security;
 mod short_topics;
 mod shutdown;

@@ -113,6 +113,7 @@ pub const TOPIC: [Drawn; 13] = [
 pub const NOT_DRAWN: &[(&str, &str)] = &[
     ("auth", "the scenario `revocation` enforces ACLs; a simulation has no certificates or tokens"),
     ("console", "the console is a client beside the node, and browsers test it"),
+    ("registry", "the simulation calls the registry over gRPC; the state's tests reach its limit"),
     ("tls", "TLS is not deterministic"),
     ("advertise.check_interval", "no simulated node has a wrong address, so none asks"),
     ("advertise.client", "addresses name the hosts of the simulated network"),
@@ -197,8 +198,12 @@ mod tests {
 
     use super::*;
 
-    /// The compacted topic and the scenario of the mirror choose these themselves.
-    const OF_SIDE_TOPICS: [&str; 5] = [
+    /// The compacted topic and the scenarios of mirrors and schemas choose these themselves.
+    const OF_SIDE_TOPICS: [&str; 9] = [
+        "confluent.key.schema.validation",
+        "confluent.key.subject.name.strategy",
+        "confluent.value.schema.validation",
+        "confluent.value.subject.name.strategy",
         "read.only",
         "delete.retention.ms",
         "max.compaction.lag.ms",

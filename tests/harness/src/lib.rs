@@ -50,6 +50,7 @@ mod request_fields;
 pub mod run_cache;
 pub mod runner;
 pub mod scenarios;
+mod schema_users;
 pub mod shrink;
 pub mod sim_cluster;
 pub mod sim_hosts;

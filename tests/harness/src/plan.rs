@@ -34,6 +34,7 @@ impl StormShare {
     const KAFKA_CLIENTS: Self = Self { divisor: 9, remainders: &[0] };
     pub(crate) const TRANSACTIONS: Self = Self { divisor: 13, remainders: &[6, 10, 11] };
     pub(crate) const MIRROR: Self = Self { divisor: 17, remainders: &[6, 13] };
+    pub(crate) const SCHEMAS: Self = Self { divisor: 19, remainders: &[4, 8] };
 }
 
 /// Cluster size of most storms.

@@ -28,7 +28,7 @@ kafka-tls: 9093
 {{- concat (list $service (printf "%s.cluster.local" $service)) (.Values.console.hosts | default list) | toJson }}
 {{- end }}
 
-{{- /* The variables that follow from tls, auth, kafka and console. The defaults give none, so that they restart no pod. */}}
+{{- /* The variables that follow from tls, auth, kafka, registry and console. The defaults give none, so that they restart no pod. */}}
 {{- define "waymark.securitySettings" -}}
 {{- $listeners := list }}
 {{- if include "waymark.secretName" . }}
@@ -59,6 +59,9 @@ WAYMARK_AUTH_MODE: {{ .Values.auth.mode }}
 {{- end }}
 {{- with (.Values.auth).superUsers }}
 WAYMARK_AUTH_SUPER_USERS: {{ toJson . }}
+{{- end }}
+{{- if (.Values.registry).enabled }}
+WAYMARK_REGISTRY_ADDRESS: 0.0.0.0:8081
 {{- end }}
 {{- if (.Values.console).expose }}
 WAYMARK_CONSOLE_ADDRESS: 0.0.0.0:7301

@@ -17,6 +17,11 @@ spec:
       port: {{ $port }}
       targetPort: {{ $name }}
     {{- end }}
+    {{- if (.Values.registry).enabled }}
+    - name: registry
+      port: 8081
+      targetPort: registry
+    {{- end }}
 ---
 # Gives each node a name. Nodes must find each other before they are ready.
 apiVersion: v1

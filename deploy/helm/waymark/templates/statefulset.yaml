@@ -142,6 +142,10 @@ spec:
             - name: kafka-external
               containerPort: 9094
             {{- end }}
+            {{- if (.Values.registry).enabled }}
+            - name: registry
+              containerPort: 8081
+            {{- end }}
             - name: metrics
               containerPort: 7201
           lifecycle:

@@ -53,7 +53,7 @@ impl Guard {
         &self.control.parts
     }
 
-    fn is_enforced(&self) -> bool {
+    pub(super) fn is_enforced(&self) -> bool {
         !self.is_exempt && self.control.settings().mode == AuthMode::Enforce
     }
 

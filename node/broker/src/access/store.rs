@@ -13,6 +13,7 @@ use waymark_proto::ids::NodeId;
 
 use crate::Broker;
 use crate::admin::Admin;
+use crate::schemas::Schemas;
 
 /// What access control needs of a broker besides the calls that it guards.
 #[async_trait]
@@ -39,6 +40,11 @@ pub trait AccessStore: Debug + Send + Sync + 'static {
 
     /// Returns how many more bytes of batches may wait for the disks.
     fn free_bytes(&self) -> usize;
+
+    /// Returns the schema registry. A deletion or a setting leaves the record in the history.
+    fn schemas(&self, _record: Option<AuditRecord>) -> Option<Schemas> {
+        None
+    }
 }
 
 #[async_trait]
@@ -68,5 +74,9 @@ impl AccessStore for Broker {
 
     fn free_bytes(&self) -> usize {
         self.core.free_bytes()
+    }
+
+    fn schemas(&self, record: Option<AuditRecord>) -> Option<Schemas> {
+        Some(Schemas(Self { core: Arc::clone(&self.core), audit: record.map(Arc::new) }))
     }
 }

@@ -96,6 +96,7 @@ pub(crate) fn limits_with(settings: BrokerSection) -> BrokerOptions {
         repair_rate: 1 << 20,
         commit_target: Duration::from_millis(250),
         transaction: Default::default(),
+        registry: waymark_node_config::RegistrySection::default(),
     }
 }
 

@@ -75,6 +75,7 @@ impl BrokerCore {
     /// Returns the keys that topics may have by now.
     pub(super) fn topic_keys(&self) -> KeySet {
         match (self.is_active(Feature::KafkaCompatibility), self.is_active(Feature::Compaction)) {
+            (true, true) if self.is_active(Feature::Schemas) => KeySet::Schemas,
             (true, true) if self.is_active(Feature::Mirror) => KeySet::ReadOnly,
             (true, true) if self.is_active(Feature::LargeMessageLimit) => KeySet::LargeMessageLimit,
             (true, true) => KeySet::Compaction,

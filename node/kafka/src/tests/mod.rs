@@ -98,6 +98,7 @@ impl Client {
                 },
                 compaction: CompactionSection::default(),
                 transaction: Default::default(),
+                registry: waymark_node_config::RegistrySection::default(),
                 auth: AuthSection::default(),
                 repair_rate: 1 << 20,
                 commit_target: Duration::MAX,

@@ -19,8 +19,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use waymark_node_broker::access::{Caller, Operation, Resource};
-use waymark_node_budget::LOGIN_BYTES;
-use waymark_node_grpc::login_over_tls;
+use waymark_node_budget::{LOGIN_BYTES, login_over_tls};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::transport::{BoxedIo, TlsPeer};
 

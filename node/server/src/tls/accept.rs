@@ -35,6 +35,7 @@ pub(crate) enum Port {
     Client,
     Peer,
     Metrics,
+    Registry,
     Kafka {
         needs_certificate: bool,
     },

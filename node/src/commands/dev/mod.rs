@@ -139,7 +139,8 @@ async fn report_ready(
         let nodes = cluster.nodes.iter().map(|node| {
             json!({
                 "node_id": node.id, "client": node.client, "kafka": node.kafka, "metrics": node.metrics,
-                "console": url_of(node), "kafka_sasl": node.sasl, "log": node.log.display().to_string(),
+                "console": url_of(node), "registry": registry_of(node), "kafka_sasl": node.sasl,
+                "log": node.log.display().to_string(),
             })
         });
         let (nodes, profile) =
@@ -155,6 +156,8 @@ async fn report_ready(
             "  Log in with a user's password, or run `waymark console` for a link as admin."
         );
     }
+    let registries = Vec::from_iter(cluster.nodes.iter().filter_map(registry_of));
+    print_line!("\nThe schema registry is at {}", registries.join(","));
     print_line!("\nOr, in another terminal:\n");
     if let Some(admin) = admin {
         let profile = shell_word(&admin.join(PROFILE).to_string_lossy());
@@ -179,6 +182,12 @@ async fn report_ready(
         print_line!("\n{note}");
     }
     print_line!("\nCtrl-C stops all nodes.");
+}
+
+/// Only a secured node has a port for SASL.
+fn registry_of(node: &LocalNode) -> Option<String> {
+    let scheme = if node.sasl.is_some() { "https" } else { "http" };
+    node.registry.as_ref().map(|address| format!("{scheme}://{address}"))
 }
 
 fn url_of(node: &LocalNode) -> Option<String> {

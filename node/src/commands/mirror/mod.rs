@@ -20,6 +20,8 @@ use clap::{ArgMatches, Command, Subcommand};
 use waymark_client::cli::{EXIT_CODES, Exit, Failure, HostCommand};
 use waymark_mirror::MirrorError;
 
+use super::results::{Printed, blocks, lines};
+
 #[derive(Debug, Subcommand)]
 pub(super) enum MirrorCommand {
     /// Copy topics, records and committed offsets from another cluster, until Ctrl-C.
@@ -51,9 +53,6 @@ pub(super) enum MirrorCommand {
     #[command(after_help = EXIT_CODES)]
     Acls(comparisons::AclsArguments),
 }
-
-/// A command's exit code, and its result as JSON and as text.
-type Printed = Result<(Exit, serde_json::Value, String), Failure>;
 
 /// The environment of a command.
 struct Invocation<'a> {
@@ -89,17 +88,6 @@ fn failure(error: MirrorError) -> Failure {
         _ => Exit::Refused,
     };
     HostCommand::failure(exit, error.to_string())
-}
-
-/// Joins lines, and escapes each so that it stays one.
-fn lines(all: impl IntoIterator<Item = String>) -> String {
-    let escaped: Vec<String> = all.into_iter().map(waymark_proto::printable::printable).collect();
-    escaped.join("\n")
-}
-
-/// Joins the blocks of a text that are not empty.
-fn blocks<const N: usize>(all: [String; N]) -> String {
-    Vec::from_iter(all.into_iter().filter(|block| !block.is_empty())).join("\n\n")
 }
 
 fn json_of(value: &impl serde::Serialize) -> serde_json::Value {

@@ -11,6 +11,8 @@ use crate::reply::{Refusal, Reply};
 use crate::topic_config::KeySet;
 
 const KEYS: KeySet = KeySet::ReadOnly;
+/// The keys that a topic may have from other entries, and keeps when its mirror changes it.
+const KEPT_KEYS: KeySet = KeySet::Schemas;
 /// The version of a new topic.
 const FIRST_LINK: u64 = 1;
 
@@ -76,7 +78,7 @@ impl Catalog {
         }
         let grows = check_partitions(partitions)? > topic.partition_shards.len();
         let ops = configs.into_iter().map(|(key, value)| (key, Some(value))).collect();
-        let altered = self.alter_topic(id, ops, KEYS, None)?;
+        let altered = self.alter_topic(id, ops, KEPT_KEYS, None)?;
         if grows { self.add_partitions(id, partitions) } else { Ok(altered) }
     }
 

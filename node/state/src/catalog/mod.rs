@@ -28,11 +28,12 @@ pub use topology::{BalanceSettings, Move, NodeList, NodePhase, NodeRecord, Shard
 pub(crate) use topology::{Registration, Topology};
 use waymark_proto::ids::{ClusterId, NodeId, ShardId, TopicId};
 
-use super::access::AccessState;
+use super::access::{AccessChange, AccessState};
 use super::command::{CatalogCommand, NodeEntry, ShardEntry};
 use super::feature::Features;
 use super::group_slot::{GROUP_SLOTS, group_slot, scattered};
 use super::reply::{Refusal, Reply};
+use super::schemas::{SchemaChange, SchemaEntry, SchemaRegistry};
 
 /// Bits of a producer id below the cluster's salt.
 const PRODUCER_COUNTER_BITS: u32 = 40;
@@ -65,6 +66,7 @@ pub struct Catalog {
     /// By the names of recently deleted topics.
     pub(crate) successors: BTreeMap<String, Successor>,
     pub(crate) access: AccessState,
+    pub(crate) schemas: SchemaRegistry,
     pub(crate) topology: Topology,
     pub(crate) dirty: CatalogDirty,
 }
@@ -108,6 +110,7 @@ impl Default for Catalog {
             names: BTreeMap::new(),
             successors: BTreeMap::new(),
             access: AccessState::default(),
+            schemas: SchemaRegistry::default(),
             topology: Topology::default(),
             dirty: CatalogDirty::default(),
         }
@@ -163,17 +166,30 @@ impl Catalog {
             CatalogCommand::ReplicaReplaced { shard, replica } => {
                 self.replica_replaced(shard, replica)
             }
-            CatalogCommand::Access(change) => {
-                if self.access.apply(change)? {
-                    self.note_change();
-                }
-                Ok(Reply::Done)
-            }
+            CatalogCommand::Access(change) => self.change_access(change),
+            CatalogCommand::Schema(entry) => self.change_schemas(entry),
             CatalogCommand::Topology(change) => self.change_topology(change),
             CatalogCommand::Audited(..) => Err(Refusal::Misplaced("a change has one record")),
             CatalogCommand::ActivateFeatures { features } => Ok(self.activate(features)),
             CatalogCommand::AllocateProducerIds { count, .. } => self.allocate_producer_ids(count),
         }
+    }
+
+    fn change_access(&mut self, change: AccessChange) -> Result<Reply, Refusal> {
+        if self.access.apply(change)? {
+            self.note_change();
+        }
+        Ok(Reply::Done)
+    }
+
+    /// Registrations are frequent, so they wake no watcher of metadata, and fill no history.
+    fn change_schemas(&mut self, entry: SchemaEntry) -> Result<Reply, Refusal> {
+        let is_registration = matches!(entry.change, SchemaChange::Register(_));
+        self.schemas.apply(entry)?;
+        if !is_registration {
+            self.note_change();
+        }
+        Ok(Reply::Done)
     }
 
     fn bootstrap_cluster(
@@ -257,6 +273,12 @@ impl Catalog {
     #[must_use]
     pub fn access(&self) -> &AccessState {
         &self.access
+    }
+
+    /// The schemas and their subjects.
+    #[must_use]
+    pub fn schemas(&self) -> &SchemaRegistry {
+        &self.schemas
     }
 
     /// The nodes by id, without the removed ones.

@@ -13,6 +13,7 @@ use super::{
     Bootstrap, Catalog, PRODUCER_COUNTER_BITS, PRODUCER_SALT_BITS, TopicEntry, TopicPhase, Topology,
 };
 use crate::command::NodeEntry;
+use crate::feature::Feature;
 use crate::groups::{Actor, ChangeKind, ExpelCause, GroupChange, GroupEntry, GroupReset};
 use crate::majority;
 use crate::reply::Refusal;
@@ -80,6 +81,9 @@ impl RestoreTarget {
         catalog.shards.retain(|shard, _| states.contains_key(shard));
         let mut changes = RestoreChanges::default();
         catalog.rename(self.cluster);
+        if catalog.features.contains(Feature::Schemas) {
+            catalog.schemas.skip_ids();
+        }
         let nodes = catalog.spread_over(&self.nodes)?;
         let is_deleted = |id| states.values().any(|state| state.deleted.contains(id));
         for topic in catalog.topics().filter(|it| is_deleted(it.id)).cloned().collect::<Vec<_>>() {

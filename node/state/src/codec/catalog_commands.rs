@@ -9,7 +9,7 @@ use waymark_proto::stored::{self, stored_command::Kind};
 use super::DecodeError;
 use super::access::{stored_change, stored_record};
 use super::values::{node, replica, stored_node, stored_replica, topic, topic_bytes};
-use super::{mirror, topology};
+use super::{mirror, schemas, topology};
 use crate::access::AuditRecord;
 use crate::command::CatalogCommand;
 use crate::feature::Features;
@@ -69,6 +69,7 @@ pub(super) fn to_stored(command: &CatalogCommand) -> Option<Kind> {
         CatalogCommand::Access(change) => Kind::Access(stored_change(change)),
         CatalogCommand::Topology(change) => Kind::Topology(topology::stored_change(change.clone())),
         CatalogCommand::Mirror { topic, change } => mirror::stored_change(*topic, change),
+        CatalogCommand::Schema(entry) => Kind::Schema(schemas::stored_entry(entry)),
         CatalogCommand::Audited(record, command) => stored_audited(record, command),
         CatalogCommand::CreateTopic { .. } => stored_create(command)?,
         CatalogCommand::AlterTopic { .. } => stored_alter(command)?,
@@ -118,6 +119,7 @@ fn stored_create(command: &CatalogCommand) -> Option<Kind> {
         KeySet::Compaction => Kind::CreateTopicWithCompaction,
         KeySet::LargeMessageLimit => Kind::CreateTopicWithLargeMessageLimit,
         KeySet::ReadOnly => Kind::CreateTopicWithReadOnly,
+        KeySet::Schemas => Kind::CreateTopicWithSchemas,
     };
     Some(kind(stored::CreateTopicEntry {
         topic_id: topic_bytes(*topic),
@@ -143,6 +145,7 @@ fn stored_alter(command: &CatalogCommand) -> Option<Kind> {
         KeySet::Compaction => Kind::AlterTopicWithCompaction,
         KeySet::LargeMessageLimit => Kind::AlterTopicWithLargeMessageLimit,
         KeySet::ReadOnly => Kind::AlterTopicWithReadOnly,
+        KeySet::Schemas => Kind::AlterTopicWithSchemas,
     };
     Some(kind(stored::AlterTopicEntry {
         topic_id: topic_bytes(*topic),
@@ -276,6 +279,7 @@ impl fmt::Display for CatalogCommand {
                 write!(f, "raise topic {topic} to {total} partitions")
             }
             Self::DeleteTopic { topic, .. } => write!(f, "delete topic {topic}"),
+            Self::Schema(entry) => write!(f, "change subject {:?}", entry.subject),
             Self::Mirror { topic, .. } => write!(f, "change the mirror topic {topic}"),
             Self::PreferLeader { shard, node } => write!(f, "node {node} leads shard {shard}"),
             Self::AdmitDisk { node, journal } => {

@@ -12,6 +12,7 @@ mod compaction;
 pub(crate) mod group_commands;
 pub(crate) mod group_values;
 pub(crate) mod mirror;
+pub(crate) mod schemas;
 mod shard_commands;
 pub(crate) mod topology;
 pub(crate) mod transactions;
@@ -179,7 +180,8 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::Marker(it) => transactions::marker(it),
         Kind::ForgetTopic(it) => Ok(Command::ForgetTopic { topic: values::topic(&it.topic_id)? }),
         #[rustfmt::skip]
-        Kind::MirrorTopic(_) | Kind::CreateTopicWithReadOnly(_) | Kind::AlterTopicWithReadOnly(_)
+        Kind::Schema(_) | Kind::CreateTopicWithSchemas(_) | Kind::AlterTopicWithSchemas(_)
+        | Kind::MirrorTopic(_) | Kind::CreateTopicWithReadOnly(_) | Kind::AlterTopicWithReadOnly(_)
         | Kind::FoundCluster(_) | Kind::CreatePool(_) | Kind::ShardBorn(_) | Kind::CreateTopic(_)
         | Kind::CreateTopicWithKafkaKeys(_) | Kind::CreateTopicWithCompaction(_)
         | Kind::CreateTopicWithLargeMessageLimit(_) | Kind::TopicStep(_) | Kind::AlterTopic(_)
@@ -198,6 +200,9 @@ fn from_catalog_kind(kind: Kind) -> Result<CatalogCommand, DecodeError> {
     use CatalogCommand as Catalog;
     use KeySet::LargeMessageLimit;
     Ok(match kind {
+        Kind::Schema(entry) => Catalog::Schema(schemas::entry(entry)?),
+        Kind::CreateTopicWithSchemas(entry) => create(entry, KeySet::Schemas)?,
+        Kind::AlterTopicWithSchemas(entry) => alter(entry, KeySet::Schemas)?,
         Kind::MirrorTopic(entry) => mirror::change(entry)?,
         Kind::CreateTopicWithReadOnly(entry) => create(entry, KeySet::ReadOnly)?,
         Kind::AlterTopicWithReadOnly(entry) => alter(entry, KeySet::ReadOnly)?,

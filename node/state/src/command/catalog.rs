@@ -161,6 +161,8 @@ pub enum CatalogCommand {
     },
     /// Change ACLs, a user or a quota.
     Access(AccessChange),
+    /// Changes the schema registry.
+    Schema(crate::schemas::SchemaEntry),
     /// Change the nodes, or the homes of replicas.
     Topology(TopologyChange),
     /// Apply another command and, if it changes anything, add a record to the history.

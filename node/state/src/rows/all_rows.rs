@@ -6,6 +6,7 @@ use waymark_proto::ids::{NodeId, ShardId, TopicId, TopicPartition};
 use crate::access::AccessRow;
 use crate::catalog::Topology;
 use crate::reply::Row;
+use crate::schemas::RegistryRow;
 use crate::shard::ShardState;
 
 /// Rows per chunk.
@@ -30,6 +31,7 @@ enum About {
     Successor(String),
     Access(AccessRow),
     Topology,
+    Registry(RegistryRow),
     TransactionalId(String),
     Participant(i64),
     ForgottenMarkers,
@@ -68,6 +70,7 @@ impl ShardState {
             all.extend(catalog.successors.keys().cloned().map(About::Successor));
             all.extend(catalog.access.rows().map(About::Access));
             all.extend((catalog.topology != Topology::default()).then_some(About::Topology));
+            all.extend(catalog.schemas.rows().map(About::Registry));
         }
         all
     }
@@ -129,6 +132,7 @@ impl ShardState {
             (About::Successor(name), Some(catalog)) => catalog.dirty.successors.extend([name]),
             (About::Access(row), Some(catalog)) => catalog.access.dirty.extend([row]),
             (About::Topology, Some(catalog)) => catalog.dirty.topology = true,
+            (About::Registry(row), Some(catalog)) => catalog.schemas.dirty.extend([row]),
             // Only shard 0 lists them.
             (_, None) => {}
         }

@@ -28,6 +28,10 @@ pub(super) const TRANSACTIONAL_ID: u8 = 21;
 pub(super) const PARTICIPANT: u8 = 22;
 pub(super) const FORGOTTEN_MARKERS: u8 = 23;
 pub(super) const PENDING_OFFSETS: u8 = 24;
+pub(super) const REGISTRY: u8 = 25;
+pub(super) const SCHEMA: u8 = 26;
+pub(super) const SUBJECT: u8 = 27;
+pub(super) const SCHEMA_VERSION: u8 = 28;
 
 /// A key being written.
 pub(super) struct KeyWriter(Vec<u8>);

@@ -28,6 +28,10 @@
 //! | 22 | producer | its latest transaction in this shard | until newer markers evict it |
 //! | 23 | – | the highest index of an evicted marker | from the first eviction |
 //! | 24 | group, topic, partition | the pending offsets | until their markers |
+//! | 25 | – | the schema registry's counters and settings | shard 0, from its first change on |
+//! | 26 | id | a schema | shard 0, while a version has it |
+//! | 27 | subject | its settings | shard 0, while it has a version or a setting |
+//! | 28 | subject, version | a version | shard 0, until it is deleted permanently |
 //!
 //! Tags from 64 upward are reserved for other layers.
 
@@ -46,6 +50,7 @@ mod offset;
 mod partition;
 mod partition_transactions;
 mod producer;
+mod schemas;
 mod shard_entry;
 mod successor;
 mod topic;
@@ -118,6 +123,9 @@ impl ShardState {
             topology::drain(state, &mut rows);
         }
         transactions::drain(self, &mut rows);
+        if let Some(state) = &mut self.catalog {
+            schemas::drain(&mut state.schemas, &mut rows);
+        }
         rows
     }
 
@@ -165,13 +173,17 @@ impl ShardState {
             (key::ACL..=key::AUDIT_RECORD, Some(state)) => {
                 access::load(&mut state.access, *tag, key, value)
             }
+            (key::REGISTRY..=key::SCHEMA_VERSION, Some(state)) => {
+                schemas::load(&mut state.schemas, *tag, key, value)
+            }
             (
                 key::CATALOG
                 | key::TOPIC
                 | key::SHARD_ENTRY
                 | key::INCARNATIONS
                 | key::FEATURES
-                | key::SUCCESSOR..=key::TOPOLOGY,
+                | key::SUCCESSOR..=key::TOPOLOGY
+                | key::REGISTRY..=key::SCHEMA_VERSION,
                 None,
             ) => Err(misplaced),
             (other, _) => Err(RowError::UnknownFamily(Some(other))),

@@ -397,7 +397,8 @@ fn keys() -> impl Strategy<Value = KeySet> {
         Just(KeySet::Kafka),
         Just(KeySet::Compaction),
         Just(KeySet::LargeMessageLimit),
-        Just(KeySet::ReadOnly)
+        Just(KeySet::ReadOnly),
+        Just(KeySet::Schemas)
     ]
 }
 
@@ -478,7 +479,8 @@ fn of_catalog() -> impl Strategy<Value = Command> {
 
 /// Any command at all.
 pub(crate) fn command() -> impl Strategy<Value = Command> {
-    prop_oneof![12 => of_shard(), 8 => of_catalog(), 3 => super::arbitrary_mirror::command()]
+    let schemas = super::arbitrary_schemas::schema_entry().prop_map(Command::Catalog);
+    prop_oneof![12 => of_shard(), 8 => of_catalog(), 3 => super::arbitrary_mirror::command(), 2 => schemas]
 }
 
 /// Generates a log of shard 0 with leader changes. Setup commands come first, so that the random

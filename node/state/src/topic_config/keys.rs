@@ -1,4 +1,4 @@
-//! The topic keys that have an effect: Kafka's, and three of our own.
+//! The topic keys that have an effect: Kafka's, four of Confluent's, and three of our own.
 
 /// A supported key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub enum ValueKind {
 }
 
 /// Every key that has an effect, in the order of names.
-pub const TOPIC_KEYS: [TopicKey; 18] = [
+pub const TOPIC_KEYS: [TopicKey; 22] = [
     TopicKey {
         name: "cleanup.policy",
         kind: ValueKind::List,
@@ -51,6 +51,38 @@ pub const TOPIC_KEYS: [TopicKey; 18] = [
         default: "producer",
         range: "producer, uncompressed, gzip, snappy, lz4 or zstd",
         doc: "Whatever the value, batches are stored as the producer compressed them.",
+    },
+    TopicKey {
+        name: "confluent.key.schema.validation",
+        kind: ValueKind::Boolean,
+        unit: "",
+        default: "false",
+        range: "true or false",
+        doc: "With true, a batch is refused unless each key that is not null names a version of the subject TOPIC-key.",
+    },
+    TopicKey {
+        name: "confluent.key.subject.name.strategy",
+        kind: ValueKind::String,
+        unit: "",
+        default: "io.confluent.kafka.serializers.subject.TopicNameStrategy",
+        range: "TopicNameStrategy, RecordNameStrategy or TopicRecordNameStrategy",
+        doc: "Under another strategy than the first, the schema of a key may be of any subject.",
+    },
+    TopicKey {
+        name: "confluent.value.schema.validation",
+        kind: ValueKind::Boolean,
+        unit: "",
+        default: "false",
+        range: "true or false",
+        doc: "With true, a batch is refused unless each value that is not null names a version of the subject TOPIC-value.",
+    },
+    TopicKey {
+        name: "confluent.value.subject.name.strategy",
+        kind: ValueKind::String,
+        unit: "",
+        default: "io.confluent.kafka.serializers.subject.TopicNameStrategy",
+        range: "TopicNameStrategy, RecordNameStrategy or TopicRecordNameStrategy",
+        doc: "Under another strategy than the first, the schema of a value may be of any subject.",
     },
     TopicKey {
         name: "delete.retention.ms",

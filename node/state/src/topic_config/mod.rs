@@ -37,6 +37,8 @@ pub enum KeySet {
     LargeMessageLimit,
     /// `read.only` too, from the feature `mirror` on.
     ReadOnly,
+    /// Confluent's keys for the validation of schema ids too, from the feature `schemas` on.
+    Schemas,
 }
 
 impl KeySet {
@@ -55,6 +57,7 @@ impl KeySet {
                 Self::LargeMessageLimit
             }
             "read.only" => Self::ReadOnly,
+            _ if key.starts_with("confluent.") => Self::Schemas,
             "compression.type" if value.trim() != "producer" => Self::Kafka,
             "delete.retention.ms"
             | "max.compaction.lag.ms"
@@ -116,6 +119,20 @@ const POLICIES: [&str; 2] = ["compact", "delete"];
 const COMPRESSION_TYPES: [&str; 6] = ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"];
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
+/// Confluent's strategies, by which a serializer names the subject of a record.
+const STRATEGIES: [&str; 3] =
+    ["TopicNameStrategy", "RecordNameStrategy", "TopicRecordNameStrategy"];
+const STRATEGY_PACKAGE: &str = "io.confluent.kafka.serializers.subject.";
+
+/// What a topic demands of the schemas of its keys, or of its values.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct SchemaValidation {
+    /// Each must name a version that is not deleted.
+    pub is_enabled: bool,
+    /// That version may be of any subject, and not only of the topic's own.
+    pub takes_any_subject: bool,
+}
+
 /// A topic's whole configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicConfig {
@@ -123,6 +140,8 @@ pub struct TopicConfig {
     pub is_compacted: bool,
     /// The rest of the policy, and the keys that tune compaction.
     pub compaction: CompactionSettings,
+    /// The keys `confluent.key.…` and `confluent.value.…`: checked by the broker.
+    pub schema_validation: [SchemaValidation; 2],
     /// `max.message.bytes`. Partitions take at most [`MAX_BATCH_BYTES`], whatever it says.
     pub max_message_bytes: i32,
     /// `message.timestamp.after.max.ms`: checked by the broker.
@@ -160,6 +179,7 @@ impl Default for TopicConfig {
                 max_lag_ms: i64::MAX,
                 dirty_millionths: 500_000,
             },
+            schema_validation: Default::default(),
             max_message_bytes: 1_048_588,
             timestamp_after_max_ms: 60 * 60 * 1000,
             timestamp_before_max_ms: i64::MAX,
@@ -184,7 +204,7 @@ impl TopicConfig {
     pub fn parse<'a>(
         configs: impl IntoIterator<Item = (&'a str, &'a str)>,
     ) -> Result<Self, TopicConfigError> {
-        Self::parse_within(KeySet::ReadOnly, configs)
+        Self::parse_within(KeySet::Schemas, configs)
     }
 
     /// Like [`TopicConfig::parse`], but takes only these keys.
@@ -200,6 +220,7 @@ impl TopicConfig {
             config.set(find(key)?, value)?;
             if !keys.has(key, value) {
                 let feature = match KeySet::first_with(key, value) {
+                    KeySet::Schemas => Feature::Schemas,
                     KeySet::ReadOnly => Feature::Mirror,
                     KeySet::LargeMessageLimit => Feature::LargeMessageLimit,
                     KeySet::Compaction => Feature::Compaction,
@@ -257,9 +278,25 @@ impl TopicConfig {
                 self.segment_bytes = number(key, value, MIN_SEGMENT_BYTES..=MAX_SEGMENT_BYTES)?;
             }
             "segment.ms" => self.segment_ms = number(key, value, 1..=i64::MAX)?,
+            name if name.starts_with("confluent.") => self.set_validation(key, value)?,
             name if INERT_KEYS.iter().any(|inert| inert.key.name == name && inert.takes(value)) => {
             }
             _ => return Err(bad(key, value)),
+        }
+        Ok(())
+    }
+
+    fn set_validation(
+        &mut self,
+        key: &'static TopicKey,
+        value: &str,
+    ) -> Result<(), TopicConfigError> {
+        let validation = &mut self.schema_validation[usize::from(key.name.contains(".value."))];
+        if key.kind == ValueKind::Boolean {
+            validation.is_enabled = word(key, &value.to_lowercase(), &["false", "true"])? == 1;
+        } else {
+            let strategy = value.trim().trim_start_matches(STRATEGY_PACKAGE);
+            validation.takes_any_subject = word(key, strategy, &STRATEGIES)? != 0;
         }
         Ok(())
     }

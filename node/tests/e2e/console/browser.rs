@@ -33,6 +33,11 @@ fn topics_and_messages() {
 }
 
 #[test]
+fn schemas_conditions_and_exports() {
+    run("schemas.test.js");
+}
+
+#[test]
 fn consumer_groups() {
     run("groups.test.js");
 }

@@ -91,4 +91,6 @@ async fn a_console_that_hides_records_shows_only_their_offsets_and_times() {
     );
     let searched = json!({ "topic": "orders", "filter": { "key": "secret" } });
     assert_eq!(console.post("records/search", &searched).await.0, 403);
+    let export = "records/export?format=csv&search=%7B%22topic%22:%22orders%22%7D";
+    assert_eq!(console.get(export).await.0, 403);
 }

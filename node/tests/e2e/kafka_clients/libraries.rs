@@ -50,7 +50,7 @@ pub(super) const FRANZ_GO: Library = Library { package: "franz-go", build: franz
 pub(super) const KAFKA_GO: Library = Library { package: "kafka-go", build: kafka_go };
 pub(super) const SARAMA: Library = Library { package: "sarama", build: sarama };
 pub(super) const OLDER_SARAMA: Library = Library { package: "sarama-older", build: sarama };
-pub(super) const KAFKA_JS: Library = Library { package: "kafkajs", build: node };
+pub(super) const KAFKA_JS: Library = Library { package: "kafkajs", build: kafka_js };
 /// Each command of these two begins with the name of a class.
 pub(super) const CONNECT: Library = Library { package: "connect-file", build: any_class };
 pub(crate) const MIRROR_MAKER: Library = Library { package: "connect-mirror", build: any_class };
@@ -59,6 +59,12 @@ pub(crate) const QUIX: Library = Library { package: "quixstreams", build: quix }
 pub(super) const EXACTLY_ONCE_STREAMS: Library =
     Library { package: "kafka-streams-4-3", build: exactly_once_streams };
 pub(crate) const FLINK: Library = Library { package: "flink", build: flink };
+/// Clients of a schema registry.
+pub(crate) const SERIALIZERS: Library =
+    Library { package: "confluent-serializers", build: serializers };
+pub(crate) const FRANZ_GO_SR: Library = Library { package: "franz-go-sr", build: franz_go_sr };
+pub(crate) const KAFKA_JS_REGISTRY: Library =
+    Library { package: "kafkajs-registry", build: kafka_js_registry };
 /// No client of Kafka: it issues OIDC tokens.
 pub(super) const ISSUER: Library = Library { package: "pyjwt", build: issuer };
 
@@ -243,9 +249,25 @@ fn go(ProgramFolders { library, own }: &ProgramFolders, program: &str) -> Vec<Os
     vec![own.join("client").into()]
 }
 
-fn node(ProgramFolders { library, own }: &ProgramFolders) -> Vec<OsString> {
+fn serializers(folders: &ProgramFolders) -> Vec<OsString> {
+    python(folders, include_str!("schema_serializers.py"))
+}
+
+fn franz_go_sr(folders: &ProgramFolders) -> Vec<OsString> {
+    go(folders, include_str!("franz_go_schemas.go"))
+}
+
+fn kafka_js(folders: &ProgramFolders) -> Vec<OsString> {
+    node(folders, include_str!("client.mjs"))
+}
+
+fn kafka_js_registry(folders: &ProgramFolders) -> Vec<OsString> {
+    node(folders, include_str!("schemas.mjs"))
+}
+
+fn node(ProgramFolders { library, own }: &ProgramFolders, source: &str) -> Vec<OsString> {
     let program = own.join("client.mjs");
-    fs::write(&program, include_str!("client.mjs")).unwrap();
+    fs::write(&program, source).unwrap();
     std::os::unix::fs::symlink(library.join("node_modules"), own.join("node_modules")).unwrap();
     vec!["node".into(), program.into()]
 }

@@ -7,5 +7,5 @@
 //! | `standby` | two Waymark clusters: switch, failback and bad input |
 
 mod from_kafka;
-mod guide;
+pub(crate) mod guide;
 mod standby;

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use futures::future::join_all;
 use prost::Message as _;
-use waymark_client::{Clock as _, NewTopic, SystemClock};
+use waymark_client::{Clock as _, NewTopic, SchemaDefinition, SchemaType, SystemClock};
 use waymark_node::mutants;
 use waymark_proto::batch::{Compression, PlainRecord, encode};
 use waymark_proto::v1::change_mirror_request::Change;
@@ -181,6 +181,24 @@ fn of_mirrors(id: &Bytes) -> GrpcRows {
     ]
 }
 
+#[rustfmt::skip]
+fn of_schemas() -> GrpcRows {
+    let subject = || format!("{TOPIC}-value");
+    let schema = || Some(wire!(Schema, text: "\"int\"".into()));
+    let level = || Some("FULL".to_owned());
+    vec![
+        row!("write topic", "SchemaService/RegisterSchema", RegisterSchemaRequest, subject: subject(), schema: schema()),
+        row!("alter cluster, write topic", "SchemaService/RegisterSchema", RegisterSchemaRequest, subject: subject(), schema: schema(), id: 1),
+        row!("describe topic", "SchemaService/GetSchema", GetSchemaRequest, id: 1),
+        row!("describe topic", "SchemaService/ListSubjects", ListSubjectsRequest).showing(TOPIC),
+        row!("describe topic", "SchemaService/DescribeSubject", DescribeSubjectRequest, subject: subject()),
+        row!("describe topic", "SchemaService/CheckSchema", CheckSchemaRequest, subject: subject(), schema: schema()),
+        row!("delete topic", "SchemaService/DeleteVersions", DeleteVersionsRequest, subject: subject()),
+        row!("alter-configs topic", "SchemaService/AlterRegistry", AlterRegistryRequest, subject: subject(), compatibility: level()),
+        row!("alter-configs cluster", "SchemaService/AlterRegistry", AlterRegistryRequest, compatibility: level()),
+    ]
+}
+
 async fn check(row: &Row<GrpcCall>, nodes: &Nodes, users: &mut Users<'_>) -> Result<(), String> {
     let ask = async |call: &GrpcCall, user: PathBuf| {
         join_all(ALL.map(|node| call.answer(nodes.channel_of(node, &user))))
@@ -197,12 +215,15 @@ async fn every_grpc_call_needs_exactly_its_rights_at_every_node() {
     let (nodes, admin) = Nodes::start().await;
     let mut users = Users::new(&nodes, &admin).await;
     let id = Bytes::from(admin.describe_topic(TOPIC).await.unwrap().id.0.to_vec());
+    let schema = SchemaDefinition::new(SchemaType::Avro, "\"int\"", Vec::new());
+    admin.register_schema(&format!("{TOPIC}-value"), &schema).await.unwrap();
     let rows: GrpcRows = [
         of_cluster(),
         of_records(&id),
         of_topics(),
         of_transactions(&id),
         of_mirrors(&id),
+        of_schemas(),
         of_groups(),
     ]
     .into_iter()

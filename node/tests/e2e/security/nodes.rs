@@ -194,6 +194,7 @@ impl Nodes {
             };
             let [client, peer, metrics, ssl, sasl] = &addresses;
             let listeners = Listeners {
+                registry: None,
                 client: incoming(client).await,
                 peer: incoming(peer).await,
                 metrics: Some(MetricsListener {

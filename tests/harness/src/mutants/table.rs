@@ -271,6 +271,24 @@ pub const TABLE: &[Mutant] = &[
     mutant("offset-beyond-log", "G4", Profile::Mirror, Says("is beyond the end"), 1),
     mutant("stale-process-commits", "G4", Profile::Mirror, Says("a newer import has replaced"), 1),
     mutant("empty-group-overwritten", "G4", Profile::Mirror, Says("the group's own offset"), 1),
+    mutant("id-reused-after-delete", "G11", Profile::Schemas, Says("an id has two schemas"), 1),
+    mutant("stale-check-commits", "G11", Profile::Schemas, Says("breaks its level"), 1),
+    mutant("import-overwrites", "G11", Profile::Schemas, Says("has taken an id in use"), 1),
+    mutant("miss-without-barrier", "G11", Profile::Schemas, Says("schema is not found"), 1),
+    mutant(
+        "unknown-id-final-at-once",
+        "G11",
+        Profile::Schemas,
+        Says("registered schema is refused"),
+        1,
+    ),
+    mutant(
+        "referenced-version-removed",
+        "G11",
+        Profile::Schemas,
+        Says("while another refers to it"),
+        1,
+    ),
 ];
 
 /// Promises and rules that detect no bug in the table, and why. Each is tested against a

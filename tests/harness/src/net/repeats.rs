@@ -16,7 +16,7 @@ use crate::checkers::repeated_calls::{RepeatableRequest, RepeatedAnswer};
 const HEAD: usize = 5;
 
 /// Idempotent calls. Their responses vary over time, so they are checked through the history.
-const HARMLESS: [&str; 42] = [
+const HARMLESS: [&str; 48] = [
     "AccessService/ListUsers",
     "AccessService/ListAcls",
     "AccessService/TestAcls",
@@ -47,6 +47,12 @@ const HARMLESS: [&str; 42] = [
     "MirrorService/ConfirmVerified",
     "MirrorService/DescribeMirroredOffsets",
     "MirrorService/ImportOffsets",
+    "SchemaService/GetSchema",
+    "SchemaService/ListSubjects",
+    "SchemaService/DescribeSubject",
+    "SchemaService/RegisterSchema",
+    "SchemaService/CheckSchema",
+    "SchemaService/DeleteVersions",
     "NodeService/DescribeLayout",
     "ClusterService/GetMetricHistory",
     "OffsetService/ListOffsets",

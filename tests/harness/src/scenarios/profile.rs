@@ -73,6 +73,7 @@ profiles! {
     Compaction = super::compaction::SCENARIO,
     Transactions = super::transactions::SCENARIO,
     Mirror = super::mirror::SCENARIO,
+    Schemas = super::schemas::SCENARIO,
     Revocation = super::revocation::SCENARIO,
     Grow = super::elastic::growing::SCENARIO,
     Shrink = super::elastic::shrinking::SCENARIO,

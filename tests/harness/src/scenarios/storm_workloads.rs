@@ -8,6 +8,7 @@ use crate::admin_workload;
 use crate::compacted::{Clocks, CompactedTopic};
 use crate::mirrored::{MirroredTopics, kill_processes};
 use crate::plan::{Plan, StormShare};
+use crate::schema_users::SchemaUsers;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
 use crate::swarm::FaultClass;
@@ -37,6 +38,7 @@ pub(super) fn begin_all(
         begin_in::<TransactionalWorkers>(StormShare::TRANSACTIONS, plan, sim)?,
         begin_in::<Administration>(StormShare::EVERY, plan, sim)?,
         begin_in::<MirroredTopics>(StormShare::MIRROR, plan, sim)?,
+        begin_in::<SchemaUsers>(StormShare::SCHEMAS, plan, sim)?,
     ];
     Ok(workloads.into_iter().flatten().collect())
 }
@@ -90,6 +92,20 @@ impl StormWorkload for MirroredTopics {
         self.assert_copied(sim)?;
         kill_processes(sim);
         Ok(())
+    }
+}
+
+impl StormWorkload for SchemaUsers {
+    fn begin(_: &Plan, sim: &mut SimRun) -> Result<Self, Broken> {
+        Ok(Self::start(sim))
+    }
+
+    fn after_faults(&mut self) {
+        self.end();
+    }
+
+    fn settle(self: Box<Self>, sim: &mut SimRun) -> Result<(), Broken> {
+        self.verdict(sim)
     }
 }
 

@@ -204,7 +204,7 @@ impl SimCluster {
         Box::new(KafkaClient::new(nodes, partitions, self.new_client(seed)))
     }
 
-    fn beginning_at(&self, nodes: RangeInclusive<u32>, seed: u64) -> WaymarkClient {
+    pub(crate) fn beginning_at(&self, nodes: RangeInclusive<u32>, seed: u64) -> WaymarkClient {
         let topic = settings::of_topic(self.seed, self.needs);
         let rack = self.needs.racks.then(|| format!("rack-{}", seed % 3 + 1));
         WaymarkClient::new(nodes, seed, self.dial(CLIENTS, Purpose::Stream))

@@ -110,6 +110,7 @@ impl NodeFixture {
             dial: Arc::new(TcpDial),
         };
         let listeners = Listeners {
+            registry: None,
             client: clients,
             peer: peers,
             metrics: Some(MetricsListener { incoming: watchers, usage }),

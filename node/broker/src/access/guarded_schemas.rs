@@ -1,0 +1,249 @@
+//! The rights that the schema registry needs. A subject has the ACLs of its topic, and whoever may
+//! read a schema may also read those that it refers to.
+
+use std::sync::Arc;
+
+use tokio::time::Instant;
+use waymark_node_base::mutants;
+use waymark_node_state::schemas::{StoredSchema, SubjectSettings};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::schemas::{RegistryMode, SchemaDefinition, SchemaKey};
+
+use super::Operation::{Alter, AlterConfigs, Delete, Describe, Write};
+use super::denial::denial_of_hidden_topic;
+use super::{Guard, Resource};
+use crate::refusal::failure;
+use crate::schemas::{
+    Registration, Schemas, SettingsChange, SubjectSummary, SubjectVersion, SubjectView,
+};
+
+fn topic_of(subject: &str) -> Resource<'_> {
+    let topic = subject.strip_suffix("-value").or_else(|| subject.strip_suffix("-key"));
+    Resource::topic(topic.unwrap_or(subject))
+}
+
+#[allow(
+    clippy::missing_errors_doc,
+    reason = "each fails without its right, or with Confluent's code"
+)]
+impl Guard {
+    /// Returns the registry, with a record for the history if a change is to leave one.
+    fn registry(&self, change: Option<&str>) -> Result<Schemas, Failure> {
+        let registry = self.parts().store.schemas(change.map(|change| self.record(change)));
+        registry
+            .ok_or_else(|| failure(FailureCode::Unsupported, "this node has no schema registry"))
+    }
+
+    fn may_read_schema(&self, key: SchemaKey) -> Result<bool, Failure> {
+        if !self.is_enforced() {
+            return Ok(true);
+        }
+        let subjects = self.registry(None)?.subjects_needing(key)?;
+        let mut verdicts = subjects.iter().map(|subject| self.may(Describe, topic_of(subject)));
+        verdicts.find(|verdict| *verdict != Ok(false)).unwrap_or(Ok(false))
+    }
+
+    fn describable_subjects<T>(
+        &self,
+        items: Vec<T>,
+        subject: impl Fn(&T) -> &str,
+    ) -> Result<Vec<T>, Failure> {
+        let shown = |item| Ok(self.may(Describe, topic_of(subject(&item)))?.then_some(item));
+        items.into_iter().map(shown).filter_map(Result::transpose).collect()
+    }
+
+    /// Checks that the caller may read what a schema refers to.
+    async fn check_references(
+        &self,
+        schema: &SchemaDefinition,
+        deadline: Instant,
+    ) -> Result<(), Failure> {
+        for reference in schema.references.iter().take(waymark_schemas::MAX_REFERENCES) {
+            let used = topic_of(&reference.subject);
+            if !self.may(Describe, used)? {
+                let shown = self.subject(&reference.subject, deadline).await?;
+                if shown.versions.iter().all(|version| version.number != reference.version) {
+                    return self.check(Describe, used);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the id and the schema that a record names.
+    pub async fn schema(
+        &self,
+        key: SchemaKey,
+        deadline: Instant,
+    ) -> Result<(i32, Arc<StoredSchema>), Failure> {
+        let registry = self.registry(None)?;
+        let found = registry.schema(key, deadline).await?;
+        if self.may_read_schema(key)? || mutants::planted!("id-skips-acl") {
+            return Ok(found);
+        }
+        // One of the caller's subjects may have got the schema a moment ago.
+        registry.catch_up(deadline).await?;
+        let denial = || denial_of_hidden_topic(&self.caller.login, Describe);
+        self.may_read_schema(key)?.then_some(found).ok_or_else(denial)
+    }
+
+    /// Returns the text of a schema that the caller has got: for Protobuf, a descriptor or a file.
+    pub async fn schema_text(
+        &self,
+        schema: &Arc<StoredSchema>,
+        is_serialized: bool,
+        deadline: Instant,
+    ) -> Result<String, Failure> {
+        self.registry(None)?.text(schema, is_serialized, deadline).await
+    }
+
+    /// Returns all that such a schema refers to, each with its name, and after those that it needs.
+    pub fn schema_dependencies(
+        &self,
+        schema: &StoredSchema,
+    ) -> Result<Vec<(String, Arc<StoredSchema>)>, Failure> {
+        self.registry(None)?.dependencies(schema)
+    }
+
+    /// Returns the versions that have an id. Without a deadline, those that this node knows.
+    pub async fn versions_with(
+        &self,
+        id: i32,
+        newest_by: Option<Instant>,
+    ) -> Result<Vec<SubjectVersion>, Failure> {
+        let registry = self.registry(None)?;
+        if let Some(deadline) = newest_by {
+            registry.catch_up(deadline).await?;
+        }
+        self.describable_subjects(registry.versions_with(id)?, |version| &version.subject)
+    }
+
+    /// Returns the versions that refer to one that the caller has got.
+    pub fn referrers(&self, version: &SubjectVersion) -> Result<Vec<SubjectVersion>, Failure> {
+        let referrers = self.registry(None)?.referrers(&version.subject, version.number)?;
+        self.describable_subjects(referrers, |version| &version.subject)
+    }
+
+    /// Returns the subjects whose names begin with `prefix`, and the settings of the registry.
+    pub async fn subjects(
+        &self,
+        prefix: &str,
+        deadline: Instant,
+    ) -> Result<(Vec<SubjectSummary>, SubjectSettings), Failure> {
+        let (subjects, settings) = self.registry(None)?.subjects(prefix, deadline).await?;
+        Ok((self.describable_subjects(subjects, |subject| &subject.name)?, settings))
+    }
+
+    /// Returns all versions of those subjects.
+    pub async fn versions_under(
+        &self,
+        prefix: &str,
+        deadline: Instant,
+    ) -> Result<Vec<SubjectVersion>, Failure> {
+        let versions = self.registry(None)?.versions_under(prefix, deadline).await?;
+        self.describable_subjects(versions, |version| &version.subject)
+    }
+
+    /// Returns a subject. Without the right to describe it, only the versions that the caller's
+    /// own schemas need. The empty name has only the settings of the registry.
+    pub async fn subject(&self, name: &str, deadline: Instant) -> Result<SubjectView, Failure> {
+        let mut view = self.registry(None)?.subject(name, deadline).await?;
+        if name.is_empty() {
+            return Ok(view);
+        }
+        if !self.may(Describe, topic_of(name))? {
+            view.settings = SubjectSettings::default();
+            view.versions
+                .retain(|one| self.may_read_schema(SchemaKey::Id(one.stored.id)) == Ok(true));
+            if !view.versions.is_empty() {
+                return Ok(view);
+            }
+        }
+        self.check(Describe, topic_of(name)).map(|()| view)
+    }
+
+    /// Returns the version of a subject that has a schema.
+    pub async fn look_up_schema(
+        &self,
+        subject: &str,
+        schema: &SchemaDefinition,
+        with_deleted: bool,
+        deadline: Instant,
+    ) -> Result<SubjectVersion, Failure> {
+        self.check_references(schema, deadline).await?;
+        let found = self.registry(None)?.look_up(subject, schema, with_deleted, deadline).await;
+        let id = found.as_ref().ok().map(|version| SchemaKey::Id(version.stored.id));
+        if id.is_none_or(|id| self.may_read_schema(id) != Ok(true)) {
+            self.check(Describe, topic_of(subject))?;
+        }
+        found
+    }
+
+    /// Returns why a subject would refuse a schema. With `only`, it is compared with that version,
+    /// or with the newest.
+    pub async fn check_schema(
+        &self,
+        subject: &str,
+        schema: &SchemaDefinition,
+        only: Option<Option<i32>>,
+        deadline: Instant,
+    ) -> Result<Vec<String>, Failure> {
+        self.check(Describe, topic_of(subject))?;
+        self.check_references(schema, deadline).await?;
+        self.registry(None)?.check(subject, schema, only, deadline).await
+    }
+
+    /// Returns the version that has a schema, and adds one if there is none.
+    pub async fn register_schema(
+        &self,
+        request: &Registration,
+        deadline: Instant,
+    ) -> Result<SubjectVersion, Failure> {
+        if request.imported.is_some() {
+            self.check(Alter, Resource::CLUSTER)?;
+        }
+        self.check(Write, topic_of(&request.subject))?;
+        self.check_references(&request.schema, deadline).await?;
+        self.registry(None)?.register(request, self.caller.login.principal(), deadline).await
+    }
+
+    /// Deletes versions, or removes deleted ones. Passes over those that are so already.
+    pub async fn delete_versions(
+        &self,
+        subject: &str,
+        mut numbers: Vec<i32>,
+        is_permanent: bool,
+        deadline: Instant,
+    ) -> Result<(), Failure> {
+        self.check(Delete, topic_of(subject))?;
+        numbers.sort_unstable();
+        let verb = if is_permanent { "permanently delete" } else { "delete" };
+        let shown = &numbers[..numbers.len().min(100)];
+        let what = format!("{verb} the versions {shown:?} of subject {subject:?}");
+        let registry = self.registry(Some(&what))?;
+        self.logging(&what, registry.delete(subject, &numbers, is_permanent, deadline)).await
+    }
+
+    /// Changes the settings of a subject, or with an empty name those of the registry.
+    pub async fn alter_registry(
+        &self,
+        subject: &str,
+        change: SettingsChange,
+        deadline: Instant,
+    ) -> Result<(), Failure> {
+        let is_whole = subject.is_empty();
+        self.check(AlterConfigs, if is_whole { Resource::CLUSTER } else { topic_of(subject) })?;
+        if change.mode == Some(Some(RegistryMode::Import)) {
+            self.check(Alter, Resource::CLUSTER)?;
+        }
+        let level = change.compatibility.map(|level| ("level", level.map(|level| level.name())));
+        let mode = change.mode.map(|mode| ("mode", mode.map(RegistryMode::name)));
+        let each = level.into_iter().chain(mode);
+        let each = each.map(|(key, value)| format!("the {key} {}", value.unwrap_or("by default")));
+        let scope =
+            if is_whole { "the registry".to_owned() } else { format!("subject {subject:?}") };
+        let what = format!("give {scope} {}", Vec::from_iter(each).join(" and "));
+        let registry = self.registry(Some(&what))?;
+        self.logging(&what, registry.alter(subject, change, deadline)).await
+    }
+}

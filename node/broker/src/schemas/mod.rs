@@ -1,0 +1,86 @@
+//! Serves the schema registry (S34). A node checks a change against its own catalog, and proposes
+//! it on the condition that what it has seen still holds.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `views` | what callers get of subjects and versions |
+//! | `parsing` | references, fingerprints, and the bound on work |
+//! | `reads` | lookups |
+//! | `registration` | checks of compatibility, and new versions |
+//! | `changes` | deletions and settings |
+//! | `validation` | topics that demand known schemas |
+
+mod changes;
+mod parsing;
+mod reads;
+mod registration;
+mod validation;
+mod views;
+
+use std::sync::Arc;
+
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+use waymark_node_state::schemas::{SchemaEntry, SchemaRegistry};
+use waymark_node_state::{CatalogCommand, Feature, InactiveFeature};
+use waymark_proto::failure::{Failure, FailureCode};
+
+pub use self::changes::SettingsChange;
+pub use self::registration::Registration;
+use self::validation::UnknownIds;
+pub(crate) use self::validation::confirm_unknown_ids;
+pub use self::views::{SubjectSummary, SubjectVersion, SubjectView};
+use crate::Broker;
+use crate::refusal::failure;
+
+/// The schemas that are parsed or compared at a time.
+const PARSERS: usize = 2;
+
+/// What the registry keeps outside of the catalog.
+#[derive(Debug)]
+pub(crate) struct RegistryWork {
+    parsers: Arc<Semaphore>,
+    unknown_ids: UnknownIds,
+}
+
+impl Default for RegistryWork {
+    fn default() -> Self {
+        Self { parsers: Arc::new(Semaphore::new(PARSERS)), unknown_ids: UnknownIds::default() }
+    }
+}
+
+/// The registry, without any check of rights.
+#[derive(Debug, Clone)]
+pub struct Schemas(pub(crate) Broker);
+
+impl Schemas {
+    fn read<T>(&self, look: impl FnOnce(&SchemaRegistry) -> T) -> Result<T, Failure> {
+        self.0.core.catalog(|catalog| look(catalog.schemas()))
+    }
+
+    /// Reads a registry that has every change which was acknowledged before the call.
+    async fn read_newest<T>(
+        &self,
+        deadline: Instant,
+        look: impl FnOnce(&SchemaRegistry) -> T,
+    ) -> Result<T, Failure> {
+        Box::pin(self.0.core.catalog_barrier(deadline)).await?;
+        self.read(look)
+    }
+
+    /// Proposes an entry. Returns `false` if another has come first, so that it needs a new check.
+    async fn propose(&self, entry: SchemaEntry, deadline: Instant) -> Result<bool, Failure> {
+        if !self.0.core.is_active(Feature::Schemas) {
+            return Err(failure(
+                FailureCode::Unsupported,
+                InactiveFeature(Feature::Schemas).to_string(),
+            ));
+        }
+        let command = self.0.audited(CatalogCommand::Schema(entry));
+        let changed = self.0.core.change_catalog(command, FailureCode::InvalidArgument, deadline);
+        match Box::pin(changed).await {
+            Err(refusal) if refusal.code == FailureCode::ConditionFailed => Ok(false),
+            outcome => outcome.map(|_| true),
+        }
+    }
+}

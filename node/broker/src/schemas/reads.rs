@@ -1,0 +1,141 @@
+//! Looks up schemas and subjects. An id that the node knows is answered at once. Everything else
+//! first asks the catalog's leader, so "not found" is never stale.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use tokio::time::Instant;
+use waymark_node_base::mutants;
+use waymark_node_state::schemas::{SchemaRegistry, StoredSchema, SubjectSettings};
+use waymark_proto::failure::Failure;
+use waymark_proto::schemas::{RegistryError, SchemaKey, SchemaType};
+
+use super::parsing::{Dependencies, dependencies, parse};
+use super::{Schemas, SubjectSummary, SubjectVersion, SubjectView};
+
+/// Returns whether a Protobuf schema is a descriptor in Base64, and not the text of a file.
+fn is_descriptor(text: &str) -> bool {
+    !text.trim().contains([' ', '\n', '{', ';'])
+}
+
+impl Schemas {
+    /// Returns the id and the schema that a record names.
+    pub(crate) async fn schema(
+        &self,
+        key: SchemaKey,
+        deadline: Instant,
+    ) -> Result<(i32, Arc<StoredSchema>), Failure> {
+        let find = |registry: &SchemaRegistry| {
+            let id = registry.ids(key).next()?;
+            Some((id, Arc::clone(registry.schema(id)?)))
+        };
+        let found = match self.read(find)? {
+            None if !mutants::planted!("miss-without-barrier") => {
+                self.read_newest(deadline, find).await?
+            }
+            local => local,
+        };
+        let missing = format_args!("Schema not found: none has the {key}.");
+        found.ok_or(RegistryError::SchemaNotFound.because(missing))
+    }
+
+    /// Waits until the local registry has every change that was acknowledged before the call.
+    pub(crate) async fn catch_up(&self, deadline: Instant) -> Result<(), Failure> {
+        self.read_newest(deadline, |_| ()).await
+    }
+
+    /// Returns the versions that have an id, as far as this node knows.
+    pub(crate) fn versions_with(&self, id: i32) -> Result<Vec<SubjectVersion>, Failure> {
+        self.read(|registry| {
+            let uses = registry.uses(id);
+            uses.filter_map(|(subject, number, _)| SubjectVersion::of(registry, subject, number))
+                .collect()
+        })
+    }
+
+    /// Returns the versions that refer directly to one, as far as this node knows.
+    pub(crate) fn referrers(
+        &self,
+        subject: &str,
+        number: i32,
+    ) -> Result<Vec<SubjectVersion>, Failure> {
+        let ids = self.read(|registry| Vec::from_iter(registry.referrers(subject, number)))?;
+        let each: Result<Vec<_>, _> = ids.into_iter().map(|id| self.versions_with(id)).collect();
+        Ok(each?.concat())
+    }
+
+    /// Returns the subjects whose readers need a schema: those that have it or refer to it.
+    pub(crate) fn subjects_needing(&self, key: SchemaKey) -> Result<BTreeSet<String>, Failure> {
+        self.read(|registry| {
+            let mut open = Vec::from_iter(registry.ids(key));
+            let mut seen = BTreeSet::from_iter(open.clone());
+            let mut subjects = BTreeSet::new();
+            while let Some(id) = open.pop() {
+                for (subject, number, _) in registry.uses(id) {
+                    subjects.insert(subject.to_owned());
+                    open.extend(registry.referrers(subject, number).filter(|id| seen.insert(*id)));
+                }
+            }
+            subjects
+        })
+    }
+
+    pub(crate) async fn subjects(
+        &self,
+        prefix: &str,
+        deadline: Instant,
+    ) -> Result<(Vec<SubjectSummary>, SubjectSettings), Failure> {
+        let list = |registry: &SchemaRegistry| {
+            let each = registry.subjects(prefix);
+            let each = each.map(|(name, subject)| SubjectSummary::of(registry, name, subject));
+            (each.collect(), registry.settings())
+        };
+        self.read_newest(deadline, list).await
+    }
+
+    /// Returns all versions of the subjects whose names begin with `prefix`.
+    pub(crate) async fn versions_under(
+        &self,
+        prefix: &str,
+        deadline: Instant,
+    ) -> Result<Vec<SubjectVersion>, Failure> {
+        let list = |registry: &SchemaRegistry| {
+            registry
+                .subjects(prefix)
+                .flat_map(|(name, _)| SubjectView::of(registry, name).versions)
+                .collect()
+        };
+        self.read_newest(deadline, list).await
+    }
+
+    pub(crate) async fn subject(
+        &self,
+        name: &str,
+        deadline: Instant,
+    ) -> Result<SubjectView, Failure> {
+        self.read_newest(deadline, |registry| SubjectView::of(registry, name)).await
+    }
+
+    pub(crate) fn dependencies(&self, schema: &StoredSchema) -> Result<Dependencies, Failure> {
+        self.read(|registry| dependencies(registry, &schema.definition.references))
+    }
+
+    /// Returns a schema's text. That of Protobuf is a descriptor or a file, as the caller wants it,
+    /// unless it was imported and does not parse.
+    pub(crate) async fn text(
+        &self,
+        schema: &Arc<StoredSchema>,
+        is_serialized: bool,
+        deadline: Instant,
+    ) -> Result<String, Failure> {
+        let text = &schema.definition.text;
+        if schema.definition.schema_type != SchemaType::Protobuf
+            || is_descriptor(text) == is_serialized
+        {
+            return Ok(text.clone());
+        }
+        let (needed, schema) = (self.dependencies(schema)?, Arc::clone(schema));
+        let convert = move || parse(&schema.definition, &needed).ok()?.protobuf_form(is_serialized);
+        Ok(self.compute(deadline, convert).await?.unwrap_or_else(|| text.clone()))
+    }
+}

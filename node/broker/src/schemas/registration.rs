@@ -1,0 +1,302 @@
+//! Finds a schema among the versions of a subject, checks its compatibility with them, and
+//! registers it.
+
+use std::sync::Arc;
+
+use tokio::time::Instant;
+use waymark_node_state::schemas::{
+    ImportedVersion, NewVersion, Revisions, SchemaChange, SchemaEntry, SchemaRegistry, StoredSchema,
+};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::schemas::RegistryError::{Incompatible, InvalidSchema, SchemaNotFound};
+use waymark_proto::schemas::{CompatibilityLevel, SchemaDefinition};
+use waymark_schemas::{MAX_REFERENCES, MAX_TEXT_BYTES, Schema, SchemaError, Sides};
+
+use super::parsing::{Dependencies, dependencies, parse, with_fingerprint};
+use super::{Schemas, SubjectVersion, SubjectView};
+
+/// The version in a reference that stands for the newest.
+const LATEST: i32 = -1;
+/// The longest name in a reference, in bytes.
+const LONGEST_NAME: usize = 1_000;
+
+/// A request for a new version.
+#[derive(Debug, Clone)]
+pub struct Registration {
+    /// Its subject.
+    pub subject: String,
+    /// Its schema.
+    pub schema: SchemaDefinition,
+    /// Its place in another registry.
+    pub imported: Option<ImportedVersion>,
+    /// Its GUID there.
+    pub guid: Option<[u8; 16]>,
+}
+
+/// A caller's schema, and all that the registry had at one moment to judge it by.
+struct Candidate {
+    subject: SubjectView,
+    seen: Revisions,
+    level: CompatibilityLevel,
+    referenced_ids: Vec<i32>,
+    schema: StoredSchema,
+    parsed: Result<Arc<Schema>, Failure>,
+}
+
+impl Candidate {
+    fn parsed(&self) -> Result<Arc<Schema>, Failure> {
+        self.parsed.clone()
+    }
+
+    fn equal_version(&self, with_deleted: bool) -> Option<&SubjectVersion> {
+        let listed = self.subject.listed(with_deleted).unwrap_or_default();
+        listed.into_iter().rfind(|one| one.schema.fingerprint == self.schema.fingerprint)
+    }
+}
+
+/// Gives each reference its number, and returns the ids of all with their dependencies.
+fn resolve(
+    registry: &SchemaRegistry,
+    schema: &mut SchemaDefinition,
+) -> Result<(Vec<i32>, Dependencies), Failure> {
+    let mut ids = Vec::new();
+    for reference in &mut schema.references {
+        let subject = &reference.subject;
+        if reference.version == LATEST {
+            let newest = registry.subject(subject).and_then(|subject| subject.live().next_back());
+            reference.version = newest.map_or(LATEST, |(number, _)| number);
+        }
+        let found = registry.version(subject, reference.version).ok_or_else(|| {
+            InvalidSchema.because(format_args!(
+                "the schema refers to version {} of subject {subject:?}: register that first",
+                reference.version
+            ))
+        });
+        ids.push(found?.id);
+    }
+    Ok((ids, dependencies(registry, &schema.references)))
+}
+
+fn check_size(schema: &SchemaDefinition) -> Result<(), Failure> {
+    let references = &schema.references;
+    let is_long = references.iter().any(|one| one.name.len().max(one.subject.len()) > LONGEST_NAME);
+    if schema.text.len() > MAX_TEXT_BYTES || references.len() > MAX_REFERENCES || is_long {
+        let why = "a schema has at most 1 MiB, and 100 references with names of 1,000 bytes";
+        return Err(InvalidSchema.because(why));
+    }
+    Ok(())
+}
+
+fn compare(
+    new: &Schema,
+    old: &Schema,
+    number: i32,
+    level: CompatibilityLevel,
+) -> Result<Vec<String>, SchemaError> {
+    let (ours, theirs) = ("the new schema", &format!("version {number}"));
+    let mut found = Vec::new();
+    if level.is_backward() {
+        found.extend(new.incompatibilities(old, Sides { reader: ours, writer: theirs })?);
+    }
+    if level.is_forward() {
+        found.extend(old.incompatibilities(new, Sides { reader: theirs, writer: ours })?);
+    }
+    Ok(found.iter().map(ToString::to_string).collect())
+}
+
+impl Schemas {
+    async fn candidate(
+        &self,
+        subject: &str,
+        schema: &SchemaDefinition,
+        deadline: Instant,
+    ) -> Result<Candidate, Failure> {
+        check_size(schema)?;
+        let mut definition = schema.clone();
+        let look = |registry: &SchemaRegistry| {
+            let (view, seen) = (SubjectView::of(registry, subject), registry.revisions(subject));
+            (view, seen, registry.in_effect(subject).0, resolve(registry, &mut definition))
+        };
+        let (subject, seen, level, resolved) = self.read_newest(deadline, look).await?;
+        let (referenced_ids, needed) = resolved?;
+        let work = move || {
+            let parsed = parse(&definition, &needed);
+            // An import keeps a text that only another parser takes.
+            let canonical =
+                parsed.as_ref().map_or_else(|_| definition.text.clone(), Schema::canonical);
+            let invalid = |why| InvalidSchema.because(format_args!("Invalid schema: {why}"));
+            (with_fingerprint(definition, &canonical), parsed.map(Arc::new).map_err(invalid))
+        };
+        let (schema, parsed) = self.compute(deadline, work).await?;
+        Ok(Candidate { subject, seen, level, referenced_ids, schema, parsed })
+    }
+
+    /// Parses a version, and runs `work` on it.
+    async fn with_parsed<T: Send + 'static>(
+        &self,
+        version: &SubjectVersion,
+        deadline: Instant,
+        work: impl FnOnce(Schema) -> Result<T, SchemaError> + Send + 'static,
+    ) -> Result<Result<T, SchemaError>, Failure> {
+        let (needed, schema) = (self.dependencies(&version.schema)?, Arc::clone(&version.schema));
+        self.compute(deadline, move || work(parse(&schema.definition, &needed)?)).await
+    }
+
+    /// Returns the version of a subject that has a schema.
+    pub(crate) async fn look_up(
+        &self,
+        subject: &str,
+        schema: &SchemaDefinition,
+        with_deleted: bool,
+        deadline: Instant,
+    ) -> Result<SubjectVersion, Failure> {
+        let candidate = self.candidate(subject, schema, deadline).await?;
+        let listed = candidate.subject.listed(with_deleted)?;
+        if let Some(equal) =
+            candidate.equal_version(false).or(candidate.equal_version(with_deleted))
+        {
+            return Ok(equal.clone());
+        }
+        // A serializer of Avro knows its schema only with all references written out.
+        let parsed = candidate.parsed()?;
+        let expand = move || parsed.expanded();
+        let expanded =
+            self.compute(deadline, expand).await?.filter(|_| schema.references.is_empty());
+        let referring =
+            listed.into_iter().rev().filter(|one| !one.schema.definition.references.is_empty());
+        for version in referring.filter(|_| expanded.is_some()) {
+            let own = self.with_parsed(version, deadline, |own| Ok(own.expanded())).await?;
+            if own.is_ok_and(|own| own == expanded) {
+                return Ok(version.clone());
+            }
+        }
+        Err(SchemaNotFound.because(format_args!("Schema not found in subject '{subject}'.")))
+    }
+
+    /// Returns why a subject would refuse a schema. With `only`, it is compared with that version,
+    /// or with the newest.
+    pub(crate) async fn check(
+        &self,
+        subject: &str,
+        schema: &SchemaDefinition,
+        only: Option<Option<i32>>,
+        deadline: Instant,
+    ) -> Result<Vec<String>, Failure> {
+        let candidate = self.candidate(subject, schema, deadline).await?;
+        match only {
+            None if candidate.equal_version(false).is_some() => Ok(Vec::new()),
+            Some(number) if number.is_some() || candidate.subject.listed(false).is_ok() => {
+                let version = candidate.subject.version(number, false)?;
+                self.incompatibilities(&candidate, vec![version], deadline).await
+            }
+            _ => self.incompatibilities_by_level(&candidate, deadline).await,
+        }
+    }
+
+    async fn incompatibilities_by_level(
+        &self,
+        candidate: &Candidate,
+        deadline: Instant,
+    ) -> Result<Vec<String>, Failure> {
+        let live = candidate.subject.listed(false).unwrap_or_default().into_iter().rev();
+        let count = if candidate.level.is_transitive() { usize::MAX } else { 1 };
+        self.incompatibilities(candidate, live.take(count).collect(), deadline).await
+    }
+
+    /// Returns the incompatibilities with the first of these versions that has any.
+    async fn incompatibilities(
+        &self,
+        candidate: &Candidate,
+        versions: Vec<&SubjectVersion>,
+        deadline: Instant,
+    ) -> Result<Vec<String>, Failure> {
+        let (parsed, level) = (candidate.parsed()?, candidate.level);
+        for version in versions.into_iter().filter(|_| level != CompatibilityLevel::None) {
+            let (new, number) = (Arc::clone(&parsed), version.number);
+            let work = move |old| compare(&new, &old, number, level);
+            let found = self.with_parsed(version, deadline, work).await?.unwrap_or_else(|why| {
+                vec![format!(
+                    "version {number} cannot be compared: {why}. The level NONE skips the check"
+                )]
+            });
+            if !found.is_empty() {
+                return Ok(found);
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    /// Returns the version that has a schema, and adds one if there is none.
+    pub(crate) async fn register(
+        &self,
+        request: &Registration,
+        author: &str,
+        deadline: Instant,
+    ) -> Result<SubjectVersion, Failure> {
+        let (subject, imported) = (&request.subject, request.imported);
+        let has_it = |version: &SubjectVersion, schema: &StoredSchema| {
+            let is_placed = imported.map_or(!version.stored.is_deleted, |wanted| {
+                (version.stored.id, version.stored.is_deleted) == (wanted.id, wanted.is_deleted)
+                    && wanted.version.is_none_or(|number| number == version.number)
+            });
+            is_placed && version.schema.fingerprint == schema.fingerprint
+        };
+        loop {
+            let candidate = self.candidate(subject, &request.schema, deadline).await?;
+            let schema = candidate.schema.clone();
+            if let Some(version) =
+                candidate.subject.versions.iter().rfind(|one| has_it(one, &schema))
+            {
+                return Ok(version.clone());
+            }
+            let entry = self.entry_for(request, candidate, author, deadline).await?;
+            match self.propose(entry, deadline).await {
+                Ok(true) => {
+                    let view = self.read(|registry| SubjectView::of(registry, subject))?;
+                    if let Some(version) =
+                        view.versions.into_iter().rfind(|one| has_it(one, &schema))
+                    {
+                        return Ok(version);
+                    }
+                }
+                // The next round finds the version, or makes the earlier entry stale.
+                Err(lost)
+                    if lost.code == FailureCode::OutcomeUnknown && Instant::now() < deadline => {}
+                outcome => drop(outcome?),
+            }
+        }
+    }
+
+    async fn entry_for(
+        &self,
+        request: &Registration,
+        candidate: Candidate,
+        author: &str,
+        deadline: Instant,
+    ) -> Result<SchemaEntry, Failure> {
+        let (subject, core) = (request.subject.clone(), &self.0.core);
+        let guid =
+            request.guid.filter(|_| request.imported.is_some()).unwrap_or(candidate.schema.guid);
+        let change = SchemaChange::Register(NewVersion {
+            schema: Arc::new(StoredSchema { guid, ..candidate.schema.clone() }),
+            referenced_ids: candidate.referenced_ids.clone(),
+            author: author.to_owned(),
+            time_ms: core.env.clock.now_ms(),
+            max_bytes: core.options.registry.max_bytes.0,
+            imported: request.imported,
+        });
+        self.read(|registry| registry.check(&subject, &change))??;
+        if request.imported.is_none() {
+            let found = self.incompatibilities_by_level(&candidate, deadline).await?;
+            if !found.is_empty() {
+                return Err(Incompatible.because(format_args!(
+                    "Schema being registered is incompatible with an earlier schema for subject \
+                     {subject:?}, under the level {}:\n{}",
+                    candidate.level,
+                    found.join("\n")
+                )));
+            }
+        }
+        Ok(SchemaEntry { subject, seen: candidate.seen, change })
+    }
+}

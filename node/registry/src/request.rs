@@ -1,0 +1,146 @@
+//! Reads the query and the body of a request. What would change the meaning of a schema, and is not
+//! supported, is refused: a dropped rule could leave a field unencrypted.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use http::StatusCode;
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::Value;
+use tokio::time::Instant;
+use waymark_node_broker::access::Guard;
+use waymark_proto::schemas::RegistryError::{InvalidSchema, InvalidSubject, InvalidVersion};
+use waymark_proto::schemas::{SchemaDefinition, SchemaReference};
+
+use crate::errors::RestError;
+
+/// The body of a response, as JSON.
+pub(crate) type Answered<T = Value> = Result<T, RestError>;
+
+/// A request of a caller that has logged in.
+pub(crate) struct RestCall<'a> {
+    pub(crate) guard: &'a Guard,
+    pub(crate) query: BTreeMap<String, String>,
+    pub(crate) body: Bytes,
+    pub(crate) deadline: Instant,
+}
+
+/// The body of a request that carries a schema.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct SchemaBody {
+    schema: Option<String>,
+    schema_type: Option<String>,
+    references: Option<Vec<ReferenceBody>>,
+    pub(crate) id: Option<i32>,
+    pub(crate) version: Option<i32>,
+    pub(crate) guid: Option<String>,
+    metadata: Option<Contract>,
+    rule_set: Option<Contract>,
+}
+
+#[derive(Debug, Deserialize)]
+struct ReferenceBody {
+    name: String,
+    subject: String,
+    version: i32,
+}
+
+/// The metadata or the rules of a data contract. Some clients send one whose parts are all null.
+pub(crate) type Contract = BTreeMap<String, Option<IgnoredAny>>;
+
+pub(crate) fn refuse_contracts<'a>(
+    given: impl IntoIterator<Item = &'a Option<Contract>>,
+) -> Answered<()> {
+    if given.into_iter().flatten().flat_map(Contract::values).any(Option::is_some) {
+        return Err(InvalidSchema
+            .because("metadata and rules are not supported: leave them out")
+            .into());
+    }
+    Ok(())
+}
+
+/// Returns a subject's name without the default context, which is the only one.
+pub(crate) fn subject(name: &str) -> Answered<&str> {
+    let plain = name.strip_prefix(":.:").or_else(|| name.strip_prefix(":*:")).unwrap_or(name);
+    if plain.starts_with(":.") {
+        return Err(InvalidSubject
+            .because("contexts are not supported: use a prefix of the subject")
+            .into());
+    }
+    Ok(plain)
+}
+
+/// Returns the number of a version, or `None` for the newest.
+pub(crate) fn version(text: &str) -> Answered<Option<i32>> {
+    match text.trim().parse() {
+        Ok(-1) => Ok(None),
+        Ok(number @ 1..) => Ok(Some(number)),
+        _ if text.eq_ignore_ascii_case("latest") => Ok(None),
+        _ => Err(InvalidVersion.because("a version is a number from 1 on, or \"latest\"").into()),
+    }
+}
+
+impl SchemaBody {
+    pub(crate) fn definition(&self) -> Answered<SchemaDefinition> {
+        refuse_contracts([&self.metadata, &self.rule_set])?;
+        let text = self.schema.clone().filter(|text| !text.trim().is_empty());
+        let text = text.ok_or_else(|| {
+            InvalidSchema.because("Empty schema: give its text in the field \"schema\"")
+        })?;
+        let named = self.schema_type.as_deref().filter(|name| !name.is_empty());
+        let schema_type =
+            named.map(str::parse).transpose().map_err(|why| InvalidSchema.because(why))?;
+        let reference = |one: &ReferenceBody| {
+            Ok(SchemaReference::new(&one.name, subject(&one.subject)?, one.version))
+        };
+        let references =
+            self.references.iter().flatten().map(reference).collect::<Answered<_>>()?;
+        Ok(SchemaDefinition::new(schema_type.unwrap_or_default(), text, references))
+    }
+}
+
+impl RestCall<'_> {
+    /// Python sends `True`.
+    pub(crate) fn has_flag(&self, name: &str) -> bool {
+        self.text(name).eq_ignore_ascii_case("true")
+    }
+
+    pub(crate) fn text(&self, name: &str) -> &str {
+        self.query.get(name).map_or("", String::as_str)
+    }
+
+    /// Returns the part of a list that `offset` and `limit` select.
+    pub(crate) fn page<T>(&self, all: impl IntoIterator<Item = T>) -> Vec<T> {
+        let number = |name| self.text(name).parse::<usize>().ok();
+        let limit = number("limit").filter(|limit| *limit > 0).unwrap_or(usize::MAX);
+        all.into_iter().skip(number("offset").unwrap_or(0)).take(limit).collect()
+    }
+
+    pub(crate) fn json<T: DeserializeOwned>(&self) -> Answered<T> {
+        let body = self.body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.body);
+        serde_json::from_slice(body).map_err(|why| {
+            let why = format!(
+                "the body is not the JSON of this call, in which a schema is a string: {why}"
+            );
+            RestError::new(StatusCode::BAD_REQUEST, why)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn definition(body: &str) -> Answered<SchemaDefinition> {
+        serde_json::from_str::<SchemaBody>(body).unwrap().definition()
+    }
+
+    #[test]
+    fn rules_and_contexts_are_refused_and_not_dropped() {
+        assert!(definition(r#"{"schema":"1","metadata":{"tags":null},"ruleSet":null}"#).is_ok());
+        assert!(definition(r#"{"schema":"1","ruleSet":{"domainRules":[{}]}}"#).is_err());
+        assert_eq!([":.:a", ":.test:a"].map(|name| subject(name).ok()), [Some("a"), None]);
+    }
+}

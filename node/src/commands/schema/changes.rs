@@ -1,0 +1,161 @@
+//! `schema register`, `check`, `delete` and `set`: the changes of the registry.
+
+use std::path::PathBuf;
+
+use serde_json::json;
+use waymark_client::cli::{Exit, Failure, HostCommand, read_text_file};
+use waymark_client::{
+    CompatibilityLevel, RegistryChange, RegistryError, RegistryMode, SchemaDefinition,
+    SchemaReference, SchemaType,
+};
+
+use super::super::results::{Printed, lines};
+use super::reads::{described, no_version, version_json};
+
+#[derive(Debug, clap::Args)]
+pub(in crate::commands) struct SchemaArguments {
+    /// The subject: TOPIC-value for the values of a topic, and TOPIC-key for its keys
+    subject: String,
+    /// The schema
+    file: PathBuf,
+    /// avro, protobuf or json [default: by the file's ending, .avsc, .proto or .json]
+    #[arg(long = "type", value_name = "TYPE")]
+    schema_type: Option<SchemaType>,
+    /// A schema that it uses, by the name in its text; may be repeated
+    #[arg(long = "reference", value_name = "NAME=SUBJECT[:VERSION]", value_parser = reference)]
+    references: Vec<SchemaReference>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(in crate::commands) struct DeleteArguments {
+    /// The subject
+    subject: String,
+    /// Only this version
+    #[arg(long, value_name = "NUMBER")]
+    version: Option<i32>,
+    /// Remove what has been deleted before. Its records can then no longer be decoded
+    #[arg(long)]
+    permanent: bool,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("setting").required(true).multiple(true))]
+pub(in crate::commands) struct SetArguments {
+    /// The subject [default: the whole registry]
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    subject: Option<String>,
+    /// none, backward, forward or full; one of the last three with -transitive; or default
+    #[arg(long, value_name = "LEVEL", group = "setting", value_parser = or_default::<CompatibilityLevel>)]
+    compatibility: Option<OrDefault<CompatibilityLevel>>,
+    /// readwrite, readonly, import or default
+    #[arg(long, value_name = "MODE", group = "setting", value_parser = or_default::<RegistryMode>)]
+    mode: Option<OrDefault<RegistryMode>>,
+}
+
+/// A setting's value, or `None` to unset it.
+#[derive(Debug, Clone, Copy)]
+struct OrDefault<T>(Option<T>);
+
+fn or_default<T: std::str::FromStr>(text: &str) -> Result<OrDefault<T>, T::Err> {
+    (!text.eq_ignore_ascii_case("default")).then(|| text.parse()).transpose().map(OrDefault)
+}
+
+fn reference(text: &str) -> Result<SchemaReference, String> {
+    let (name, used) = text.split_once('=').ok_or("write it such as address.proto=address:2")?;
+    let numbered =
+        used.rsplit_once(':').and_then(|(subject, number)| Some((subject, number.parse().ok()?)));
+    let (subject, version) = numbered.unwrap_or((used, -1));
+    Ok(SchemaReference::new(name, subject, version))
+}
+
+impl SchemaArguments {
+    fn definition(&self) -> Result<SchemaDefinition, Failure> {
+        let text = read_text_file(&self.file)?;
+        let ending = self.file.extension().unwrap_or_default().to_string_lossy().to_lowercase();
+        // JSON Schema ignores what it does not know, so it would take an Avro record for a schema.
+        let is_avro = || {
+            serde_json::from_str::<serde_json::Value>(&text)
+                .is_ok_and(|json| json["type"] == "record")
+        };
+        let schema_type = match (self.schema_type, ending.as_str()) {
+            (Some(given), _) => given,
+            (None, "avsc") => SchemaType::Avro,
+            (None, "proto") => SchemaType::Protobuf,
+            (None, "json") if is_avro() => SchemaType::Avro,
+            (None, "json") => SchemaType::Json,
+            _ => {
+                return Err(HostCommand::unusable(
+                    "the file's ending names no format: give --type avro, protobuf or json"
+                        .to_owned(),
+                ));
+            }
+        };
+        Ok(SchemaDefinition::new(schema_type, text, self.references.clone()))
+    }
+}
+
+fn incompatible(subject: &str, found: &[String]) -> String {
+    let each = found.iter().map(|why| format!("  {why}"));
+    lines([format!("subject {subject:?} does not take the schema:")].into_iter().chain(each))
+}
+
+pub(super) async fn register(given: &SchemaArguments, host: &HostCommand) -> Printed {
+    let (subject, schema) = (&given.subject, given.definition()?);
+    let admin = host.connect().await?.admin();
+    let version = match admin.register_schema(subject, &schema).await {
+        Err(refusal) if refusal.is_registry(RegistryError::Incompatible) => {
+            let found = admin.check_schema(subject, &schema).await?;
+            let result = json!({ "compatible": false, "incompatibilities": found });
+            return Ok((Exit::Refused, result, incompatible(subject, &found)));
+        }
+        outcome => outcome?,
+    };
+    let text =
+        format!("{subject} has the schema as version {}, with id {}", version.version, version.id);
+    Ok((Exit::Done, version_json(&version), lines([text])))
+}
+
+pub(super) async fn check(given: &SchemaArguments, host: &HostCommand) -> Printed {
+    let (subject, schema) = (&given.subject, given.definition()?);
+    let found = host.connect().await?.admin().check_schema(subject, &schema).await?;
+    let result = json!({ "compatible": found.is_empty(), "incompatibilities": found });
+    Ok(match found.is_empty() {
+        true => (Exit::Done, result, lines([format!("{subject} would take the schema")])),
+        false => (Exit::Different, result, incompatible(subject, &found)),
+    })
+}
+
+pub(super) async fn delete(given: &DeleteArguments, host: &HostCommand) -> Printed {
+    let (subject, admin) = (&given.subject, host.connect().await?.admin());
+    let all = described(&admin, subject).await?.versions.into_iter().map(|one| one.version);
+    let numbers =
+        Vec::from_iter(all.filter(|number| given.version.is_none_or(|only| only == *number)));
+    if numbers.is_empty() {
+        return Err(no_version(subject));
+    }
+    admin.delete_versions(subject, &numbers, given.permanent).await?;
+    let verb = if given.permanent { "removed" } else { "deleted" };
+    let result = json!({ "subject": subject, "versions": numbers, "permanent": given.permanent });
+    Ok((Exit::Done, result, lines([format!("{verb} the versions {numbers:?} of {subject}")])))
+}
+
+pub(super) async fn set(given: &SetArguments, host: &HostCommand) -> Printed {
+    let (subject, admin) = (given.subject.as_deref(), host.connect().await?.admin());
+    let level = given.compatibility.map(|level| RegistryChange::Compatibility(level.0));
+    for change in level.into_iter().chain(given.mode.map(|mode| RegistryChange::Mode(mode.0))) {
+        admin.alter_registry(subject, change).await?;
+    }
+    let now = admin.describe_subject(subject.unwrap_or_default()).await?;
+    let (level, mode) = now.settings.within(now.registry);
+    let unused =
+        if subject.is_some() && now.versions.is_empty() { "; it has no version yet" } else { "" };
+    let text = format!(
+        "{} has the level {level} and the mode {mode}{unused}",
+        subject.unwrap_or("the registry")
+    );
+    Ok((
+        Exit::Done,
+        json!({ "subject": subject, "compatibility": level.name(), "mode": mode.name() }),
+        lines([text]),
+    ))
+}

@@ -1,0 +1,259 @@
+//! `schema import`: copies another registry with its ids, and then compares the two.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+use waymark_client::cli::{Exit, Failure, HostCommand};
+use waymark_client::{
+    Admin, CompatibilityLevel, ErrorCode, RegistryChange, RegistryError, RegistryMode,
+};
+use waymark_proto::v1 as wire;
+
+use super::super::results::{Printed, blocks, lines};
+use super::other_registry::{OtherRegistry, in_path};
+
+#[derive(Debug, clap::Args)]
+pub(in crate::commands) struct ImportArguments {
+    /// The other registry, such as <http://registry:8081>
+    url: String,
+    /// File with lines KEY=VALUE for it: basic.auth.user.info, bearer.auth.token, ssl.ca.location …
+    #[arg(long, value_name = "FILE")]
+    from_profile: Option<PathBuf>,
+    /// Import even though this registry has versions; one whose id is taken is not copied
+    #[arg(long)]
+    force: bool,
+    /// Take registrations again afterwards, if nothing differs
+    #[arg(long)]
+    finish: bool,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct SourceVersion {
+    id: i32,
+    schema: String,
+    schema_type: Option<String>,
+    references: Option<Vec<SourceReference>>,
+    guid: Option<String>,
+    metadata: Option<BTreeMap<String, Value>>,
+    rule_set: Option<BTreeMap<String, Value>>,
+    #[serde(skip)]
+    is_deleted: bool,
+}
+
+#[derive(Debug, Deserialize)]
+struct SourceReference {
+    name: String,
+    subject: String,
+    version: i32,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct SourceConfig {
+    compatibility_level: Option<String>,
+}
+
+/// A subject, and the number of a version.
+type Place = (String, i32);
+
+/// All that the other registry has.
+#[derive(Debug, Default)]
+struct SourceRegistry {
+    versions: BTreeMap<Place, SourceVersion>,
+    /// By subject; the registry's own has the empty name.
+    levels: BTreeMap<String, Option<CompatibilityLevel>>,
+}
+
+impl SourceRegistry {
+    async fn read(other: &mut OtherRegistry) -> Result<Self, Failure> {
+        let mut source = Self::default();
+        let subjects: Option<Vec<String>> = other.get("/subjects?deleted=true").await?;
+        let unknown = || HostCommand::unusable("no schema registry answers at this URL".to_owned());
+        for subject in [String::new()].into_iter().chain(subjects.ok_or_else(unknown)?) {
+            let config = format!("/config/{}", in_path(&subject));
+            let config: Option<SourceConfig> = other.get(config.trim_end_matches('/')).await?;
+            let level =
+                config.and_then(|config| config.compatibility_level).map(|level| level.parse());
+            let level = level
+                .transpose()
+                .map_err(|why| HostCommand::failure(Exit::Refused, format!("{why}")))?;
+            if !subject.is_empty() {
+                source.read_versions(other, &subject).await?;
+            }
+            source.levels.insert(subject, level);
+        }
+        Ok(source)
+    }
+
+    async fn read_versions(
+        &mut self,
+        other: &mut OtherRegistry,
+        subject: &str,
+    ) -> Result<(), Failure> {
+        let path = format!("/subjects/{}/versions", in_path(subject));
+        // In this order, a version that is registered meanwhile is not taken for a deleted one.
+        let all: Vec<i32> = other.get(&format!("{path}?deleted=true")).await?.unwrap_or_default();
+        let live: BTreeSet<i32> = other.get(&path).await?.unwrap_or_default();
+        for number in all {
+            let found: Option<SourceVersion> =
+                other.get(&format!("{path}/{number}?deleted=true")).await?;
+            let found = found
+                .map(|version| SourceVersion { is_deleted: !live.contains(&number), ..version });
+            self.versions.extend(found.map(|version| ((subject.to_owned(), number), version)));
+        }
+        Ok(())
+    }
+
+    /// Returns the versions, each after those that it refers to.
+    fn in_order(&self) -> Vec<(&Place, &SourceVersion)> {
+        let (mut ordered, mut seen) = (Vec::new(), BTreeSet::new());
+        let mut open = Vec::from_iter(self.versions.iter().rev().map(|entry| (entry, false)));
+        while let Some(((place, version), is_ready)) = open.pop() {
+            if is_ready {
+                ordered.push((place, version));
+            } else if seen.insert(place) {
+                open.push(((place, version), true));
+                let used = version.references.iter().flatten();
+                let used = used.filter_map(|one| {
+                    self.versions.get_key_value(&(one.subject.clone(), one.version))
+                });
+                open.extend(used.map(|entry| (entry, false)));
+            }
+        }
+        ordered
+    }
+
+    /// Returns a sentence for each version that is not here as it is there.
+    async fn differences(&self, admin: &Admin) -> Result<BTreeMap<Place, String>, Failure> {
+        let mut ours = BTreeMap::new();
+        for subject in self.levels.keys().filter(|subject| !subject.is_empty()) {
+            let versions = admin.describe_subject(subject).await?.versions.into_iter();
+            ours.extend(versions.map(|one| ((one.subject, one.version), (one.id, one.is_deleted))));
+        }
+        let mut differences = BTreeMap::new();
+        for (place, theirs) in &self.versions {
+            if ours.remove(place) != Some((theirs.id, theirs.is_deleted)) {
+                differences.insert(place.clone(), "it is not here as it is there".to_owned());
+            }
+        }
+        let only_here = ours.into_iter().filter(|(_, (_, is_deleted))| !is_deleted);
+        differences
+            .extend(only_here.map(|(place, _)| (place, "only this registry has it".to_owned())));
+        Ok(differences)
+    }
+}
+
+/// Copies a version, or returns why it is refused.
+async fn copy(
+    admin: &Admin,
+    (subject, number): &Place,
+    version: &SourceVersion,
+) -> Result<Option<String>, Failure> {
+    let mut contract =
+        [&version.metadata, &version.rule_set].into_iter().flatten().flat_map(BTreeMap::values);
+    if contract.any(|part| !part.is_null()) || subject.starts_with(":.") {
+        return Ok(Some("contexts, metadata and rules are not supported".to_owned()));
+    }
+    let references = version.references.iter().flatten().map(|one| wire::SchemaReference {
+        name: one.name.clone(),
+        subject: one.subject.clone(),
+        version: one.version,
+    });
+    let schema_type = version.schema_type.clone().unwrap_or_default();
+    let guid = version.guid.as_deref().and_then(|guid| uuid::Uuid::parse_str(guid).ok());
+    let request = wire::RegisterSchemaRequest {
+        subject: subject.clone(),
+        schema: Some(wire::Schema {
+            schema_type,
+            text: version.schema.clone(),
+            references: references.collect(),
+        }),
+        id: version.id,
+        version: *number,
+        guid: guid.map(Vec::from).unwrap_or_default().into(),
+        is_deleted: version.is_deleted,
+    };
+    match admin.import_schema(request).await {
+        Err(refusal)
+            if refusal.is(ErrorCode::PolicyViolation) || refusal.is(ErrorCode::InvalidArgument) =>
+        {
+            Ok(refusal.server_error().map(|refusal| refusal.message.clone()))
+        }
+        outcome => Ok(outcome.map(|_| None)?),
+    }
+}
+
+async fn begin(admin: &Admin, is_forced: bool) -> Result<(), Failure> {
+    let plain = RegistryChange::Mode(Some(RegistryMode::Import));
+    match admin
+        .alter_registry(None, if is_forced { RegistryChange::ForcedImport } else { plain })
+        .await
+    {
+        Err(refusal) if refusal.is_registry(RegistryError::NotPermitted) => {
+            let why = "this registry has versions, whose ids may collide with the other's: import with --force";
+            Err(HostCommand::failure(Exit::Refused, why.to_owned()))
+        }
+        outcome => Ok(outcome?),
+    }
+}
+
+pub(super) async fn run(given: &ImportArguments, host: &HostCommand) -> Printed {
+    let settings = given.from_profile.as_deref().map(HostCommand::read_profile).transpose()?;
+    let mut other = OtherRegistry::new(&given.url, settings.unwrap_or_default(), host.timeout())?;
+    let admin = host.connect().await?.admin();
+    let source = SourceRegistry::read(&mut other).await?;
+    let before = source.differences(&admin).await?;
+    let missing = before.keys().filter(|place| source.versions.contains_key(place)).count();
+    if missing > 0 {
+        begin(&admin, given.force).await?;
+    }
+    let mut refusals = BTreeMap::new();
+    // Also those that seem to be here: the same id may have another schema.
+    for (place, version) in source.in_order() {
+        refusals.extend(copy(&admin, place, version).await?.map(|why| (place.clone(), why)));
+    }
+    let registry = admin.describe_subject("").await?.registry;
+    let is_importing = registry.mode == Some(RegistryMode::Import);
+    for (subject, level) in source.levels.iter().filter(|_| is_importing) {
+        admin.alter_registry(Some(subject), RegistryChange::Compatibility(*level)).await?;
+    }
+    let mut differences = source.differences(&admin).await?;
+    differences.extend(refusals);
+    let finishes = is_importing && given.finish && differences.is_empty();
+    if finishes {
+        admin.alter_registry(None, RegistryChange::Mode(None)).await?;
+    }
+    Ok(report(&source, missing, differences, is_importing && !finishes))
+}
+
+fn report(
+    source: &SourceRegistry,
+    missing: usize,
+    differences: BTreeMap<Place, String>,
+    is_importing: bool,
+) -> (Exit, Value, String) {
+    let each = differences.into_iter();
+    let differences = Vec::from_iter(
+        each.map(|((subject, number), why)| format!("version {number} of {subject}: {why}")),
+    );
+    let (versions, subjects) = (source.versions.len(), source.levels.len() - 1);
+    let counts = format!(
+        "the other registry has {versions} versions in {subjects} subjects; {missing} were new"
+    );
+    let closing = match (differences.is_empty(), is_importing) {
+        (true, true) => {
+            "Both have the same. Once nothing registers there any more, repeat this with --finish."
+        }
+        (true, false) => "Both have the same, and this registry takes registrations.",
+        (false, true) => {
+            "They differ. To take registrations nevertheless: waymark schema set --mode default"
+        }
+        (false, false) => "They differ.",
+    };
+    let result = json!({ "versions": versions, "subjects": subjects, "new_versions": missing, "differences": differences, "importing": is_importing });
+    let exit = if differences.is_empty() { Exit::Done } else { Exit::Different };
+    (exit, result, blocks([counts, lines(differences), closing.to_owned()]))
+}

@@ -1,0 +1,64 @@
+//! `waymark schema`: the schema registry.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `reads` | `list` and `show` |
+//! | `changes` | `register`, `check`, `delete` and `set` |
+//! | `other_registry` | reading another registry over its REST API |
+//! | `import` | `import` |
+
+mod changes;
+mod import;
+mod other_registry;
+mod reads;
+
+use std::process::ExitCode;
+
+use clap::{ArgMatches, Command, Subcommand};
+use waymark_client::cli::{EXIT_CODES, HostCommand};
+
+#[derive(Debug, Subcommand)]
+pub(super) enum SchemaCommand {
+    /// List the subjects, with their newest versions and their levels of compatibility
+    #[command(after_help = EXIT_CODES)]
+    List(reads::ListArguments),
+    /// Print a schema, or list the versions of a subject
+    #[command(after_help = EXIT_CODES)]
+    Show(reads::ShowArguments),
+    /// Give a subject a new version, unless it has this schema already
+    #[command(after_help = EXIT_CODES)]
+    Register(changes::SchemaArguments),
+    /// Say whether a subject would take a schema; exits with 4 if not
+    #[command(after_help = EXIT_CODES)]
+    Check(changes::SchemaArguments),
+    /// Delete a version, or all versions of a subject; their records can still be decoded
+    #[command(after_help = EXIT_CODES)]
+    Delete(changes::DeleteArguments),
+    /// Set the level of compatibility or the mode, of a subject or of the whole registry
+    #[command(after_help = EXIT_CODES)]
+    Set(changes::SetArguments),
+    /// Copy all schemas of another registry, with their ids.
+    ///
+    /// It copies versions, deleted ones too, and levels of compatibility. It may be repeated, and
+    /// exits with 4 if the two registries differ afterwards. This one takes no other registration
+    /// until --finish.
+    #[command(after_help = EXIT_CODES)]
+    Import(import::ImportArguments),
+}
+
+/// Gives the command the options that all client commands share.
+pub(super) fn added_to(grammar: Command) -> Command {
+    grammar.mut_subcommand("schema", |command| HostCommand::with_shared_options(&command))
+}
+
+pub(super) fn run(command: &SchemaCommand, matches: &ArgMatches) -> ExitCode {
+    HostCommand::run_to_exit(matches, async |host| match command {
+        SchemaCommand::List(given) => Box::pin(reads::list(given, host)).await,
+        SchemaCommand::Show(given) => Box::pin(reads::show(given, host)).await,
+        SchemaCommand::Register(given) => Box::pin(changes::register(given, host)).await,
+        SchemaCommand::Check(given) => Box::pin(changes::check(given, host)).await,
+        SchemaCommand::Delete(given) => Box::pin(changes::delete(given, host)).await,
+        SchemaCommand::Set(given) => Box::pin(changes::set(given, host)).await,
+        SchemaCommand::Import(given) => Box::pin(import::run(given, host)).await,
+    })
+}
