@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use waymark_proto::printable::{printable, printable_lines};
 use waymark_proto::suggested_command::SuggestedCommand;
 
+use super::reading::EncoderError;
 use crate::error::{Error, ErrorCode};
 
 /// The exit code of a command.
@@ -177,6 +178,15 @@ impl From<&Error> for Failure {
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         Self::from(&error)
+    }
+}
+
+impl From<EncoderError> for Failure {
+    fn from(error: EncoderError) -> Self {
+        match error {
+            EncoderError::Cluster(error) => Self::from(error),
+            EncoderError::Unusable(why) => Self::unusable(why),
+        }
     }
 }
 

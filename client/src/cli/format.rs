@@ -3,7 +3,9 @@
 use std::borrow::Cow;
 
 use serde::Serialize;
+use serde_json::value::RawValue;
 
+use super::reading::{ShownPart, ShownRecord, hex};
 use crate::record::ConsumerRecord;
 
 /// The help text for the tokens.
@@ -143,20 +145,38 @@ pub(super) fn unescape(text: &str) -> Result<Vec<u8>, String> {
 }
 
 /// A record as a line of JSON. Bytes that are not UTF-8 are written in hexadecimal to a separate
-/// field; absent keys and values are null.
+/// field; absent keys and values are null. What a schema has decoded is JSON, and not a string.
 #[derive(Debug, Serialize)]
-pub(super) struct JsonRecord<'a> {
+pub struct JsonRecord<'a> {
     topic: &'a str,
     partition: i32,
     offset: i64,
     timestamp_ms: i64,
-    key: Option<&'a str>,
+    key: Option<JsonContent<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     key_hex: Option<String>,
-    value: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_schema_id: Option<i32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_error: Option<String>,
+    value: Option<JsonContent<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_hex: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_schema_id: Option<i32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_error: Option<String>,
     headers: Vec<JsonHeader<'a>>,
+    /// `produce` refuses this field, so what a mask hides never becomes a tombstone.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    masked: bool,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+enum JsonContent<'a> {
+    Text(&'a str),
+    Decoded(&'a RawValue),
 }
 
 #[derive(Debug, Serialize)]
@@ -170,25 +190,70 @@ struct JsonHeader<'a> {
     value_hex: Option<String>,
 }
 
-impl<'a> From<&'a ConsumerRecord> for JsonRecord<'a> {
-    fn from(record: &'a ConsumerRecord) -> Self {
-        let (key, key_hex) = readable(record.key.as_deref());
-        let (value, value_hex) = readable(record.value.as_deref());
-        let headers = record.headers.iter().map(|header| {
-            let (value, value_hex) = readable(header.value.as_deref());
-            let (_, key_hex) = readable(Some(&header.key));
-            JsonHeader { key: String::from_utf8_lossy(&header.key), key_hex, value, value_hex }
-        });
+impl<'a> JsonHeader<'a> {
+    fn new(key: &'a [u8], value: Option<&'a [u8]>) -> Self {
+        let (value, value_hex) = readable(value);
+        let (_, key_hex) = readable(Some(key));
+        Self { key: String::from_utf8_lossy(key), key_hex, value, value_hex }
+    }
+}
+
+impl<'a> JsonRecord<'a> {
+    /// Takes only the position and the time from `record`.
+    fn new(
+        record: &'a ConsumerRecord,
+        [key, value]: [Option<&'a [u8]>; 2],
+        headers: impl Iterator<Item = JsonHeader<'a>>,
+    ) -> Self {
+        let (key, key_hex) = readable(key);
+        let (value, value_hex) = readable(value);
         Self {
             topic: &record.topic,
             partition: record.partition,
             offset: record.offset,
             timestamp_ms: record.timestamp_ms,
-            key,
+            key: key.map(JsonContent::Text),
             key_hex,
-            value,
+            key_schema_id: None,
+            key_error: None,
+            value: value.map(JsonContent::Text),
             value_hex,
+            value_schema_id: None,
+            value_error: None,
             headers: headers.collect(),
+            masked: false,
+        }
+    }
+}
+
+impl<'a> From<&'a ConsumerRecord> for JsonRecord<'a> {
+    fn from(record: &'a ConsumerRecord) -> Self {
+        let headers = record.headers.iter();
+        let headers = headers.map(|header| JsonHeader::new(&header.key, header.value.as_deref()));
+        Self::new(record, [record.key.as_deref(), record.value.as_deref()], headers)
+    }
+}
+
+impl<'a> From<&'a ShownRecord> for JsonRecord<'a> {
+    fn from(shown: &'a ShownRecord) -> Self {
+        let bytes = |part: Option<&'a ShownPart>| part?.bytes.as_deref();
+        let decoded = |part: Option<&'a ShownPart>| {
+            part?.schema()?;
+            serde_json::from_slice(bytes(part)?).ok().map(JsonContent::Decoded)
+        };
+        let parts @ [key, value] = [shown.key.as_ref(), shown.value.as_ref()];
+        let headers = shown.headers().map(|(name, value)| JsonHeader::new(name, bytes(value)));
+        let plain = Self::new(&shown.stored, parts.map(bytes), headers);
+        let mut all = parts.into_iter().chain(shown.headers().map(|(_, value)| value)).flatten();
+        Self {
+            key: decoded(key).or(plain.key),
+            key_schema_id: key.and_then(ShownPart::schema).map(|schema| schema.id),
+            key_error: key.and_then(ShownPart::problem),
+            value: decoded(value).or(plain.value),
+            value_schema_id: value.and_then(ShownPart::schema).map(|schema| schema.id),
+            value_error: value.and_then(ShownPart::problem),
+            masked: all.any(|part| part.is_masked),
+            ..plain
         }
     }
 }
@@ -197,9 +262,7 @@ fn readable(bytes: Option<&[u8]>) -> (Option<&str>, Option<String>) {
     match bytes.map(|bytes| (bytes, std::str::from_utf8(bytes))) {
         None => (None, None),
         Some((_, Ok(text))) => (Some(text), None),
-        Some((bytes, Err(_))) => {
-            (None, Some(bytes.iter().map(|byte| format!("{byte:02x}")).collect()))
-        }
+        Some((bytes, Err(_))) => (None, Some(hex(bytes))),
     }
 }
 

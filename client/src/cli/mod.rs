@@ -6,6 +6,7 @@
 //! - `call` embeds a command and the shared options (`global`, `profile`) in a command line
 //! - `exit` defines exit codes, `input` is the only reader of files, `output` the only writer to
 //!   standard output
+//! - `reading` decodes, encodes and tests records, also for the console
 //! - `signals` handles termination signals, `reach` warns about unreachable nodes
 //! - `format`, `moment`, `offset_arg`, `measure`: record formats, times, log positions, statistics
 
@@ -41,6 +42,8 @@ mod output;
 mod produce;
 mod profile;
 mod reach;
+#[doc(hidden)]
+pub mod reading;
 mod signals;
 mod size_arg;
 mod topic;

@@ -7,6 +7,7 @@ use clap::Args;
 use super::super::exit::EXIT_CODES;
 use super::super::format::{Format, TOKENS};
 use super::super::offset_arg::{OFFSET_FORMS, OffsetArg};
+use super::super::reading::{Condition, ShownAs};
 
 /// Prints records until it is stopped, until --count, or with --exit-at-end until the end as it was
 /// at the start.
@@ -29,7 +30,21 @@ pub struct ConsumeArguments {
     pub(super) partition: Vec<i32>,
     #[arg(short, long, value_parser = Format::parse, default_value = "%v\\n", help = format!("How a record is written as text: {TOKENS}"))]
     pub(super) format: Format,
-    /// Stop after this many records
+    /// Print keys and values that name a schema of the registry as JSON, and others unchanged
+    #[arg(short, long)]
+    pub(super) decode: bool,
+    /// Print keys as this, without a schema. The numbers are those of Kafka's serializers
+    #[arg(long, value_enum, value_name = "WHAT")]
+    pub(super) key_as: Option<ShownAs>,
+    /// Print values as this
+    #[arg(long, value_enum, value_name = "WHAT")]
+    pub(super) value_as: Option<ShownAs>,
+    /// Only records for which this holds, such as 'total > 100'; may be repeated. It names a field
+    /// of the decoded value, key, key.FIELD, value, header.NAME, or * for key or value; then =, !=,
+    /// <, <=, >, >=, contains, matches (a regular expression) or exists
+    #[arg(short = 'w', long = "where", value_name = "CONDITION")]
+    pub(super) conditions: Vec<Condition>,
+    /// Stop after this many printed records
     #[arg(short = 'n', long, value_name = "N")]
     pub(super) count: Option<u64>,
     /// Stop at the end offsets found at startup; a group member does so for the partitions that it

@@ -40,7 +40,7 @@ pub(super) async fn run(
         subscription = subscription.and_pattern(pattern);
     }
     let (commits, quiet) = (arguments.commits(), arguments.quiet);
-    let mut reader = Reader::new(client.consumer(config)?, arguments, ends);
+    let mut reader = Reader::new(client.consumer(config)?, client.admin(), arguments, ends);
     Notice::leave_printing_to_the_caller();
     let printer = RebalancePrinter { printed: reader.printed.clone(), commits, quiet };
     reader.consumer.subscribe_with(subscription, printer).await?;

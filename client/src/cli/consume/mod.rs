@@ -1,12 +1,13 @@
 //! The `consume` command: prints records from an offset on. The consumer does the fetching.
 //!
 //! - `arguments` defines the options, `partitions` finds the partitions to read
-//! - `reader` prints records and commits their offsets
+//! - `reader` reads records and commits their offsets, `printer` decodes, tests and writes them
 //! - `member` reads as a group member; this file reads manually assigned partitions
 
 mod arguments;
 mod member;
 mod partitions;
+mod printer;
 mod reader;
 
 pub(super) use arguments::ConsumeArguments;
@@ -51,7 +52,7 @@ pub(super) async fn run(
     if latest && arguments.commits() {
         commit_starts(&consumer).await?;
     }
-    let mut reader = Reader::new(consumer, arguments, ends);
+    let mut reader = Reader::new(consumer, client.admin(), arguments, ends);
     let read = reader.read(context).await;
     // Commit the printed records even after a read error or a closed pipe, or they would be printed
     // twice.

@@ -11,9 +11,10 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::super::Context;
 use super::super::exit::{Exit, Failure};
-use super::super::format::JsonRecord;
 use super::arguments::ConsumeArguments;
 use super::partitions::ReadableEnd;
+use super::printer::RecordPrinter;
+use crate::admin::Admin;
 use crate::consumer::Consumer;
 use crate::error::{Error, ErrorCode};
 use crate::record::{ConsumerRecord, OffsetAndMetadata, TopicPartition};
@@ -64,6 +65,7 @@ impl Printed {
 pub(super) struct Reader {
     pub(super) consumer: Consumer,
     arguments: ConsumeArguments,
+    printer: RecordPrinter,
     /// The offsets to stop at; used only with `--exit-at-end`.
     ends: Vec<ReadableEnd>,
     count: u64,
@@ -75,14 +77,30 @@ pub(super) struct Reader {
 impl Reader {
     pub(super) fn new(
         consumer: Consumer,
+        admin: Admin,
         arguments: ConsumeArguments,
         ends: Vec<ReadableEnd>,
     ) -> Self {
         let commit_at = Instant::now() + COMMIT_EVERY;
-        Self { consumer, arguments, ends, count: 0, printed: Printed::default(), commit_at }
+        let printer = RecordPrinter::new(admin, &arguments);
+        Self {
+            consumer,
+            arguments,
+            printer,
+            ends,
+            count: 0,
+            printed: Printed::default(),
+            commit_at,
+        }
     }
 
     pub(super) async fn read(&mut self, context: &mut Context<'_>) -> Result<(), Failure> {
+        let read = self.print_records(context).await;
+        self.printer.print_summary();
+        read
+    }
+
+    async fn print_records(&mut self, context: &mut Context<'_>) -> Result<(), Failure> {
         let abandoned = context.out.abandoned();
         tokio::pin!(abandoned);
         while !self.is_finished() {
@@ -97,8 +115,17 @@ impl Reader {
                 if self.is_enough() || !self.wants(record) {
                     continue;
                 }
-                print(&self.arguments, record, context)?;
-                self.count += 1;
+                // Only the lookup of a schema waits.
+                let is_match = tokio::select! {
+                    biased;
+                    is_match = self.printer.print(record, context.out) => is_match,
+                    () = context.interrupt.cancelled() => break,
+                };
+                if is_match.is_err() {
+                    self.flush(&mut next, context).await?;
+                }
+                // A record that does not match is committed like a printed one.
+                self.count += u64::from(is_match?);
                 next.insert(record.topic_partition(), record.next_position());
                 if context.out.gathered().len() >= HANDED_ON
                     && !self.flush(&mut next, context).await?
@@ -106,7 +133,7 @@ impl Reader {
                     return Ok(());
                 }
             }
-            if !self.flush(&mut next, context).await? {
+            if !self.flush(&mut next, context).await? || context.interrupt.is_cancelled() {
                 return Ok(());
             }
         }
@@ -244,16 +271,4 @@ impl Reader {
 /// Returns the exit status: interrupted by the user, or done.
 pub(super) fn ended(context: &Context<'_>) -> Result<Exit, Failure> {
     if context.interrupt.is_cancelled() { Err(Failure::interrupted()) } else { Ok(Exit::Done) }
-}
-
-fn print(
-    arguments: &ConsumeArguments,
-    record: &ConsumerRecord,
-    context: &mut Context<'_>,
-) -> Result<(), Failure> {
-    if context.out.is_json() {
-        return context.out.gather_json(&JsonRecord::from(record));
-    }
-    arguments.format.write(record, context.out.gathered());
-    Ok(())
 }

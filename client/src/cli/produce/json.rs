@@ -4,8 +4,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 use super::super::input::BYTE_ORDER_MARK;
 use crate::record::{Header, ProducerRecord};
@@ -23,11 +25,18 @@ pub(in crate::cli) struct ExportedRecord {
     pub(in crate::cli) from_offset: Option<i64>,
 }
 
+/// Which parts of a record a schema encodes. A line has those as JSON, and the others as strings.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct WithSchema {
+    pub(super) key: bool,
+    pub(super) value: bool,
+}
+
 /// The JSON form of a record. Unknown fields are rejected, because a misspelt field would silently
 /// lose its value.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Written {
+struct Written<'a> {
     /// The source topic and offset may be anything: they do not determine the destination.
     #[serde(default)]
     topic: Value,
@@ -35,11 +44,19 @@ struct Written {
     offset: Value,
     partition: Option<i32>,
     timestamp_ms: Option<i64>,
-    key: Option<String>,
+    #[serde(borrow)]
+    key: Option<&'a RawValue>,
     key_hex: Option<String>,
-    #[serde(deserialize_with = "present")]
-    value: Option<String>,
+    key_schema_id: Option<i32>,
+    #[serde(borrow, deserialize_with = "present")]
+    value: Option<&'a RawValue>,
     value_hex: Option<String>,
+    value_schema_id: Option<i32>,
+    /// Why `consume` has left the bytes as they were.
+    #[serde(rename = "key_error")]
+    _key_error: Option<IgnoredAny>,
+    #[serde(rename = "value_error")]
+    _value_error: Option<IgnoredAny>,
     #[serde(default)]
     headers: Vec<WrittenHeader>,
 }
@@ -54,7 +71,7 @@ struct WrittenHeader {
 }
 
 /// Requires the field, even if null: by default serde treats a missing `Option` as null.
-fn present<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
+fn present<'de, D: Deserializer<'de>>(from: D) -> Result<Option<&'de RawValue>, D::Error> {
     Option::deserialize(from)
 }
 
@@ -64,14 +81,26 @@ pub(in crate::cli) const fn longest_line(record_bytes: usize) -> usize {
 }
 
 /// Parses a line into a record for `topic`. Returns `None` for a blank line.
-pub(super) fn record(topic: &Arc<str>, line: &[u8]) -> Result<Option<ProducerRecord>, String> {
-    Ok(exported(topic, line)?.map(|exported| exported.record))
+pub(super) fn record(
+    topic: &Arc<str>,
+    line: &[u8],
+    with_schema: WithSchema,
+) -> Result<Option<ProducerRecord>, String> {
+    Ok(parse(topic, line, with_schema)?.map(|exported| exported.record))
 }
 
 /// Like [`record`], and keeps the record's origin.
 pub(in crate::cli) fn exported(
     topic: &Arc<str>,
     line: &[u8],
+) -> Result<Option<ExportedRecord>, String> {
+    parse(topic, line, WithSchema::default())
+}
+
+fn parse(
+    topic: &Arc<str>,
+    line: &[u8],
+    with_schema: WithSchema,
 ) -> Result<Option<ExportedRecord>, String> {
     let line = line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line);
     if line.iter().all(u8::is_ascii_whitespace) {
@@ -80,14 +109,18 @@ pub(in crate::cli) fn exported(
     if line.trim_ascii_start().starts_with(b"[") {
         return Err("it begins an array; make a line of each element with jq -c '.[]'".to_owned());
     }
-    let written: Written = serde_json::from_slice(line).map_err(|error| {
+    let written: Written<'_> = serde_json::from_slice(line).map_err(|error| {
         format!("{error}; each line has to be an object as consume --output json writes it")
     })?;
     let mut record = ProducerRecord::new(Arc::clone(topic));
     record.partition = written.partition;
     record.timestamp_ms = written.timestamp_ms;
-    record.key = bytes(written.key, written.key_hex)?;
-    record.value = bytes(written.value, written.value_hex)?;
+    let key = text(written.key, written.key_schema_id, with_schema.key);
+    let key = key.ok_or("its key is JSON and not text: encode it with --key-schema")?;
+    let value = text(written.value, written.value_schema_id, with_schema.value);
+    let value = value.ok_or("its value is JSON and not text: encode it with --schema")?;
+    record.key = bytes(key, written.key_hex)?;
+    record.value = bytes(value, written.value_hex)?;
     for header in written.headers {
         let key = match header.key_hex {
             Some(hex) => from_hex(&hex)?,
@@ -100,6 +133,20 @@ pub(in crate::cli) fn exported(
         from_topic: written.topic,
         from_offset: written.offset.as_i64(),
     }))
+}
+
+/// Returns the JSON for a schema, or else the content of a string. Returns `None` for JSON that no
+/// schema encodes, also for a string that one has decoded.
+fn text(
+    json: Option<&RawValue>,
+    schema_id: Option<i32>,
+    is_encoded: bool,
+) -> Option<Option<String>> {
+    match json {
+        None => Some(None),
+        Some(json) if is_encoded => Some(Some(json.get().to_owned())),
+        Some(json) => serde_json::from_str(json.get()).ok().filter(|_| schema_id.is_none()),
+    }
 }
 
 fn bytes(text: Option<String>, hex: Option<String>) -> Result<Option<Bytes>, String> {
@@ -127,7 +174,7 @@ mod tests {
     use crate::record::ConsumerRecord;
 
     fn read(line: &str) -> Result<Option<ProducerRecord>, String> {
-        record(&"to".into(), line.as_bytes())
+        record(&"to".into(), line.as_bytes(), WithSchema::default())
     }
 
     #[test]
@@ -183,6 +230,18 @@ mod tests {
             "plain text",
         ] {
             assert!(read(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn a_decoded_value_keeps_its_digits_and_is_never_sent_without_a_schema() {
+        let line = r#"{"key":"k","value":{"id":18446744073709551615},"value_schema_id":1}"#;
+        let with_schema = WithSchema { key: false, value: true };
+        let copy = record(&"to".into(), line.as_bytes(), with_schema).unwrap().unwrap();
+        assert_eq!(copy.key.unwrap(), "k");
+        assert_eq!(copy.value.unwrap(), r#"{"id":18446744073709551615}"#);
+        for decoded in [line, r#"{"value":"a string","value_schema_id":1}"#] {
+            assert!(read(decoded).unwrap_err().contains("--schema"), "{decoded}");
         }
     }
 

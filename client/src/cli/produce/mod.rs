@@ -24,10 +24,12 @@ use super::global::key_value;
 use super::input::{RecordEnd, RecordInput};
 use super::measure::{ProduceTally, Summary};
 use super::reach::{reason, warn_delays, warn_unreachable};
+use super::reading::{RecordEncoder, SchemaChoice};
 use crate::admin::words::count;
 use crate::error::Error;
 use crate::producer::Producer;
 use crate::record::{Header, ProducerRecord};
+use json::WithSchema;
 use keys::Split;
 
 /// The time allowed for in-flight records to be acknowledged after an interrupt.
@@ -64,6 +66,15 @@ pub struct ProduceArguments {
     /// matches as one character of Windows-1252, and stays the same byte in the key
     #[arg(long, value_name = "REGEX", group = "keyed")]
     key_regex: Option<String>,
+    /// Take each value as JSON, and encode it by this subject's newest schema, or by that version
+    #[arg(short, long, value_name = "SUBJECT[:VERSION]")]
+    schema: Option<String>,
+    /// The same for keys
+    #[arg(long, value_name = "SUBJECT[:VERSION]")]
+    key_schema: Option<String>,
+    /// The Protobuf message of the values [default: the schema's first]
+    #[arg(long, value_name = "NAME", requires = "schema")]
+    message: Option<String>,
     /// Send an empty value as a tombstone, which deletes its key from a compacted topic. If another
     /// partitioner than Java's has written the key, name its --partition
     #[arg(short = 'Z', long, conflicts_with = "key_regex")]
@@ -99,8 +110,8 @@ impl ProduceArguments {
         let unusable = |why: &str| Err(Failure::unusable(format!("--record-separator {why}")));
         match (&self.record_separator, self.input) {
             (None, InputFormat::Whole) => Ok(RecordEnd::OfInput),
-            (None, InputFormat::Lines) => Ok(RecordEnd::OfLine),
-            (None, InputFormat::Json) => Ok(RecordEnd::OfJson),
+            (None, InputFormat::Lines) if self.schema.is_none() => Ok(RecordEnd::OfLine),
+            (None, _) => Ok(RecordEnd::OfJson),
             (Some(text), InputFormat::Lines) => match unescape(text) {
                 Ok(bytes) if bytes.is_empty() => unusable("must not be empty"),
                 Ok(bytes) => Ok(RecordEnd::Bytes(bytes)),
@@ -116,6 +127,9 @@ impl ProduceArguments {
         if self.input != InputFormat::Json {
             if self.tombstone && key.or(separator).is_none() {
                 return Err(Failure::unusable("a tombstone needs --key or --key-separator"));
+            }
+            if self.key_schema.is_some() && key.or(separator).or(pattern).is_none() {
+                return Err(Failure::unusable("--key-schema needs --key or --key-separator"));
             }
             return Split::new(key, separator, pattern).map(Parting::Key);
         }
@@ -153,6 +167,8 @@ struct Sender {
     producer: Producer,
     topic: Arc<str>,
     parting: Parting,
+    encoder: RecordEncoder,
+    with_schema: WithSchema,
     /// Whether an empty value is sent as a tombstone.
     tombstone: bool,
     partition: Option<i32>,
@@ -186,9 +202,12 @@ pub(super) async fn run(
     settings.extend(arguments.compression.map(|codec| ("compression.type", codec)));
     settings.extend(arguments.acks.map(|acks| ("acks", acks)));
     let (client, config) = context.global.connect_producer(&settings).await?;
+    let key_schema = arguments.key_schema.map(|name| SchemaChoice::new(&name, None));
+    let schema = arguments.schema.map(|name| SchemaChoice::new(&name, arguments.message));
+    let with_schema = WithSchema { key: key_schema.is_some(), value: schema.is_some() };
     let longest = match parting {
-        Parting::Key(_) => config.max_record_bytes,
-        Parting::Json => json::longest_line(config.max_record_bytes),
+        Parting::Key(_) if !with_schema.value => config.max_record_bytes,
+        _ => json::longest_line(config.max_record_bytes),
     };
     let _warnings = warn_unreachable(&client);
     let mut input = RecordInput::open(&arguments.file, end, longest)?;
@@ -200,6 +219,8 @@ pub(super) async fn run(
         producer,
         topic: arguments.topic.as_str().into(),
         parting,
+        encoder: RecordEncoder::new(&client.admin(), key_schema, schema).await?,
+        with_schema,
         tombstone: arguments.tombstone,
         partition: arguments.partition,
         headers: arguments.header.into_iter().map(|(k, v)| Header::new(k, v)).collect(),
@@ -309,7 +330,9 @@ impl Sender {
     /// Builds a record from its input bytes and the command's options. Returns `None` for a blank
     /// line between JSON records.
     fn record(&self, bytes: Bytes) -> Result<Option<ProducerRecord>, String> {
+        let is_for_schema = self.with_schema.value && !self.tombstone;
         let mut record = match &self.parting {
+            Parting::Key(_) if is_for_schema && bytes.trim_ascii().is_empty() => return Ok(None),
             Parting::Key(split) => {
                 let parts = split.parts(bytes);
                 // A file that Windows has saved ends each line with a carriage return.
@@ -319,13 +342,14 @@ impl Sender {
                 record.key = parts.key;
                 record
             }
-            Parting::Json => match json::record(&self.topic, &bytes)? {
+            Parting::Json => match json::record(&self.topic, &bytes, self.with_schema)? {
                 Some(record) => record,
                 None => return Ok(None),
             },
         };
         record.partition = self.partition.or(record.partition);
         record.headers.extend_from_slice(&self.headers);
+        self.encoder.encode(&mut record)?;
         Ok(Some(record))
     }
 

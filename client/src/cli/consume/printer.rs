@@ -1,0 +1,127 @@
+//! Decodes a record, tests it against `--where`, and writes it. Never commits.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use waymark_proto::printable::printable_json;
+
+use super::super::exit::Failure;
+use super::super::format::{Format, JsonRecord};
+use super::super::output::Output;
+use super::super::reading::{Condition, RecordDecoder, ShownAs, ShownPart, ShownRecord, hex};
+use super::arguments::ConsumeArguments;
+use crate::admin::Admin;
+use crate::record::ConsumerRecord;
+
+/// So many records that are not decoded get a note each.
+const MOST_NOTES: u64 = 10;
+
+#[derive(Debug)]
+pub(super) struct RecordPrinter {
+    format: Format,
+    /// `None` if no option needs more than the stored bytes.
+    decoder: Option<RecordDecoder>,
+    conditions: Vec<Condition>,
+    /// Without it, only the conditions see what a schema makes of a record.
+    prints_decoded: bool,
+    undecoded: u64,
+}
+
+impl RecordPrinter {
+    pub(super) fn new(admin: Admin, arguments: &ConsumeArguments) -> Self {
+        let reads_schemas = arguments.decode || !arguments.conditions.is_empty();
+        let usual = (!reads_schemas).then_some(ShownAs::Text);
+        let converts = reads_schemas || arguments.key_as.or(arguments.value_as).is_some();
+        let decoder = converts.then(|| RecordDecoder {
+            admin,
+            schemas: Arc::default(),
+            key_as: arguments.key_as.or(usual),
+            value_as: arguments.value_as.or(usual),
+        });
+        Self {
+            format: arguments.format.clone(),
+            decoder,
+            conditions: arguments.conditions.clone(),
+            prints_decoded: arguments.decode,
+            undecoded: 0,
+        }
+    }
+
+    /// Adds a record to the output's buffer if it meets the conditions. Returns whether it does.
+    pub(super) async fn print(
+        &mut self,
+        record: &ConsumerRecord,
+        out: &mut Output,
+    ) -> Result<bool, Failure> {
+        let Some(decoder) = &self.decoder else {
+            if out.is_json() {
+                out.gather_json(&JsonRecord::from(record))?;
+            } else {
+                self.format.write(record, out.gathered());
+            }
+            return Ok(true);
+        };
+        let mut shown = decoder.decode(record.clone()).await;
+        // Going on would skip, and commit, records that may match.
+        if let Some(error) = shown.outage() {
+            return Err(error.into());
+        }
+        self.note_problem(&shown);
+        if !self.conditions.iter().all(|condition| condition.holds(&shown)) {
+            return Ok(false);
+        }
+        for (part, stored) in [(&mut shown.key, &record.key), (&mut shown.value, &record.value)] {
+            if !self.prints_decoded && part.as_ref().is_some_and(|part| part.schema().is_some()) {
+                *part = stored.as_ref().map(ShownPart::stored);
+            }
+        }
+        if out.is_json() {
+            out.gather_json(&JsonRecord::from(&shown))?;
+        } else {
+            let [key, value] = [shown.key, shown.value].map(|part| text(part?, out.is_terminal()));
+            self.format.write(&ConsumerRecord { key, value, ..shown.stored }, out.gathered());
+        }
+        Ok(true)
+    }
+
+    fn note_problem(&mut self, shown: &ShownRecord) {
+        let Some(problem) = shown.problem() else { return };
+        self.undecoded += 1;
+        if self.undecoded <= MOST_NOTES {
+            let ConsumerRecord { topic, partition, offset, .. } = &shown.stored;
+            print_note!("note: {topic}/{partition}, offset {offset}: {problem}");
+        }
+    }
+
+    /// Counts the records that have had no note of their own.
+    pub(super) fn print_summary(&self) {
+        if self.undecoded > MOST_NOTES {
+            print_note!("note: {} records in all were not decoded", self.undecoded);
+        }
+    }
+}
+
+/// Returns the bytes for `%k` or `%v`. Neither JSON nor a broken record can steer a terminal.
+fn text(part: ShownPart, is_terminal: bool) -> Option<Bytes> {
+    let bytes = part.bytes.as_deref()?;
+    if part.schema().is_some() {
+        return Some(printable_json(bytes).into_owned().into());
+    }
+    if is_terminal && part.problem().is_some() { Some(hex(bytes).into()) } else { part.bytes }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::super::reading::Conversion;
+    use super::*;
+
+    #[test]
+    fn decoded_text_and_broken_bytes_cannot_steer_a_terminal() {
+        let decoded =
+            ShownPart::new("\"\u{9b}\u{202e}\"".into(), Conversion::Schema(Arc::default()));
+        assert_eq!(text(decoded, false).unwrap(), r#""\u009b\u202e""#);
+        let broken = ShownPart::new("\0\u{1b}".into(), Conversion::Failed("why".into()));
+        assert_eq!(text(broken.clone(), true).unwrap(), "001b");
+        assert_eq!(text(broken, false).unwrap(), "\0\u{1b}");
+    }
+}

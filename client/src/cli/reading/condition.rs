@@ -1,0 +1,222 @@
+//! A condition on a record, such as `total > 100`. It is data: it runs no code, and takes linear
+//! time.
+
+use std::cmp::Ordering;
+use std::str::FromStr;
+
+use regex::bytes::{Regex, RegexBuilder};
+use serde_json::value::RawValue;
+
+use super::decimal::ExactNumber;
+use super::field::{FieldValue, RecordField};
+use super::shown::ShownRecord;
+
+const MOST_PATTERN_BYTES: usize = 1 << 20;
+/// Each array within an array is read again, so their depth bounds the work.
+const MOST_ARRAYS: usize = 32;
+/// A sign stands before those that begin it.
+const SIGNS: [&str; 7] = ["!=", "<=", ">=", "==", "=", "<", ">"];
+const FORM: &str = "write FIELD OPERATOR VALUE, such as customer.id = 42; the operators are =, !=, <, <=, >, >=, contains, matches and exists";
+
+/// A field, and what must hold for it. No condition holds for a field that a record lacks.
+#[derive(Debug, Clone)]
+pub struct Condition {
+    field: RecordField,
+    test: FieldTest,
+}
+
+#[derive(Debug, Clone)]
+enum FieldTest {
+    Exists,
+    Pattern(Regex),
+    Ordered(Operand, fn(Ordering) -> bool),
+    Differs(Operand),
+}
+
+/// What a field is compared with. In quotation marks it is only text.
+#[derive(Debug, Clone)]
+struct Operand {
+    text: String,
+    number: Option<ExactNumber>,
+    is_null: bool,
+}
+
+impl Operand {
+    fn new(written: &str) -> Self {
+        match serde_json::from_str(written) {
+            Ok(text) => Self { text, number: None, is_null: false },
+            Err(_) => Self {
+                text: written.to_owned(),
+                number: ExactNumber::parse(written.as_bytes()),
+                is_null: written == "null",
+            },
+        }
+    }
+
+    /// Returns how a value compares with this, if it does. A string may hold a number, as those of
+    /// Protobuf's 64 bits do.
+    fn order_of(&self, value: FieldValue<'_>) -> Option<Ordering> {
+        match (value.text(), &self.number) {
+            (Some(text), Some(number)) => Some(ExactNumber::parse(&text)?.compare(number)),
+            (Some(text), None) => Some((*text).cmp(self.text.as_bytes())),
+            (None, _) => {
+                (self.is_null && !matches!(value, FieldValue::Hidden)).then_some(Ordering::Equal)
+            }
+        }
+    }
+}
+
+/// Splits the name of a field off. It may stand in quotation marks.
+fn split_field(text: &str) -> Option<(String, &str)> {
+    if text.starts_with('"') {
+        let mut strings = serde_json::Deserializer::from_str(text).into_iter();
+        let name = strings.next()?.ok()?;
+        return Some((name, &text[strings.byte_offset()..]));
+    }
+    let end = text.find(|letter: char| letter.is_whitespace() || "=!<>".contains(letter))?;
+    (end > 0).then(|| (text[..end].to_owned(), &text[end..]))
+}
+
+fn pattern(text: &str, ignores_case: bool) -> Result<FieldTest, String> {
+    let mut builder = RegexBuilder::new(text);
+    let built = builder.case_insensitive(ignores_case).size_limit(MOST_PATTERN_BYTES).build();
+    built
+        .map(FieldTest::Pattern)
+        .map_err(|error| format!("the text cannot be searched for: {error}"))
+}
+
+impl FromStr for Condition {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (name, rest) = split_field(text.trim()).ok_or(FORM)?;
+        let rest = rest.trim_start();
+        let sign = SIGNS.iter().find_map(|sign| Some((*sign, rest.strip_prefix(sign)?)));
+        let (operator, written) =
+            sign.or_else(|| rest.split_once(char::is_whitespace)).unwrap_or((rest, ""));
+        let operand = Operand::new(written.trim());
+        let test = match (operator, written.is_empty()) {
+            ("exists", true) => FieldTest::Exists,
+            ("=" | "==", _) => FieldTest::Ordered(operand, Ordering::is_eq),
+            ("!=", _) => FieldTest::Differs(operand),
+            ("<", false) if !written.starts_with('>') => {
+                FieldTest::Ordered(operand, Ordering::is_lt)
+            }
+            ("<=", false) => FieldTest::Ordered(operand, Ordering::is_le),
+            (">", false) => FieldTest::Ordered(operand, Ordering::is_gt),
+            (">=", false) => FieldTest::Ordered(operand, Ordering::is_ge),
+            ("contains", false) => pattern(&regex::escape(&operand.text), true)?,
+            ("matches", false) => pattern(&operand.text, false)?,
+            _ => return Err(FORM.to_owned()),
+        };
+        Ok(Self { field: RecordField::new(&name), test })
+    }
+}
+
+/// Returns whether a value passes a test. An array stands for each of its items.
+fn any_item(value: FieldValue<'_>, depth: usize, test: &dyn Fn(FieldValue<'_>) -> bool) -> bool {
+    let FieldValue::Json(array @ [b'[', ..]) = value else { return test(value) };
+    let items: Vec<&RawValue> = serde_json::from_slice(array).unwrap_or_default();
+    let mut items = items.iter().map(|item| FieldValue::Json(item.get().as_bytes()));
+    depth < MOST_ARRAYS && items.any(|item| any_item(item, depth + 1, test))
+}
+
+impl Condition {
+    /// Returns whether it holds for a record.
+    #[must_use]
+    pub fn holds(&self, record: &ShownRecord) -> bool {
+        let values = self.field.values(record);
+        let any = |test: &dyn Fn(FieldValue<'_>) -> bool| {
+            values.iter().any(|value| any_item(*value, 0, test))
+        };
+        match &self.test {
+            FieldTest::Exists => values.iter().any(|value| !matches!(value, FieldValue::Absent)),
+            FieldTest::Pattern(pattern) => {
+                any(&|value| value.text().is_some_and(|text| pattern.is_match(&text)))
+            }
+            FieldTest::Ordered(operand, is_wanted) => {
+                any(&|value| operand.order_of(value).is_some_and(is_wanted))
+            }
+            FieldTest::Differs(operand) => {
+                values.iter().any(|value| !matches!(value, FieldValue::Hidden))
+                    && !any(&|value| operand.order_of(value).is_some_and(Ordering::is_eq))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::shown::{Conversion, ShownPart};
+    use super::*;
+    use crate::record::Header;
+
+    /// Checks conditions, which stand between semicolons.
+    fn check(record: &ShownRecord, holding: &str, failing: &str) {
+        for (conditions, holds) in [(holding, true), (failing, false)] {
+            for text in conditions.split(';') {
+                assert_eq!(text.parse::<Condition>().unwrap().holds(record), holds, "{text}");
+            }
+        }
+    }
+
+    fn order() -> ShownRecord {
+        let value = r#"{"id":9007199254740993,"total":19.90,"units":"12","zip":"01234","paid":true,
+            "day":"2026-12-01","city":"Kraków","note":null,"tags":["a",["b"]],"http.status":404,
+            "items":[{"sku":"x"},{"sku":"y"}],"a = b":" c","empty":""}"#;
+        let headers = vec![Header::new("trace.id", "7"), Header::new("trace.id", "8")];
+        ShownRecord::plain(Some("k-1"), Some(value), headers)
+    }
+
+    #[test]
+    fn numbers_compare_exactly_and_other_values_as_text() {
+        check(
+            &order(),
+            r#"id=9007199254740993; id > 9007199254740992; total = 19.9; total<100; total >= 19.9;
+               units > 9; zip = 01234; paid == true; day < "2027"; day > 2026-11-30; city != Oslo;
+               note = null; note != x; empty="#,
+            r#"id = 9007199254740992; total = "19.9"; total > 100; zip = 1234; city > 5; note > a;
+               note = "null"; note != null; city = kraków"#,
+        );
+    }
+
+    #[test]
+    fn a_field_is_found_in_arrays_in_headers_and_under_any_name() {
+        check(
+            &order(),
+            r#"http.status = 404; items.sku = y; tags = b; tags != c; "a = b" = " c"; key = k-1;
+               header.trace.id > 7; header.trace.id exists; value.city contains KÓW; * contains K-1;
+               * matches "sku.:.y"; city matches ^K"#,
+            "sku = x; items.sku != x; missing != 1; missing exists; header.trace = 7; city matches ^k",
+        );
+    }
+
+    #[test]
+    fn an_absent_part_is_null_and_a_hidden_one_meets_no_comparison() {
+        let mut record = ShownRecord::plain(None, Some("secret"), Vec::new());
+        record.value.as_mut().unwrap().bytes = None;
+        check(
+            &record,
+            "key = null; key != a; value exists",
+            "key exists; * contains null; value = null; value != a; value > a; value contains s",
+        );
+    }
+
+    #[test]
+    fn a_decoded_string_compares_without_its_quotation_marks() {
+        let mut record = order();
+        record.key =
+            Some(ShownPart::new(r#""a\"b""#.into(), Conversion::Schema(Default::default())));
+        check(&record, r#"key = a"b"#, "key = a");
+    }
+
+    #[test]
+    fn a_wrong_condition_says_how_to_write_one() {
+        for text in
+            ["", "a", "= 1", "a is 1", "a contains", "a <", "a <> 1", "a exists 1", "\"a = 1"]
+        {
+            assert_eq!(text.parse::<Condition>().unwrap_err(), FORM, "{text}");
+        }
+        assert!("a matches (".parse::<Condition>().unwrap_err().contains("cannot be searched for"));
+    }
+}

@@ -1,0 +1,159 @@
+//! Turns the JSON of keys and values into the bytes that Confluent's serializers write: a zero, the
+//! schema's id, and the payload.
+
+use bytes::Bytes;
+use waymark_proto::schemas::{KEY_SCHEMA_HEADER, SchemaKey, SchemaType, VALUE_SCHEMA_HEADER};
+use waymark_schemas::Schema;
+
+use super::schema_cache::parse;
+use crate::admin::Admin;
+use crate::error::Error;
+use crate::record::ProducerRecord;
+
+/// A version of a subject, and which of its messages to write.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SchemaChoice {
+    subject: String,
+    /// `None` is the newest.
+    version: Option<i32>,
+    message: Option<String>,
+}
+
+impl SchemaChoice {
+    /// Reads `SUBJECT` or `SUBJECT:VERSION`. A subject may have colons of its own.
+    #[must_use]
+    pub fn new(name: &str, message: Option<String>) -> Self {
+        let split = name.rsplit_once(':').and_then(|(subject, version)| match version {
+            "latest" => Some((subject, None)),
+            number => Some((subject, Some(number.parse().ok()?))),
+        });
+        let (subject, version) = split.unwrap_or((name, None));
+        Self { subject: subject.to_owned(), version, message }
+    }
+}
+
+/// Why a chosen schema cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum EncoderError {
+    /// The cluster has not given it.
+    #[error(transparent)]
+    Cluster(#[from] Error),
+    /// The choice is wrong.
+    #[error("{0}")]
+    Unusable(String),
+}
+
+#[derive(Debug)]
+struct PartEncoder {
+    id: i32,
+    schema: Schema,
+    /// Names the version in errors.
+    name: String,
+    message: Option<String>,
+}
+
+impl PartEncoder {
+    async fn new(admin: &Admin, choice: SchemaChoice) -> Result<Self, EncoderError> {
+        let SchemaChoice { subject, version, message } = choice;
+        let described = admin.describe_subject(&subject).await?;
+        // A topic that checks ids would refuse that of a deleted version.
+        let Some(found) = described.version(version).filter(|found| !found.is_deleted) else {
+            let number = version.map(|number| format!(" {number}")).unwrap_or_default();
+            let why = format!("the subject {subject:?} has no version{number}");
+            return Err(EncoderError::Unusable(why));
+        };
+        let name = format!("version {} of {subject:?}", found.version);
+        if message.is_some() && found.schema_type != SchemaType::Protobuf {
+            let why = format!("{name} is {}, and only Protobuf has messages", found.schema_type);
+            return Err(EncoderError::Unusable(why));
+        }
+        let registered = admin.schema(SchemaKey::Id(found.id)).await?;
+        let schema = parse(registered).await.map_err(EncoderError::Unusable)?;
+        Ok(Self { id: found.id, schema, name, message })
+    }
+
+    fn encode(&self, json: &[u8]) -> Result<Bytes, String> {
+        let json = str::from_utf8(json).map_err(|_| "it is not UTF-8")?;
+        let json = json.trim_start_matches('\u{feff}');
+        let payload = self.schema.encode(json, self.message.as_deref());
+        let payload = payload.map_err(|why| why.to_string())?;
+        Ok([&[0][..], &self.id.to_be_bytes(), &payload].concat().into())
+    }
+}
+
+/// Encodes the keys of records, their values, both or neither.
+#[derive(Debug)]
+pub struct RecordEncoder {
+    key: Option<PartEncoder>,
+    value: Option<PartEncoder>,
+}
+
+impl RecordEncoder {
+    /// Reads the chosen schemas.
+    ///
+    /// # Errors
+    /// If one does not exist, or may not be read.
+    pub async fn new(
+        admin: &Admin,
+        key: Option<SchemaChoice>,
+        value: Option<SchemaChoice>,
+    ) -> Result<Self, EncoderError> {
+        let mut encoder = Self { key: None, value: None };
+        for (choice, part) in [(key, &mut encoder.key), (value, &mut encoder.value)] {
+            if let Some(choice) = choice {
+                *part = Some(Box::pin(PartEncoder::new(admin, choice)).await?);
+            }
+        }
+        Ok(encoder)
+    }
+
+    /// Replaces the JSON of a record. An absent key and a tombstone stay as they are.
+    ///
+    /// # Errors
+    /// If the JSON does not fit the schema. The text names the field and the cause.
+    pub fn encode(&self, record: &mut ProducerRecord) -> Result<(), String> {
+        for (what, encoder, bytes, schema_header) in [
+            ("key", &self.key, &mut record.key, KEY_SCHEMA_HEADER),
+            ("value", &self.value, &mut record.value, VALUE_SCHEMA_HEADER),
+        ] {
+            let (Some(encoder), Some(json)) = (encoder, bytes) else { continue };
+            let misfit = |why| format!("the {what} does not fit {}: {why}", encoder.name);
+            *json = encoder.encode(json).map_err(misfit)?;
+            // Readers would trust this header of a copied record more than the new id.
+            record.headers.retain(|header| header.key != schema_header);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_number_or_latest_after_the_last_colon_is_a_version() {
+        for (name, subject, version) in [
+            ("orders-value", "orders-value", None),
+            ("orders-value:3", "orders-value", Some(3)),
+            ("urn:shop:order", "urn:shop:order", None),
+            ("shop:7:latest", "shop:7", None),
+        ] {
+            let choice = SchemaChoice::new(name, None);
+            assert_eq!((&*choice.subject, choice.version), (subject, version));
+        }
+    }
+
+    #[test]
+    fn a_value_gets_its_id_and_loses_the_header_of_another_schema() {
+        let schema = Schema::parse(SchemaType::Avro, "\"int\"", &[]).unwrap();
+        let value = PartEncoder { id: 7, schema, name: "version 1".into(), message: None };
+        let encoder = RecordEncoder { key: None, value: Some(value) };
+        let mut record =
+            ProducerRecord::new("t").key("k").value("1").header(VALUE_SCHEMA_HEADER, "");
+        encoder.encode(&mut record).unwrap();
+        assert_eq!(record.value_bytes().unwrap(), [0, 0, 0, 0, 7, 2]);
+        assert!(record.key_bytes().unwrap() == b"k" && record.headers().is_empty());
+        let error = encoder.encode(&mut ProducerRecord::new("t").value("true")).unwrap_err();
+        assert!(error.starts_with("the value does not fit version 1: "), "{error}");
+    }
+}
