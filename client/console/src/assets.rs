@@ -23,7 +23,8 @@ const FILES: &[(&str, &str)] = files! {
     "components/verify.js" "pages/access.js" "pages/acls.js" "pages/group.js" "pages/group-tabs.js"
     "pages/groups.js" "pages/login.js" "pages/messages.js" "pages/nodes.js" "pages/overview.js"
     "pages/produce.js" "pages/record.js" "pages/reset.js" "pages/topic.js" "pages/topic-dialogs.js"
-    "pages/topics.js" "pages/mirrors.js"
+    "pages/topics.js" "pages/mirrors.js" "pages/schemas.js" "pages/subject.js" "difference.js"
+    "pages/search-form.js" "search.js"
     "pages/transactions.js" "vendor/hooks.js" "vendor/htm.js" "vendor/preact.js"
 };
 

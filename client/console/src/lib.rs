@@ -9,11 +9,11 @@
 //! | `server` | the thread, the connections and HTTPS |
 //! | `routes` | which handler answers a request, after which checks |
 //! | `api` | the answers, with a file for each page |
-//! | `search` | reading, filtering and showing records |
+//! | `search` | reading, decoding, filtering, showing and exporting records |
 //! | `login`, `request_checks`, `assets` | who may ask, from where, and the files of the pages |
 //! | `failed_logins`, `stream_limit` | the delay of guesses; each user's share of searches and tails |
-//! | `session`, `cache` | a user's client, and the lists that it has read |
-//! | `mask`, `json_fields` | hiding and finding the fields of a JSON value |
+//! | `session`, `cache` | a user's client, and the lists and schemas that it has read |
+//! | `mask`, `json_fields` | hiding the fields of a JSON value |
 //! | `options`, `response` | the settings; answers and errors |
 
 mod api;

@@ -8,6 +8,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 use crate::json_fields::{JsonLevel, MOST_DEPTH, document, level};
+use crate::response::{ApiError, ApiResult};
 
 const HIDDEN_FIELD: &str = "\"••••\"";
 
@@ -53,6 +54,13 @@ impl Mask {
             .case_insensitive(true)
             .build()
             .map(Self::Fields)
+    }
+
+    /// Refuses to `verb` records if all of them are hidden.
+    pub(crate) fn check_shows_records(&self, verb: &str) -> ApiResult<()> {
+        let Self::Everything = self else { return Ok(()) };
+        let why = format!("this console hides records, so it cannot {verb} them");
+        Err(ApiError::forbidden("RECORDS_HIDDEN", why))
     }
 
     pub(crate) fn apply(&self, bytes: &Bytes) -> Masked {

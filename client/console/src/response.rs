@@ -1,6 +1,6 @@
 //! Builds the console's responses. Every error has a code, a class, a message and advice.
 
-use std::convert::Infallible;
+use std::io;
 
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
@@ -9,13 +9,15 @@ use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt as _, Full};
 use serde::Serialize;
 use serde_json::{Value, json};
+use waymark_client::cli::reading::EncoderError;
 use waymark_client::{Error, ErrorClass, ErrorCode};
 
-pub(crate) type HttpResponse = http::Response<UnsyncBoxBody<Bytes, Infallible>>;
+pub(crate) type HttpResponse = http::Response<UnsyncBoxBody<Bytes, io::Error>>;
 pub(crate) type ApiResult<T = Value> = Result<T, ApiError>;
 
 pub(crate) fn whole(content_type: &'static str, body: impl Into<Bytes>) -> HttpResponse {
-    let mut response = HttpResponse::new(Full::new(body.into()).boxed_unsync());
+    let body = Full::new(body.into()).map_err(io::Error::other);
+    let mut response = HttpResponse::new(body.boxed_unsync());
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     response
 }
@@ -69,6 +71,15 @@ impl ApiError {
         let mut response = of_json(&json!(self));
         *response.status_mut() = self.status;
         response
+    }
+}
+
+impl From<EncoderError> for ApiError {
+    fn from(error: EncoderError) -> Self {
+        match error {
+            EncoderError::Cluster(error) => error.into(),
+            EncoderError::Unusable(why) => Self::invalid(why),
+        }
     }
 }
 

@@ -1,17 +1,19 @@
 //! Takes a request through its checks to its handler. Every change passes one gate, so read-only
 //! mode cannot miss one.
 
-use std::convert::Infallible;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, ORIGIN, SET_COOKIE};
+use http::header::{
+    CONTENT_DISPOSITION, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ORIGIN, SET_COOKIE,
+};
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, StatusCode};
 use http_body_util::{BodyExt as _, Limited, StreamBody};
 use hyper::body::{Frame, Incoming};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::task::spawn_local;
@@ -26,8 +28,9 @@ use crate::mask::Mask;
 use crate::options::Credentials;
 use crate::request_checks::{check_host, check_origin};
 use crate::response::{ApiError, ApiResult, HttpResponse, of_json};
+use crate::search::export::ExportFormat;
 use crate::search::{Lines, Search};
-use crate::stream_limit::StreamLimit;
+use crate::stream_limit::{StreamLimit, StreamPermit};
 
 const API: &str = "/api/v1/";
 const MOST_BODY_BYTES: usize = 1 << 20;
@@ -48,6 +51,14 @@ pub(crate) struct Routes {
     logins: Logins,
     searches: StreamLimit,
     tails: StreamLimit,
+}
+
+/// A link starts an export, so that the browser writes it to the disk as it arrives.
+#[derive(Deserialize)]
+struct ExportQuery {
+    format: ExportFormat,
+    /// The body of a search.
+    search: String,
 }
 
 async fn read_body(body: Incoming) -> ApiResult<Bytes> {
@@ -119,6 +130,7 @@ impl Routes {
             (self.logins.session(&head.headers)?, head.uri.query().unwrap_or_default());
         let call = ApiCall { site: Rc::clone(&self.site), session, query: query.to_owned(), body };
         match (path, is_post) {
+            ("records/export", false) => self.export(call).await,
             (_, false) => api::read(path, &call).await.map(|it| of_json(&it)),
             ("records/search" | "records/tail", true) => {
                 self.stream(call, path == "records/tail").await
@@ -173,25 +185,49 @@ impl Routes {
     async fn stream(&self, call: ApiCall, is_tail: bool) -> ApiResult<HttpResponse> {
         let limit = if is_tail { &self.tails } else { &self.searches };
         let permit = limit.admit(call.session.user.as_deref()).await?;
-        let search =
-            Search::new(call.session.reader().await?, call.site.mask.clone(), call.input()?);
-        let search = Box::pin(search).await?;
-        let (sender, lines) = mpsc::channel(QUEUED_LINES);
-        spawn_local(async move {
-            let out = Lines(sender);
-            tokio::select! {
-                () = Box::pin(search.run(&out, is_tail)) => {}
-                () = out.0.closed() => {}
-            }
-            drop(permit);
-        });
-        let frames = ReceiverStream::new(lines).map(|line| Ok::<_, Infallible>(Frame::data(line)));
-        let mut response = HttpResponse::new(StreamBody::new(frames).boxed_unsync());
-        response
-            .headers_mut()
-            .insert(CONTENT_TYPE, HeaderValue::from_static("application/x-ndjson"));
-        // Or nginx would hold the lines back.
-        response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
+        let search = Box::pin(Search::new(&call.session, &call.site.mask, call.input()?)).await?;
+        Ok(streamed("application/x-ndjson", permit, async move |out| {
+            search.run(out, is_tail).await
+        }))
+    }
+
+    /// Answers with a file of all matches. It counts as a search.
+    async fn export(&self, call: ApiCall) -> ApiResult<HttpResponse> {
+        let ExportQuery { format, search } = call.input()?;
+        let request =
+            serde_json::from_str(&search).map_err(|error| ApiError::invalid(error.to_string()))?;
+        let permit = self.searches.admit(call.session.user.as_deref()).await?;
+        let search = Box::pin(Search::new(&call.session, &call.site.mask, request)).await?;
+        let export = Box::pin(search.export(format)).await?;
+        let (media_type, ending) = format.names();
+        // The topic exists, so its name has no quotation mark.
+        let file = format!("attachment; filename=\"{}.{ending}\"", export.topic());
+        let mut response = streamed(media_type, permit, async move |out| export.run(out).await);
+        let file = HeaderValue::try_from(file).map(|file| (CONTENT_DISPOSITION, file));
+        response.headers_mut().extend(file);
         Ok(response)
     }
+}
+
+/// Answers with what `work` sends, until it ends or the browser goes away.
+fn streamed(
+    media_type: &'static str,
+    permit: StreamPermit,
+    work: impl AsyncFnOnce(&Lines) + 'static,
+) -> HttpResponse {
+    let (sender, lines) = mpsc::channel(QUEUED_LINES);
+    spawn_local(async move {
+        let out = Lines(sender);
+        tokio::select! {
+            () = Box::pin(work(&out)) => {}
+            () = out.0.closed() => {}
+        }
+        drop(permit);
+    });
+    let frames = ReceiverStream::new(lines).map(|line| line.map(Frame::data));
+    let mut response = HttpResponse::new(StreamBody::new(frames).boxed_unsync());
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
+    // Or nginx would hold the lines back.
+    response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
+    response
 }

@@ -4,13 +4,15 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::try_join_all;
 use tokio::sync::OnceCell;
+use waymark_client::cli::reading::SchemaCache;
 use waymark_client::{
     Admin, Client, ClientConfig, ClusterLayout, GroupFilter, GroupLag, GroupListing,
-    PartitionStatus, TopicListing,
+    PartitionStatus, SubjectListings, TopicListing,
 };
 
 use crate::cache::Cached;
@@ -80,6 +82,8 @@ pub(crate) struct Session {
     topics: Cached<Vec<ListedTopic>>,
     groups: Cached<ListedGroups>,
     layout: Cached<ClusterLayout>,
+    subjects: Cached<SubjectListings>,
+    pub(crate) schemas: Arc<SchemaCache>,
 }
 
 fn list_time(per_item: Duration, items: usize) -> Duration {
@@ -97,6 +101,8 @@ impl Session {
             topics,
             groups,
             layout,
+            subjects: Cached::default(),
+            schemas: Arc::default(),
         }
     }
 
@@ -160,6 +166,15 @@ impl Session {
         self.layout.get(load).await
     }
 
+    pub(crate) async fn subjects(&self) -> ApiResult<Rc<SubjectListings>> {
+        let load = async || {
+            let listed = self.reader().await?.list_subjects("").await?;
+            let time = list_time(TIME_PER_TOPIC, listed.subjects.len());
+            Ok((listed, time))
+        };
+        self.subjects.get(load).await
+    }
+
     /// Returns the `cleanup.policy` of those topics whose settings the user may read.
     pub(crate) async fn cleanup_policies(&self, topics: Vec<String>) -> BTreeMap<String, String> {
         const KEY: &str = "cleanup.policy";
@@ -180,5 +195,7 @@ impl Session {
         self.topics.forget_expired();
         self.groups.forget_expired();
         self.layout.forget_expired();
+        self.subjects.forget_expired();
+        self.schemas.forget_expired();
     }
 }

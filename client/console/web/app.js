@@ -16,6 +16,7 @@ import { closeDialog, openDialog, site, updateSite, useSite } from './site.js';
 const SIDEBAR = [
   ['overview', 'Overview', 'M2 9h3l2-5 4 10 2-5h3'],
   ['topics', 'Topics', 'M3 4.500h12M3 9h9M3 13.500h12'],
+  ['schemas', 'Schemas', 'M7 3C4 3 6 9 3 9c3 0 1 6 4 6M11 3c3 0 1 6 4 6-3 0-1 6-4 6'],
   ['groups', 'Consumer groups', 'M2 9h4m0 0c3 0 3-5 6-5h3M6 9h9M6 9c3 0 3 5 6 5h3'],
   ['transactions', 'Transactions', 'M5 3H3v12h2M13 3h2v12h-2M6 9l2 2 4-4'],
   ['mirrors', 'Mirrors', 'M9 2v14M6 5l-4 4 4 4zM12 5l4 4-4 4z'],
@@ -28,6 +29,8 @@ const PAGES = {
   overview: ['overview', () => import('./pages/overview.js')],
   topics: ['topics', () => import('./pages/topics.js')],
   topic: ['topics', () => import('./pages/topic.js')],
+  schemas: ['schemas', () => import('./pages/schemas.js')],
+  subject: ['schemas', () => import('./pages/subject.js')],
   groups: ['groups', () => import('./pages/groups.js')],
   group: ['groups', () => import('./pages/group.js')],
   transactions: ['transactions', () => import('./pages/transactions.js')],

@@ -45,16 +45,26 @@ interface Setting {
 }
 interface Settings { version: number; settings: Setting[] }
 
-/** A key or a value. It is null if the record has none. */
-type Part = Maybe<{ text?: string; base64?: string; size?: number; truncated?: boolean; masked?: boolean; hidden?: boolean }>;
+/** A key or a value. It is null if the record has none. `stored` has the bytes from which it was converted. */
+type Part = Maybe<{
+  text?: string; base64?: string; size?: number; truncated?: boolean; masked?: boolean; hidden?: boolean;
+  schema?: { id: number; subject: Maybe<string>; version: Maybe<number> }; stored?: { base64: string; size: number }; problem?: string;
+}>;
 interface LogRecord {
-  partition: number; offset: number; timestamp: string; key: Part; value: Part;
+  partition: number; offset: number; timestamp: string; key: Part; value: Part; cells: Part[];
   headers: { key: Part; value: Part }[]; header_count: number;
 }
+interface Undecoded { partition: number; offset: number; message: string }
 interface SearchLine {
-  record?: LogRecord; problem?: { partition: number; message: string }; error?: Failure; cursor?: number[][];
+  record?: LogRecord; problem?: { partition: number; message: string }; error?: Failure; cursor?: number[][]; undecoded?: Maybe<Undecoded>;
   progress?: { read: number; total: number; bytes: number }; tail?: { read: number; skipped: number; silent_partitions: number };
 }
+
+interface SubjectRules { level: string; own_level: boolean; mode: string }
+interface VersionRow { version: number; id: number; type: string; deleted: boolean; author: string; time_ms: number }
+interface SubjectRow { name: string; latest: Maybe<VersionRow>; versions: number; deleted_versions: number; rules: SubjectRules }
+interface Subject extends Page<VersionRow> { rules: SubjectRules }
+interface SchemaText { id: number; text: string; references: { name: string; subject: string; version: number }[] }
 
 interface LagSum {
   lag: Maybe<number>; lag_ms: Maybe<number>; loss_in_ms: Maybe<number>; lost_records: number; partitions: number;

@@ -9,6 +9,7 @@ mod nodes;
 mod overview;
 mod records;
 mod resets;
+mod schemas;
 mod table;
 mod topics;
 mod transactions;
@@ -72,6 +73,9 @@ pub(crate) async fn read(path: &str, call: &ApiCall) -> ApiResult {
         "topic/describe" => topics::describe,
         "topic/settings" => topics::settings,
         "record" => records::whole,
+        "schema/list" => schemas::list,
+        "schema/describe" => schemas::describe,
+        "schema/text" => schemas::text,
         "group/list" => groups::list,
         "group/describe" => groups::describe,
         "group/lag" => groups::lag,

@@ -7,11 +7,14 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::json;
+use waymark_client::cli::reading::{RecordEncoder, SchemaChoice, ShownAs};
 use waymark_client::{DeleteRecordsBefore, ProducerConfig, ProducerRecord, TopicPartition};
 
 use super::ApiCall;
+use crate::mask::Mask;
 use crate::response::{ApiError, ApiResult};
 use crate::search::view::{self, WHOLE};
+use crate::search::viewer::RecordViewer;
 use crate::session::CHANGE_TIME;
 
 const ERASURE_TIME: Duration = Duration::from_secs(45);
@@ -21,6 +24,8 @@ struct RecordQuery {
     topic: String,
     partition: i32,
     offset: i64,
+    key_as: Option<ShownAs>,
+    value_as: Option<ShownAs>,
 }
 
 /// Bytes as the console shows them.
@@ -53,6 +58,12 @@ struct NewRecord {
     value: Option<GivenBytes>,
     #[serde(default)]
     headers: Vec<(GivenBytes, GivenBytes)>,
+    /// `SUBJECT[:VERSION]`, by which the key's JSON is encoded.
+    key_schema: Option<String>,
+    /// The same for the value.
+    schema: Option<String>,
+    /// The value's message of Protobuf.
+    message: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -73,17 +84,28 @@ struct KeyToErase {
 }
 
 pub(super) async fn whole(call: &ApiCall) -> ApiResult {
-    let RecordQuery { topic, partition, offset } = call.input()?;
+    let RecordQuery { topic, partition, offset, key_as, value_as } = call.input()?;
     let at = TopicPartition::new(topic, partition);
     let mut read = call.session.reader().await?.read_records(&at, offset, 1).await?;
     let record = read.next_record()?.filter(|it| it.offset == offset).ok_or_else(|| {
         ApiError::not_found(format!("{at} has no record at offset {offset}: compaction has removed it, or it is not written yet"))
     })?;
-    Ok(view::record(&record, &call.site.mask, WHOLE))
+    let viewer = RecordViewer::new(&call.session, &call.site.mask, [key_as, value_as]).await?;
+    let hides_names = matches!(viewer.mask, Mask::Everything);
+    Ok(view::record(&viewer.view(record).await, hides_names, WHOLE, &[]))
+}
+
+/// Encodes beside the runtime, which the validation by a large schema would hold up.
+#[allow(clippy::disallowed_methods, reason = "no simulation runs a console")]
+async fn encoded(encoder: RecordEncoder, mut record: ProducerRecord) -> ApiResult<ProducerRecord> {
+    let encoding =
+        tokio::task::spawn_blocking(move || encoder.encode(&mut record).map(|()| record));
+    encoding.await.unwrap_or_else(|error| Err(error.to_string())).map_err(ApiError::invalid)
 }
 
 pub(super) async fn produce(call: &ApiCall) -> ApiResult {
-    let NewRecord { topic, partition, key, value, headers } = call.input()?;
+    let NewRecord { topic, partition, key, value, headers, key_schema, schema, message } =
+        call.input()?;
     let mut record =
         partition.into_iter().fold(ProducerRecord::new(topic), ProducerRecord::partition);
     record =
@@ -93,6 +115,10 @@ pub(super) async fn produce(call: &ApiCall) -> ApiResult {
     for (name, value) in headers {
         record = record.header(name.decoded()?, value.decoded()?);
     }
+    let key_schema = key_schema.map(|name| SchemaChoice::new(&name, None));
+    let schema = schema.map(|name| SchemaChoice::new(&name, message));
+    let encoder = RecordEncoder::new(&call.session.reader().await?, key_schema, schema).await?;
+    let record = encoded(encoder, record).await?;
     let config = ProducerConfig::default()
         .linger(Duration::ZERO)
         .max_block(CHANGE_TIME)

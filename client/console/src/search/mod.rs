@@ -4,30 +4,41 @@
 //! | file | owns |
 //! |---|---|
 //! | `window` | reading a range of one partition, and merging the matches |
+//! | `export` | all matches as a file |
+//! | `viewer` | decoding and masking a record |
 //! | `filter` | which records match |
 //! | `view` | a record as JSON |
+//! | `lines` | sending an answer while it grows |
 
+pub(crate) mod export;
 mod filter;
+mod lines;
 pub(crate) mod view;
+pub(crate) mod viewer;
 mod window;
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use serde::Deserialize;
-use serde_json::{Value, json};
-use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, timeout};
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+use waymark_client::cli::reading::{RecordField, ShownAs};
 use waymark_client::{Admin, OffsetSpec, PartitionStatus};
 
+use self::export::{ExportFormat, SearchExport};
 use self::filter::{Conditions, RecordFilter};
+pub(crate) use self::lines::Lines;
+use self::viewer::RecordViewer;
 use self::window::{Match, Unread, WindowReader, merge};
 use crate::mask::Mask;
 use crate::response::{ApiError, ApiResult};
+use crate::session::Session;
 
 const PAGE: usize = 50;
+const MOST_COLUMNS: usize = 20;
 /// A window doubles from round to round, up to this size.
 const WINDOW_BYTES: i64 = 4 << 20;
 const CONCURRENT_READS: usize = 4;
@@ -37,8 +48,6 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 const TAIL_INTERVAL: Duration = Duration::from_millis(500);
 /// A tail ends after this time, and so outlasts no login by more. The page then begins the next.
 const TAIL_TIME: Duration = Duration::from_secs(60);
-/// A browser that takes no line for so long loses its stream.
-const SEND_TIME: Duration = Duration::from_secs(15);
 
 /// Where a search begins. Only one from the newest record goes backward.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -61,6 +70,12 @@ pub(crate) struct SearchRequest {
     from: SearchStart,
     #[serde(default)]
     filter: Conditions,
+    /// `None` decodes a key by the schema that it names.
+    key_as: Option<ShownAs>,
+    value_as: Option<ShownAs>,
+    /// The fields that get a cell of their own.
+    #[serde(default)]
+    columns: Vec<String>,
     limit: Option<usize>,
     /// Whether the search of each partition ends at its first match. Producers differ in the
     /// partition that they choose for a key, so a key's latest value may be in any.
@@ -68,21 +83,6 @@ pub(crate) struct SearchRequest {
     once_per_partition: bool,
     /// From the last line of an earlier answer.
     cursor: Option<Vec<Unread>>,
-}
-
-/// The lines of an answer.
-#[derive(Debug)]
-pub(crate) struct Lines(pub(crate) mpsc::Sender<Bytes>);
-
-impl Lines {
-    /// Returns `None` once the browser no longer listens.
-    async fn send(&self, line: Value) -> Option<()> {
-        timeout(SEND_TIME, self.0.send(format!("{line}\n").into())).await.ok()?.ok()
-    }
-
-    async fn problem(&self, partition: i32, message: &str) -> Option<()> {
-        self.send(json!({ "problem": { "partition": partition, "message": message } })).await
-    }
 }
 
 #[derive(Debug)]
@@ -103,20 +103,26 @@ async fn statuses(admin: &Admin, topic: &str) -> ApiResult<Vec<PartitionStatus>>
 
 impl Search {
     pub(crate) async fn new(
-        admin: Admin,
-        mask: Mask,
+        session: &Session,
+        mask: &Mask,
         mut request: SearchRequest,
     ) -> ApiResult<Self> {
-        let filter = RecordFilter::new(std::mem::take(&mut request.filter), &mask)?;
+        let filter = RecordFilter::new(std::mem::take(&mut request.filter), mask)?;
+        if request.columns.len() > MOST_COLUMNS {
+            return Err(ApiError::invalid(format!("a search has at most {MOST_COLUMNS} columns")));
+        }
+        let columns = request.columns.iter().map(|name| RecordField::new(name)).collect();
+        let viewer = RecordViewer::new(session, mask, [request.key_as, request.value_as]).await?;
         let (topic, is_backward) =
             (request.topic.clone(), matches!(request.from, SearchStart::Newest));
-        let partitions = statuses(&admin, &topic).await?;
+        let partitions = statuses(&viewer.decoder.admin, &topic).await?;
         if let Some(wanted) =
             request.partition.filter(|it| partitions.iter().all(|own| own.partition != *it))
         {
             return Err(ApiError::not_found(format!("the topic has no partition {wanted}")));
         }
-        let reader = WindowReader { admin, topic, filter, mask, is_backward };
+        let undecoded = RefCell::default();
+        let reader = WindowReader { topic, viewer, filter, columns, is_backward, undecoded };
         Ok(Self {
             reader,
             request,
@@ -134,6 +140,22 @@ impl Search {
         }
     }
 
+    /// Prepares the export of all matches. Like `consume`, it ends before an open transaction.
+    pub(crate) async fn export(self, format: ExportFormat) -> ApiResult<SearchExport> {
+        self.reader.viewer.mask.check_shows_records("export")?;
+        let topic = self.reader.topic.as_str();
+        let chosen = self.chosen().map(|status| (topic, status.partition));
+        let ends = self.reader.admin().list_offsets(chosen, OffsetSpec::Latest).await?;
+        let mut ranges = self.first_ranges().await?;
+        if ranges.len() < ends.len() {
+            return Err(ApiError::busy("a leader does not answer, so records would be missing"));
+        }
+        for (range, end) in ranges.iter_mut().zip(ends) {
+            range.end = end.offset.unwrap_or(range.end);
+        }
+        Ok(SearchExport { reader: self.reader, ranges, format, column_names: self.request.columns })
+    }
+
     fn chosen(&self) -> impl Iterator<Item = &PartitionStatus> {
         self.partitions
             .iter()
@@ -148,7 +170,7 @@ impl Search {
     }
 
     async fn first_ranges(&self) -> ApiResult<Vec<Unread>> {
-        let (admin, topic) = (&self.reader.admin, self.reader.topic.as_str());
+        let (admin, topic) = (self.reader.admin(), self.reader.topic.as_str());
         let starts: BTreeMap<i32, i64> = match &self.request.from {
             SearchStart::Newest | SearchStart::Oldest => BTreeMap::new(),
             SearchStart::Offset(offset) => self.logs().map(|it| (it.partition, *offset)).collect(),
@@ -213,7 +235,10 @@ impl Search {
         }
         let cursor: Vec<&Unread> = self.unread.values().filter(|it| it.len() > 0).collect();
         let progress = json!({ "read": total - self.left(), "total": total, "bytes": self.bytes });
-        Ok(out.send(json!({ "progress": progress, "cursor": cursor })).await)
+        let undecoded = self.reader.undecoded.take();
+        Ok(out
+            .send(json!({ "progress": progress, "undecoded": undecoded, "cursor": cursor }))
+            .await)
     }
 
     /// Shows the newest page of what each interval has added, and counts the rest as skipped.
@@ -242,7 +267,7 @@ impl Search {
                 return Ok(out.send(json!({ "cursor": ends.values().collect::<Vec<_>>() })).await);
             }
             sleep(TAIL_INTERVAL).await;
-            self.partitions = statuses(&self.reader.admin, &self.reader.topic).await?;
+            self.partitions = statuses(self.reader.admin(), &self.reader.topic).await?;
         }
     }
 

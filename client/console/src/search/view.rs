@@ -1,12 +1,10 @@
-//! Shows a record as JSON. Text stays text, other bytes become base64, and nothing is parsed.
+//! Shows a record as JSON. Text stays text, and other bytes become base64.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde_json::{Value, json};
-use waymark_client::ConsumerRecord;
-
-use crate::mask::{Mask, Masked};
+use waymark_client::cli::reading::{Conversion, RecordField, ShownPart, ShownRecord};
 
 /// How much of a record is shown.
 #[derive(Debug, Clone, Copy)]
@@ -14,12 +12,19 @@ pub(crate) struct Extent {
     key_bytes: usize,
     value_bytes: usize,
     headers: usize,
+    /// Whether a converted key or value comes with its stored bytes.
+    has_stored: bool,
 }
 
 /// A page of fifty rows stays below 100 KB.
-pub(crate) const PREVIEW: Extent = Extent { key_bytes: 128, value_bytes: 1_024, headers: 0 };
-pub(crate) const WHOLE: Extent =
-    Extent { key_bytes: usize::MAX, value_bytes: usize::MAX, headers: usize::MAX };
+pub(crate) const PREVIEW: Extent =
+    Extent { key_bytes: 128, value_bytes: 1_024, headers: 0, has_stored: false };
+pub(crate) const WHOLE: Extent = Extent {
+    key_bytes: usize::MAX,
+    value_bytes: usize::MAX,
+    headers: usize::MAX,
+    has_stored: true,
+};
 
 /// Returns the longest start of a text that takes at most so many bytes in JSON.
 fn start_of(text: &str, most: usize) -> &str {
@@ -35,36 +40,84 @@ fn start_of(text: &str, most: usize) -> &str {
     &text[..end.map_or(text.len(), |(at, _)| at)]
 }
 
-fn part(bytes: Option<&Bytes>, mask: &Mask, most: usize) -> Value {
-    let Some(bytes) = bytes else { return Value::Null };
-    let masked = mask.apply(bytes);
-    let Some(left) = masked.bytes() else { return json!({ "hidden": true }) };
-    let (format, shown, is_cut) = match str::from_utf8(left) {
-        Ok(text) => {
+fn content(bytes: &[u8], is_binary: bool, most: usize) -> Value {
+    let (format, shown, is_cut) = match str::from_utf8(bytes).ok().filter(|_| !is_binary) {
+        Some(text) => {
             let start = start_of(text, most);
             ("text", start.to_owned(), start.len() < text.len())
         }
-        Err(_) => {
-            ("base64", STANDARD.encode(&left[..left.len().min(most / 2)]), left.len() > most / 2)
+        None => {
+            let start = &bytes[..bytes.len().min(most / 2)];
+            ("base64", STANDARD.encode(start), start.len() < bytes.len())
         }
     };
-    json!({ format: shown, "size": left.len(), "truncated": is_cut, "masked": matches!(masked, Masked::Partly(_)) })
+    json!({ format: shown, "size": bytes.len(), "truncated": is_cut })
 }
 
-pub(crate) fn record(record: &ConsumerRecord, mask: &Mask, extent: Extent) -> Value {
-    let name_mask = if matches!(mask, Mask::Everything) { mask } else { &Mask::Nothing };
-    let headers = record.headers.iter().take(extent.headers).map(|it| {
-        json!({ "key": part(Some(&it.key), name_mask, usize::MAX), "value": part(it.value.as_ref(), mask, usize::MAX) })
+fn part(part: Option<&ShownPart>, most: usize) -> Value {
+    let Some(part) = part else { return Value::Null };
+    let problem = part.problem();
+    let mut shown = json!({ "hidden": true });
+    if let Some(bytes) = &part.bytes {
+        // The bytes of an id are valid text, but say nothing as such.
+        shown = content(bytes, problem.is_some() && bytes.contains(&0), most);
+        shown["masked"] = part.is_masked.into();
+    }
+    if let Some(problem) = problem {
+        shown["problem"] = start_of(&problem, most.max(PREVIEW.value_bytes)).into();
+    }
+    shown
+}
+
+/// Shows the key or the value. `usual` is the subject that is named after the topic.
+fn converted(shown: Option<&ShownPart>, stored: Option<&Bytes>, usual: &str, most: usize) -> Value {
+    let mut json = part(shown, most);
+    if let Some(schema) = shown.and_then(ShownPart::schema) {
+        let own = schema.versions.iter().find(|(subject, _)| subject == usual);
+        let (subject, version) = own.or(schema.versions.first()).cloned().unzip();
+        json["schema"] = json!({ "id": schema.id, "subject": subject, "version": version });
+    }
+    let conversion = shown.map(|shown| &shown.conversion);
+    if let (Some(Conversion::Schema(_) | Conversion::Simple), Some(stored)) = (conversion, stored) {
+        json["stored"] = content(stored, true, most);
+    }
+    json
+}
+
+/// Shows a record after its mask, which has taken the stored bytes away.
+pub(crate) fn record(
+    record: &ShownRecord,
+    hides_names: bool,
+    extent: Extent,
+    columns: &[RecordField],
+) -> Value {
+    let stored = &record.stored;
+    let headers = record.headers().take(extent.headers).map(|(name, value)| {
+        let name =
+            if hides_names { json!({ "hidden": true }) } else { content(name, false, usize::MAX) };
+        json!({ "key": name, "value": part(value, usize::MAX) })
+    });
+    let cells = columns
+        .iter()
+        .map(|column| column.cell(record).map(|cell| content(&cell, false, extent.key_bytes)));
+    let [key, value] = [
+        ("key", &record.key, &stored.key, extent.key_bytes),
+        ("value", &record.value, &stored.value, extent.value_bytes),
+    ]
+    .map(|(what, shown, bytes, most)| {
+        let bytes = bytes.as_ref().filter(|_| extent.has_stored);
+        converted(shown.as_ref(), bytes, &format!("{}-{what}", stored.topic), most)
     });
     json!({
-        "partition": record.partition,
-        "offset": record.offset,
+        "partition": stored.partition,
+        "offset": stored.offset,
         // A producer may give any 64 bits, which a number of JavaScript would round.
-        "timestamp": record.timestamp_ms.to_string(),
-        "key": part(record.key.as_ref(), mask, extent.key_bytes),
-        "value": part(record.value.as_ref(), mask, extent.value_bytes),
-        "headers": headers.collect::<Vec<_>>(),
-        "header_count": record.headers.len(),
+        "timestamp": stored.timestamp_ms.to_string(),
+        "key": key,
+        "value": value,
+        "cells": Vec::from_iter(cells),
+        "headers": Vec::from_iter(headers),
+        "header_count": stored.headers.len(),
     })
 }
 
@@ -74,7 +127,7 @@ mod tests {
 
     #[test]
     fn a_preview_ends_between_characters_and_stays_small_whatever_it_escapes() {
-        let shown = |bytes: Vec<u8>| part(Some(&bytes.into()), &Mask::Nothing, 5);
+        let shown = |bytes: Vec<u8>| part(Some(&ShownPart::new(bytes.into(), Conversion::None)), 5);
         assert_eq!(
             shown("äää".into()),
             json!({ "text": "ää", "size": 6, "truncated": true, "masked": false })

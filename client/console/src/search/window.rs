@@ -1,18 +1,40 @@
 //! Reads one window of a partition, and merges the matches of several. Whatever a page has no room
 //! for stays unread, so that the next page misses nothing.
 
+use std::cell::RefCell;
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
-use waymark_client::{Admin, Error, ErrorCode, TopicPartition};
+use serde_json::{Value, json};
+use tokio::time::Instant;
+use waymark_client::cli::reading::{RecordField, ShownRecord};
+use waymark_client::{Admin, Error, ErrorCode, RecordsRead, TopicPartition};
 
 use super::filter::RecordFilter;
 use super::view::{self, PREVIEW};
-use crate::mask::Mask;
+use super::viewer::RecordViewer;
 
 const LEAST_READ: i64 = 32 << 10;
-const MOST_READ: i64 = 1 << 20;
+pub(super) const MOST_READ: i64 = 1 << 20;
+/// A few bytes can decode to megabytes, so the size of a read does not bound its time.
+const TIME_BETWEEN_PAUSES: Duration = Duration::from_millis(10);
+
+/// Lets other requests run during a long read.
+pub(super) struct Pauses(Instant);
+
+impl Pauses {
+    pub(super) fn new() -> Self {
+        Self(Instant::now())
+    }
+
+    pub(super) async fn pause_if_due(&mut self) {
+        if self.0.elapsed() > TIME_BETWEEN_PAUSES {
+            tokio::task::yield_now().await;
+            self.0 = Instant::now();
+        }
+    }
+}
 
 /// The offsets of a partition that are left to read. The end is not among them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,64 +97,93 @@ pub(super) struct WindowRead {
 
 #[derive(Debug)]
 pub(super) struct WindowReader {
-    pub(super) admin: Admin,
     pub(super) topic: String,
+    pub(super) viewer: RecordViewer,
     pub(super) filter: RecordFilter,
-    pub(super) mask: Mask,
+    pub(super) columns: Vec<RecordField>,
     pub(super) is_backward: bool,
+    /// A record that the filter has refused without being able to decode it.
+    pub(super) undecoded: RefCell<Option<Value>>,
 }
 
 impl WindowReader {
-    /// Returns the first `most` matches of a window. A log is only read forward.
-    pub(super) async fn read(
+    pub(super) fn admin(&self) -> &Admin {
+        &self.viewer.decoder.admin
+    }
+
+    /// Reads about `size` bytes from the start of a range, and takes their offsets off it.
+    pub(super) async fn read_next(
         &self,
-        window: Unread,
-        bytes_per_offset: i64,
-        most: usize,
-    ) -> Result<WindowRead, Error> {
-        let at = TopicPartition::new(self.topic.as_str(), window.partition);
-        let (mut next, mut bytes, mut found) = (window.start, 0, VecDeque::new());
-        let mut resume_at = if self.is_backward { window.start - 1 } else { window.end };
-        'reads: while next < window.end {
-            let size =
-                (window.end - next).saturating_mul(bytes_per_offset).clamp(LEAST_READ, MOST_READ);
-            let mut read = match self
-                .admin
-                .read_records(&at, next, size.try_into().unwrap_or(i32::MAX))
-                .await
-            {
-                Ok(read) if read.next_offset > next => read,
+        range: &mut Unread,
+        size: i64,
+    ) -> Result<Option<RecordsRead>, Error> {
+        let at = TopicPartition::new(self.topic.as_str(), range.partition);
+        let size = size.clamp(LEAST_READ, MOST_READ).try_into().unwrap_or(i32::MAX);
+        while range.len() > 0 {
+            match self.admin().read_records(&at, range.start, size).await {
+                Ok(read) if read.next_offset > range.start => {
+                    range.start = read.next_offset;
+                    return Ok(Some(read));
+                }
                 Ok(_) => {
                     return Err(Error::Protocol("the log ends before its high watermark".into()));
                 }
-                Err(error) => {
-                    next = log_start_after(&error, next).ok_or(error)?;
-                    continue;
-                }
-            };
-            (next, bytes) = (read.next_offset, bytes + read.bytes);
-            while let Some(record) = read.next_record()?.filter(|it| it.offset < window.end) {
-                if !self.filter.matches(&record, &self.mask) {
+                Err(error) => range.start = log_start_after(&error, range.start).ok_or(error)?,
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the first `most` matches of a window. A log is only read forward.
+    pub(super) async fn read(
+        &self,
+        mut window: Unread,
+        bytes_per_offset: i64,
+        most: usize,
+    ) -> Result<WindowRead, Error> {
+        let mut bytes = 0;
+        let mut found = VecDeque::new();
+        let mut pauses = Pauses::new();
+        let mut resume_at = if self.is_backward { window.start - 1 } else { window.end };
+        'reads: loop {
+            let size = window.len().saturating_mul(bytes_per_offset);
+            let Some(mut read) = self.read_next(&mut window, size).await? else { break };
+            bytes += read.bytes;
+            while let Some(record) = read.next_record()?.filter(|one| one.offset < window.end) {
+                pauses.pause_if_due().await;
+                let record = self.viewer.view(record).await;
+                if !self.filter.matches(&record) {
+                    self.note_if_undecoded(&record);
                     continue;
                 }
                 if found.len() == most && !self.is_backward {
-                    resume_at = record.offset;
+                    resume_at = record.stored.offset;
                     break 'reads;
                 }
-                let (partition, offset, rank) =
-                    (record.partition, record.offset, record.timestamp_ms);
                 found.push_back(Match {
-                    partition,
-                    offset,
-                    rank,
-                    shown: view::record(&record, &self.mask, PREVIEW),
+                    partition: window.partition,
+                    offset: record.stored.offset,
+                    rank: record.stored.timestamp_ms,
+                    shown: view::record(&record, false, PREVIEW, &self.columns),
                 });
                 if found.len() > most {
-                    resume_at = found.pop_front().map_or(resume_at, |it| it.offset);
+                    resume_at = found.pop_front().map_or(resume_at, |first| first.offset);
                 }
             }
         }
         Ok(WindowRead { matches: ranked(found.into(), self.is_backward), resume_at, bytes })
+    }
+
+    fn note_if_undecoded(&self, record: &ShownRecord) {
+        let mut noted = self.undecoded.borrow_mut();
+        if noted.is_none()
+            && let Some(message) = record.problem()
+        {
+            let stored = &record.stored;
+            *noted = Some(
+                json!({ "partition": stored.partition, "offset": stored.offset, "message": message }),
+            );
+        }
     }
 }
 

@@ -56,10 +56,10 @@ export function Table({ label, columns, rows, id, usualSort }) {
   const shown = isHeld && usualSort ? rows.toSorted((one, other) => position(one) - position(other)) : rows;
   order.current = new Map(shown.map((row, at) => [id(row), at]));
   const [hold, release] = [() => setHeld(true), () => setHeld(false)];
-  return html`<div class="scrolls" tabindex="0" role="group" aria-label=${label}><table aria-label=${label}>
+  return html`<div class="scrolls" tabindex="0" role="group" aria-label=${label}><table class="stacks" aria-label=${label}>
     <thead><tr>${columns.map((column) => heading(column, usualSort && (route().params.sort ?? usualSort)))}</tr></thead>
     <tbody onPointerEnter=${hold} onPointerLeave=${release} onFocusIn=${hold} onFocusOut=${release}>
-      ${shown.map((row) => html`<tr key=${id(row)}>${columns.map(({ cell, kind }) => html`<td class=${kind}>${cell(row)}</td>`)}</tr>`)}
+      ${shown.map((row) => html`<tr key=${id(row)}>${columns.map((column) => html`<td class=${column.kind} data-label=${column.label}>${column.cell(row)}</td>`)}</tr>`)}
     </tbody>
   </table></div>`;
 }

@@ -2,44 +2,32 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { ApiError, asApiError, stream } from '../api.js';
-import { command } from '../command.js';
-import { Banner, Button, CopyCommand, Empty, ErrorBanner, Field, meter, prose, submitting } from '../components/basics.js';
+import { Banner, Button, CopyCommand, Empty, ErrorBanner, meter, none, prose } from '../components/basics.js';
 import { Table } from '../components/table.js';
-import { count, fromTimeInput, plural, timestamp, toTimeInput } from '../format.js';
+import { count, plural, timestamp, visible } from '../format.js';
 import { html } from '../html.js';
-import { go, hrefWith, route } from '../router.js';
+import { hrefWith, route } from '../router.js';
+import { consumeCommand, exportLink, searchRequest } from '../search.js';
 import { site } from '../site.js';
-import { RecordDialog, preview } from './record.js';
+import { RecordDialog, preview, schemaLink } from './record.js';
+import { SearchForm } from './search-form.js';
 import { isCompacted } from './topics.js';
 
 const MOST_TAIL_ROWS = 200;
-/** @type {[string, string][]} */
-const STARTS = [['', 'Newest'], ['oldest', 'Oldest'], ['time', 'A time'], ['offset', 'An offset'], ['group', "A group's offset"]];
-/** @type {[string, string][]} */
-const FILTERS = [['', 'Text'], ['key', 'Key'], ['field', 'JSON field'], ['header', 'Header'], ['regex', 'Regular expression']];
-/** @type {Record<string, string>} */
-const EXAMPLES = { '': 'A part of the key or the value', key: 'The whole key', field: 'customer.id=42', header: 'name, or name=value', regex: 'order-\\d+' };
 
 const NOTHING = {
   records: /** @type {LogRecord[]} */ ([]),
   problems: /** @type {Record<number, string>} */ ({}),
   cursor: /** @type {Maybe<number[][]>} */ (null),
   error: /** @type {Maybe<ApiError>} */ (null),
+  undecoded: /** @type {Maybe<Undecoded>} */ (null),
   /** `left` is null until the server has said how much there is. */
   read: 0, left: /** @type {Maybe<number>} */ (null), skipped: 0, silent: 0, isRunning: false,
 };
 
-/** Turns the URL into a request. @param {string} topic */
-function requestOf(topic) {
-  const { from = '', at = '', partition, by = '', q, latest } = route().params;
-  const start = ['time', 'offset'].includes(from) ? { [from]: Number(at) } : from === 'group' ? { group: at } : from || 'newest';
-  const filter = !q ? {} : by === 'regex' ? { text: q, regex: true } : { [by || 'text']: q };
-  return { topic, from: start, partition: partition ? Number(partition) : null, filter, once_per_partition: Boolean(latest) };
-}
-
 /** @param {typeof NOTHING} found @param {SearchLine} line @param {number} readBefore @returns {typeof NOTHING} */
-function withLine(found, { record, problem, progress, tail, cursor, error }, readBefore) {
-  const next = { ...found, cursor: cursor ?? found.cursor };
+function withLine(found, { record, problem, progress, tail, cursor, error, undecoded }, readBefore) {
+  const next = { ...found, cursor: cursor ?? found.cursor, undecoded: found.undecoded ?? undecoded ?? null };
   if (record) next.records = [...found.records, record];
   if (problem) next.problems = { ...found.problems, [problem.partition]: problem.message };
   if (progress) Object.assign(next, { read: readBefore + progress.read, left: progress.total - progress.read });
@@ -54,7 +42,7 @@ function withLine(found, { record, problem, progress, tail, cursor, error }, rea
 /** @param {LogRecord} one @param {LogRecord} other */
 const newestFirst = (one, other) => Number(other.timestamp) - Number(one.timestamp) || other.offset - one.offset;
 
-/** @param {ReturnType<typeof requestOf>} request @param {boolean} isTail @param {number} round Rises to repeat a search. */
+/** @param {ReturnType<typeof searchRequest>} request @param {boolean} isTail @param {number} round Rises to repeat a search. */
 function useSearch(request, isTail, round) {
   const [found, setFound] = useState(NOTHING);
   const running = useRef(new AbortController());
@@ -86,40 +74,6 @@ function useSearch(request, isTail, round) {
   return { found, more: () => run({ ...found, problems: {} }), stop: () => running.current.abort() };
 }
 
-/** @param {{ topic: Topic, onSearch: () => void }} props */
-function SearchForm({ topic, onSearch }) {
-  const { params } = route();
-  const [from, setFrom] = useState(params.from ?? '');
-  const [at, setAt] = useState(params.from === 'time' ? toTimeInput(Number(params.at)) : (params.at ?? ''));
-  const [partition, setPartition] = useState(params.partition ?? '');
-  const [by, setBy] = useState(params.by ?? '');
-  const [q, setQ] = useState(params.q ?? '');
-  const needsAt = ['time', 'offset', 'group'].includes(from);
-  /** @param {Params} more */
-  const search = (more) => {
-    const link = hrefWith({ from, at: needsAt ? (from === 'time' ? fromTimeInput(at) : at) : null, partition, by, q, tail: null, latest: null, ...more });
-    if (link === hrefWith({})) onSearch();
-    else go(link);
-  };
-  /** @param {string} start */
-  const choose = (start) => {
-    setFrom(start);
-    setAt(start === 'time' ? toTimeInput(Date.now() - 900000) : '');
-  };
-  const atField = { time: { label: 'Time', type: 'datetime-local', step: 1 }, offset: { label: 'Offset', type: 'number', min: 0 }, group: { label: 'Group' } }[from];
-  return html`<form class="row search-form" role="search" onSubmit=${submitting(() => search({}))}>
-    <${Field} label="Start at" options=${STARTS} value=${from} set=${choose} />
-    ${needsAt && html`<${Field} ...${atField} required value=${at} set=${setAt} />`}
-    <${Field} label="Partition" type="number" min="0" max=${topic.total - 1} placeholder="All" value=${partition} set=${setPartition} />
-    ${site.info.show_records && html`<${Field} label="Filter by" options=${FILTERS} value=${by} set=${setBy} />
-      <${Field} grow label="Filter" type="search" placeholder=${EXAMPLES[by]} value=${q} set=${setQ} />`}
-    <button type="submit">Search</button>
-    ${isCompacted(topic.cleanup_policy) && site.info.show_records && html`<${Button} refusal=${q ? null : 'Type a key as the filter first'}
-      onClick=${() => search({ from: null, at: null, by: 'key', latest: 1 })}>Latest value<//>`}
-    <button type="button" aria-pressed=${String(Boolean(params.tail))} onClick=${() => search({ from: null, at: null, tail: params.tail ? null : 1 })}>Live tail</button>
-  </form>`;
-}
-
 /** @param {typeof NOTHING} found @param {boolean} isTail @param {boolean} hasGaps */
 function progressText({ records, read, left, skipped, silent, isRunning }, isTail, hasGaps) {
   if (isTail) {
@@ -131,28 +85,43 @@ function progressText({ records, read, left, skipped, silent, isRunning }, isTai
   return `Read ${count(read)} of ${plural(read + left, hasGaps ? 'offset' : 'record')}, ${count(records.length)} found`;
 }
 
-/** @type {import('../components/table.js').Column<LogRecord>[]} */
-const COLUMNS = [
-  { label: 'Time', cell: (it) => html`<span class="muted">${timestamp(it.timestamp)}</span>` },
-  { label: 'Partition', kind: 'number', cell: (it) => it.partition },
-  { label: 'Offset', kind: 'number', cell: (it) => html`<a href=${hrefWith({ record: `${it.partition}:${it.offset}` })}>${count(it.offset)}</a>` },
-  { label: 'Key', cell: (it) => html`<div class="preview key">${preview(it.key, 'no key')}</div>` },
-  { label: 'Value', kind: 'wide', cell: (it) => html`<a class="preview" tabindex="-1" href=${hrefWith({ record: `${it.partition}:${it.offset}` })}>${preview(it.value, 'tombstone')}</a>` },
+/** @param {{ partition: number, offset: number }} record */
+const recordLink = ({ partition, offset }) => hrefWith({ record: `${partition}:${offset}` });
+
+/** @param {string[]} fields @param {boolean} hasSchemas @returns {import('../components/table.js').Column<LogRecord>[]} */
+const columnsOf = (fields, hasSchemas) => [
+  { label: 'Time', cell: (row) => html`<span class="muted">${timestamp(row.timestamp)}</span>` },
+  { label: 'Partition', kind: 'number', cell: (row) => row.partition },
+  { label: 'Offset', kind: 'number', cell: (row) => html`<a href=${recordLink(row)}>${count(row.offset)}</a>` },
+  { label: 'Key', cell: (row) => html`<div class="preview key">${preview(row.key, 'no key')}</div>` },
+  ...fields.map((field, at) => ({
+    label: visible(field),
+    cell: (/** @type {LogRecord} */ { cells }) => (cells[at] ? html`<div class="preview key">${preview(cells[at], '')}</div>` : none()),
+  })),
+  { label: 'Value', kind: 'wide', cell: (row) => html`<a class="preview" tabindex="-1" href=${recordLink(row)}>${preview(row.value, 'tombstone')}</a>` },
+  ...(hasSchemas ? [{ label: 'Schema', cell: (/** @type {LogRecord} */ row) => html`<div class="clipped">${schemaLink(row.value) ?? none()}</div>` }] : []),
 ];
 
-/** The command reads the same records; only the console filters them. @param {string} topic */
-function consumeCommand(topic) {
-  const { from = '', at, partition, tail } = route().params;
-  const start = tail ? 'end' : from === 'group' ? 'committed' : at ? `${from}:${at}` : 'beginning';
-  const ofGroup = from === 'group' && { group: at, 'no-commit': true };
-  return command('consume', [topic], { from: start, partition, ...ofGroup, 'exit-at-end': !tail, output: 'json' });
+/** The browser writes an export to the disk as it arrives. @param {{ topic: string }} props */
+const Exports = ({ topic }) => [['jsonl', 'JSON lines'], ['csv', 'CSV']].map(([format, label]) =>
+  html`<a class="button quiet" download="${topic}.${format}" href=${exportLink(topic, format)} title="All matches, and not only those on this page">Export ${label}</a>`);
+
+/** @param {{ found: typeof NOTHING }} props */
+function Problems({ found: { error, problems, undecoded } }) {
+  const all = Object.entries(problems);
+  return html`<${ErrorBanner} error=${error} />
+    ${all.slice(0, 5).map(([partition, why]) => html`<${Banner} tone="unknown"><b>Partition ${partition}:</b> ${prose(why)}<//>`)}
+    ${all.length > 5 && html`<${Banner} tone="unknown">${count(all.length - 5)} more partitions could not be read.<//>`}
+    ${undecoded && html`<${Banner} tone="unknown" action=${html`<a class="button" href=${recordLink(undecoded)}>Open record</a>`}>
+      <b>Matches may be missing.</b> In at least one record, ${prose(undecoded.message)}
+    <//>`}`;
 }
 
 /** @param {{ topic: Topic, refusal: (operation: string) => Maybe<string> }} props */
 export function Messages({ topic, refusal }) {
   const { params } = route();
   const [round, setRound] = useState(0);
-  const [request, isTail] = [requestOf(topic.name), Boolean(params.tail)];
+  const [request, isTail] = [searchRequest(topic.name), Boolean(params.tail)];
   const { found, more, stop } = useSearch(request, isTail, round);
   // What this tab has produced or deleted shows at once.
   const seen = useRef(site.changes);
@@ -162,21 +131,24 @@ export function Messages({ topic, refusal }) {
   }, [site.changes]);
   const rows = found.records.toSorted(request.from === 'newest' ? newestFirst : (one, other) => newestFirst(other, one));
   const isDone = !found.isRunning && !found.error && !Object.keys(found.problems).length;
-  const emptyTitle = isTail ? 'Waiting for new records' : params.q ? 'No record matches' : 'No records here yet';
+  const isFiltered = request.filter.where.length > 0;
+  const columns = columnsOf(request.columns, rows.some((row) => row.value?.schema));
+  const emptyTitle = isTail ? 'Waiting for new records' : isFiltered ? 'No record matches' : 'No records here yet';
   return html`<section class="card messages" aria-label="Messages">
     <${SearchForm} key=${JSON.stringify(request)} topic=${topic} onSearch=${() => setRound(round + 1)} />
     <div class="progress">
       <span class="muted" role=${isTail ? null : 'status'}>${progressText(found, isTail, isCompacted(topic.cleanup_policy))}</span>
-      ${found.isRunning && !isTail && params.q && html`${meter(found.read / (found.read + (found.left ?? 1)), 'Progress')}<${Button} kind="quiet" onClick=${stop}>Stop<//>`}
-      <${CopyCommand} text=${consumeCommand(topic.name)} />
+      ${found.isRunning && !isTail && isFiltered && html`${meter(found.read / (found.read + (found.left ?? 1)), 'Progress')}<${Button} kind="quiet" onClick=${stop}>Stop<//>`}
+      <div class="tools">
+        ${site.info.show_records && !isTail && !params.latest && !found.error && html`<${Exports} topic=${topic.name} />`}
+        <${CopyCommand} text=${consumeCommand(topic)} />
+      </div>
     </div>
-    <${ErrorBanner} error=${found.error} />
-    ${Object.entries(found.problems).slice(0, 5).map(([partition, why]) => html`<${Banner} tone="unknown"><b>Partition ${partition}:</b> ${prose(why)}<//>`)}
-    ${Object.keys(found.problems).length > 5 && html`<${Banner} tone="unknown">${count(Object.keys(found.problems).length - 5)} more partitions could not be read.<//>`}
+    <${Problems} found=${found} />
     ${params.latest && rows.length > 1 && html`<${Banner} tone="unknown">Producers have sent this key to several partitions, and compaction keeps its latest value in each. The newest timestamp comes first.<//>`}
-    ${rows.length > 0 && html`<${Table} label="Records" columns=${COLUMNS} rows=${rows} id=${(/** @type {LogRecord} */ it) => `${it.partition}:${it.offset}`} />`}
+    ${rows.length > 0 && html`<${Table} label="Records" columns=${columns} rows=${rows} id=${(/** @type {LogRecord} */ it) => `${it.partition}:${it.offset}`} />`}
     ${!rows.length && (isTail ? !found.error : isDone && !found.left) && html`<${Empty} title=${emptyTitle} />`}
-    ${!isTail && !found.isRunning && Boolean(found.cursor?.length) && html`<footer><${Button} onClick=${more}>${params.q ? 'Continue search' : 'Show more'}<//></footer>`}
+    ${!isTail && !found.isRunning && Boolean(found.cursor?.length) && html`<footer><${Button} onClick=${more}>${isFiltered ? 'Continue search' : 'Show more'}<//></footer>`}
     ${params.record && html`<${RecordDialog} key=${params.record} topic=${topic.name} at=${params.record} refusal=${refusal('write')} />`}
   </section>`;
 }

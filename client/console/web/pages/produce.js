@@ -7,10 +7,18 @@ import { Banner, Button, Field, name } from '../components/basics.js';
 import { ChangeDialog } from '../components/dialog.js';
 import { INVISIBLE, bytesOf, count, hex } from '../format.js';
 import { html } from '../html.js';
+import { indented } from '../json.js';
 import { href } from '../router.js';
 import { closeDialog } from '../site.js';
 
-/** @typedef {{ format: string, text: string }} Typed The format is text, hex or none. */
+/**
+ * @typedef {object} Typed
+ * @property {string} format Text, hex, schema or none.
+ * @property {string} text
+ * @property {string} [subject] With or without a version.
+ * @property {string} [message]
+ * @property {Typed} [stored] The bytes of a decoded part. They are sent until it is edited, because encoding it again could give others.
+ */
 
 const FORMATS = [['text', 'Text'], ['hex', 'Hex']];
 /** @type {Typed} */
@@ -19,32 +27,52 @@ const BLANK = { format: 'text', text: '' };
 /** An input would change some control characters, so text with those becomes hex. @param {Part} part @param {boolean} [hasLines] @returns {Typed} */
 function typedFrom(part, hasLines) {
   if (!part) return { format: 'none', text: '' };
+  const stored = part.stored && typedFrom(part.stored);
+  if (part.schema?.subject) {
+    const json = part.text ?? '';
+    return { format: 'schema', text: (hasLines && indented(json)) || json, subject: `${part.schema.subject}:${part.schema.version}`, stored };
+  }
   const isPlain = part.text != null && !INVISIBLE.test(hasLines ? part.text.replace(/[\n\t]/g, '') : part.text);
-  return isPlain ? { format: 'text', text: part.text ?? '' } : { format: 'hex', text: hex(bytesOf(part)) };
+  return stored ?? (isPlain ? { format: 'text', text: part.text ?? '' } : { format: 'hex', text: hex(bytesOf(part)) });
 }
 
 /** @param {Typed} typed */
 function forServer({ format, text }) {
-  if (format !== 'hex') return format === 'text' ? { text } : null;
+  if (format !== 'hex') return format === 'none' ? null : { text };
   const digits = text.replace(/\s/g, '');
   if (digits.length % 2 || /[^\da-f]/i.test(digits)) throw new Error('hex needs two digits for each byte, such as 0a ff');
   return { base64: btoa(digits.replace(/../g, (pair) => String.fromCharCode(parseInt(pair, 16)))) };
 }
 
-/** Returns the fields of `waymark produce --input json`. @param {string} field @param {Typed} typed */
-const forCommand = (field, { format, text }) =>
-  (format === 'hex' ? { [field]: null, [`${field}_hex`]: text.replace(/\s/g, '') } : { [field]: format === 'text' ? text : null });
+/** Returns the fields of `waymark produce --input json`, whose numbers must not be parsed. @param {string} field @param {Typed} typed */
+function forCommand(field, { format, text }) {
+  if (format === 'hex') return `"${field}":null,"${field}_hex":${JSON.stringify(text.replace(/\s/g, ''))}`;
+  return `"${field}":${format === 'schema' ? text.trim().replace(/\s*[\n\r\t]\s*/g, ' ') : JSON.stringify(format === 'text' ? text : null)}`;
+}
 
-/** @param {unknown} value */
-const asciiJson = (value) => JSON.stringify(value).replace(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
+/** @param {Typed} key @param {Typed} value @param {Typed[][]} headers */
+function commandInput(key, value, headers) {
+  const pair = (/** @type {Typed[]} */ [own, its]) => `${forCommand('key', own)},${forCommand('value', its)}`;
+  const line = `{${pair([key, value])}${headers.length ? `,"headers":[${headers.map((header) => `{${pair(header)}}`)}]` : ''}}`;
+  return line.replace(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
+}
 
-/** @param {{ label: string, typed: Typed, set: (typed: Typed) => void, absent?: string, rows?: number }} props */
-const BytesField = ({ label, typed, set, absent, rows }) => html`<div class="row grow">
-  <${Field} grow label=${label} rows=${rows} value=${typed.text}
-    set=${(/** @type {string} */ text) => set({ text, format: typed.format === 'none' ? 'text' : typed.format })} />
-  <${Field} label="${label} as" options=${absent ? [...FORMATS, ['none', absent]] : FORMATS} value=${typed.format}
-    set=${(/** @type {string} */ format) => set({ format, text: format === 'none' ? '' : typed.text })} />
-</div>`;
+/** `usual` is the subject that a schema starts with. @param {{ label: string, typed: Typed, set: (typed: Typed) => void, absent?: string, usual?: string, rows?: number }} props */
+function BytesField({ label, typed, set, absent, usual, rows }) {
+  /** @param {Partial<Typed>} change */
+  const edit = (change) => set({ subject: usual, ...typed, stored: undefined, ...change });
+  return html`<div class="row grow">
+      <${Field} grow label=${label} rows=${rows} value=${typed.text}
+        set=${(/** @type {string} */ text) => edit({ text, format: typed.format === 'none' ? 'text' : typed.format })} />
+      <${Field} label="${label} as" options=${absent ? [...FORMATS, ['schema', 'By schema'], ['none', absent]] : FORMATS} value=${typed.format}
+        set=${(/** @type {string} */ format) => edit({ format, text: format === 'none' ? '' : typed.text })} />
+    </div>
+    ${typed.format === 'schema' && html`<div class="row top-aligned">
+      <${Field} grow required label="Subject of the ${label.toLowerCase()}" hint="The ${label.toLowerCase()} is JSON. Add :VERSION for another than the newest."
+        value=${typed.subject} set=${(/** @type {string} */ subject) => edit({ subject })} />
+      ${rows && html`<${Field} label="Protobuf message" placeholder="The first" value=${typed.message ?? ''} set=${(/** @type {string} */ message) => edit({ message })} />`}
+    </div>`}`;
+}
 
 /** @param {{ topic: string, partition: number, offset: Maybe<number>, durable_replicas: number, replicas: number }} receipt */
 function receiptOf({ topic, partition, offset, durable_replicas: durable, replicas }) {
@@ -65,15 +93,18 @@ export function ProduceRecord({ topic, like }) {
   // Another partitioner may have chosen the partition, and the records of one key must stay together.
   const isSameKey = like && key.format === originalKey.format && key.text === originalKey.text;
   const partition = typedPartition ?? (isSameKey ? String(like.partition) : '');
+  const [sentKey, sentValue] = [key, value].map((typed) => typed.stored ?? typed);
+  const [keySchema, schema] = [sentKey, sentValue].map((typed) => (typed.format === 'schema' ? typed.subject : null));
+  const message = (schema && value.message) || null;
   const submit = async () => receiptOf(await change('produce', {
-    topic, partition: partition === '' ? null : Number(partition), key: forServer(key), value: forServer(value), headers: headers.map((pair) => pair.map(forServer)),
+    topic, partition: partition === '' ? null : Number(partition), key: forServer(sentKey), value: forServer(sentValue),
+    headers: headers.map((pair) => pair.map(forServer)), key_schema: keySchema, schema, message,
   }));
-  const written = headers.map(([own, its]) => ({ ...forCommand('key', own), ...forCommand('value', its) }));
-  const line = asciiJson({ ...forCommand('key', key), ...forCommand('value', value), ...(written.length && { headers: written }) });
+  const options = { input: 'json', partition, 'key-schema': keySchema, schema, message };
   return html`<${ChangeDialog} title=${html`Produce to ${name(topic)}`} verb="Produce" kind="large" submit=${submit}
-    command=${command('produce', [topic], { input: 'json', partition }, [line])}>
-    <${BytesField} label="Key" typed=${key} set=${setKey} absent="No key" />
-    <${BytesField} label="Value" rows=${8} typed=${value} set=${setValue} absent="Tombstone" />
+    command=${command('produce', [topic], options, [commandInput(sentKey, sentValue, headers)])}>
+    <${BytesField} label="Key" typed=${key} set=${setKey} absent="No key" usual="${topic}-key" />
+    <${BytesField} label="Value" rows=${8} typed=${value} set=${setValue} absent="Tombstone" usual="${topic}-value" />
     ${headers.map((pair, at) => html`<div class="row">
       ${['Header', 'Its value'].map((label, side) => html`<${BytesField} label=${label} typed=${pair[side]}
         set=${(/** @type {Typed} */ typed) => setHeaders(headers.with(at, pair.with(side, typed)))} />`)}

@@ -1,15 +1,17 @@
-// One record, exactly: as JSON, text or hex. A large value is shown a part at a time.
+// One record, exactly: as JSON, text or hex, or decoded beside its raw bytes.
+// A large value is shown a part at a time.
 
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { asApiError, get } from '../api.js';
 import { command } from '../command.js';
-import { Button, CopyCommand, Pending, Switch, badge, copy, marked, name } from '../components/basics.js';
+import { Banner, Button, CopyCommand, Pending, Switch, badge, copy, marked, name } from '../components/basics.js';
 import { Dialog } from '../components/dialog.js';
 import { bytes, bytesOf, count, hex, plural, timestamp } from '../format.js';
 import { html } from '../html.js';
 import { coloured, indented } from '../json.js';
-import { setParams } from '../router.js';
-import { openDialog } from '../site.js';
+import { href, route, setParams } from '../router.js';
+import { decodingOptions } from '../search.js';
+import { openDialog, site } from '../site.js';
 import { ProduceRecord } from './produce.js';
 
 /** Characters of text, or bytes of hex, that a browser shows without a pause. */
@@ -23,7 +25,15 @@ export function preview(part, absent, length = PREVIEW_LENGTH) {
   const text = part.text ?? hex(bytesOf(part));
   const start = text.slice(0, length);
   const shown = /^\s*[{[]/.test(start) ? coloured(start, marked) : marked(start);
-  return html`${part.text == null && badge('binary')}${part.truncated && badge(bytes(part.size))}<bdi>${shown}</bdi>${(part.truncated || start !== text) && '…'}`;
+  const kind = part.problem ? html`<span class="badge warning" title=${part.problem}>not decoded</span>` : part.text == null && badge('binary');
+  return html`${kind}${part.truncated && badge(bytes(part.size))}<bdi>${shown}</bdi>${(part.truncated || start !== text) && '…'}`;
+}
+
+/** Names the schema by which a part was decoded. @param {Part} part */
+export function schemaLink(part) {
+  if (!part?.schema) return null;
+  const { id, subject, version } = part.schema;
+  return subject == null ? `Id ${id}` : html`<a href=${href('subject', { name: subject, version })} title="Id ${id}">${name(subject)} v${version}</a>`;
 }
 
 /** @param {Uint8Array} data @param {number} first */
@@ -51,11 +61,14 @@ function download(data, file) {
 
 /** @param {{ label: string, part: Part, absent: string, file: string }} props */
 function Content({ label, part, absent, file }) {
-  const data = useMemo(() => bytesOf(part), [part]);
+  const data = useMemo(() => bytesOf(part?.stored ?? part), [part]);
   const json = useMemo(() => (part?.text == null ? null : indented(part.text)), [part]);
-  const options = [json != null && ['json', 'JSON'], part?.text != null && ['text', 'Text'], ['hex', 'Hex']].filter((it) => it !== false);
+  const hasBytes = !(part?.schema && site.info.masks);
+  const options = [json != null && ['json', 'JSON'], part?.text != null && ['text', 'Text'], hasBytes && ['hex', part?.stored ? 'Raw bytes' : 'Hex']].filter((one) => one !== false);
   const [{ format, page }, setView] = useState({ format: /** @type {keyof typeof PART_LENGTH} */ (options[0][0]), page: 0 });
-  if (!part?.size) return html`<section><header><h3>${label}</h3>${preview(part, absent)}</header></section>`;
+  const schema = part?.schema && html`<span>${schemaLink(part)}</span>`;
+  const problem = part?.problem && html`<${Banner} tone="warning"><b>Not decoded:</b> ${name(part.problem)}<//>`;
+  if (!part?.size) return html`<section><header><h3>${label}</h3>${preview(part, absent)}${schema}</header>${problem}</section>`;
   const text = (format === 'json' ? json : part.text) ?? '';
   const [start, end] = [page, page + 1].map((at) => at * PART_LENGTH[format]);
   const pages = Math.ceil((format === 'hex' ? data : text).length / PART_LENGTH[format]);
@@ -63,13 +76,14 @@ function Content({ label, part, absent, file }) {
   const shown = format === 'hex' ? hexDump(data.subarray(start, end), start) : format === 'json' && pages === 1 ? coloured(text, show) : show(slice(text, start, end));
   return html`<section>
     <header>
-      <h3>${label}</h3><span class="muted">${plural(part.size, 'byte')}</span>${part.masked && badge('masked')}
+      <h3>${label}</h3><span class="muted">${plural((part.stored ?? part).size ?? 0, 'byte')}</span>${schema}${part.masked && badge('masked')}
       <div class="tools">
-        <${Button} kind="quiet" label="Download ${label.toLowerCase()}" onClick=${() => download(data, file)}>Download<//>
+        <${Button} kind="quiet" label="Download ${label.toLowerCase()}" onClick=${() => download(format === 'hex' ? data : bytesOf(part), file)}>Download<//>
         <${Switch} label="Format of the ${label.toLowerCase()}" options=${options} value=${format}
           set=${(/** @type {typeof format} */ to) => setView({ format: to, page: 0 })} />
       </div>
     </header>
+    ${problem}
     <pre tabindex="0" role="group" aria-label=${label} class=${format}>${shown}</pre>
     ${pages > 1 && html`<div class="tools">
       <span class="muted">Part ${count(page + 1)} of ${count(pages)}</span>
@@ -84,7 +98,8 @@ export function RecordDialog({ topic, at, refusal }) {
   const [partition, offset] = at.split(':');
   const [{ record, error }, setState] = useState(/** @type {{ record?: LogRecord, error?: unknown }} */ ({}));
   useEffect(() => {
-    get('record', { topic, partition, offset }).then((found) => setState({ record: found }), (thrown) => setState({ error: asApiError(thrown) }));
+    const { key_as: keyAs, value_as: valueAs } = route().params;
+    get('record', { topic, partition, offset, key_as: keyAs, value_as: valueAs }).then((found) => setState({ record: found }), (thrown) => setState({ error: asApiError(thrown) }));
   }, []);
   const close = () => setParams({ record: null });
   const again = () => {
@@ -92,7 +107,7 @@ export function RecordDialog({ topic, at, refusal }) {
     openDialog(html`<${ProduceRecord} topic=${topic} like=${record} />`);
   };
   const parts = record ? [record.key, record.value, ...record.headers.flatMap((it) => [it.key, it.value])] : [];
-  const obstacle = !record ? 'The record has not been read' : parts.some((it) => it?.masked || it?.hidden) ? 'A masked record cannot be produced again' : null;
+  const obstacle = !record ? 'The record has not been read' : parts.some((part) => part?.masked || part?.hidden) ? 'A masked record cannot be produced again' : null;
   const file = `${topic}-${partition}-${offset}`;
   return html`<${Dialog} title=${html`${name(`${topic}/${partition}`)}, offset ${count(Number(offset))}`} kind="large" onClose=${close}>
     <div class="body record">${!record ? html`<${Pending} error=${error} />` : html`
@@ -107,7 +122,7 @@ export function RecordDialog({ topic, at, refusal }) {
       </section>`}`}
     </div>
     <footer>
-      <${CopyCommand} text=${command('consume', [topic], { partition, from: `offset:${offset}`, count: 1, output: 'json' })} />
+      <${CopyCommand} text=${command('consume', [topic], { partition, from: `offset:${offset}`, count: 1, ...decodingOptions() })} />
       <${Button} onClick=${() => copy(location.href, 'Link')}>Copy link<//>
       <${Button} refusal=${refusal ?? obstacle} onClick=${again}>Produce again<//>
     </footer>
