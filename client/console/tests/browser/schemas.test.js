@@ -27,6 +27,9 @@ async function exported(tab, format) {
   return readFileSync(await saved.path(), 'utf8');
 }
 
+/** @param {Tab} tab */
+const searchCommand = (tab) => copiedCommand(tab, tab.getByRole('region', { name: 'Messages' }));
+
 /** @param {Tab} tab @param {number} number @param {string[]} condition */
 async function addCondition(tab, number, [name, operator, value]) {
   await button(tab, 'Add condition').click();
@@ -62,7 +65,7 @@ test('conditions find the same decoded records on the page, in the copied comman
   await checkAccessibility(tab);
 
   const lines = await exported(tab, 'JSON lines');
-  assert.equal(await cluster.shell(await copiedCommand(tab)), lines);
+  assert.equal(await cluster.shell(await searchCommand(tab)), lines);
   assert.deepEqual(lines.trim().split('\n').map((line) => String(JSON.parse(line).offset)), rows.map((row) => row[2]));
   const table = (await exported(tab, 'CSV')).split('\r\n');
   assert.equal(table[0], '\ufeff"time","partition","offset","key","id","total","value","headers"');
@@ -76,7 +79,7 @@ test('a text that looks like a formula, markup or a substitution stays text in a
   await button(tab, 'Search').last().click();
   await sees(tab, '300 records, 1 found');
   assert.equal((await rowsOf(tab, 'Records'))[0][4], HOSTILE);
-  assert.equal(JSON.parse(await cluster.shell(await copiedCommand(tab))).value.city, HOSTILE);
+  assert.equal(JSON.parse(await cluster.shell(await searchCommand(tab))).value.city, HOSTILE);
   assert.ok((await exported(tab, 'CSV')).includes(`,"'${HOSTILE}"",`));
 });
 

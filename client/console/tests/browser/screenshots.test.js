@@ -59,6 +59,7 @@ async function inspect(situation, views) {
 
 test('an empty cluster', () => inspect('empty', {
   overview: ['overview', 'First steps'], topics: ['topics', 'No topics yet'], groups: ['groups', 'No consumer groups yet'], users: ['access', 'No users yet'],
+  schemas: ['schemas', 'No schemas yet'],
 }));
 
 test('a busy cluster, with a group that falls behind and a node that leaves', async () => {
