@@ -2,7 +2,7 @@
 # Measures a three-node cluster on this machine: real processes, real disks, every acknowledgement after a sync on a quorum.
 # bench.sh RESULTS [FOLDER]: appends lines of text and JSON to RESULTS; data goes to FOLDER (up to 25 GB, removed at the end).
 # Run nothing else meanwhile. About ten minutes after the build. ONLY=load runs one part; the others are beside and passes,
-# for compaction, security, moves, mirror, which needs a JDK with Maven, and console,
+# for compaction, security, moves, schemas, mirror, which needs a JDK with Maven, and console,
 # which needs Chromium and `npm ci` in client/console.
 set -eu
 out=$(realpath "$1"); folder=${2:-$(mktemp -d)}
@@ -48,6 +48,8 @@ $(kafka_line $node)
 address = "127.0.0.1:$((port + node + 199))"
 [console]
 address = "$([ "$node" = "${console_node:-}" ] && echo "127.0.0.1:$((port + 300))" || echo off)"
+[registry]
+address = "127.0.0.1:$((port + node + 599))"
 [compaction]
 interval = "100 ms"
 $listed
@@ -244,8 +246,9 @@ console() {
 }
 
 . tests/bench-mirror.sh
+. tests/bench-schemas.sh
 
-for part in ${ONLY:-load beside passes security moves mirror console}; do
+for part in ${ONLY:-load beside passes security moves mirror schemas console}; do
     $part
     stop
 done

@@ -15,9 +15,10 @@ pub use waymark_proto::schemas::SchemaType;
 
 use self::avro::AvroSchema;
 use self::json::JsonSchema;
-use self::model::Result;
+use self::model::SchemaResult;
 pub use self::model::{
-    Incompatibility, MAX_REFERENCES, MAX_TEXT_BYTES, MAX_TOTAL_BYTES, Referenced, SchemaError, Sides,
+    Incompatibility, MAX_REFERENCES, MAX_TEXT_BYTES, MAX_TOTAL_BYTES, Referenced, SchemaError,
+    Sides,
 };
 use self::protobuf::ProtobufSchema;
 
@@ -43,7 +44,7 @@ macro_rules! in_any_format {
     };
 }
 
-fn check_size(text: &str, references: &[Referenced<'_>]) -> Result<()> {
+fn check_size(text: &str, references: &[Referenced<'_>]) -> SchemaResult<()> {
     let total = text.len() + references.iter().map(|one| one.text.len()).sum::<usize>();
     let why = if text.len() > MAX_TEXT_BYTES {
         "the schema has more than 1 MiB: move some of its types into references"
@@ -62,12 +63,18 @@ impl Schema {
     ///
     /// # Errors
     /// If it is invalid, too large or too deep.
-    pub fn parse(schema_type: SchemaType, text: &str, references: &[Referenced<'_>]) -> Result<Self> {
+    pub fn parse(
+        schema_type: SchemaType,
+        text: &str,
+        references: &[Referenced<'_>],
+    ) -> SchemaResult<Self> {
         check_size(text, references)?;
         Ok(Self(match schema_type {
             SchemaType::Avro => ParsedSchema::Avro(AvroSchema::parse(text, references)?),
             SchemaType::Json => ParsedSchema::Json(JsonSchema::parse(text, references)?),
-            SchemaType::Protobuf => ParsedSchema::Protobuf(ProtobufSchema::parse(text, references)?),
+            SchemaType::Protobuf => {
+                ParsedSchema::Protobuf(ProtobufSchema::parse(text, references)?)
+            }
             other => return Err(SchemaError::new(format!("this program cannot read {other}"))),
         }))
     }
@@ -106,7 +113,11 @@ impl Schema {
     ///
     /// # Errors
     /// If the check would take too many steps.
-    pub fn incompatibilities(&self, writer: &Self, sides: Sides<'_>) -> Result<Vec<Incompatibility>> {
+    pub fn incompatibilities(
+        &self,
+        writer: &Self,
+        sides: Sides<'_>,
+    ) -> SchemaResult<Vec<Incompatibility>> {
         use ParsedSchema::{Avro, Json, Protobuf};
         match (&self.0, &writer.0) {
             (Avro(reader), Avro(writer)) => reader.incompatibilities(writer, sides),
@@ -115,7 +126,8 @@ impl Schema {
             _ => {
                 let (ours, theirs) = (self.schema_type(), writer.schema_type());
                 let Sides { reader, writer } = sides;
-                let why = format!("{reader} is {ours}, but {writer} is {theirs}. Use a new subject");
+                let why =
+                    format!("{reader} is {ours}, but {writer} is {theirs}. Use a new subject");
                 let path = "the whole schema".to_owned();
                 Ok(vec![Incompatibility { rule: "SCHEMA_TYPE_CHANGED", path, why }])
             }
@@ -126,7 +138,7 @@ impl Schema {
     ///
     /// # Errors
     /// If the bytes are no such record, or it is deeper than 100 or larger than 16 MiB.
-    pub fn decode(&self, payload: &[u8]) -> Result<String> {
+    pub fn decode(&self, payload: &[u8]) -> SchemaResult<String> {
         in_any_format!(self, parsed => parsed.decode(payload))
     }
 
@@ -134,7 +146,7 @@ impl Schema {
     ///
     /// # Errors
     /// If the value does not fit the schema.
-    pub fn encode(&self, json: &str, message: Option<&str>) -> Result<Vec<u8>> {
+    pub fn encode(&self, json: &str, message: Option<&str>) -> SchemaResult<Vec<u8>> {
         match &self.0 {
             ParsedSchema::Protobuf(protobuf) => protobuf.encode(json, message),
             _ if message.is_some() => Err(SchemaError::new("only Protobuf has messages to choose")),

@@ -31,7 +31,7 @@ pub struct Referenced<'a> {
 #[error("{0}")]
 pub struct SchemaError(pub(crate) String);
 
-pub(crate) type Result<T, E = SchemaError> = std::result::Result<T, E>;
+pub(crate) type SchemaResult<T, E = SchemaError> = Result<T, E>;
 
 impl SchemaError {
     pub(crate) fn new(why: impl fmt::Display) -> Self {

@@ -260,7 +260,11 @@ impl Admin {
     }
 
     /// Changes the settings of a subject, or else of the whole registry.
-    pub async fn alter_registry(&self, subject: Option<&str>, change: RegistryChange) -> Result<()> {
+    pub async fn alter_registry(
+        &self,
+        subject: Option<&str>,
+        change: RegistryChange,
+    ) -> Result<()> {
         let subject = subject.unwrap_or_default().to_owned();
         let mut request = wire::AlterRegistryRequest { subject, ..Default::default() };
         match change {

@@ -3,10 +3,12 @@
 use std::str::FromStr;
 
 use tonic::{Request, Response, Status};
-use waymark_node_broker::schemas::{Registration, SettingsChange, SubjectSummary, SubjectVersion};
+use waymark_node_broker::schemas::{NewSchema, SettingsChange, SubjectSummary, SubjectVersion};
 use waymark_node_state::schemas::{ImportedVersion, SubjectSettings};
 use waymark_proto::failure::Failure;
-use waymark_proto::schemas::{RegistryError, SchemaDefinition, SchemaKey, UnknownName};
+use waymark_proto::schemas::{
+    RegistryError, SchemaDefinition, SchemaKey, SchemaReference, UnknownName,
+};
 use waymark_proto::v1;
 use waymark_proto::v1::schema_service_server::SchemaService;
 
@@ -18,8 +20,12 @@ use super::status::whole_call;
 const MOST_VERSIONS: usize = 100;
 
 fn definition(schema: Option<v1::Schema>) -> Result<SchemaDefinition, Status> {
-    let parsed = SchemaDefinition::try_from(schema.unwrap_or_default());
-    parsed.map_err(|why| whole_call(RegistryError::InvalidSchema.because(why)))
+    let schema = schema.unwrap_or_default();
+    let schema_type = setting(Some(schema.schema_type), RegistryError::InvalidSchema);
+    let schema_type = schema_type.map_err(whole_call)?.flatten().unwrap_or_default();
+    let each = schema.references.into_iter();
+    let references = each.map(|one| SchemaReference::new(one.name, one.subject, one.version));
+    Ok(SchemaDefinition::new(schema_type, schema.text, references.collect()))
 }
 
 fn guid(bytes: &[u8]) -> Result<Option<[u8; 16]>, Status> {
@@ -85,7 +91,8 @@ impl SchemaService for Api {
         let needed = needed
             .map(|(name, used)| v1::SchemaDependency { name, text: used.definition.text.clone() });
         let versions = self.guard.versions_with(id, None).await.map_err(whole_call)?;
-        Ok(Response::new(v1::GetSchemaResponse { failure: None,
+        Ok(Response::new(v1::GetSchemaResponse {
+            failure: None,
             id,
             guid: stored.guid.to_vec().into(),
             schema: Some(schema),
@@ -102,7 +109,11 @@ impl SchemaService for Api {
         let listed = self.guard.subjects(&request.prefix, call.deadline).await;
         let (subjects, registry) = listed.map_err(whole_call)?;
         let subjects = subjects.into_iter().map(subject).collect();
-        Ok(Response::new(v1::ListSubjectsResponse { failure: None, subjects, registry: settings(registry) }))
+        Ok(Response::new(v1::ListSubjectsResponse {
+            failure: None,
+            subjects,
+            registry: settings(registry),
+        }))
     }
 
     async fn describe_subject(
@@ -111,7 +122,8 @@ impl SchemaService for Api {
     ) -> Result<Response<v1::DescribeSubjectResponse>, Status> {
         let (call, request) = CallContext::split(request);
         let view = self.guard.subject(&request.subject, call.deadline).await.map_err(whole_call)?;
-        Ok(Response::new(v1::DescribeSubjectResponse { failure: None,
+        Ok(Response::new(v1::DescribeSubjectResponse {
+            failure: None,
             versions: view.versions.into_iter().map(version).collect(),
             settings: settings(view.settings),
             registry: settings(view.registry),
@@ -127,14 +139,15 @@ impl SchemaService for Api {
         let imported =
             ImportedVersion { id: request.id, version: number, is_deleted: request.is_deleted };
         let is_import = request.id != 0 || number.is_some() || request.is_deleted;
-        let registration = Registration {
+        let registration = NewSchema {
             subject: request.subject,
             schema: definition(request.schema)?,
             imported: is_import.then_some(imported),
             guid: guid(&request.guid)?,
         };
         let registered = self.guard.register_schema(&registration, call.deadline).await;
-        Ok(Response::new(v1::RegisterSchemaResponse { failure: None,
+        Ok(Response::new(v1::RegisterSchemaResponse {
+            failure: None,
             version: Some(version(registered.map_err(whole_call)?)),
         }))
     }
@@ -146,7 +159,8 @@ impl SchemaService for Api {
         let (call, request) = CallContext::split(request);
         let schema = definition(request.schema)?;
         let checked = self.guard.check_schema(&request.subject, &schema, None, call.deadline).await;
-        Ok(Response::new(v1::CheckSchemaResponse { failure: None,
+        Ok(Response::new(v1::CheckSchemaResponse {
+            failure: None,
             incompatibilities: checked.map_err(whole_call)?,
         }))
     }

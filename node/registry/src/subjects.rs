@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 use uuid::Uuid;
-use waymark_node_broker::schemas::{Registration, SubjectSummary, SubjectVersion};
+use waymark_node_broker::schemas::{NewSchema, SubjectSummary, SubjectVersion};
 use waymark_node_state::schemas::ImportedVersion;
 use waymark_proto::schemas::RegistryError::{
     InvalidSchema, SubjectNotSoftDeleted, SubjectSoftDeleted, VersionSoftDeleted,
@@ -64,7 +64,7 @@ impl RestCall<'_> {
         let imported = ImportedVersion { id: id.unwrap_or(0), version: number, is_deleted: false };
         let guid =
             body.guid.as_deref().filter(|guid| !guid.is_empty()).map(Uuid::parse_str).transpose();
-        let registration = Registration {
+        let registration = NewSchema {
             subject: name.to_owned(),
             schema: body.definition()?,
             imported: id.or(number).map(|_| imported),

@@ -1,5 +1,5 @@
-//! A listener of gRPC or HTTP: admits and secures its connections. Owns its task and its shutdown, and is
-//! independent of the services.
+//! A listener of gRPC or HTTP: admits and secures its connections. Owns its task and its shutdown,
+//! and is independent of the services.
 
 use std::io;
 use std::sync::Arc;

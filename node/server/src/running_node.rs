@@ -7,6 +7,7 @@ use futures::FutureExt as _;
 use futures::future::{BoxFuture, OptionFuture};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
+use waymark_node_broker::access::AccessControl;
 use waymark_node_broker::{Broker, ChangeNotifier};
 use waymark_node_config::Config;
 use waymark_node_consensus::env::Env;
@@ -83,18 +84,8 @@ impl RunningNode {
         let address_check = AddressCheck::of(config, &env);
         let tls = Tls::open(config, &mut env).await?;
         let (journal, store) = open_storage(config, &env, &nodes).await?;
-        let notifier = Arc::new(ChangeNotifier::default());
-        let parts = ConsensusParts {
-            env: env.clone(),
-            journal: journal.clone(),
-            store: store.clone(),
-            observer: Arc::clone(&notifier) as _,
-        };
-        let mut replication = options::consensus(config);
-        replication.network.features = features;
-        let consensus = Consensus::start(node, nodes, replication, parts).await?;
-        let limits = options::broker(config);
-        let broker = Broker::new(node, consensus.clone(), env.clone(), notifier, limits);
+        let storage = (journal.clone(), store.clone());
+        let (consensus, broker) = start_broker(features, config, &env, nodes, storage).await?;
         let serving = Serving::new(config, &env, &consensus, &broker, tls.clone(), token_keys);
         let (clients, peers) = serving.grpc(listeners.client, listeners.peer).await;
         let kafka = serving.kafka(listeners.kafka);
@@ -118,20 +109,14 @@ impl RunningNode {
             };
             Endpoint::open(sources, listener.incoming)
         });
-        let (background, is_secured, noted) =
-            (CancellationToken::new(), config.is_secured(), consensus.clone());
+        let background = CancellationToken::new();
         tokio::spawn(background.clone().run_until_cancelled_owned(broker.clone().sample_metrics()));
         if let Some(check) = address_check {
-            tokio::spawn(background.clone().run_until_cancelled_owned(check.run(noted.clone())));
+            let checking = check.run(consensus.clone());
+            tokio::spawn(background.clone().run_until_cancelled_owned(checking));
         }
-        let upkeep = async move {
-            let access = OptionFuture::from(is_secured.then(|| access.run()));
-            futures::join!(
-                broker.run(),
-                access,
-                OptionFuture::from(tls.as_ref().map(|tls| tls.run(&env, &noted)))
-            );
-        };
+        let access = config.is_secured().then_some(access);
+        let upkeep = upkeep(broker, access, tls, env, consensus.clone());
         tokio::spawn(background.clone().run_until_cancelled_owned(upkeep));
         Ok(Self {
             consensus,
@@ -213,6 +198,41 @@ impl RunningNode {
             tracing::error!("the disk does not answer, stopping without the last writes");
         }
     }
+}
+
+/// Starts the replicas, and the broker above them.
+async fn start_broker(
+    features: Features,
+    config: &Config,
+    env: &Env,
+    nodes: Vec<NodeInfo>,
+    (journal, store): (Journal, Store),
+) -> Result<(Consensus, Broker), NodeError> {
+    let node = NodeId(config.node.id);
+    let notifier = Arc::new(ChangeNotifier::default());
+    let parts =
+        ConsensusParts { env: env.clone(), journal, store, observer: Arc::clone(&notifier) as _ };
+    let mut replication = options::consensus(config);
+    replication.network.features = features;
+    let consensus = Consensus::start(node, nodes, replication, parts).await?;
+    let limits = options::broker(config);
+    let broker = Broker::new(node, consensus.clone(), env.clone(), notifier, limits);
+    Ok((consensus, broker))
+}
+
+/// Runs the background work of the broker, of access control and of TLS.
+async fn upkeep(
+    broker: Broker,
+    access: Option<Arc<AccessControl>>,
+    tls: Option<Arc<Tls>>,
+    env: Env,
+    consensus: Consensus,
+) {
+    futures::join!(
+        broker.run(),
+        OptionFuture::from(access.as_ref().map(|access| access.run())),
+        OptionFuture::from(tls.as_ref().map(|tls| tls.run(&env, &consensus)))
+    );
 }
 
 /// Checks the disk's owner, and only then opens the journal and the store, which write to it.

@@ -10,14 +10,14 @@ use std::fmt::Write as _;
 use super::json::{AvroJson, AvroJsonKind, quote};
 use super::logical::AvroNumber;
 use super::types::{AvroField, AvroId, AvroShape, AvroType, AvroTypes};
-use crate::model::{MAX_DEPTH, Result, SchemaError};
+use crate::model::{MAX_DEPTH, SchemaError, SchemaResult};
 
 /// Prints a type. A named one inside it is defined at its first use if `is_inlined` says so.
 pub(super) fn print(
     types: &AvroTypes,
     root: &AvroType,
     is_inlined: fn(&AvroType) -> bool,
-) -> Result<String> {
+) -> SchemaResult<String> {
     let mut printer =
         AvroPrinter { types, is_inlined, defined: BTreeSet::new(), out: String::new() };
     printer.defined.extend(root.name.as_deref());
@@ -33,7 +33,7 @@ struct AvroPrinter<'a> {
 }
 
 impl AvroPrinter<'_> {
-    fn mention(&mut self, id: AvroId, depth: usize) -> Result<()> {
+    fn mention(&mut self, id: AvroId, depth: usize) -> SchemaResult<()> {
         let mentioned = &self.types[id];
         match &mentioned.name {
             Some(name) if !((self.is_inlined)(mentioned) && self.defined.insert(name)) => {
@@ -44,7 +44,7 @@ impl AvroPrinter<'_> {
         }
     }
 
-    fn definition(&mut self, defined: &AvroType, depth: usize) -> Result<()> {
+    fn definition(&mut self, defined: &AvroType, depth: usize) -> SchemaResult<()> {
         let depth = depth + defined.shape.levels();
         if depth > MAX_DEPTH {
             let why = format!("at the {defined}, types are nested more than {MAX_DEPTH} deep");
@@ -76,7 +76,7 @@ impl AvroPrinter<'_> {
         Ok(())
     }
 
-    fn content(&mut self, shape: &AvroShape, depth: usize) -> Result<()> {
+    fn content(&mut self, shape: &AvroShape, depth: usize) -> SchemaResult<()> {
         match shape {
             AvroShape::Array(id) | AvroShape::Map(id) => {
                 self.key(if matches!(shape, AvroShape::Map(_)) { "values" } else { "items" });
@@ -99,7 +99,7 @@ impl AvroPrinter<'_> {
         Ok(())
     }
 
-    fn field(&mut self, field: &AvroField, depth: usize) -> Result<()> {
+    fn field(&mut self, field: &AvroField, depth: usize) -> SchemaResult<()> {
         self.out.push_str("{\"name\":");
         quote(&mut self.out, &field.name);
         self.aliases(&field.aliases, str::to_owned)?;
@@ -113,7 +113,11 @@ impl AvroPrinter<'_> {
         Ok(())
     }
 
-    fn aliases(&mut self, all: &BTreeSet<String>, spell: impl Fn(&str) -> String) -> Result<()> {
+    fn aliases(
+        &mut self,
+        all: &BTreeSet<String>,
+        spell: impl Fn(&str) -> String,
+    ) -> SchemaResult<()> {
         if all.is_empty() {
             return Ok(());
         }
@@ -126,7 +130,7 @@ impl AvroPrinter<'_> {
         &mut self.out
     }
 
-    fn strings(&mut self, all: impl Iterator<Item = String>) -> Result<()> {
+    fn strings(&mut self, all: impl Iterator<Item = String>) -> SchemaResult<()> {
         self.list(all, |this, text| {
             quote(&mut this.out, &text);
             Ok(())
@@ -136,8 +140,8 @@ impl AvroPrinter<'_> {
     fn list<T>(
         &mut self,
         items: impl IntoIterator<Item = T>,
-        print: impl Fn(&mut Self, T) -> Result<()>,
-    ) -> Result<()> {
+        print: impl Fn(&mut Self, T) -> SchemaResult<()>,
+    ) -> SchemaResult<()> {
         self.out.push('[');
         for (index, item) in items.into_iter().enumerate() {
             self.out.push_str(if index > 0 { "," } else { "" });

@@ -11,9 +11,9 @@ use super::failure::{AvroFailure, AvroOutcome};
 use super::json::{excerpt, quote, quoted_length};
 use super::logical::{MAX_DECIMAL_BYTES, show_decimal, show_uuid};
 use super::types::{AvroId, AvroLogical, AvroRecord, AvroShape, AvroType, AvroTypes};
-use crate::model::{MAX_DEPTH, MAX_RECORD_BYTES, Result, SchemaError};
+use crate::model::{MAX_DEPTH, MAX_RECORD_BYTES, SchemaError, SchemaResult};
 
-pub(super) fn decode(types: &AvroTypes, payload: &[u8]) -> Result<String> {
+pub(super) fn decode(types: &AvroTypes, payload: &[u8]) -> SchemaResult<String> {
     let out = String::with_capacity(payload.len().min(4096) * 4);
     let mut decoder = AvroDecoder { types, rest: payload, out };
     if matches!(types.root().shape, AvroShape::Bytes) {

@@ -11,7 +11,7 @@ use super::failure::{AvroFailure, AvroOutcome};
 use super::json::{AvroJson, AvroJsonKind, AvroJsonText, excerpt};
 use super::logical::{AvroNumber, decimal_bytes, uuid_bytes};
 use super::types::{AvroId, AvroLogical, AvroRecord, AvroShape, AvroType, AvroTypes, list};
-use crate::model::{MAX_DEPTH, MAX_RECORD_BYTES, MAX_STEPS, Result};
+use crate::model::{MAX_DEPTH, MAX_RECORD_BYTES, MAX_STEPS, SchemaResult};
 
 /// Trying the branches of nested unions takes exponential time, so a record gets only so many
 /// steps for each byte, beyond `MAX_STEPS`.
@@ -19,7 +19,7 @@ const STEPS_PER_BYTE: usize = 8;
 /// So many bytes, branches or fields count as one step where they are only skimmed.
 const SKIMMED_PER_STEP: usize = 8;
 
-pub(super) fn encode(types: &AvroTypes, text: &str) -> Result<Vec<u8>> {
+pub(super) fn encode(types: &AvroTypes, text: &str) -> SchemaResult<Vec<u8>> {
     let json = AvroJsonText::parse(text)?;
     let steps_left = MAX_STEPS + STEPS_PER_BYTE * text.len();
     let mut encoder = AvroEncoder { types, out: Vec::new(), steps_left, is_default: false };

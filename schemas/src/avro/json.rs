@@ -8,7 +8,7 @@ use std::fmt::{self, Write as _};
 
 use serde_json::value::RawValue;
 
-use crate::model::{MAX_DEPTH, MAX_RECORD_BYTES, Result, SchemaError};
+use crate::model::{MAX_DEPTH, MAX_RECORD_BYTES, SchemaError, SchemaResult};
 
 /// A record in a union takes four levels of JSON, and the last field may have a default.
 const MAX_LEVELS: usize = 5 * MAX_DEPTH;
@@ -39,7 +39,7 @@ pub(super) struct AvroJsonText<'a> {
 }
 
 impl<'a> AvroJsonText<'a> {
-    pub(super) fn parse(text: &'a str) -> Result<Self> {
+    pub(super) fn parse(text: &'a str) -> SchemaResult<Self> {
         if text.len() > MAX_RECORD_BYTES {
             return Err(SchemaError(format!("the JSON has more than {MAX_RECORD_BYTES} bytes")));
         }
@@ -62,7 +62,7 @@ impl<'a> AvroJsonText<'a> {
     }
 }
 
-fn tokens(text: &str) -> Result<Vec<AvroJsonToken>> {
+fn tokens(text: &str) -> SchemaResult<Vec<AvroJsonToken>> {
     let narrow = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
     let (mut tokens, mut open) = (Vec::<AvroJsonToken>::new(), Vec::new());
     let (bytes, mut end) = (text.as_bytes(), 0);

@@ -28,7 +28,7 @@ mod resolution;
 mod tests;
 mod types;
 
-use crate::model::{Incompatibility, Referenced, Result, Sides};
+use crate::model::{Incompatibility, Referenced, SchemaResult, Sides};
 use types::AvroTypes;
 
 /// A parsed schema, with all that it refers to.
@@ -41,7 +41,7 @@ pub(crate) struct AvroSchema {
 
 impl AvroSchema {
     /// `references` are all that it refers to, directly or not, dependencies first.
-    pub(crate) fn parse(text: &str, references: &[Referenced<'_>]) -> Result<Self> {
+    pub(crate) fn parse(text: &str, references: &[Referenced<'_>]) -> SchemaResult<Self> {
         let types = parse::parse(text, references)?;
         let root = types.root();
         let canonical = match &root.name {
@@ -68,17 +68,17 @@ impl AvroSchema {
         &self,
         writer: &Self,
         sides: Sides<'_>,
-    ) -> Result<Vec<Incompatibility>> {
+    ) -> SchemaResult<Vec<Incompatibility>> {
         resolution::incompatibilities(&self.types, &writer.types, sides)
     }
 
     /// Returns a record as one line of JSON.
-    pub(crate) fn decode(&self, payload: &[u8]) -> Result<String> {
+    pub(crate) fn decode(&self, payload: &[u8]) -> SchemaResult<String> {
         decode::decode(&self.types, payload)
     }
 
     /// Returns the payload of a record that is given as JSON.
-    pub(crate) fn encode(&self, json: &str) -> Result<Vec<u8>> {
+    pub(crate) fn encode(&self, json: &str) -> SchemaResult<Vec<u8>> {
         encode::encode(&self.types, json)
     }
 }

@@ -10,7 +10,7 @@ use super::types::{
     AvroEnum, AvroField, AvroId, AvroLogical, AvroRecord, AvroShape, AvroType, AvroTypes,
     split_name,
 };
-use crate::model::{MAX_DEPTH, MAX_TOTAL_BYTES, Referenced, Result, SchemaError};
+use crate::model::{MAX_DEPTH, MAX_TOTAL_BYTES, Referenced, SchemaError, SchemaResult};
 
 /// The most bytes of a name with its namespace, so that a step of a check is short.
 const MAX_NAME_BYTES: usize = 1024;
@@ -21,7 +21,7 @@ const TYPE_KEYS: [&str; 10] =
     ["type", "name", "namespace", "aliases", "doc", "fields", "symbols", "items", "values", "size"];
 const FIELD_KEYS: [&str; 6] = ["type", "name", "aliases", "doc", "default", "order"];
 
-pub(super) fn parse(text: &str, references: &[Referenced<'_>]) -> Result<AvroTypes> {
+pub(super) fn parse(text: &str, references: &[Referenced<'_>]) -> SchemaResult<AvroTypes> {
     let mut parser = AvroParser::default();
     for Referenced { name, text } in references {
         let named = |error| SchemaError(format!("in the reference `{}`, {error}", excerpt(name)));
@@ -50,7 +50,7 @@ struct AvroScope<'a> {
 }
 
 impl AvroScope<'_> {
-    fn deeper(self, json: AvroJson<'_>) -> Result<Self> {
+    fn deeper(self, json: AvroJson<'_>) -> SchemaResult<Self> {
         if self.depth == MAX_DEPTH {
             return Err(json.error(format!("types are nested more than {MAX_DEPTH} deep")));
         }
@@ -59,7 +59,7 @@ impl AvroScope<'_> {
 }
 
 impl AvroParser {
-    fn text(&mut self, text: &str) -> Result<AvroId> {
+    fn text(&mut self, text: &str) -> SchemaResult<AvroId> {
         let plain = without_comments(text);
         let json = AvroJsonText::parse(&plain)?;
         let root = self.any(json.root(), AvroScope { namespace: "", depth: 0 })?;
@@ -74,7 +74,7 @@ impl AvroParser {
         self.types.all.len() - 1
     }
 
-    fn any(&mut self, json: AvroJson<'_>, scope: AvroScope<'_>) -> Result<AvroId> {
+    fn any(&mut self, json: AvroJson<'_>, scope: AvroScope<'_>) -> SchemaResult<AvroId> {
         match (json.kind(), json.string()) {
             (AvroJsonKind::Array, _) => self.union(json, scope),
             (AvroJsonKind::Object, _) => self.object(json, scope),
@@ -86,7 +86,7 @@ impl AvroParser {
         }
     }
 
-    fn union(&mut self, json: AvroJson<'_>, scope: AvroScope<'_>) -> Result<AvroId> {
+    fn union(&mut self, json: AvroJson<'_>, scope: AvroScope<'_>) -> SchemaResult<AvroId> {
         let (mut branches, mut labels) = (Vec::new(), BTreeSet::new());
         for item in json.items() {
             if item.kind() == AvroJsonKind::Array {
@@ -102,7 +102,7 @@ impl AvroParser {
         Ok(self.add(AvroType { shape: AvroShape::Union(branches), ..AvroType::default() }))
     }
 
-    fn object(&mut self, json: AvroJson<'_>, scope: AvroScope<'_>) -> Result<AvroId> {
+    fn object(&mut self, json: AvroJson<'_>, scope: AvroScope<'_>) -> SchemaResult<AvroId> {
         let keyword = string(json, "type")?;
         let shape = match &*keyword {
             "record" | "error" | "enum" | "fixed" => return self.named(json, &keyword, scope),
@@ -118,7 +118,12 @@ impl AvroParser {
         Ok(self.add(AvroType { shape, logical, attributes, ..AvroType::default() }))
     }
 
-    fn full_name(&mut self, json: AvroJson<'_>, name: &str, namespace: &str) -> Result<String> {
+    fn full_name(
+        &mut self,
+        json: AvroJson<'_>,
+        name: &str,
+        namespace: &str,
+    ) -> SchemaResult<String> {
         let (namespace, short) = name.rsplit_once('.').unwrap_or((namespace, name));
         let full =
             if namespace.is_empty() { short.to_owned() } else { format!("{namespace}.{short}") };
@@ -133,7 +138,12 @@ impl AvroParser {
     }
 
     /// Finds a name in the namespace, or else outside of any. Its definition may follow later.
-    fn mention(&mut self, json: AvroJson<'_>, name: &str, scope: AvroScope<'_>) -> Result<AvroId> {
+    fn mention(
+        &mut self,
+        json: AvroJson<'_>,
+        name: &str,
+        scope: AvroScope<'_>,
+    ) -> SchemaResult<AvroId> {
         let full = self.full_name(json, name, scope.namespace)?;
         let known = self.by_name.get(&full).or_else(|| self.by_name.get(name)).copied();
         Ok(known.unwrap_or_else(|| self.reserve(json, &full)))
@@ -146,7 +156,12 @@ impl AvroParser {
         id
     }
 
-    fn named(&mut self, json: AvroJson<'_>, keyword: &str, scope: AvroScope<'_>) -> Result<AvroId> {
+    fn named(
+        &mut self,
+        json: AvroJson<'_>,
+        keyword: &str,
+        scope: AvroScope<'_>,
+    ) -> SchemaResult<AvroId> {
         let namespace = json.get("namespace").and_then(AvroJson::string);
         let namespace = namespace.as_deref().unwrap_or(scope.namespace);
         let name = self.full_name(json, &string(json, "name")?, namespace)?;
@@ -167,7 +182,7 @@ impl AvroParser {
         };
         let aliases = aliases(json)?.into_iter();
         let aliases = aliases.map(|alias| self.full_name(json, &alias, namespace));
-        let aliases = aliases.collect::<Result<_>>()?;
+        let aliases = aliases.collect::<SchemaResult<_>>()?;
         let is_reserved =
             |key: &str| TYPE_KEYS.contains(&key) || (keyword, key) == ("enum", "default");
         let attributes =
@@ -178,7 +193,7 @@ impl AvroParser {
     }
 
     /// An equal definition may be repeated, as when two references have the same type inside.
-    fn define(&mut self, json: AvroJson<'_>, id: AvroId, new: AvroType) -> Result<AvroId> {
+    fn define(&mut self, json: AvroJson<'_>, id: AvroId, new: AvroType) -> SchemaResult<AvroId> {
         let print = |one| canonical::print(&self.types, one, |_| false);
         if self.undefined.remove(&id).is_none() && print(&self.types[id])? != print(&new)? {
             let name = new.label();
@@ -188,7 +203,7 @@ impl AvroParser {
         Ok(id)
     }
 
-    fn record(&mut self, json: AvroJson<'_>, scope: AvroScope<'_>) -> Result<AvroRecord> {
+    fn record(&mut self, json: AvroJson<'_>, scope: AvroScope<'_>) -> SchemaResult<AvroRecord> {
         let mut record = AvroRecord::default();
         for field in array(json, "fields")? {
             if field.kind() != AvroJsonKind::Object {
@@ -213,16 +228,16 @@ impl AvroParser {
     }
 }
 
-fn required<'a>(json: AvroJson<'a>, key: &str) -> Result<AvroJson<'a>> {
+fn required<'a>(json: AvroJson<'a>, key: &str) -> SchemaResult<AvroJson<'a>> {
     json.get(key).ok_or_else(|| json.error(format!("this object lacks \"{key}\"")))
 }
 
-fn string<'a>(json: AvroJson<'a>, key: &str) -> Result<Cow<'a, str>> {
+fn string<'a>(json: AvroJson<'a>, key: &str) -> SchemaResult<Cow<'a, str>> {
     let value = required(json, key)?;
     value.string().ok_or_else(|| value.error(format!("\"{key}\" must be a string, not {value}")))
 }
 
-fn array<'a>(json: AvroJson<'a>, key: &str) -> Result<Vec<AvroJson<'a>>> {
+fn array<'a>(json: AvroJson<'a>, key: &str) -> SchemaResult<Vec<AvroJson<'a>>> {
     let value = required(json, key)?;
     if value.kind() != AvroJsonKind::Array {
         return Err(value.error(format!("\"{key}\" must be an array, not {value}")));
@@ -234,7 +249,7 @@ fn is_doc(key: &str, value: AvroJson<'_>) -> bool {
     key == "doc" && value.kind() == AvroJsonKind::String
 }
 
-fn check_length(json: AvroJson<'_>, name: &str) -> Result<()> {
+fn check_length(json: AvroJson<'_>, name: &str) -> SchemaResult<()> {
     if name.len() > MAX_NAME_BYTES {
         let name = excerpt(name);
         return Err(json.error(format!("the name `{name}` has more than {MAX_NAME_BYTES} bytes")));
@@ -243,7 +258,7 @@ fn check_length(json: AvroJson<'_>, name: &str) -> Result<()> {
 }
 
 /// Java allows the letters of all languages, although the specification does not.
-fn check_name(json: AvroJson<'_>, name: &str) -> Result<()> {
+fn check_name(json: AvroJson<'_>, name: &str) -> SchemaResult<()> {
     check_length(json, name)?;
     let begins_well = name.starts_with(|c: char| c.is_alphabetic() || c == '_');
     if begins_well && name.chars().all(|c| c.is_alphanumeric() || c == '_') {
@@ -252,7 +267,7 @@ fn check_name(json: AvroJson<'_>, name: &str) -> Result<()> {
     Err(json.error(format!("{json} is no name: use letters, digits and `_`, and no digit first")))
 }
 
-fn aliases(json: AvroJson<'_>) -> Result<BTreeSet<String>> {
+fn aliases(json: AvroJson<'_>) -> SchemaResult<BTreeSet<String>> {
     if json.get("aliases").is_none() {
         return Ok(BTreeSet::new());
     }
@@ -265,7 +280,7 @@ fn aliases(json: AvroJson<'_>) -> Result<BTreeSet<String>> {
 }
 
 /// Returns a field's order in canonical form.
-fn order(field: AvroJson<'_>) -> Result<&'static str> {
+fn order(field: AvroJson<'_>) -> SchemaResult<&'static str> {
     let Some(order) = field.get("order") else { return Ok("") };
     match order.string().unwrap_or_default().to_ascii_lowercase().as_str() {
         "ascending" => Ok(""),
@@ -275,7 +290,7 @@ fn order(field: AvroJson<'_>) -> Result<&'static str> {
     }
 }
 
-fn symbols(json: AvroJson<'_>) -> Result<AvroEnum> {
+fn symbols(json: AvroJson<'_>) -> SchemaResult<AvroEnum> {
     let mut all = AvroEnum::default();
     for item in array(json, "symbols")? {
         let symbol = item.string().unwrap_or_default().into_owned();
@@ -294,7 +309,7 @@ fn symbols(json: AvroJson<'_>) -> Result<AvroEnum> {
     Ok(all)
 }
 
-fn size(json: AvroJson<'_>) -> Result<usize> {
+fn size(json: AvroJson<'_>) -> SchemaResult<usize> {
     let size = required(json, "size")?;
     let number = size.literal().parse::<i32>().ok().and_then(|size| usize::try_from(size).ok());
     number.ok_or_else(|| size.error(format!("a size is from 0 to {}, not {size}", i32::MAX)))

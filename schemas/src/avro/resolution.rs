@@ -10,7 +10,7 @@ use waymark_node_base::mutants;
 use super::flaws::AvroFlaw;
 use super::types::{AvroField, AvroId, AvroRecord, AvroShape, AvroType, AvroTypes};
 use crate::model::{
-    Incompatibility, MAX_DEPTH, MAX_INCOMPATIBILITIES, MAX_STEPS, Result, SchemaError, Sides,
+    Incompatibility, MAX_DEPTH, MAX_INCOMPATIBILITIES, MAX_STEPS, SchemaError, SchemaResult, Sides,
 };
 
 /// A type of the reader, and one of the writer.
@@ -36,7 +36,7 @@ pub(super) fn incompatibilities(
     reader: &AvroTypes,
     writer: &AvroTypes,
     sides: Sides<'_>,
-) -> Result<Vec<Incompatibility>> {
+) -> SchemaResult<Vec<Incompatibility>> {
     let mut check = AvroCheck {
         reader,
         writer,
@@ -72,7 +72,7 @@ struct AvroCheck<'a> {
 }
 
 impl<'a> AvroCheck<'a> {
-    fn spend(&mut self, steps: usize) -> Result<()> {
+    fn spend(&mut self, steps: usize) -> SchemaResult<()> {
         self.steps += steps;
         if self.steps > MAX_STEPS {
             let why = format!("comparing the schemas takes more than {MAX_STEPS} steps");
@@ -82,7 +82,7 @@ impl<'a> AvroCheck<'a> {
     }
 
     /// Returns the depth inside a pair.
-    fn deeper(&self, (reader, writer): AvroPair, depth: usize) -> Result<usize> {
+    fn deeper(&self, (reader, writer): AvroPair, depth: usize) -> SchemaResult<usize> {
         let reads = &self.reader[reader];
         let depth = depth + reads.shape.levels().min(self.writer[writer].shape.levels());
         if depth > MAX_DEPTH {
@@ -92,7 +92,10 @@ impl<'a> AvroCheck<'a> {
         Ok(depth)
     }
 
-    fn needs(&mut self, (reader, writer): AvroPair) -> Result<Vec<(AvroStep<'a>, AvroNeed<'a>)>> {
+    fn needs(
+        &mut self,
+        (reader, writer): AvroPair,
+    ) -> SchemaResult<Vec<(AvroStep<'a>, AvroNeed<'a>)>> {
         use AvroShape::{Array, Enum, Fixed, Map, Record, Union};
         let (reads, written) = (&self.reader[reader], &self.writer[writer]);
         let unmet = |flaw| (AvroStep::Here, AvroNeed::Unmet(flaw));
@@ -143,7 +146,12 @@ impl<'a> AvroCheck<'a> {
         Ok(needs)
     }
 
-    fn any_reads(&mut self, readers: &[AvroId], writer: AvroId, depth: usize) -> Result<bool> {
+    fn any_reads(
+        &mut self,
+        readers: &[AvroId],
+        writer: AvroId,
+        depth: usize,
+    ) -> SchemaResult<bool> {
         for &reader in readers {
             // Only named types are reached in several ways.
             let is_named = self.reader[reader].name.is_some() && self.writer[writer].name.is_some();
@@ -155,7 +163,7 @@ impl<'a> AvroCheck<'a> {
         Ok(false)
     }
 
-    fn reads_once(&mut self, pair: AvroPair, depth: usize) -> Result<bool> {
+    fn reads_once(&mut self, pair: AvroPair, depth: usize) -> SchemaResult<bool> {
         if let Some(verdict) = self.verdicts.get(&pair) {
             return Ok(*verdict);
         }
@@ -173,7 +181,7 @@ impl<'a> AvroCheck<'a> {
         Ok(verdict)
     }
 
-    fn reads(&mut self, pair: AvroPair, depth: usize) -> Result<bool> {
+    fn reads(&mut self, pair: AvroPair, depth: usize) -> SchemaResult<bool> {
         let depth = self.deeper(pair, depth)?;
         for (_, need) in self.needs(pair)? {
             match need {
@@ -185,7 +193,7 @@ impl<'a> AvroCheck<'a> {
     }
 
     /// Reports the flaws of a pair that fails, under the first path that leads to it.
-    fn explain(&mut self, pair: AvroPair, path: &str, depth: usize) -> Result<()> {
+    fn explain(&mut self, pair: AvroPair, path: &str, depth: usize) -> SchemaResult<()> {
         if !self.explained.insert(pair) {
             return Ok(());
         }

@@ -6,7 +6,9 @@ use super::graph::{EVERY_TYPE, JsonPart, type_names};
 use super::pattern::JsonPattern;
 use super::steps::JsonSteps;
 use super::text::shortened;
-use crate::model::{Incompatibility, MAX_DEPTH, MAX_INCOMPATIBILITIES, Result, SchemaError, Sides};
+use crate::model::{
+    Incompatibility, MAX_DEPTH, MAX_INCOMPATIBILITIES, SchemaError, SchemaResult, Sides,
+};
 
 /// One level of a record may take several pairs, through the branches of both sides.
 const MAX_OPEN_PAIRS: usize = 2 * MAX_DEPTH;
@@ -15,7 +17,7 @@ pub(super) fn incompatibilities<'a>(
     reader: JsonPart<'a>,
     writer: JsonPart<'a>,
     sides: Sides<'a>,
-) -> Result<Vec<Incompatibility>> {
+) -> SchemaResult<Vec<Incompatibility>> {
     let mut check = JsonCheck { sides: (sides.reader, sides.writer), ..JsonCheck::default() };
     check.compare(reader, writer, EVERY_TYPE)?;
     Ok(check.found)
@@ -104,7 +106,7 @@ impl<'a> JsonCheck<'a> {
         reader: JsonPart<'a>,
         writer: JsonPart<'a>,
         types: u8,
-    ) -> Result<bool> {
+    ) -> SchemaResult<bool> {
         if self.is_decided() {
             return Ok(true);
         }
@@ -122,7 +124,7 @@ impl<'a> JsonCheck<'a> {
         reader: JsonPart<'a>,
         writer: JsonPart<'a>,
         types: u8,
-    ) -> Result<()> {
+    ) -> SchemaResult<()> {
         self.steps.take(1)?;
         let types = types & writer.types();
         if types == 0 || reader.is_anything() || self.is_decided() {
@@ -167,7 +169,12 @@ impl<'a> JsonCheck<'a> {
         true
     }
 
-    fn combined(&mut self, reader: JsonPart<'a>, writer: JsonPart<'a>, types: u8) -> Result<()> {
+    fn combined(
+        &mut self,
+        reader: JsonPart<'a>,
+        writer: JsonPart<'a>,
+        types: u8,
+    ) -> SchemaResult<()> {
         if writer.has("anyOf") && reader.has("oneOf") {
             self.refuse("COMBINED_TYPE_CHANGED", |r, w| {
                 format!(
@@ -203,8 +210,8 @@ impl<'a> JsonCheck<'a> {
     fn any(
         &mut self,
         ids: &[usize],
-        mut fits: impl FnMut(&mut Self, usize) -> Result<bool>,
-    ) -> Result<bool> {
+        mut fits: impl FnMut(&mut Self, usize) -> SchemaResult<bool>,
+    ) -> SchemaResult<bool> {
         let list = ids.as_ptr().addr();
         let start = self.cursors.get(&list).copied().unwrap_or(0);
         for index in (start..ids.len()).chain(0..start) {
@@ -221,7 +228,7 @@ impl<'a> JsonCheck<'a> {
         reader: JsonPart<'a>,
         writer: JsonPart<'a>,
         types: u8,
-    ) -> Result<()> {
+    ) -> SchemaResult<()> {
         // Each type of the writer may go to a branch of its own.
         let mut refused = 0;
         for single in (0..7).map(|bit| types & (1 << bit)).filter(|single| *single != 0) {
@@ -260,7 +267,7 @@ impl<'a> JsonCheck<'a> {
         reader: JsonPart<'a>,
         writer: JsonPart<'a>,
         types: u8,
-    ) -> Result<()> {
+    ) -> SchemaResult<()> {
         let parts = writer.list("allOf");
         let nearest = self.nearest(parts.iter().map(|&id| (reader, writer.at(id))), types)?;
         let nearest = nearest.map(|index| writer.at(parts[index]));
@@ -280,7 +287,7 @@ impl<'a> JsonCheck<'a> {
         &mut self,
         pairs: impl Iterator<Item = (JsonPart<'a>, JsonPart<'a>)>,
         types: u8,
-    ) -> Result<Option<usize>> {
+    ) -> SchemaResult<Option<usize>> {
         let mut best = None;
         if self.is_trial {
             return Ok(None);

@@ -7,7 +7,7 @@ use waymark_node_base::mutants;
 use super::compare::{JsonCheck, JsonStep};
 use super::graph::{EVERY_TYPE, JsonPart};
 use super::pattern::{JsonPattern, cannot_run};
-use crate::model::Result;
+use crate::model::SchemaResult;
 
 /// The words and rules for one kind of member.
 struct JsonMember {
@@ -83,7 +83,11 @@ impl<'a> JsonCheck<'a> {
         }
     }
 
-    pub(super) fn properties(&mut self, reader: JsonPart<'a>, writer: JsonPart<'a>) -> Result<()> {
+    pub(super) fn properties(
+        &mut self,
+        reader: JsonPart<'a>,
+        writer: JsonPart<'a>,
+    ) -> SchemaResult<()> {
         let (read, written) = (reader.by_name("properties"), writer.by_name("properties"));
         for (name, &id) in read {
             let (declared, theirs) = match written.get(name) {
@@ -113,7 +117,11 @@ impl<'a> JsonCheck<'a> {
     }
 
     /// Patterns are compared by their text. A new one is taken not to overlap one that stays.
-    fn undeclared_properties(&mut self, reader: JsonPart<'a>, writer: JsonPart<'a>) -> Result<()> {
+    fn undeclared_properties(
+        &mut self,
+        reader: JsonPart<'a>,
+        writer: JsonPart<'a>,
+    ) -> SchemaResult<()> {
         let [read, written] = [reader, writer].map(|part| part.by_name("patternProperties"));
         let (ours, theirs) = (reader.other_properties(), writer.other_properties());
         for (pattern, &id) in read {
@@ -139,7 +147,7 @@ impl<'a> JsonCheck<'a> {
         &mut self,
         object: JsonPart<'a>,
         name: &str,
-    ) -> Result<Vec<(&'a str, JsonPart<'a>)>> {
+    ) -> SchemaResult<Vec<(&'a str, JsonPart<'a>)>> {
         let mut matching = Vec::new();
         for (pattern, &id) in object.by_name("patternProperties") {
             self.steps.take(pattern.len() / 64)?;
@@ -158,7 +166,7 @@ impl<'a> JsonCheck<'a> {
         Ok(matching)
     }
 
-    pub(super) fn items(&mut self, reader: JsonPart<'a>, writer: JsonPart<'a>) -> Result<()> {
+    pub(super) fn items(&mut self, reader: JsonPart<'a>, writer: JsonPart<'a>) -> SchemaResult<()> {
         let (read, written) = (reader.list("prefixItems"), writer.list("prefixItems"));
         let (ours, theirs) = (reader.other_items(), writer.other_items());
         for index in 0..read.len().max(written.len()) {
@@ -181,7 +189,7 @@ impl<'a> JsonCheck<'a> {
         declared: JsonDeclared,
         reader: JsonPart<'a>,
         writer: JsonPart<'a>,
-    ) -> Result<()> {
+    ) -> SchemaResult<()> {
         self.path.push(step);
         if declared == JsonDeclared::Both
             || (!self.fits(reader, writer, EVERY_TYPE)?

@@ -37,7 +37,9 @@ use std::sync::OnceLock;
 use self::graph::JsonGraph;
 use self::text::JsonTree;
 use self::validate::JsonValidator;
-use crate::model::{Incompatibility, MAX_RECORD_BYTES, Referenced, Result, SchemaError, Sides};
+use crate::model::{
+    Incompatibility, MAX_RECORD_BYTES, Referenced, SchemaError, SchemaResult, Sides,
+};
 
 /// A checked schema, with all that it refers to.
 #[derive(Debug)]
@@ -45,12 +47,12 @@ pub(crate) struct JsonSchema {
     canonical: String,
     graph: JsonGraph,
     /// Compiled for the first record, because that takes quadratic time.
-    validator: OnceLock<Result<JsonValidator>>,
+    validator: OnceLock<SchemaResult<JsonValidator>>,
 }
 
 impl JsonSchema {
     /// Checks the keywords, and that every `$ref` leads into the text or into a reference.
-    pub(crate) fn parse(text: &str, references: &[Referenced<'_>]) -> Result<Self> {
+    pub(crate) fn parse(text: &str, references: &[Referenced<'_>]) -> SchemaResult<Self> {
         let tree = JsonTree::parse(text)?;
         let graph = read::graph(text, &tree, references)?;
         Ok(Self { canonical: tree.canonical(), graph, validator: OnceLock::new() })
@@ -66,12 +68,12 @@ impl JsonSchema {
         &self,
         writer: &Self,
         sides: Sides<'_>,
-    ) -> Result<Vec<Incompatibility>> {
+    ) -> SchemaResult<Vec<Incompatibility>> {
         compare::incompatibilities(self.graph.root(), writer.graph.root(), sides)
     }
 
     /// Returns the payload on one line, without validating it.
-    pub(crate) fn decode(&self, payload: &[u8]) -> Result<String> {
+    pub(crate) fn decode(&self, payload: &[u8]) -> SchemaResult<String> {
         check_size(payload)?;
         let json = str::from_utf8(payload).map_err(|error| {
             SchemaError::new(format!("byte {} of the record is not UTF-8", error.valid_up_to()))
@@ -80,7 +82,7 @@ impl JsonSchema {
     }
 
     /// Validates a record, and returns it on one line.
-    pub(crate) fn encode(&self, json: &str) -> Result<Vec<u8>> {
+    pub(crate) fn encode(&self, json: &str) -> SchemaResult<Vec<u8>> {
         check_size(json.as_bytes())?;
         let record = JsonTree::parse(json)?.to_value()?;
         let validator = self.validator.get_or_init(|| JsonValidator::compile(self.graph.root()));
@@ -89,7 +91,7 @@ impl JsonSchema {
     }
 }
 
-fn check_size(record: &[u8]) -> Result<()> {
+fn check_size(record: &[u8]) -> SchemaResult<()> {
     if record.len() > MAX_RECORD_BYTES {
         let most = MAX_RECORD_BYTES >> 20;
         return Err(SchemaError::new(format!("the record is larger than {most} MiB")));

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde_json::Value;
 
-use crate::model::{Result, SchemaError};
+use crate::model::{SchemaError, SchemaResult};
 
 /// `sign` × `digits` × 10^`exponent`. The digits neither begin nor end with a zero.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
@@ -63,7 +63,7 @@ impl JsonNumber {
         self.sign.cmp(&other.sign).then(if self.sign < 0 { size.reverse() } else { size })
     }
 
-    pub(super) fn to_value(&self) -> Result<Value> {
+    pub(super) fn to_value(&self) -> SchemaResult<Value> {
         let too_large = |_| SchemaError::new(format!("the number {self} is too large to validate"));
         self.to_string().parse().map(Value::Number).map_err(too_large)
     }

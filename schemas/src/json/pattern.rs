@@ -4,7 +4,7 @@ use regex::{Regex, RegexBuilder};
 
 use super::steps::JsonSteps;
 use super::text::shortened;
-use crate::model::{Result, SchemaError};
+use crate::model::{SchemaError, SchemaResult};
 
 const MAX_PATTERN_BYTES: usize = 4096;
 /// The compiler recurses.
@@ -21,7 +21,7 @@ pub(super) struct JsonPattern {
 
 impl JsonPattern {
     /// None if the pattern is huge, or needs backtracking.
-    pub(super) fn compile(pattern: &str, steps: &mut JsonSteps) -> Result<Option<Self>> {
+    pub(super) fn compile(pattern: &str, steps: &mut JsonSteps) -> SchemaResult<Option<Self>> {
         if pattern.len() > MAX_PATTERN_BYTES {
             return Ok(None);
         }
@@ -42,7 +42,7 @@ impl JsonPattern {
         self.regex.as_str()
     }
 
-    pub(super) fn matches(&self, name: &str, steps: &mut JsonSteps) -> Result<bool> {
+    pub(super) fn matches(&self, name: &str, steps: &mut JsonSteps) -> SchemaResult<bool> {
         steps.take(1 + name.len().saturating_mul(self.size >> 14) / 16)?;
         Ok(self.regex.is_match(name))
     }

@@ -11,17 +11,17 @@ use super::links::{JsonLinks, JsonScope};
 use super::pattern::is_balanced;
 use super::steps::JsonSteps;
 use super::text::{JsonKind, JsonTree, error_at, shortened};
-use crate::model::{Referenced, Result, SchemaError};
+use crate::model::{Referenced, SchemaError, SchemaResult};
 
 pub(super) fn graph(
     text: &str,
     tree: &JsonTree<'_>,
     references: &[Referenced<'_>],
-) -> Result<JsonGraph> {
+) -> SchemaResult<JsonGraph> {
     let parsed = references.iter().map(|reference| {
         JsonTree::parse(reference.text).map_err(|error| within(reference.name, error))
     });
-    let trees = parsed.collect::<Result<Vec<_>>>()?;
+    let trees = parsed.collect::<SchemaResult<Vec<_>>>()?;
     let documents = [references, &[Referenced { name: "", text }]].concat();
     let mut reader = JsonReader { documents: &documents, ..JsonReader::default() };
     reader.add(Vec::new());
@@ -77,7 +77,7 @@ impl<'a> JsonReader<'a> {
         self.nodes.len() - 1
     }
 
-    fn finish(mut self, root: usize) -> Result<JsonGraph> {
+    fn finish(mut self, root: usize) -> SchemaResult<JsonGraph> {
         // A target under an unknown keyword is read only now, and may bring more of them.
         let mut done = 0;
         while let Some(&JsonRef { node, scope, keyword, target, at }) = self.refs.get(done) {
@@ -98,7 +98,7 @@ impl<'a> JsonReader<'a> {
         })
     }
 
-    fn schema(&mut self, scope: JsonScope, tree: &'a JsonTree<'a>) -> Result<usize> {
+    fn schema(&mut self, scope: JsonScope, tree: &'a JsonTree<'a>) -> SchemaResult<usize> {
         let entries = match &tree.kind {
             JsonKind::Bool(allows) => return Ok(if *allows { ANYTHING } else { NOTHING }),
             JsonKind::Object(entries) => entries,
@@ -143,7 +143,7 @@ impl<'a> JsonReader<'a> {
         keyword: &str,
         value: &'a JsonTree<'a>,
         keywords: &mut JsonKeywords,
-    ) -> Result<bool> {
+    ) -> SchemaResult<bool> {
         let Some((name, shape)) = shape_of(keyword, scope.draft) else { return Ok(false) };
         match (shape, &value.kind) {
             (JsonShape::Schema | JsonShape::Items, JsonKind::Object(_) | JsonKind::Bool(_)) => {

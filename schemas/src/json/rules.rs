@@ -8,7 +8,7 @@ use super::graph::{
     ANYTHING, ARRAY, EVERY_TYPE, JsonKeyword, JsonPart, NUMBER, OBJECT, STRING, type_names,
 };
 use super::text::shortened;
-use crate::model::Result;
+use crate::model::SchemaResult;
 
 /// A keyword, the type that it bounds, the way in which it narrows, and its two rules.
 #[rustfmt::skip]
@@ -42,7 +42,7 @@ impl<'a> JsonCheck<'a> {
         reader: JsonPart<'a>,
         writer: JsonPart<'a>,
         types: u8,
-    ) -> Result<()> {
+    ) -> SchemaResult<()> {
         self.types(reader, types);
         let types = types & reader.types();
         if types == 0 {
@@ -172,7 +172,7 @@ impl<'a> JsonCheck<'a> {
         }
     }
 
-    fn dependencies(&mut self, reader: JsonPart<'a>, writer: JsonPart<'a>) -> Result<()> {
+    fn dependencies(&mut self, reader: JsonPart<'a>, writer: JsonPart<'a>) -> SchemaResult<()> {
         let lists = |part: JsonPart<'a>| match part.get("dependentRequired") {
             Some(JsonKeyword::NamesByName(lists)) => Some(lists),
             _ => None,
@@ -209,7 +209,12 @@ impl<'a> JsonCheck<'a> {
         Ok(())
     }
 
-    fn conditions(&mut self, reader: JsonPart<'a>, writer: JsonPart<'a>, types: u8) -> Result<()> {
+    fn conditions(
+        &mut self,
+        reader: JsonPart<'a>,
+        writer: JsonPart<'a>,
+        types: u8,
+    ) -> SchemaResult<()> {
         match (reader.schema("not"), writer.schema("not")) {
             (Some(_), None) => self.added("NOT_TYPE_EXTENDED", "not"),
             (Some(read), Some(written)) if !self.fits(written, read, types)? => {
@@ -246,7 +251,7 @@ impl<'a> JsonCheck<'a> {
         reader: JsonPart<'a>,
         writer: JsonPart<'a>,
         types: u8,
-    ) -> Result<()> {
+    ) -> SchemaResult<()> {
         for (keyword, concerned, rule) in [
             ("unevaluatedProperties", OBJECT, "UNEVALUATED_PROPERTIES_NARROWED"),
             ("unevaluatedItems", ARRAY, "UNEVALUATED_ITEMS_NARROWED"),
@@ -278,7 +283,7 @@ impl<'a> JsonCheck<'a> {
     }
 
     /// The properties or items that a schema and its parts declare.
-    fn evaluated(&mut self, whole: JsonPart<'a>, concerned: u8) -> Result<BTreeSet<String>> {
+    fn evaluated(&mut self, whole: JsonPart<'a>, concerned: u8) -> SchemaResult<BTreeSet<String>> {
         let (mut names, mut seen, mut rest) = (BTreeSet::new(), BTreeSet::new(), vec![whole]);
         while let Some(part) = rest.pop() {
             if !seen.insert(part.id) {

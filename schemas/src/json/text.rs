@@ -8,7 +8,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 use super::number::JsonNumber;
-use crate::model::{MAX_DEPTH, MAX_STEPS, Result, SchemaError};
+use crate::model::{MAX_DEPTH, MAX_STEPS, SchemaError, SchemaResult};
 
 /// The longest number in a tree, as in Confluent's parser.
 const MAX_NUMBER_BYTES: usize = 1000;
@@ -50,7 +50,7 @@ pub(super) fn shortened(text: &str) -> String {
 }
 
 /// Checks syntax and depth, and removes the layout.
-pub(super) fn one_line(text: &str) -> Result<String> {
+pub(super) fn one_line(text: &str) -> SchemaResult<String> {
     let mut line = String::new();
     let mut depth = 0_usize;
     for (at, token) in tokens(text) {
@@ -98,7 +98,7 @@ fn tokens(text: &str) -> impl Iterator<Item = (usize, &str)> {
 }
 
 impl<'a> JsonTree<'a> {
-    pub(super) fn parse(text: &'a str) -> Result<Self> {
+    pub(super) fn parse(text: &'a str) -> SchemaResult<Self> {
         one_line(text)?;
         let mut tokens = tokens(text).filter(|(_, token)| !matches!(*token, "," | ":"));
         Self::next(text, &mut tokens, &mut 0)?.ok_or_else(|| error_at(text, 0, "no value"))
@@ -109,7 +109,7 @@ impl<'a> JsonTree<'a> {
         text: &'a str,
         tokens: &mut impl Iterator<Item = (usize, &'a str)>,
         count: &mut usize,
-    ) -> Result<Option<Self>> {
+    ) -> SchemaResult<Option<Self>> {
         let Some((at, token)) = tokens.next() else { return Ok(None) };
         let kind = match token {
             "]" | "}" => return Ok(None),
@@ -194,17 +194,19 @@ impl<'a> JsonTree<'a> {
         }
     }
 
-    pub(super) fn to_value(&self) -> Result<Value> {
+    pub(super) fn to_value(&self) -> SchemaResult<Value> {
         Ok(match &self.kind {
             JsonKind::Null => Value::Null,
             JsonKind::Bool(value) => Value::Bool(*value),
             JsonKind::Number(number) => JsonNumber::of(number).to_value()?,
             JsonKind::Text(text) => Value::String(text.clone()),
-            JsonKind::List(items) => items.iter().map(Self::to_value).collect::<Result<_>>()?,
+            JsonKind::List(items) => {
+                items.iter().map(Self::to_value).collect::<SchemaResult<_>>()?
+            }
             JsonKind::Object(entries) => entries
                 .iter()
                 .map(|(key, value)| Ok((key.as_str(), value.to_value()?)))
-                .collect::<Result<_>>()?,
+                .collect::<SchemaResult<_>>()?,
         })
     }
 }

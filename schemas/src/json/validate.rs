@@ -18,7 +18,7 @@ use super::number::JsonNumber;
 use super::pattern::{JsonPattern, cannot_run};
 use super::steps::JsonSteps;
 use super::text::JsonTree;
-use crate::model::{Result, SchemaError};
+use crate::model::{SchemaError, SchemaResult};
 
 const DOCUMENT: &str = "schema:///flat";
 /// The most uses of subschemas. `boon` compiles them in quadratic time.
@@ -55,7 +55,7 @@ impl fmt::Debug for JsonValidator {
 }
 
 impl JsonValidator {
-    pub(super) fn compile(root: JsonPart<'_>) -> Result<Self> {
+    pub(super) fn compile(root: JsonPart<'_>) -> SchemaResult<Self> {
         let mut flat = JsonFlattener::default();
         let (mut definitions, mut seen) = (Map::new(), HashSet::new());
         flat.used.push(root.id);
@@ -74,7 +74,7 @@ impl JsonValidator {
         Ok(Self { root: root.map_err(failed)?, schemas, patterns: flat.patterns })
     }
 
-    pub(super) fn validate(&self, root: JsonPart<'_>, record: &Value) -> Result<()> {
+    pub(super) fn validate(&self, root: JsonPart<'_>, record: &Value) -> SchemaResult<()> {
         self.rehearse(root, record, 0, &mut JsonSteps::default())?;
         let Err(error) = self.schemas.validate(record, self.root) else { return Ok(()) };
         explain(root, &error).map_or(Ok(()), Err)
@@ -87,7 +87,7 @@ impl JsonValidator {
         value: &Value,
         depth: usize,
         steps: &mut JsonSteps,
-    ) -> Result<()> {
+    ) -> SchemaResult<()> {
         if depth > MAX_NESTED_SCHEMAS {
             let why =
                 format!("the record leads through more than {MAX_NESTED_SCHEMAS} nested schemas");
@@ -130,7 +130,7 @@ impl JsonValidator {
         Ok(())
     }
 
-    fn pattern(&self, pattern: &str) -> Result<&JsonPattern> {
+    fn pattern(&self, pattern: &str) -> SchemaResult<&JsonPattern> {
         self.patterns.get(pattern).and_then(Option::as_ref).ok_or_else(|| cannot_run(pattern))
     }
 
@@ -139,7 +139,7 @@ impl JsonValidator {
         object: JsonPart<'a>,
         name: &str,
         steps: &mut JsonSteps,
-    ) -> Result<Vec<JsonPart<'a>>> {
+    ) -> SchemaResult<Vec<JsonPart<'a>>> {
         let mut parts =
             Vec::from_iter(object.by_name("properties").get(name).map(|&id| object.at(id)));
         for (pattern, &id) in object.by_name("patternProperties") {
@@ -163,7 +163,7 @@ struct JsonFlattener {
 }
 
 impl JsonFlattener {
-    fn link(&mut self, part: JsonPart<'_>) -> Result<Value> {
+    fn link(&mut self, part: JsonPart<'_>) -> SchemaResult<Value> {
         if part.id == NOTHING {
             return Ok(Value::Bool(false));
         }
@@ -176,7 +176,7 @@ impl JsonFlattener {
     }
 
     /// A pattern that cannot run is left out. The rehearsal refuses the records that need it.
-    fn pattern(&mut self, pattern: &str) -> Result<Option<String>> {
+    fn pattern(&mut self, pattern: &str) -> SchemaResult<Option<String>> {
         // Also a repeated one costs steps, because `boon` compiles it again.
         let compiled = JsonPattern::compile(pattern, &mut self.steps)?;
         let text = compiled.as_ref().map(|compiled| compiled.as_str().to_owned());
@@ -184,7 +184,7 @@ impl JsonFlattener {
         Ok(text)
     }
 
-    fn schema(&mut self, part: JsonPart<'_>) -> Result<Value> {
+    fn schema(&mut self, part: JsonPart<'_>) -> SchemaResult<Value> {
         let mut schema = Map::new();
         for (name, keyword) in part.keywords() {
             let value = match keyword {
@@ -201,13 +201,13 @@ impl JsonFlattener {
                 JsonKeyword::Pattern(pattern) => json!(self.pattern(pattern)?.unwrap_or_default()),
                 JsonKeyword::Values(texts) => {
                     let values = texts.iter().map(|text| JsonTree::parse(text)?.to_value());
-                    let mut values = values.collect::<Result<Vec<_>>>()?;
+                    let mut values = values.collect::<SchemaResult<Vec<_>>>()?;
                     values.pop_if(|_| *name == "const").unwrap_or(Value::Array(values))
                 }
                 JsonKeyword::Schema(id) => self.link(part.at(*id))?,
                 JsonKeyword::Schemas(ids) if ids.is_empty() => continue,
                 JsonKeyword::Schemas(ids) => {
-                    ids.iter().map(|&id| self.link(part.at(id))).collect::<Result<_>>()?
+                    ids.iter().map(|&id| self.link(part.at(id))).collect::<SchemaResult<_>>()?
                 }
                 JsonKeyword::SchemasByName(_) => self.by_name(part, name)?,
             };
@@ -216,7 +216,7 @@ impl JsonFlattener {
         Ok(Value::Object(schema))
     }
 
-    fn by_name(&mut self, part: JsonPart<'_>, keyword: &str) -> Result<Value> {
+    fn by_name(&mut self, part: JsonPart<'_>, keyword: &str) -> SchemaResult<Value> {
         let mut schemas = Map::new();
         for (key, &id) in part.by_name(keyword) {
             let is_pattern = keyword == "patternProperties";

@@ -6,14 +6,14 @@ use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, On
 
 use super::field::{label, local_name, oneof, type_name};
 use crate::model::{
-    Incompatibility, MAX_DEPTH, MAX_INCOMPATIBILITIES, MAX_STEPS, Result, SchemaError, Sides,
+    Incompatibility, MAX_DEPTH, MAX_INCOMPATIBILITIES, MAX_STEPS, SchemaError, SchemaResult, Sides,
 };
 
 pub(super) fn incompatibilities(
     reader: &FileDescriptor,
     writer: &FileDescriptor,
     sides: Sides<'_>,
-) -> Result<Vec<Incompatibility>> {
+) -> SchemaResult<Vec<Incompatibility>> {
     let (pairs, seen, found) = Default::default();
     let mut check = ProtobufCheck { sides, file: writer, pairs, seen, current: None, found };
     if reader.package_name() != writer.package_name() {

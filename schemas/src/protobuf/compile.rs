@@ -8,12 +8,12 @@ use prost_types::FileDescriptorProto;
 use super::builtin;
 use super::limits::{MAX_NAME_BYTES, ProtobufLimits};
 use super::source::ProtobufSource;
-use crate::model::{Referenced, Result, SchemaError};
+use crate::model::{Referenced, SchemaError, SchemaResult};
 
 /// The name of the schema's own file, as at Confluent.
 const OWN_NAME: &str = "default";
 
-pub(super) fn compile(text: &str, references: &[Referenced<'_>]) -> Result<FileDescriptor> {
+pub(super) fn compile(text: &str, references: &[Referenced<'_>]) -> SchemaResult<FileDescriptor> {
     let mut compiler = ProtobufCompiler { references, ..ProtobufCompiler::default() };
     compiler.exports.insert(OWN_NAME.to_owned(), None);
     let mut source = ProtobufSource::read(OWN_NAME, text)?;
@@ -43,13 +43,13 @@ struct ProtobufCompiler<'a> {
 
 impl ProtobufCompiler<'_> {
     /// Returns whether the file declares the messages that hold options.
-    fn check(&mut self, source: &ProtobufSource) -> Result<bool> {
+    fn check(&mut self, source: &ProtobufSource) -> SchemaResult<bool> {
         self.limits.check(&source.file).map_err(|why| source.error_at(&self.limits.path, why))?;
         Ok(std::mem::take(&mut self.limits.declares_options))
     }
 
     /// Recurses once for each reference at most, and their number is bounded.
-    fn add_imports(&mut self, source: &ProtobufSource) -> Result<()> {
+    fn add_imports(&mut self, source: &ProtobufSource) -> SchemaResult<()> {
         let mut seen = BTreeSet::new();
         for (index, name) in (0..).zip(&source.file.dependency) {
             let refuse = |why: &str| {
@@ -69,7 +69,7 @@ impl ProtobufCompiler<'_> {
         Ok(())
     }
 
-    fn add_import(&mut self, name: &str) -> Result<()> {
+    fn add_import(&mut self, name: &str) -> SchemaResult<()> {
         let well_known = builtin::well_known(name);
         let is_well_known = well_known.is_some();
         let reference = self.references.iter().rfind(|reference| reference.name == name);
@@ -89,7 +89,7 @@ impl ProtobufCompiler<'_> {
 
     /// The library follows public imports only one step, or else along every path. So a file
     /// with any gets another name, and an empty file in its stead imports all that it shows.
-    fn add_to_pool(&mut self, name: &str, source: &ProtobufSource) -> Result<()> {
+    fn add_to_pool(&mut self, name: &str, source: &ProtobufSource) -> SchemaResult<()> {
         let mut file = source.file.clone();
         let public: BTreeSet<i32> = file.public_dependency.drain(..).collect();
         let mut shown = BTreeSet::new();

@@ -13,14 +13,14 @@ use super::record::{
     ProtobufBudget, ProtobufShape, RecordResult, is_null, shape, take_indexes, too_large, wire_type,
 };
 use super::wire::{ProtobufWireField, WireType, take_field, take_value, take_varint, unzigzag};
-use crate::model::{MAX_RECORD_BYTES, Result};
+use crate::model::{MAX_RECORD_BYTES, SchemaResult};
 
 /// The most values of a record, where a packed list is one. Each takes 24 bytes while it waits.
 const MAX_VALUES: usize = 1 << 20;
 /// From the year 1 to the year 9999.
 const TIMESTAMP_SECONDS: std::ops::Range<i64> = -62_135_596_800..253_402_300_800;
 
-pub(super) fn decode(file: &FileDescriptor, mut payload: &[u8]) -> Result<String> {
+pub(super) fn decode(file: &FileDescriptor, mut payload: &[u8]) -> SchemaResult<String> {
     let message = take_indexes(file, &mut payload)?;
     let mut decoder = ProtobufDecoder::default();
     let whole = ProtobufWireField { number: 1, wire: WireType::LengthDelimited, bytes: payload };

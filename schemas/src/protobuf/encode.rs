@@ -16,9 +16,13 @@ use super::record::{
 };
 use super::source::LENIENT_BASE64;
 use super::wire::{WireType, encode_varint, put_field, zigzag};
-use crate::model::{MAX_RECORD_BYTES, Result, SchemaError};
+use crate::model::{MAX_RECORD_BYTES, SchemaError, SchemaResult};
 
-pub(super) fn encode(file: &FileDescriptor, json: &str, name: Option<&str>) -> Result<Vec<u8>> {
+pub(super) fn encode(
+    file: &FileDescriptor,
+    json: &str,
+    name: Option<&str>,
+) -> SchemaResult<Vec<u8>> {
     let message = named_message(file, name)?;
     if json.len() > MAX_RECORD_BYTES {
         return Err(SchemaError::new(too_large()));

@@ -33,7 +33,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use prost_reflect::FileDescriptor;
 
-use crate::model::{Incompatibility, Referenced, Result, SchemaError, Sides};
+use crate::model::{Incompatibility, Referenced, SchemaError, SchemaResult, Sides};
 
 /// A Protobuf schema with all that it imports.
 #[derive(Debug)]
@@ -51,7 +51,7 @@ enum ProtobufForm {
 
 impl ProtobufSchema {
     /// Takes either form, for the schema and for each reference.
-    pub(crate) fn parse(text: &str, references: &[Referenced<'_>]) -> Result<Self> {
+    pub(crate) fn parse(text: &str, references: &[Referenced<'_>]) -> SchemaResult<Self> {
         let file = compile::compile(text, references)?;
         let Some(bytes) = source::descriptor_bytes(text)? else {
             return Ok(Self { file, registered: ProtobufForm::Text(text.to_owned()) });
@@ -95,17 +95,17 @@ impl ProtobufSchema {
         &self,
         writer: &Self,
         sides: Sides<'_>,
-    ) -> Result<Vec<Incompatibility>> {
+    ) -> SchemaResult<Vec<Incompatibility>> {
         compatibility::incompatibilities(&self.file, &writer.file, sides)
     }
 
     /// Turns message indexes and the message after them into one line of JSON.
-    pub(crate) fn decode(&self, payload: &[u8]) -> Result<String> {
+    pub(crate) fn decode(&self, payload: &[u8]) -> SchemaResult<String> {
         decode::decode(&self.file, payload)
     }
 
     /// Turns JSON into message indexes and a message: the named one, else the first.
-    pub(crate) fn encode(&self, json: &str, message: Option<&str>) -> Result<Vec<u8>> {
+    pub(crate) fn encode(&self, json: &str, message: Option<&str>) -> SchemaResult<Vec<u8>> {
         encode::encode(&self.file, json, message)
     }
 }

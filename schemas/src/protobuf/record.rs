@@ -4,7 +4,7 @@ use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
 
 use super::field::local_name;
 use super::wire::{WireType, encode_varint, take_varint, unzigzag, zigzag};
-use crate::model::{MAX_DEPTH, MAX_RECORD_BYTES, Result, SchemaError};
+use crate::model::{MAX_DEPTH, MAX_RECORD_BYTES, SchemaError, SchemaResult};
 
 /// What is wrong with a record. It gathers its path on the way out.
 #[derive(Debug)]
@@ -101,7 +101,7 @@ pub(super) fn wire_type(field: &FieldDescriptor) -> WireType {
 pub(super) fn take_indexes(
     file: &FileDescriptor,
     payload: &mut &[u8],
-) -> Result<MessageDescriptor> {
+) -> SchemaResult<MessageDescriptor> {
     let mut take = || {
         let number = take_varint(payload).ok().map(unzigzag);
         let number = number.and_then(|number| usize::try_from(number).ok());
@@ -140,7 +140,7 @@ pub(super) fn indexes(message: &MessageDescriptor) -> Vec<u8> {
 pub(super) fn named_message(
     file: &FileDescriptor,
     name: Option<&str>,
-) -> Result<MessageDescriptor> {
+) -> SchemaResult<MessageDescriptor> {
     let Some(name) = name else {
         return file.messages().next().ok_or_else(|| SchemaError::new("the schema has no message"));
     };

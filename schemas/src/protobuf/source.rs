@@ -10,7 +10,7 @@ use prost_types::{DescriptorProto, FileDescriptorProto};
 
 use super::limits::{MAX_DECLARATIONS, MAX_NAME_BYTES};
 use super::wire::{WireType, put_field, take_field};
-use crate::model::{Result, SchemaError};
+use crate::model::{SchemaError, SchemaResult};
 
 /// Base64 with or without its padding.
 pub(super) const LENIENT_BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -38,7 +38,7 @@ pub(super) struct ProtobufSource {
 
 impl ProtobufSource {
     /// Reads a file, and gives it the name by which it is imported.
-    pub(super) fn read(name: &str, text: &str) -> Result<Self> {
+    pub(super) fn read(name: &str, text: &str) -> SchemaResult<Self> {
         if text.trim().is_empty() {
             return Err(SchemaError::new("the schema is empty"));
         }
@@ -62,12 +62,12 @@ impl ProtobufSource {
         Self { file, encoded: None, locations: Vec::new() }
     }
 
-    pub(super) fn without_options(self) -> Result<Self> {
+    pub(super) fn without_options(self) -> SchemaResult<Self> {
         let bare = Self::decode(self.file.name(), &self.file.encode_to_vec(), "options")?;
         Ok(Self { locations: self.locations, ..bare })
     }
 
-    fn decode(name: &str, bytes: &[u8], dropped: &str) -> Result<Self> {
+    fn decode(name: &str, bytes: &[u8], dropped: &str) -> SchemaResult<Self> {
         let layout = FileDescriptorProto::default().descriptor();
         let mut encoded = copy_without(dropped, bytes, &layout, 0, &mut 0).map_err(neither_form)?;
         let mut file = FileDescriptorProto::decode(&*encoded).map_err(neither_form)?;
@@ -107,7 +107,7 @@ impl ProtobufSource {
 }
 
 /// The bytes of a schema in base64, or `None` for text, which cannot do without `;` or `{`.
-pub(super) fn descriptor_bytes(text: &str) -> Result<Option<Vec<u8>>> {
+pub(super) fn descriptor_bytes(text: &str) -> SchemaResult<Option<Vec<u8>>> {
     let text = text.trim();
     if !text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/=\r\n".contains(&byte)) {
         return Ok(None);
@@ -158,7 +158,7 @@ fn error_after(before: &str, why: impl std::fmt::Display) -> SchemaError {
 }
 
 /// Blanks the comments, and bounds the rest before the parser sees it.
-fn without_comments(mut rest: &str) -> Result<String> {
+fn without_comments(mut rest: &str) -> SchemaResult<String> {
     let mut text = String::with_capacity(rest.len());
     let mut counts = ProtobufTextCounts::default();
     while let Some(first) = rest.chars().next() {

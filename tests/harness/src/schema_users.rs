@@ -25,12 +25,12 @@ const PAUSE: Duration = Duration::from_millis(200);
 const TYPES: [&str; 3] = ["int", "long", "string"];
 
 /// Why a round ends early.
-enum Interruption {
+enum EarlyEnd {
     Unavailable,
     Violation(String),
 }
 
-impl From<Error> for Interruption {
+impl From<Error> for EarlyEnd {
     fn from(error: Error) -> Self {
         let is_final = error.is(ErrorCode::InvalidArgument) || error.is(ErrorCode::PolicyViolation);
         if is_final {
@@ -41,10 +41,10 @@ impl From<Error> for Interruption {
     }
 }
 
-type Stepped<T = ()> = Result<T, Interruption>;
+type Stepped<T = ()> = Result<T, EarlyEnd>;
 
 fn ensure(holds: bool, otherwise: &str) -> Stepped {
-    holds.then_some(()).ok_or_else(|| Interruption::Violation(otherwise.to_owned()))
+    holds.then_some(()).ok_or_else(|| EarlyEnd::Violation(otherwise.to_owned()))
 }
 
 /// Returns whether a call has been refused with a code.
@@ -214,9 +214,9 @@ impl SchemaUsers {
             let users = RegistryCallers { clients, texts: Mutex::default() };
             for turn in 0.. {
                 let verdict = match Box::pin(users.round(turn)).await {
-                    Err(Interruption::Violation(why)) => Some(Err(why)),
+                    Err(EarlyEnd::Violation(why)) => Some(Err(why)),
                     Ok(()) if shared.lock().are_faults_over => Some(Ok(())),
-                    Ok(()) | Err(Interruption::Unavailable) => None,
+                    Ok(()) | Err(EarlyEnd::Unavailable) => None,
                 };
                 if verdict.is_some() {
                     shared.lock().verdict = verdict;

@@ -83,6 +83,9 @@ pub(super) struct LoadArguments {
     /// Size of each value in bytes; values are random, so they do not compress
     #[arg(long, default_value_t = 1024, value_parser = size)]
     size: usize,
+    /// Begin each value with this id of a schema, for a topic that demands one
+    #[arg(long, value_name = "ID")]
+    schema_id: Option<i32>,
 }
 
 fn size(text: &str) -> Result<usize, String> {
@@ -156,7 +159,7 @@ impl Load {
         tokio::time::sleep(Duration::from_secs(1)).await;
         Ok(Self {
             keys: keys(),
-            values: values(arguments.size),
+            values: values(arguments.size, arguments.schema_id),
             topic: arguments.topic.as_str().into(),
             partitions: arguments.partitions,
             client,
@@ -210,11 +213,12 @@ fn keys() -> Bytes {
     (0..KEYS).flat_map(|key| format!("key-{key:06}").into_bytes()).collect()
 }
 
-fn values(size: usize) -> Vec<Bytes> {
+fn values(size: usize, schema_id: Option<i32>) -> Vec<Bytes> {
     let random = Random::from_os();
     let value = |_| {
         let words = (0..size.div_ceil(8)).flat_map(|_| random.next_u64().to_le_bytes());
-        Bytes::from(words.take(size).collect::<Vec<u8>>())
+        let id = schema_id.into_iter().flat_map(|id| [0].into_iter().chain(id.to_be_bytes()));
+        Bytes::from(id.chain(words).take(size).collect::<Vec<u8>>())
     };
     (0..VALUES).map(value).collect()
 }
@@ -236,11 +240,11 @@ mod tests {
     #[test]
     fn values_have_the_size_and_differ() {
         for size in [0, 1, 1023, 1024] {
-            let values = values(size);
+            let values = values(size, None);
             assert_eq!(values.len(), VALUES);
             assert!(values.iter().all(|value| value.len() == size));
         }
-        let values = values(64);
+        let values = values(64, None);
         assert_ne!(values[0], values[1]);
     }
 

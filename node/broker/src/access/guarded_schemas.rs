@@ -14,7 +14,7 @@ use super::denial::denial_of_hidden_topic;
 use super::{Guard, Resource};
 use crate::refusal::failure;
 use crate::schemas::{
-    Registration, Schemas, SettingsChange, SubjectSummary, SubjectVersion, SubjectView,
+    NewSchema, Schemas, SettingsChange, SubjectSummary, SubjectVersion, SubjectView,
 };
 
 fn topic_of(subject: &str) -> Resource<'_> {
@@ -196,7 +196,7 @@ impl Guard {
     /// Returns the version that has a schema, and adds one if there is none.
     pub async fn register_schema(
         &self,
-        request: &Registration,
+        request: &NewSchema,
         deadline: Instant,
     ) -> Result<SubjectVersion, Failure> {
         if request.imported.is_some() {

@@ -67,7 +67,7 @@ impl Schemas {
         Ok(())
     }
 
-    /// Deletes versions, given in order, or removes deleted ones. Passes over those that are so already.
+    /// Deletes versions, or removes deleted ones, unless that is done. `numbers` must be sorted.
     pub(crate) async fn delete(
         &self,
         subject: &str,

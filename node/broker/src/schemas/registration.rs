@@ -22,7 +22,7 @@ const LONGEST_NAME: usize = 1_000;
 
 /// A request for a new version.
 #[derive(Debug, Clone)]
-pub struct Registration {
+pub struct NewSchema {
     /// Its subject.
     pub subject: String,
     /// Its schema.
@@ -34,7 +34,7 @@ pub struct Registration {
 }
 
 /// A caller's schema, and all that the registry had at one moment to judge it by.
-struct Candidate {
+struct OfferedSchema {
     subject: SubjectView,
     seen: Revisions,
     level: CompatibilityLevel,
@@ -43,7 +43,7 @@ struct Candidate {
     parsed: Result<Arc<Schema>, Failure>,
 }
 
-impl Candidate {
+impl OfferedSchema {
     fn parsed(&self) -> Result<Arc<Schema>, Failure> {
         self.parsed.clone()
     }
@@ -105,12 +105,12 @@ fn compare(
 }
 
 impl Schemas {
-    async fn candidate(
+    async fn offered(
         &self,
         subject: &str,
         schema: &SchemaDefinition,
         deadline: Instant,
-    ) -> Result<Candidate, Failure> {
+    ) -> Result<OfferedSchema, Failure> {
         check_size(schema)?;
         let mut definition = schema.clone();
         let look = |registry: &SchemaRegistry| {
@@ -128,7 +128,7 @@ impl Schemas {
             (with_fingerprint(definition, &canonical), parsed.map(Arc::new).map_err(invalid))
         };
         let (schema, parsed) = self.compute(deadline, work).await?;
-        Ok(Candidate { subject, seen, level, referenced_ids, schema, parsed })
+        Ok(OfferedSchema { subject, seen, level, referenced_ids, schema, parsed })
     }
 
     /// Parses a version, and runs `work` on it.
@@ -150,15 +150,13 @@ impl Schemas {
         with_deleted: bool,
         deadline: Instant,
     ) -> Result<SubjectVersion, Failure> {
-        let candidate = self.candidate(subject, schema, deadline).await?;
-        let listed = candidate.subject.listed(with_deleted)?;
-        if let Some(equal) =
-            candidate.equal_version(false).or(candidate.equal_version(with_deleted))
-        {
+        let offered = self.offered(subject, schema, deadline).await?;
+        let listed = offered.subject.listed(with_deleted)?;
+        if let Some(equal) = offered.equal_version(false).or(offered.equal_version(with_deleted)) {
             return Ok(equal.clone());
         }
         // A serializer of Avro knows its schema only with all references written out.
-        let parsed = candidate.parsed()?;
+        let parsed = offered.parsed()?;
         let expand = move || parsed.expanded();
         let expanded =
             self.compute(deadline, expand).await?.filter(|_| schema.references.is_empty());
@@ -182,35 +180,35 @@ impl Schemas {
         only: Option<Option<i32>>,
         deadline: Instant,
     ) -> Result<Vec<String>, Failure> {
-        let candidate = self.candidate(subject, schema, deadline).await?;
+        let offered = self.offered(subject, schema, deadline).await?;
         match only {
-            None if candidate.equal_version(false).is_some() => Ok(Vec::new()),
-            Some(number) if number.is_some() || candidate.subject.listed(false).is_ok() => {
-                let version = candidate.subject.version(number, false)?;
-                self.incompatibilities(&candidate, vec![version], deadline).await
+            None if offered.equal_version(false).is_some() => Ok(Vec::new()),
+            Some(number) if number.is_some() || offered.subject.listed(false).is_ok() => {
+                let version = offered.subject.version(number, false)?;
+                self.incompatibilities(&offered, vec![version], deadline).await
             }
-            _ => self.incompatibilities_by_level(&candidate, deadline).await,
+            _ => self.incompatibilities_by_level(&offered, deadline).await,
         }
     }
 
     async fn incompatibilities_by_level(
         &self,
-        candidate: &Candidate,
+        offered: &OfferedSchema,
         deadline: Instant,
     ) -> Result<Vec<String>, Failure> {
-        let live = candidate.subject.listed(false).unwrap_or_default().into_iter().rev();
-        let count = if candidate.level.is_transitive() { usize::MAX } else { 1 };
-        self.incompatibilities(candidate, live.take(count).collect(), deadline).await
+        let live = offered.subject.listed(false).unwrap_or_default().into_iter().rev();
+        let count = if offered.level.is_transitive() { usize::MAX } else { 1 };
+        self.incompatibilities(offered, live.take(count).collect(), deadline).await
     }
 
     /// Returns the incompatibilities with the first of these versions that has any.
     async fn incompatibilities(
         &self,
-        candidate: &Candidate,
+        offered: &OfferedSchema,
         versions: Vec<&SubjectVersion>,
         deadline: Instant,
     ) -> Result<Vec<String>, Failure> {
-        let (parsed, level) = (candidate.parsed()?, candidate.level);
+        let (parsed, level) = (offered.parsed()?, offered.level);
         for version in versions.into_iter().filter(|_| level != CompatibilityLevel::None) {
             let (new, number) = (Arc::clone(&parsed), version.number);
             let work = move |old| compare(&new, &old, number, level);
@@ -229,7 +227,7 @@ impl Schemas {
     /// Returns the version that has a schema, and adds one if there is none.
     pub(crate) async fn register(
         &self,
-        request: &Registration,
+        request: &NewSchema,
         author: &str,
         deadline: Instant,
     ) -> Result<SubjectVersion, Failure> {
@@ -242,14 +240,13 @@ impl Schemas {
             is_placed && version.schema.fingerprint == schema.fingerprint
         };
         loop {
-            let candidate = self.candidate(subject, &request.schema, deadline).await?;
-            let schema = candidate.schema.clone();
-            if let Some(version) =
-                candidate.subject.versions.iter().rfind(|one| has_it(one, &schema))
+            let offered = self.offered(subject, &request.schema, deadline).await?;
+            let schema = offered.schema.clone();
+            if let Some(version) = offered.subject.versions.iter().rfind(|one| has_it(one, &schema))
             {
                 return Ok(version.clone());
             }
-            let entry = self.entry_for(request, candidate, author, deadline).await?;
+            let entry = self.entry_for(request, offered, author, deadline).await?;
             match self.propose(entry, deadline).await {
                 Ok(true) => {
                     let view = self.read(|registry| SubjectView::of(registry, subject))?;
@@ -269,17 +266,17 @@ impl Schemas {
 
     async fn entry_for(
         &self,
-        request: &Registration,
-        candidate: Candidate,
+        request: &NewSchema,
+        offered: OfferedSchema,
         author: &str,
         deadline: Instant,
     ) -> Result<SchemaEntry, Failure> {
         let (subject, core) = (request.subject.clone(), &self.0.core);
         let guid =
-            request.guid.filter(|_| request.imported.is_some()).unwrap_or(candidate.schema.guid);
+            request.guid.filter(|_| request.imported.is_some()).unwrap_or(offered.schema.guid);
         let change = SchemaChange::Register(NewVersion {
-            schema: Arc::new(StoredSchema { guid, ..candidate.schema.clone() }),
-            referenced_ids: candidate.referenced_ids.clone(),
+            schema: Arc::new(StoredSchema { guid, ..offered.schema.clone() }),
+            referenced_ids: offered.referenced_ids.clone(),
             author: author.to_owned(),
             time_ms: core.env.clock.now_ms(),
             max_bytes: core.options.registry.max_bytes.0,
@@ -287,16 +284,16 @@ impl Schemas {
         });
         self.read(|registry| registry.check(&subject, &change))??;
         if request.imported.is_none() {
-            let found = self.incompatibilities_by_level(&candidate, deadline).await?;
+            let found = self.incompatibilities_by_level(&offered, deadline).await?;
             if !found.is_empty() {
                 return Err(Incompatible.because(format_args!(
                     "Schema being registered is incompatible with an earlier schema for subject \
                      {subject:?}, under the level {}:\n{}",
-                    candidate.level,
+                    offered.level,
                     found.join("\n")
                 )));
             }
         }
-        Ok(SchemaEntry { subject, seen: candidate.seen, change })
+        Ok(SchemaEntry { subject, seen: offered.seen, change })
     }
 }

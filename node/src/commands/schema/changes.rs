@@ -27,7 +27,7 @@ pub(in crate::commands) struct SchemaArguments {
 }
 
 #[derive(Debug, clap::Args)]
-pub(in crate::commands) struct DeleteArguments {
+pub(in crate::commands) struct DeletionArguments {
     /// The subject
     subject: String,
     /// Only this version
@@ -125,7 +125,7 @@ pub(super) async fn check(given: &SchemaArguments, host: &HostCommand) -> Printe
     })
 }
 
-pub(super) async fn delete(given: &DeleteArguments, host: &HostCommand) -> Printed {
+pub(super) async fn delete(given: &DeletionArguments, host: &HostCommand) -> Printed {
     let (subject, admin) = (&given.subject, host.connect().await?.admin());
     let all = described(&admin, subject).await?.versions.into_iter().map(|one| one.version);
     let numbers =

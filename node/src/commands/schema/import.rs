@@ -57,12 +57,12 @@ struct SourceConfig {
 }
 
 /// A subject, and the number of a version.
-type Place = (String, i32);
+type VersionName = (String, i32);
 
 /// All that the other registry has.
 #[derive(Debug, Default)]
 struct SourceRegistry {
-    versions: BTreeMap<Place, SourceVersion>,
+    versions: BTreeMap<VersionName, SourceVersion>,
     /// By subject; the registry's own has the empty name.
     levels: BTreeMap<String, Option<CompatibilityLevel>>,
 }
@@ -108,14 +108,14 @@ impl SourceRegistry {
     }
 
     /// Returns the versions, each after those that it refers to.
-    fn in_order(&self) -> Vec<(&Place, &SourceVersion)> {
+    fn in_order(&self) -> Vec<(&VersionName, &SourceVersion)> {
         let (mut ordered, mut seen) = (Vec::new(), BTreeSet::new());
         let mut open = Vec::from_iter(self.versions.iter().rev().map(|entry| (entry, false)));
-        while let Some(((place, version), is_ready)) = open.pop() {
+        while let Some(((name, version), is_ready)) = open.pop() {
             if is_ready {
-                ordered.push((place, version));
-            } else if seen.insert(place) {
-                open.push(((place, version), true));
+                ordered.push((name, version));
+            } else if seen.insert(name) {
+                open.push(((name, version), true));
                 let used = version.references.iter().flatten();
                 let used = used.filter_map(|one| {
                     self.versions.get_key_value(&(one.subject.clone(), one.version))
@@ -127,21 +127,21 @@ impl SourceRegistry {
     }
 
     /// Returns a sentence for each version that is not here as it is there.
-    async fn differences(&self, admin: &Admin) -> Result<BTreeMap<Place, String>, Failure> {
+    async fn differences(&self, admin: &Admin) -> Result<BTreeMap<VersionName, String>, Failure> {
         let mut ours = BTreeMap::new();
         for subject in self.levels.keys().filter(|subject| !subject.is_empty()) {
             let versions = admin.describe_subject(subject).await?.versions.into_iter();
             ours.extend(versions.map(|one| ((one.subject, one.version), (one.id, one.is_deleted))));
         }
         let mut differences = BTreeMap::new();
-        for (place, theirs) in &self.versions {
-            if ours.remove(place) != Some((theirs.id, theirs.is_deleted)) {
-                differences.insert(place.clone(), "it is not here as it is there".to_owned());
+        for (name, theirs) in &self.versions {
+            if ours.remove(name) != Some((theirs.id, theirs.is_deleted)) {
+                differences.insert(name.clone(), "it is not here as it is there".to_owned());
             }
         }
         let only_here = ours.into_iter().filter(|(_, (_, is_deleted))| !is_deleted);
         differences
-            .extend(only_here.map(|(place, _)| (place, "only this registry has it".to_owned())));
+            .extend(only_here.map(|(name, _)| (name, "only this registry has it".to_owned())));
         Ok(differences)
     }
 }
@@ -149,7 +149,7 @@ impl SourceRegistry {
 /// Copies a version, or returns why it is refused.
 async fn copy(
     admin: &Admin,
-    (subject, number): &Place,
+    (subject, number): &VersionName,
     version: &SourceVersion,
 ) -> Result<Option<String>, Failure> {
     let mut contract =
@@ -206,14 +206,14 @@ pub(super) async fn run(given: &ImportArguments, host: &HostCommand) -> Printed 
     let admin = host.connect().await?.admin();
     let source = SourceRegistry::read(&mut other).await?;
     let before = source.differences(&admin).await?;
-    let missing = before.keys().filter(|place| source.versions.contains_key(place)).count();
+    let missing = before.keys().filter(|name| source.versions.contains_key(name)).count();
     if missing > 0 {
         begin(&admin, given.force).await?;
     }
     let mut refusals = BTreeMap::new();
     // Also those that seem to be here: the same id may have another schema.
-    for (place, version) in source.in_order() {
-        refusals.extend(copy(&admin, place, version).await?.map(|why| (place.clone(), why)));
+    for (name, version) in source.in_order() {
+        refusals.extend(copy(&admin, name, version).await?.map(|why| (name.clone(), why)));
     }
     let registry = admin.describe_subject("").await?.registry;
     let is_importing = registry.mode == Some(RegistryMode::Import);
@@ -232,7 +232,7 @@ pub(super) async fn run(given: &ImportArguments, host: &HostCommand) -> Printed 
 fn report(
     source: &SourceRegistry,
     missing: usize,
-    differences: BTreeMap<Place, String>,
+    differences: BTreeMap<VersionName, String>,
     is_importing: bool,
 ) -> (Exit, Value, String) {
     let each = differences.into_iter();

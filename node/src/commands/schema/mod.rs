@@ -33,7 +33,7 @@ pub(super) enum SchemaCommand {
     Check(changes::SchemaArguments),
     /// Delete a version, or all versions of a subject; their records can still be decoded
     #[command(after_help = EXIT_CODES)]
-    Delete(changes::DeleteArguments),
+    Delete(changes::DeletionArguments),
     /// Set the level of compatibility or the mode, of a subject or of the whole registry
     #[command(after_help = EXIT_CODES)]
     Set(changes::SetArguments),

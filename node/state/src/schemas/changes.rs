@@ -14,7 +14,7 @@ use crate::reply::Refusal;
 const SKIPPED_IDS: i32 = 100_000;
 
 impl SchemaRegistry {
-    /// Applies an entry. After a refusal its proposer checks the change again, and learns the cause.
+    /// Applies an entry. After a refusal its proposer checks again, and so learns the cause.
     pub(crate) fn apply(&mut self, entry: SchemaEntry) -> Result<(), Refusal> {
         let SchemaEntry { subject, seen, change } = entry;
         let present = self.revisions(&subject);

@@ -56,7 +56,7 @@ func main() {
 	fmt.Println("second", must(client.CreateSchema(ctx, subject, wrong)).Version)
 	fmt.Println("referrers", len(must(client.SchemaReferences(ctx, "go-money", 1))))
 	fmt.Println("referred", code(client.DeleteSubject(ctx, "go-money", sr.SoftDelete)))
-	fmt.Println("mode", client.SetMode(ctx, sr.ModeReadOnly, false, subject)[0].Mode)
+	fmt.Println("mode", client.SetMode(ctx, sr.ModeReadOnly, subject)[0].Mode)
 	fmt.Println("read-only", code(client.DeleteSubject(ctx, subject, sr.SoftDelete)))
 	fmt.Println("reset", client.ResetMode(ctx, subject)[0].Err)
 	fmt.Println("too early", code(client.DeleteSubject(ctx, subject, sr.HardDelete)))

@@ -237,9 +237,11 @@ async fn every_grpc_call_needs_exactly_its_rights_at_every_node() {
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
 
-    let _bug = mutants::plant("read-unchecked");
-    let fetch = rows.iter().find(|row| row.call.path.ends_with("/Fetch")).unwrap();
-    check(fetch, &nodes, &mut users).await.unwrap_err();
+    for (bug, method) in [("read-unchecked", "/Fetch"), ("id-skips-acl", "/GetSchema")] {
+        let _bug = mutants::plant(bug);
+        let row = rows.iter().find(|row| row.call.path.ends_with(method)).unwrap();
+        check(row, &nodes, &mut users).await.unwrap_err();
+    }
 }
 
 #[tokio::test]

@@ -15,6 +15,7 @@ mod names_as_text;
 mod nodes;
 mod other_issuers;
 mod peers;
+mod registry;
 mod removed_nodes;
 mod revocation;
 mod rights;

@@ -39,6 +39,7 @@ pub(super) enum Port {
     Ssl,
     /// The Kafka listener for passwords and tokens.
     SaslSsl,
+    Registry,
 }
 
 struct StartedNode {
@@ -52,7 +53,7 @@ pub(super) struct Nodes {
     /// Settings as environment variables without their prefix. A node reads them when it starts.
     pub(super) settings: Vec<(&'static str, String)>,
     folder: TempDir,
-    ports: [[u16; 5]; 3],
+    ports: [[u16; 6]; 3],
     started: [Option<StartedNode>; 3],
     _turn: Turn,
 }
@@ -192,9 +193,9 @@ impl Nodes {
                 tables: Arc::new(MemoryTables::default()),
                 dial: Arc::new(TcpDial),
             };
-            let [client, peer, metrics, ssl, sasl] = &addresses;
+            let [client, peer, metrics, ssl, sasl, registry] = &addresses;
             let listeners = Listeners {
-                registry: None,
+                registry: Some(incoming(registry).await),
                 client: incoming(client).await,
                 peer: incoming(peer).await,
                 metrics: Some(MetricsListener {

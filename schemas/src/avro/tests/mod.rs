@@ -6,7 +6,7 @@ mod records;
 mod schemas;
 
 use super::AvroSchema;
-use crate::model::{Incompatibility, Referenced, Result, Sides};
+use crate::model::{Incompatibility, Referenced, SchemaResult, Sides};
 
 const SIDES: Sides<'_> = Sides { reader: "the new schema", writer: "version 3" };
 
@@ -31,7 +31,7 @@ fn json(text: &str) -> String {
     text.replace('\'', "\"")
 }
 
-fn parse_with(text: &str, references: &[&str]) -> Result<AvroSchema> {
+fn parse_with(text: &str, references: &[&str]) -> SchemaResult<AvroSchema> {
     let texts: Vec<_> = references.iter().map(|text| json(text)).collect();
     let references: Vec<_> = texts.iter().map(|text| Referenced { name: "other", text }).collect();
     AvroSchema::parse(&json(text), &references)
@@ -56,7 +56,7 @@ fn flaws(reader: &str, writer: &str) -> Vec<Incompatibility> {
 }
 
 #[track_caller]
-fn assert_fails<T>(outcome: Result<T>, expected: &str) {
+fn assert_fails<T>(outcome: SchemaResult<T>, expected: &str) {
     let error = outcome.err().unwrap_or_else(|| panic!("no error with {expected}")).to_string();
     assert!(error.contains(expected), "{error} lacks {expected}");
 }

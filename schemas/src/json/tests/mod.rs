@@ -6,7 +6,7 @@ mod records;
 mod schemas;
 
 use super::JsonSchema;
-use crate::model::{Incompatibility, Referenced, Result, Sides};
+use crate::model::{Incompatibility, Referenced, SchemaResult, Sides};
 
 const DRAFT_4: &str = "'$schema':'http://json-schema.org/draft-04/schema#'";
 const DRAFT_2019: &str = "'$schema':'https://json-schema.org/draft/2019-09/schema'";
@@ -20,7 +20,7 @@ fn quoted(text: &str) -> String {
     text.replace("CLOSED", "'additionalProperties':false").replace('\'', "\"")
 }
 
-fn parse_with(text: &str, references: &[(&str, &str)]) -> Result<JsonSchema> {
+fn parse_with(text: &str, references: &[(&str, &str)]) -> SchemaResult<JsonSchema> {
     let texts: Vec<_> = references.iter().map(|(_, text)| quoted(text)).collect();
     let named = references.iter().zip(&texts).map(|((name, _), text)| Referenced { name, text });
     JsonSchema::parse(&quoted(text), &named.collect::<Vec<_>>())
@@ -30,12 +30,12 @@ fn schema(text: &str) -> JsonSchema {
     parse_with(text, &[]).unwrap_or_else(|error| panic!("{text}: {error}"))
 }
 
-fn check(reader: &str, writer: &str) -> Result<Vec<Incompatibility>> {
+fn check(reader: &str, writer: &str) -> SchemaResult<Vec<Incompatibility>> {
     schema(reader).incompatibilities(&schema(writer), SIDES)
 }
 
 #[track_caller]
-fn assert_fails<T: std::fmt::Debug>(result: Result<T>, expected: &str) {
+fn assert_fails<T: std::fmt::Debug>(result: SchemaResult<T>, expected: &str) {
     let error = result.expect_err(expected).to_string();
     assert!(error.contains(expected), "`{error}` lacks `{expected}`");
 }

@@ -16,7 +16,7 @@ const DEEP_OPTION: &str = "import 'google/protobuf/descriptor.proto';
     message D { optional D d = 1; optional double n = 2; }
     extend google.protobuf.FileOptions { optional D d = 5000; }";
 
-fn parse(text: &str) -> crate::model::Result<ProtobufSchema> {
+fn parse(text: &str) -> crate::model::SchemaResult<ProtobufSchema> {
     ProtobufSchema::parse(text, &[])
 }
 

@@ -30,7 +30,7 @@ fn referenced<'a>(references: &[(&'a str, &'a str)]) -> Vec<Referenced<'a>> {
 }
 
 #[track_caller]
-fn assert_refused<T>(result: crate::model::Result<T>, cause: &str) {
+fn assert_refused<T>(result: crate::model::SchemaResult<T>, cause: &str) {
     let Err(error) = result else { panic!("accepted, instead of: {cause}") };
     assert!(error.to_string().contains(cause), "`{error:.400}` lacks `{cause}`");
 }
