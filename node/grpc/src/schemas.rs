@@ -3,7 +3,9 @@
 use std::str::FromStr;
 
 use tonic::{Request, Response, Status};
-use waymark_node_broker::schemas::{NewSchema, SettingsChange, SubjectSummary, SubjectVersion};
+use waymark_node_broker::schemas::{
+    CheckScope, NewSchema, SettingsChange, SubjectSummary, SubjectVersion,
+};
 use waymark_node_state::schemas::{ImportedVersion, SubjectSettings};
 use waymark_proto::failure::Failure;
 use waymark_proto::schemas::{
@@ -158,7 +160,10 @@ impl SchemaService for Api {
     ) -> Result<Response<v1::CheckSchemaResponse>, Status> {
         let (call, request) = CallContext::split(request);
         let schema = definition(request.schema)?;
-        let checked = self.guard.check_schema(&request.subject, &schema, None, call.deadline).await;
+        let checked = self
+            .guard
+            .check_schema(&request.subject, &schema, CheckScope::Registration, call.deadline)
+            .await;
         Ok(Response::new(v1::CheckSchemaResponse {
             failure: None,
             incompatibilities: checked.map_err(whole_call)?,

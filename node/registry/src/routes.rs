@@ -32,6 +32,7 @@ pub(crate) async fn answer(call: &RestCall<'_>, method: &str, path: &str) -> Ans
         ("GET", ["subjects", name, "versions", number, "schema"]) => {
             return call.text_of(&call.version_of(subject(name)?, number).await?.schema).await;
         }
+        ("GET", ["schemas"]) => return call.list_schemas().await,
         ("GET", []) => json!({}),
         ("GET", ["contexts"]) => json!(["."]),
         ("GET", ["schemas", rest @ ..]) => of_schemas(call, rest).await?,
@@ -53,7 +54,6 @@ pub(crate) async fn answer(call: &RestCall<'_>, method: &str, path: &str) -> Ans
 
 async fn of_schemas(call: &RestCall<'_>, path: &[&str]) -> Answered {
     match path {
-        [] => call.list_schemas().await,
         ["types"] => Ok(SchemaType::ALL.iter().map(|one| one.name()).collect()),
         ["ids", number] => call.get_schema(id(number)?).await,
         ["guids", text] => call.get_schema(guid(text)?).await,

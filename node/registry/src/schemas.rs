@@ -2,14 +2,17 @@
 
 use std::sync::Arc;
 
-use serde_json::{Value, json};
+use serde_json::json;
 use uuid::Uuid;
 use waymark_node_broker::schemas::SubjectVersion;
 use waymark_node_state::schemas::StoredSchema;
-use waymark_proto::schemas::RegistryError::SchemaNotFound;
+use waymark_proto::schemas::RegistryError::{SchemaNotFound, TooLarge};
 use waymark_proto::schemas::{SchemaKey, SchemaType};
 
 use crate::request::{Answered, RestCall, subject};
+
+/// The most bytes of the schemas in one response.
+const LISTED_BYTES: usize = 16 << 20;
 
 pub(crate) fn id(text: &str) -> Answered<SchemaKey> {
     Ok(SchemaKey::Id(
@@ -84,7 +87,7 @@ impl RestCall<'_> {
         Ok(self.page(subjects).into())
     }
 
-    pub(crate) async fn list_schemas(&self) -> Answered {
+    pub(crate) async fn list_schemas(&self) -> Answered<String> {
         let prefix = subject(self.text("subjectPrefix"))?;
         let mut versions = self.guard.versions_under(prefix, self.deadline).await?;
         versions.retain(|version| self.has_flag("deleted") || !version.stored.is_deleted);
@@ -92,10 +95,19 @@ impl RestCall<'_> {
             let by_subject = versions.chunk_by(|one, next| one.subject == next.subject);
             versions = by_subject.filter_map(|own| own.last().cloned()).collect();
         }
-        let mut listed = Vec::new();
-        for version in self.page(versions) {
-            listed.push(self.version_json(&version).await?);
+        let versions = self.page(versions);
+        let bytes: usize = versions.iter().map(|one| one.schema.definition.text.len()).sum();
+        if bytes > LISTED_BYTES {
+            let why = "the list has more than 16 MiB: give subjectPrefix, or offset and limit";
+            return Err(TooLarge.because(why).into());
         }
-        Ok(Value::Array(listed))
+        let mut listed = String::from("[");
+        for version in &versions {
+            listed += &self.version_json(version).await?.to_string();
+            listed.push(',');
+            tokio::task::coop::consume_budget().await;
+        }
+        listed.truncate(listed.trim_end_matches(',').len());
+        Ok(listed + "]")
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 use uuid::Uuid;
-use waymark_node_broker::schemas::{NewSchema, SubjectSummary, SubjectVersion};
+use waymark_node_broker::schemas::{CheckScope, NewSchema, SubjectSummary, SubjectVersion};
 use waymark_node_state::schemas::ImportedVersion;
 use waymark_proto::schemas::RegistryError::{
     InvalidSchema, SubjectNotSoftDeleted, SubjectSoftDeleted, VersionSoftDeleted,
@@ -78,9 +78,9 @@ impl RestCall<'_> {
     }
 
     pub(crate) async fn check(&self, name: &str, number: Option<&str>) -> Answered {
-        let only = number.map(version).transpose()?;
+        let scope = number.map(version).transpose()?.map_or(CheckScope::Level, CheckScope::Version);
         let schema = self.json::<SchemaBody>()?.definition()?;
-        let found = self.guard.check_schema(name, &schema, only, self.deadline).await?;
+        let found = self.guard.check_schema(name, &schema, scope, self.deadline).await?;
         let mut verdict = json!({ "is_compatible": found.is_empty() });
         if self.has_flag("verbose") {
             verdict["messages"] = found.into();

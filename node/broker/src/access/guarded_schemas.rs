@@ -1,6 +1,7 @@
 //! The rights that the schema registry needs. A subject has the ACLs of its topic, and whoever may
 //! read a schema may also read those that it refers to.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use tokio::time::Instant;
@@ -14,8 +15,10 @@ use super::denial::denial_of_hidden_topic;
 use super::{Guard, Resource};
 use crate::refusal::failure;
 use crate::schemas::{
-    NewSchema, Schemas, SettingsChange, SubjectSummary, SubjectVersion, SubjectView,
+    CheckScope, NewSchema, Schemas, SettingsChange, SubjectSummary, SubjectVersion, SubjectView,
 };
+
+const FIRST_SUBJECTS: usize = 16;
 
 fn topic_of(subject: &str) -> Resource<'_> {
     let topic = subject.strip_suffix("-value").or_else(|| subject.strip_suffix("-key"));
@@ -38,7 +41,21 @@ impl Guard {
         if !self.is_enforced() {
             return Ok(true);
         }
-        let subjects = self.registry(None)?.subjects_needing(key)?;
+        let registry = self.registry(None)?;
+        // A common schema may be in thousands of subjects, of which the first often decide.
+        Ok(self.may_describe_any(&registry.subjects_needing(key, FIRST_SUBJECTS)?)?
+            || self.may_describe_any(&registry.subjects_needing(key, usize::MAX)?)?)
+    }
+
+    /// Returns whether one of the caller's subjects refers to a version. An equal schema is no such
+    /// reference, or anybody could see a subject by guessing its schema.
+    fn refers_to(&self, version: &SubjectVersion) -> bool {
+        let subjects =
+            self.registry(None).and_then(|registry| registry.subjects_referring(version));
+        subjects.and_then(|subjects| self.may_describe_any(&subjects)) == Ok(true)
+    }
+
+    fn may_describe_any(&self, subjects: &BTreeSet<String>) -> Result<bool, Failure> {
         let mut verdicts = subjects.iter().map(|subject| self.may(Describe, topic_of(subject)));
         verdicts.find(|verdict| *verdict != Ok(false)).unwrap_or(Ok(false))
     }
@@ -153,8 +170,7 @@ impl Guard {
         }
         if !self.may(Describe, topic_of(name))? {
             view.settings = SubjectSettings::default();
-            view.versions
-                .retain(|one| self.may_read_schema(SchemaKey::Id(one.stored.id)) == Ok(true));
+            view.versions.retain(|one| self.refers_to(one));
             if !view.versions.is_empty() {
                 return Ok(view);
             }
@@ -172,25 +188,23 @@ impl Guard {
     ) -> Result<SubjectVersion, Failure> {
         self.check_references(schema, deadline).await?;
         let found = self.registry(None)?.look_up(subject, schema, with_deleted, deadline).await;
-        let id = found.as_ref().ok().map(|version| SchemaKey::Id(version.stored.id));
-        if id.is_none_or(|id| self.may_read_schema(id) != Ok(true)) {
+        if !self.is_enforced() || !found.as_ref().is_ok_and(|version| self.refers_to(version)) {
             self.check(Describe, topic_of(subject))?;
         }
         found
     }
 
-    /// Returns why a subject would refuse a schema. With `only`, it is compared with that version,
-    /// or with the newest.
+    /// Returns why a subject would refuse a schema.
     pub async fn check_schema(
         &self,
         subject: &str,
         schema: &SchemaDefinition,
-        only: Option<Option<i32>>,
+        scope: CheckScope,
         deadline: Instant,
     ) -> Result<Vec<String>, Failure> {
         self.check(Describe, topic_of(subject))?;
         self.check_references(schema, deadline).await?;
-        self.registry(None)?.check(subject, schema, only, deadline).await
+        self.registry(None)?.check(subject, schema, scope, deadline).await
     }
 
     /// Returns the version that has a schema, and adds one if there is none.

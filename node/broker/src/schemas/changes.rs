@@ -20,12 +20,9 @@ pub struct SettingsChange {
 }
 
 impl SettingsChange {
-    /// Returns the new settings of a subject, or of the registry, unless they are the old ones.
-    fn applied(
-        self,
-        registry: &SchemaRegistry,
-        subject: &str,
-    ) -> Result<Option<SubjectSettings>, Failure> {
+    /// Returns the new settings of a subject, or of the registry. Even the old ones get an entry,
+    /// which makes a change stale that has timed out and is still on its way.
+    fn applied(self, registry: &SchemaRegistry, subject: &str) -> Result<SubjectSettings, Failure> {
         let own = registry.subject(subject).map(|own| own.settings).unwrap_or_default();
         let old = if subject.is_empty() { registry.settings() } else { own };
         let compatibility = self.compatibility.unwrap_or(old.compatibility);
@@ -38,7 +35,7 @@ impl SettingsChange {
                 "there are versions already, whose ids may collide with an import's: use force";
             return Err(NotPermitted.because(why));
         }
-        Ok((new != old).then_some(new))
+        Ok(new)
     }
 }
 
@@ -96,12 +93,11 @@ impl Schemas {
         let max_bytes = self.0.core.options.registry.max_bytes.0;
         let plan = |registry: &SchemaRegistry| {
             let new = change.applied(registry, subject)?;
-            let adds_row =
-                new.is_some() && !subject.is_empty() && registry.subject(subject).is_none();
+            let adds_row = !subject.is_empty() && registry.subject(subject).is_none();
             if adds_row && registry.bytes() >= max_bytes {
                 return Err(TooLarge.because("the registry is full: raise registry.max_bytes"));
             }
-            Ok(new.map(SchemaChange::Settings))
+            Ok(Some(SchemaChange::Settings(new)))
         };
         self.change(subject, deadline, plan).await
     }

@@ -26,7 +26,7 @@ use waymark_node_state::{CatalogCommand, Feature, InactiveFeature};
 use waymark_proto::failure::{Failure, FailureCode};
 
 pub use self::changes::SettingsChange;
-pub use self::registration::NewSchema;
+pub use self::registration::{CheckScope, NewSchema};
 use self::validation::UnknownIds;
 pub(crate) use self::validation::confirm_unknown_ids;
 pub use self::views::{SubjectSummary, SubjectVersion, SubjectView};

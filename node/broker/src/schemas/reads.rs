@@ -18,6 +18,19 @@ fn is_descriptor(text: &str) -> bool {
     !text.trim().contains([' ', '\n', '{', ';'])
 }
 
+/// Returns the subjects that have one of these ids, or refer to a version that does.
+fn subjects_above(registry: &SchemaRegistry, mut open: Vec<i32>, most: usize) -> BTreeSet<String> {
+    let mut seen = BTreeSet::from_iter(open.clone());
+    let mut subjects = BTreeSet::new();
+    while let Some(id) = open.pop().filter(|_| subjects.len() < most) {
+        for (subject, number, _) in registry.uses(id).take(most) {
+            subjects.insert(subject.to_owned());
+            open.extend(registry.referrers(subject, number).filter(|id| seen.insert(*id)));
+        }
+    }
+    subjects
+}
+
 impl Schemas {
     /// Returns the id and the schema that a record names.
     pub(crate) async fn schema(
@@ -64,19 +77,23 @@ impl Schemas {
         Ok(each?.concat())
     }
 
-    /// Returns the subjects whose readers need a schema: those that have it or refer to it.
-    pub(crate) fn subjects_needing(&self, key: SchemaKey) -> Result<BTreeSet<String>, Failure> {
+    /// Returns up to so many of the subjects that have a schema, or refer to it.
+    pub(crate) fn subjects_needing(
+        &self,
+        key: SchemaKey,
+        most: usize,
+    ) -> Result<BTreeSet<String>, Failure> {
+        self.read(|registry| subjects_above(registry, registry.ids(key).collect(), most))
+    }
+
+    /// Returns the subjects that refer to a version, directly or not.
+    pub(crate) fn subjects_referring(
+        &self,
+        version: &SubjectVersion,
+    ) -> Result<BTreeSet<String>, Failure> {
         self.read(|registry| {
-            let mut open = Vec::from_iter(registry.ids(key));
-            let mut seen = BTreeSet::from_iter(open.clone());
-            let mut subjects = BTreeSet::new();
-            while let Some(id) = open.pop() {
-                for (subject, number, _) in registry.uses(id) {
-                    subjects.insert(subject.to_owned());
-                    open.extend(registry.referrers(subject, number).filter(|id| seen.insert(*id)));
-                }
-            }
-            subjects
+            let referrers = registry.referrers(&version.subject, version.number);
+            subjects_above(registry, referrers.collect(), usize::MAX)
         })
     }
 

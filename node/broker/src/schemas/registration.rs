@@ -33,6 +33,17 @@ pub struct NewSchema {
     pub guid: Option<[u8; 16]>,
 }
 
+/// What a check of a schema covers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CheckScope {
+    /// One version, or else the newest.
+    Version(Option<i32>),
+    /// The versions that the subject's level names.
+    Level,
+    /// Those, and every other reason to refuse a registration, such as the mode.
+    Registration,
+}
+
 /// A caller's schema, and all that the registry had at one moment to judge it by.
 struct OfferedSchema {
     subject: SubjectView,
@@ -171,23 +182,42 @@ impl Schemas {
         Err(SchemaNotFound.because(format_args!("Schema not found in subject '{subject}'.")))
     }
 
-    /// Returns why a subject would refuse a schema. With `only`, it is compared with that version,
-    /// or with the newest.
+    /// Returns why a subject would refuse a schema.
     pub(crate) async fn check(
         &self,
         subject: &str,
         schema: &SchemaDefinition,
-        only: Option<Option<i32>>,
+        scope: CheckScope,
         deadline: Instant,
     ) -> Result<Vec<String>, Failure> {
         let offered = self.offered(subject, schema, deadline).await?;
-        match only {
-            None if offered.equal_version(false).is_some() => Ok(Vec::new()),
-            Some(number) if number.is_some() || offered.subject.listed(false).is_ok() => {
+        let has_versions = offered.subject.listed(false).is_ok();
+        match scope {
+            CheckScope::Version(number) if number.is_some() || has_versions => {
                 let version = offered.subject.version(number, false)?;
-                self.incompatibilities(&offered, vec![version], deadline).await
+                return self.incompatibilities(&offered, vec![version], deadline).await;
             }
-            _ => self.incompatibilities_by_level(&offered, deadline).await,
+            _ if offered.equal_version(false).is_some() => return Ok(Vec::new()),
+            _ => {}
+        }
+        let mut found = self.incompatibilities_by_level(&offered, deadline).await?;
+        if scope == CheckScope::Registration {
+            let change = SchemaChange::Register(self.new_version(&offered, ""));
+            let refusal = self.read(|registry| registry.check(subject, &change))?.err();
+            found.extend(refusal.map(|refusal| refusal.message.clone()));
+        }
+        Ok(found)
+    }
+
+    fn new_version(&self, offered: &OfferedSchema, author: &str) -> NewVersion {
+        let core = &self.0.core;
+        NewVersion {
+            schema: Arc::new(offered.schema.clone()),
+            referenced_ids: offered.referenced_ids.clone(),
+            author: author.to_owned(),
+            time_ms: core.env.clock.now_ms(),
+            max_bytes: core.options.registry.max_bytes.0,
+            imported: None,
         }
     }
 
@@ -271,17 +301,13 @@ impl Schemas {
         author: &str,
         deadline: Instant,
     ) -> Result<SchemaEntry, Failure> {
-        let (subject, core) = (request.subject.clone(), &self.0.core);
-        let guid =
-            request.guid.filter(|_| request.imported.is_some()).unwrap_or(offered.schema.guid);
-        let change = SchemaChange::Register(NewVersion {
-            schema: Arc::new(StoredSchema { guid, ..offered.schema.clone() }),
-            referenced_ids: offered.referenced_ids.clone(),
-            author: author.to_owned(),
-            time_ms: core.env.clock.now_ms(),
-            max_bytes: core.options.registry.max_bytes.0,
-            imported: request.imported,
-        });
+        let subject = request.subject.clone();
+        let mut new =
+            NewVersion { imported: request.imported, ..self.new_version(&offered, author) };
+        if let Some(guid) = request.guid.filter(|_| request.imported.is_some()) {
+            Arc::make_mut(&mut new.schema).guid = guid;
+        }
+        let change = SchemaChange::Register(new);
         self.read(|registry| registry.check(&subject, &change))??;
         if request.imported.is_none() {
             let found = self.incompatibilities_by_level(&offered, deadline).await?;

@@ -44,10 +44,11 @@ struct Doubts {
 }
 
 impl UnknownIds {
-    /// Returns whether the node has caught up since it first saw a batch.
-    fn is_certain(&self, topic: TopicId, batch: &[u8]) -> bool {
+    /// Returns whether the node had caught up since it first saw a batch. `ended` is the last round
+    /// that had ended before this check of the batch began.
+    fn is_certain(&self, topic: TopicId, batch: &[u8], ended: u64) -> bool {
         let (mut doubts, key) = (self.doubts.lock(), (topic, batch[field::CRC].to_vec()));
-        let (next, ended) = (doubts.begun + 1, doubts.ended);
+        let next = doubts.begun + 1;
         if doubts.batches.len() >= MOST_DOUBTS && !doubts.batches.contains_key(&key) {
             let oldest = doubts.batches.values().min().copied();
             doubts.batches.retain(|_, round| Some(*round) > oldest);
@@ -109,9 +110,11 @@ impl Demand {
     }
 
     fn is_met(&self, registry: &SchemaRegistry, key: SchemaKey) -> bool {
-        let mut uses = registry.ids(key).flat_map(|id| registry.uses(id));
-        uses.any(|(subject, _, version)| {
-            !version.is_deleted && self.subject.as_deref().is_none_or(|own| own == subject)
+        registry.ids(key).any(|id| match &self.subject {
+            None => registry.uses(id).any(|(.., version)| !version.is_deleted),
+            Some(name) => registry
+                .subject(name)
+                .is_some_and(|own| own.live().rev().any(|(_, version)| version.id == id)),
         })
     }
 
@@ -145,6 +148,7 @@ impl BrokerCore {
         let unpacked =
             unpacked.map_err(|bad| failure(FailureCode::InvalidBatch, bad.to_string()))?;
         let (mut culprits, mut is_certain) = (Vec::new(), false);
+        let ended = self.registry.unknown_ids.doubts.lock().ended;
         let mut known = [None; 2];
         'records: for (index, record) in (0..).zip(unpacked.records()) {
             for demand in &demands {
@@ -166,7 +170,7 @@ impl BrokerCore {
         }
         let Some((index, why)) = culprits.first() else { return Ok(()) };
         let is_certain = is_certain || mutants::planted!("unknown-id-final-at-once");
-        if !is_certain && !self.registry.unknown_ids.is_certain(topic, batch) {
+        if !is_certain && !self.registry.unknown_ids.is_certain(topic, batch, ended) {
             return Err(no_leader("this node is looking for a schema that the batch names"));
         }
         let why = format!(

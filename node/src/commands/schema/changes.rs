@@ -50,6 +50,9 @@ pub(in crate::commands) struct SetArguments {
     /// readwrite, readonly, import or default
     #[arg(long, value_name = "MODE", group = "setting", value_parser = or_default::<RegistryMode>)]
     mode: Option<OrDefault<RegistryMode>>,
+    /// Set the mode import even though there are versions
+    #[arg(long, requires = "mode")]
+    force: bool,
 }
 
 /// A setting's value, or `None` to unset it.
@@ -127,7 +130,11 @@ pub(super) async fn check(given: &SchemaArguments, host: &HostCommand) -> Printe
 
 pub(super) async fn delete(given: &DeletionArguments, host: &HostCommand) -> Printed {
     let (subject, admin) = (&given.subject, host.connect().await?.admin());
-    let all = described(&admin, subject).await?.versions.into_iter().map(|one| one.version);
+    let all = described(&admin, subject).await?.versions;
+    // If none is deleted, the refusal says that this must come first.
+    let has_deleted =
+        given.permanent && given.version.is_none() && all.iter().any(|one| one.is_deleted);
+    let all = all.iter().filter(|one| one.is_deleted || !has_deleted).map(|one| one.version);
     let numbers =
         Vec::from_iter(all.filter(|number| given.version.is_none_or(|only| only == *number)));
     if numbers.is_empty() {
@@ -142,7 +149,11 @@ pub(super) async fn delete(given: &DeletionArguments, host: &HostCommand) -> Pri
 pub(super) async fn set(given: &SetArguments, host: &HostCommand) -> Printed {
     let (subject, admin) = (given.subject.as_deref(), host.connect().await?.admin());
     let level = given.compatibility.map(|level| RegistryChange::Compatibility(level.0));
-    for change in level.into_iter().chain(given.mode.map(|mode| RegistryChange::Mode(mode.0))) {
+    let mode = given.mode.map(|mode| match mode.0 {
+        Some(RegistryMode::Import) if given.force => RegistryChange::ForcedImport,
+        mode => RegistryChange::Mode(mode),
+    });
+    for change in level.into_iter().chain(mode) {
         admin.alter_registry(subject, change).await?;
     }
     let now = admin.describe_subject(subject.unwrap_or_default()).await?;

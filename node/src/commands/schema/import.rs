@@ -65,6 +65,8 @@ struct SourceRegistry {
     versions: BTreeMap<VersionName, SourceVersion>,
     /// By subject; the registry's own has the empty name.
     levels: BTreeMap<String, Option<CompatibilityLevel>>,
+    /// The subjects whose own mode is `READONLY`.
+    read_only: Vec<String>,
 }
 
 impl SourceRegistry {
@@ -96,6 +98,15 @@ impl SourceRegistry {
         let path = format!("/subjects/{}/versions", in_path(subject));
         // In this order, a version that is registered meanwhile is not taken for a deleted one.
         let all: Vec<i32> = other.get(&format!("{path}?deleted=true")).await?.unwrap_or_default();
+        if all.is_empty() {
+            let why = format!(
+                "the other registry lists {subject:?}, but has no version at {path}: check its proxy"
+            );
+            return Err(HostCommand::failure(Exit::Refused, why));
+        }
+        let mode: Option<Value> = other.get(&format!("/mode/{}", in_path(subject))).await?;
+        let is_read_only = mode.is_some_and(|mode| mode["mode"] == RegistryMode::ReadOnly.name());
+        self.read_only.extend(is_read_only.then(|| subject.to_owned()));
         let live: BTreeSet<i32> = other.get(&path).await?.unwrap_or_default();
         for number in all {
             let found: Option<SourceVersion> =
@@ -129,8 +140,8 @@ impl SourceRegistry {
     /// Returns a sentence for each version that is not here as it is there.
     async fn differences(&self, admin: &Admin) -> Result<BTreeMap<VersionName, String>, Failure> {
         let mut ours = BTreeMap::new();
-        for subject in self.levels.keys().filter(|subject| !subject.is_empty()) {
-            let versions = admin.describe_subject(subject).await?.versions.into_iter();
+        for subject in admin.list_subjects("").await?.subjects {
+            let versions = admin.describe_subject(&subject.name).await?.versions.into_iter();
             ours.extend(versions.map(|one| ((one.subject, one.version), (one.id, one.is_deleted))));
         }
         let mut differences = BTreeMap::new();
@@ -142,6 +153,31 @@ impl SourceRegistry {
         let only_here = ours.into_iter().filter(|(_, (_, is_deleted))| !is_deleted);
         differences
             .extend(only_here.map(|(name, _)| (name, "only this registry has it".to_owned())));
+        Ok(differences)
+    }
+
+    /// Gives the subjects their levels, and returns a sentence for each that keeps another one.
+    /// With `keeps_own`, neither the default nor a level that is set here is changed.
+    async fn copy_levels(&self, admin: &Admin, keeps_own: bool) -> Result<Vec<String>, Failure> {
+        let listed = admin.list_subjects("").await?;
+        let each = listed.subjects.into_iter().map(|one| (one.name, one.settings.compatibility));
+        let default = Some(listed.registry.compatibility.unwrap_or_default());
+        let mut differences = Vec::new();
+        for (subject, ours) in each.chain([(String::new(), default)]) {
+            let Some(&theirs) = self.levels.get(&subject).filter(|theirs| **theirs != ours) else {
+                continue;
+            };
+            match ours.filter(|_| keeps_own) {
+                Some(ours) => {
+                    differences.push(format!("the level of {subject:?} stays {ours}, unlike there"))
+                }
+                None => {
+                    admin
+                        .alter_registry(Some(&subject), RegistryChange::Compatibility(theirs))
+                        .await?
+                }
+            }
+        }
         Ok(differences)
     }
 }
@@ -217,13 +253,23 @@ pub(super) async fn run(given: &ImportArguments, host: &HostCommand) -> Printed 
     }
     let registry = admin.describe_subject("").await?.registry;
     let is_importing = registry.mode == Some(RegistryMode::Import);
-    for (subject, level) in source.levels.iter().filter(|_| is_importing) {
-        admin.alter_registry(Some(subject), RegistryChange::Compatibility(*level)).await?;
-    }
-    let mut differences = source.differences(&admin).await?;
-    differences.extend(refusals);
+    let mut of_versions = source.differences(&admin).await?;
+    let has_own = of_versions.keys().any(|name| !source.versions.contains_key(name));
+    let mut differences = source.copy_levels(&admin, has_own || !is_importing).await?;
+    // A registry that is forced to import keeps its own subjects.
+    of_versions.retain(|(subject, _), _| !given.force || source.levels.contains_key(subject));
+    of_versions.extend(refusals);
+    let each = of_versions.into_iter();
+    differences.extend(
+        each.map(|((subject, number), why)| format!("version {number} of {subject}: {why}")),
+    );
     let finishes = is_importing && given.finish && differences.is_empty();
     if finishes {
+        for subject in &source.read_only {
+            admin
+                .alter_registry(Some(subject), RegistryChange::Mode(Some(RegistryMode::ReadOnly)))
+                .await?;
+        }
         admin.alter_registry(None, RegistryChange::Mode(None)).await?;
     }
     Ok(report(&source, missing, differences, is_importing && !finishes))
@@ -232,13 +278,9 @@ pub(super) async fn run(given: &ImportArguments, host: &HostCommand) -> Printed 
 fn report(
     source: &SourceRegistry,
     missing: usize,
-    differences: BTreeMap<VersionName, String>,
+    differences: Vec<String>,
     is_importing: bool,
 ) -> (Exit, Value, String) {
-    let each = differences.into_iter();
-    let differences = Vec::from_iter(
-        each.map(|((subject, number), why)| format!("version {number} of {subject}: {why}")),
-    );
     let (versions, subjects) = (source.versions.len(), source.levels.len() - 1);
     let counts = format!(
         "the other registry has {versions} versions in {subjects} subjects; {missing} were new"

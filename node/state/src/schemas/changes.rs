@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use waymark_node_base::mutants;
+use waymark_proto::schemas::RegistryMode;
 
 use super::{
     NewVersion, RegistryRow, SchemaChange, SchemaEntry, SchemaRegistry, StoredSchema,
@@ -10,7 +11,7 @@ use super::{
 };
 use crate::reply::Refusal;
 
-/// A restored registry skips so many ids: clients have cached those given out since the backup.
+/// So many ids are skipped when records may name schemas that the registry lacks.
 const SKIPPED_IDS: i32 = 100_000;
 
 impl SchemaRegistry {
@@ -31,11 +32,18 @@ impl SchemaRegistry {
             SchemaChange::Delete { versions, is_permanent } => {
                 self.delete(&subject, &versions, is_permanent);
             }
-            SchemaChange::Settings(settings) if subject.is_empty() => self.root.settings = settings,
+            SchemaChange::Settings(settings) if subject.is_empty() => self.set_defaults(settings),
             SchemaChange::Settings(settings) => self.subject_mut(&subject).settings = settings,
         }
         self.revise(subject);
         Ok(())
+    }
+
+    fn set_defaults(&mut self, settings: SubjectSettings) {
+        let old = std::mem::replace(&mut self.root.settings, settings);
+        if old.mode == Some(RegistryMode::Import) && settings.mode != old.mode {
+            self.skip_ids();
+        }
     }
 
     /// Gives a subject that has changed a new revision, or removes it if nothing is left of it.
@@ -136,7 +144,7 @@ impl SchemaRegistry {
         self.dirty.insert(RegistryRow::Schema(id));
     }
 
-    /// Prepares the registry of a backup for a new cluster.
+    /// Skips the ids of schemas that a backup, a recovery or an import may have missed.
     pub(crate) fn skip_ids(&mut self) {
         if !mutants::planted!("restore-reuses-ids") {
             self.root.last_id = self.root.last_id.saturating_add(SKIPPED_IDS);

@@ -27,6 +27,9 @@ impl SchemaRegistry {
             let why = "a subject's name has 1 to 1,000 bytes, and no control characters";
             return Err(InvalidSubject.because(why));
         }
+        if subject.starts_with(":.") || subject.starts_with(":*:") {
+            return Err(InvalidSubject.because("contexts are not supported: use a plain prefix"));
+        }
         let (_, mode) = self.in_effect(subject);
         match change {
             SchemaChange::Settings(_) => Ok(()),
@@ -121,12 +124,17 @@ impl SchemaRegistry {
         {
             return Err(NotPermitted.because(format_args!("its GUID is that of id {other} here")));
         }
-        match version.and_then(|number| Some((number, self.version(subject, number)?.id))) {
-            Some((number, other)) if other != id => Err(NotPermitted.because(format_args!(
-                "version {number} of subject {subject:?} has id {other} here, and not {id}"
-            ))),
-            _ => Ok(()),
-        }
+        let stored = version.and_then(|number| Some((number, self.version(subject, number)?)));
+        let Some((number, stored)) = stored else { return Ok(()) };
+        let why = match (stored.is_deleted, imported.is_deleted) {
+            _ if stored.id != id => format!("has id {} here, and not {id}", stored.id),
+            (true, false) => {
+                "was deleted here: remove it permanently to import it again".to_owned()
+            }
+            (false, true) => return self.check_deletion(subject, number, &[number], false),
+            _ => return Ok(()),
+        };
+        Err(NotPermitted.because(format_args!("version {number} of subject {subject:?} {why}")))
     }
 
     /// `along` are the versions that go at the same time.

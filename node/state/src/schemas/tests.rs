@@ -151,7 +151,7 @@ fn an_import_keeps_its_ids_and_overwrites_nothing() {
             [imported(1, 70, 5), imported(1, 70, 5), imported(2, 71, 5), imported(2, 70, 6)];
         let codes = changes.map(|change| registry.change("a", change));
         registry.change("", in_mode(RegistryMode::ReadWrite));
-        assert_eq!((registry.add("b", 1), registry.add("b", 3)), ((1, 70), (2, 71)));
+        assert_eq!((registry.add("b", 1), registry.add("b", 3)), ((1, 70), (2, 100_071)));
         codes == [None, None, refused, refused]
     });
 }

@@ -3,6 +3,7 @@
 
 use super::ShardState;
 use crate::catalog::Catalog;
+use crate::feature::Feature;
 use crate::groups::Groups;
 use crate::reply::{Effect, Reply};
 
@@ -31,12 +32,15 @@ fn skip_fencing_epochs(groups: &mut Groups, skipped: u32) {
     }
 }
 
-/// Clients ignore older metadata, and partitions older settings.
+/// Clients ignore older metadata, and partitions older settings. Records name schemas by ids.
 fn skip_versions(catalog: &mut Catalog, skipped: u32) {
     catalog.metadata_version = catalog.metadata_version.saturating_add(skipped.into());
     catalog.dirty.root = true;
     for topic in catalog.topics.values_mut() {
         topic.version = topic.version.saturating_add(skipped.into());
         catalog.dirty.topics.insert(topic.id);
+    }
+    if catalog.features.contains(Feature::Schemas) {
+        catalog.schemas.skip_ids();
     }
 }
