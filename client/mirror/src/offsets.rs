@@ -96,7 +96,7 @@ impl Mirror {
         Ok(ComparedGroup { group, has_members_here: stored.has_members, offsets })
     }
 
-    /// Returns whether each of these groups has stopped at the source, and has its last offsets here.
+    /// Returns whether these groups have stopped at the source, and have their last offsets here.
     ///
     /// # Errors
     /// If the destination does not answer.

@@ -20,7 +20,8 @@ pub(in crate::commands) struct StatusArguments {
     /// Wait so long until every topic has caught up and every --group is ready; exit with 4 if not
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     wait: Option<Duration>,
-    /// A group whose last commit to wait for: 10 s at least, unless --config names the source; may be repeated
+    /// A group whose last commit to wait for: 10 s at least, unless --config names the source;
+    /// may be repeated
     #[arg(long = "group", value_name = "GROUP", requires = "wait")]
     groups: Vec<String>,
 }
