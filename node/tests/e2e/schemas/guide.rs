@@ -65,17 +65,18 @@ async fn an_import_keeps_ids_versions_deletions_and_levels() {
         "{ours}"
     );
 
-    assert!(
-        register(&target, "own", "\"float\"", "") && register(&source, "other", "\"double\"", "")
-    );
+    assert!(register(&target, "own", "\"float\"", ""));
+    source.run("schema set --mode import --force");
+    call(&address, "POST /subjects/other/versions", "", r#"{"schema":"\"double\"","id":100006}"#)
+        .await;
     assert!(target.fail(&import).contains("--force"));
     let collided = waymark(&target, &format!("{import} --force --finish"), "");
     assert!(
-        String::from_utf8_lossy(&collided.stdout).contains("id 6 has another schema"),
+        String::from_utf8_lossy(&collided.stdout).contains("id 100006 has another schema"),
         "{collided:?}"
     );
     assert_eq!(
-        (collided.status.code(), target.run("schema show --id 6").trim()),
+        (collided.status.code(), target.run("schema show --id 100006").trim()),
         (Some(4), "\"float\"")
     );
 }
