@@ -140,8 +140,8 @@ fn csv_line<'a>(cells: impl Iterator<Item = &'a str>) -> String {
     Vec::from_iter(cells.map(csv_cell)).join(",") + "\r\n"
 }
 
-/// Writes a cell on one line. An apostrophe marks as text what a spreadsheet would run as a formula,
-/// or would change as a number.
+/// Writes a cell on one line. An apostrophe marks as text what a spreadsheet would run as a
+/// formula, or would change as a number.
 fn csv_cell(text: &str) -> String {
     let unsigned = text.strip_prefix('-').unwrap_or(text);
     let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, "0"));
