@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::plan::Plan;
+use crate::plan::{Plan, StormShare};
 use crate::swarm::FaultClass;
 
 /// A kind of fault that may affect nodes.
@@ -44,8 +44,17 @@ pub(crate) enum FaultKind {
 /// Returns the kinds of faults possible in a run of this plan.
 pub(crate) fn of(plan: &Plan) -> BTreeSet<FaultKind> {
     let members = plan.has_group().then_some(FaultKind::Members);
+    // A mirror follows its source, which deletes records that the group has not read.
+    let deletions = plan.is_in(StormShare::MIRROR).then_some(FaultKind::Retention);
     let drawn = plan.classes().into_iter().flat_map(of_class).copied();
-    plan.scenario().fault_kinds.iter().copied().chain(members).chain(drawn).collect()
+    plan.scenario()
+        .fault_kinds
+        .iter()
+        .copied()
+        .chain(members)
+        .chain(deletions)
+        .chain(drawn)
+        .collect()
 }
 
 fn of_class(class: FaultClass) -> &'static [FaultKind] {

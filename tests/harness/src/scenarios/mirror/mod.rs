@@ -33,7 +33,13 @@ pub(crate) const SCENARIO: Scenario = Scenario {
         process and a missed tombstone.",
     // One of them has no replica of a mirror topic.
     nodes: 4,
-    fault_kinds: &[FaultKind::Down, FaultKind::Cut, FaultKind::DiskSlow, FaultKind::DiskFails],
+    fault_kinds: &[
+        FaultKind::Down,
+        FaultKind::Cut,
+        FaultKind::DiskSlow,
+        FaultKind::DiskFails,
+        FaultKind::Retention,
+    ],
     pace: Pace::STEADY,
     // The nodes measure the lag by their clocks.
     prepare: |cluster, _| cluster.with_true_clocks(),
