@@ -4,7 +4,7 @@ use super::start_with_registries;
 use crate::kafka_clients::libraries::{ClientProgram, FRANZ_GO_SR, KAFKA_JS_REGISTRY, SERIALIZERS};
 
 const ORDER: &str = "{\"address\": {\"city\": \"Oslo\"}, \"id\": 7}\n";
-const OF_FRANZ_GO: &str = "types [AVRO JSON PROTOBUF]
+const OF_FRANZ_GO: &str = "types [AVRO PROTOBUF JSON]
 by id go-money
 text true
 lookup 1
