@@ -20,6 +20,7 @@ use waymark_node_base::mutants;
 use crate::batch::BatchHeader;
 use crate::command::{CatalogCommand, Command, CommitOffsets, Committer, OffsetCommit};
 use crate::feature::Features;
+use crate::mirror::MirrorEntry;
 use crate::reply::{Effect, Refusal, Reply};
 use crate::shard::{EntryAt, ShardState};
 
@@ -172,7 +173,8 @@ proptest! {
             let encoded = command.encode(Features::all()).unwrap();
             let [first, second] = &mut states;
             let mut read = second.apply_encoded(at, encoded, Features::all()).unwrap();
-            let has_batches = matches!(command, Command::Produce(_));
+            let has_batches =
+                matches!(command, Command::Produce(_) | Command::Mirror(MirrorEntry::Import(_)));
             for effect in &mut read.effects {
                 if let Effect::Append(batch) = effect {
                     prop_assert_eq!(batch.payload_at.take().is_some(), has_batches, "a marker is no part of its entry");
