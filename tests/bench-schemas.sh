@@ -27,7 +27,7 @@ avro_search() {
     "$waymark" topic create searched --partitions 3 > /dev/null
     awk 'BEGIN {for (i = 0; i < 1000000; i++) printf "{\"id\":%d,\"customer\":\"customer %d\",\"note_1\":\"%060d\",\"note_2\":\"%060d\"}\n", i, i, i, i}' |
         "$waymark" produce searched --schema searched-value 2>&1 | head -n 1 | say "Avro:"
-    for _ in 1 2 3; do search "http://127.0.0.1:$((port + 300))" | say "search of Avro:"; done
+    for _ in 1 2 3; do search "http://127.0.0.1:$((port + 300))" "value.id < 0" | say "search of Avro:"; done
 }
 
 # Two topics take turns, because the machine's speed changes.

@@ -216,8 +216,9 @@ console_time() {
 }
 
 # Reads a whole topic for a text that it does not have, and prints the last line of the answer with the time.
+# search URL [CONDITION]
 search() {
-    curl --silent --json '{"topic":"searched","from":"oldest","filter":{"text":"a needle"}}' --write-out '%{time_total} s' \
+    curl --silent --json '{"topic":"searched","from":"oldest","filter":{"where":["'"${2:-* contains needle}"'"]}}' --write-out '%{time_total} s' \
         "$1/api/v1/records/search" | tail -n 2 | tr '\n' ' ' | sed 's/"cursor":\[[^]]*\]//'
 }
 

@@ -87,6 +87,7 @@ class Host:
         self.before_stop = None
         # The port that its deployment opens to Kafka's clients.
         self.kafka_port = None
+        self.registry_port = None
         # Whether only clients on the same host reach that port.
         self.is_local = False
         # A further Kafka port, and the name and port at which clients outside reach it.
@@ -241,6 +242,13 @@ def check_console(title: str, host: Host) -> None:
     print(f"{title}: the published console shows the topics, and takes changes")
 
 
+def check_registry(title: str, host: Host) -> None:
+    connection = http.client.HTTPConnection(host.address, host.registry_port, PATIENCE)
+    connection.request("POST", "/subjects/t-value/versions", json.dumps({"schema": '"long"'}))
+    assert json.load(connection.getresponse())["id"] == 1
+    print(f"{title}: the published schema registry takes a schema")
+
+
 def serve_and_restart(title, network, hosts, command, is_ready, which):
     """A cluster that is formed though names come late, serves, and goes on while each of its nodes restarts."""
     for host in hosts:
@@ -267,6 +275,8 @@ def serve_and_restart(title, network, hosts, command, is_ready, which):
     check_kafka_addresses(title, hosts)
     if first.console_port:
         check_console(title, first)
+    if first.registry_port:
+        check_registry(title, first)
     for host in hosts:
         # The hook would wait minutes for the nodes that have already stopped for good.
         host.before_stop = None
@@ -306,6 +316,7 @@ def compose(program):
         host.published = int(inner), ("localhost", int(outer))
         probes[host] = service["healthcheck"]["test"][1:]
     [hosts[0].console_port] = [int(it.split(":")[2]) for it in services["waymark-1"]["ports"] if it.startswith(f"{LOOPBACK}:7301:")]
+    [hosts[0].registry_port] = [int(it.split(":")[2]) for it in services["waymark-1"]["ports"] if it.startswith(f"{LOOPBACK}:8081:")]
     is_ready = lambda host: host.call(probes[host]).returncode == 0
     serve_and_restart("compose.yaml", network, hosts, of_image["command"], is_ready, of_image["signal"])
 

@@ -147,6 +147,19 @@ def check_console(title: str, host: Host, address: Address) -> None:
     print(f"{title}: the console needs a login, and shows what the ACLs allow")
 
 
+def check_registry(title: str, host: Host, address: Address) -> None:
+    """The schema registry speaks HTTPS under the name in `address`, and needs the password of check_kafka."""
+    context = ssl.create_default_context(cafile=f"{host.root}{CA}")
+    login = {"Authorization": "Basic " + base64.b64encode(f"billing:{PASSWORD}".encode()).decode()}
+    for headers, status in [({}, 401), (login, 200)]:
+        connection = http.client.HTTPConnection(*address, PATIENCE)
+        connection.sock = context.wrap_socket(socket.create_connection((host.address, address[1]), PATIENCE), server_hostname=address[0])
+        connection.request("POST", "/subjects/orders-value/versions", json.dumps({"schema": '"long"'}), headers)
+        response = connection.getresponse()
+        assert response.status == status, response.read()
+    print(f"{title}: the schema registry needs a login, and takes a schema")
+
+
 def compose(program: Path, docker_compose: Path, _helm: Path) -> None:
     title, network, image = "compose.secure.yaml", Network(), processes.image()
     services = json.loads(output(docker_compose, "--file", DEPLOY / title, "--profile", "*", "config", "--format", "json"))["services"]
@@ -229,7 +242,7 @@ def chart(program: Path, _docker_compose: Path, helm: Path) -> None:
     outside = [("k1.example", 9094), ("k2.example", 443), ("127.0.0.3", 9094)]
     resolved = {"k1.example": "127.0.0.1", "k2.example": "127.0.0.2"}
     values = ["tls.issuerRef.name=ca", "tls.caConfigMap=cas", f"kafka.external.addresses={{{','.join(f'{a}:{b}' for a, b in outside)}}}"]
-    values += ["seeds=3", "console.expose=true"]
+    values += ["seeds=3", "console.expose=true", "registry.enabled=true"]
     rendered = output(helm, "template", "waymark", CHART, "--kube-version", "1.37", "--values", CHART / title, "--set", ",".join(values))
     objects = processes.by_kind_and_name(yaml.safe_load_all(rendered))
     certificate = objects["Certificate", "waymark"]["spec"]
@@ -244,8 +257,10 @@ def chart(program: Path, _docker_compose: Path, helm: Path) -> None:
     health = admin.said(*admin.before_stop)
     assert "plaintext" not in health and "is ignored" not in admin.root.with_suffix(".log").read_text(), health
     check_access(title, admin, "localhost:7001")
-    [port] = [it["port"] for it in objects["Service", "waymark"]["spec"]["ports"] if it["name"] != "client"]
+    ports = {it["name"]: it["port"] for it in objects["Service", "waymark"]["spec"]["ports"]}
+    [port] = [number for name, number in ports.items() if name not in ["client", "registry"]]
     check_kafka(title, admin, [[(host.names[1], port) for host in hosts], outside])
+    check_registry(title, hosts[1], ("waymark.default.svc", ports["registry"]))
     [console] = objects["Service", "waymark-console"]["spec"]["ports"]
     check_console(title, hosts[2], ("waymark-console.default.svc", console["targetPort"]))
 

@@ -68,7 +68,7 @@ impl SchemaRegistry {
     fn register(&mut self, subject: &str, number: i32, id: i32, new: NewVersion) {
         let NewVersion { schema, author, time_ms, imported, .. } = new;
         let is_deleted = imported.is_some_and(|imported| imported.is_deleted);
-        if !self.schemas.contains_key(&id) {
+        if !self.schemas.contains_key(&id) || mutants::planted!("import-overwrites") {
             self.insert_schema(id, schema);
             self.dirty.insert(RegistryRow::Schema(id));
         }

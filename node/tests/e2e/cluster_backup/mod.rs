@@ -4,6 +4,7 @@
 mod empty_shards;
 mod machines;
 mod missing_restores;
+mod schemas;
 
 use std::fs;
 use std::process::{Child, Stdio};

@@ -80,3 +80,31 @@ async fn an_import_keeps_ids_versions_deletions_and_levels() {
         (Some(4), "\"float\"")
     );
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_forced_import_keeps_the_levels_here_and_its_end_protects_what_was_read_only() {
+    let (source, [address, ..]) = start_with_registries().await;
+    let (target, folder) = (Cluster::start("").await, tempfile::tempdir().unwrap());
+    let [int, long] = ["int", "long"].map(|name| {
+        let file = folder.path().join(format!("{name}.avsc"));
+        fs::write(&file, format!("{name:?}")).unwrap();
+        file.display().to_string()
+    });
+    // Both give the first schema the id 1.
+    target.run(&format!("schema register own {int}"));
+    source.run(&format!("schema register frozen {int}"));
+    source.run("schema set frozen --mode readonly");
+    source.run("schema set --compatibility none");
+
+    let import = format!("schema import http://{address} --force --finish");
+    let first = waymark(&target, &import, "");
+    let printed = String::from_utf8_lossy(&first.stdout);
+    assert!(first.status.code() == Some(4) && printed.contains("stays BACKWARD"), "{first:?}");
+    target.run("schema set --compatibility none");
+    assert!(target.run(&import).contains("this registry takes registrations"));
+
+    let checked = waymark(&target, &format!("schema check frozen {long}"), "");
+    let printed = String::from_utf8_lossy(&checked.stdout);
+    assert!(checked.status.code() == Some(4) && printed.contains("READONLY"), "{checked:?}");
+    target.run(&format!("schema register own {long}"));
+}

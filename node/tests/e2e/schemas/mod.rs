@@ -6,6 +6,7 @@
 //! | `rest` | the REST API: bad input, a lost quorum, restarts |
 //! | `guide` | the commands of `docs/schemas.md`, and an import |
 //! | `records` | decoding and encoding records |
+//! | `secured` | passwords and rights |
 //! | `libraries`, `avro_oracle` | the verdicts of other people's programs |
 
 mod avro_oracle;
@@ -13,6 +14,7 @@ mod guide;
 mod libraries;
 mod records;
 mod rest;
+mod secured;
 
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

@@ -52,3 +52,22 @@ async fn a_reader_of_a_topic_gets_its_schemas_and_their_references_and_no_other(
     plain.read_to_string(&mut response).await.unwrap();
     assert!(response.contains("requires TLS"), "{response}");
 }
+
+#[tokio::test]
+async fn a_schema_that_a_user_has_guessed_gives_no_right_to_another_subject() {
+    let (nodes, admin) = Nodes::start().await;
+    let schema = SchemaDefinition::new(SchemaType::Avro, "\"long\"", Vec::new());
+    admin.register_schema("salaries-value", &schema).await.unwrap();
+    let user = Users::new(&nodes, &admin).await.with_only("write topic").await;
+    let own = nodes.client_of(&user).await.admin();
+    assert_eq!(own.register_schema(&format!("{TOPIC}-value"), &schema).await.unwrap().id, 1);
+
+    assert_eq!(
+        &get(&nodes, Some(&user), "/subjects/salaries-value/versions/1").await[9..12],
+        "403"
+    );
+    for path in ["/schemas/ids/1", "/schemas/ids/1/subjects", "/schemas/ids/1/versions"] {
+        let response = get(&nodes, Some(&user), path).await;
+        assert!(&response[9..12] == "200" && !response.contains("salaries"), "{response}");
+    }
+}
