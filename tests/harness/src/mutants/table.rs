@@ -274,7 +274,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("id-reused-after-delete", "G11", Profile::Schemas, Says("an id has two schemas"), 1),
     mutant("stale-check-commits", "G11", Profile::Schemas, Says("breaks its level"), 1),
     mutant("import-overwrites", "G11", Profile::Schemas, Says("has taken an id in use"), 1),
-    mutant("miss-without-barrier", "G11", Profile::Schemas, Says("schema is not found"), 1),
+    mutant("miss-without-barrier", "G11", Profile::Schemas, Says("schema is not found"), 2),
     mutant(
         "unknown-id-final-at-once",
         "G11",
