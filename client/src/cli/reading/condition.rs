@@ -16,6 +16,7 @@ const MOST_PATTERN_BYTES: usize = 1 << 20;
 const MOST_ARRAYS: usize = 32;
 /// A sign stands before those that begin it.
 const SIGNS: [&str; 7] = ["!=", "<=", ">=", "==", "=", "<", ">"];
+const WORDS: [&str; 3] = ["contains", "matches", "exists"];
 const FORM: &str = "write FIELD OPERATOR VALUE, such as customer.id = 42; the operators are =, !=, <, <=, >, >=, contains, matches and exists";
 
 /// A field, and what must hold for it. No condition holds for a field that a record lacks.
@@ -58,7 +59,10 @@ impl Operand {
     fn order_of(&self, value: FieldValue<'_>) -> Option<Ordering> {
         match (value.text(), &self.number) {
             (Some(text), Some(number)) => Some(ExactNumber::parse(&text)?.compare(number)),
-            (Some(text), None) => Some((*text).cmp(self.text.as_bytes())),
+            // A time in milliseconds is neither before nor after a date.
+            (Some(text), None) => Some((*text).cmp(self.text.as_bytes())).filter(|order| {
+                order.is_eq() || !matches!(value, FieldValue::Json([b'-' | b'0'..=b'9', ..]))
+            }),
             (None, _) => {
                 (self.is_null && !matches!(value, FieldValue::Hidden)).then_some(Ordering::Equal)
             }
@@ -77,6 +81,35 @@ fn split_field(text: &str) -> Option<(String, &str)> {
     (end > 0).then(|| (text[..end].to_owned(), &text[end..]))
 }
 
+/// Splits a condition into its field, its operator and the rest.
+fn split(text: &str) -> Option<(String, &str, &str)> {
+    let (name, rest) = split_field(text.trim())?;
+    let rest = rest.trim_start();
+    let sign = SIGNS.iter().find_map(|sign| Some((*sign, rest.strip_prefix(sign)?)));
+    let (operator, written) =
+        sign.or_else(|| rest.split_once(char::is_whitespace)).unwrap_or((rest, ""));
+    (sign.is_some() || WORDS.contains(&operator)).then_some((name, operator, written))
+}
+
+/// Refuses a value in the syntax of another language, which would silently compare as text.
+fn refuse_slips(written: &str) -> Result<(), String> {
+    if serde_json::from_str::<String>(written).is_ok() {
+        return Ok(());
+    }
+    let lowered = written.to_ascii_lowercase();
+    let mut rests =
+        [" and ", " or ", "&&", "||"].iter().filter_map(|word| lowered.split_once(word));
+    if rests.any(|(_, rest)| split(rest).is_some()) {
+        let cure = "give each condition by itself, and all must hold; for one of several values, \
+            write FIELD matches ^(a|b)$";
+        return Err(cure.to_owned());
+    }
+    match written.as_bytes() {
+        [b'\'', .., b'\''] => Err("write a text in double quotes, or in none".to_owned()),
+        _ => Ok(()),
+    }
+}
+
 fn pattern(text: &str, ignores_case: bool) -> Result<FieldTest, String> {
     let mut builder = RegexBuilder::new(text);
     let built = builder.case_insensitive(ignores_case).size_limit(MOST_PATTERN_BYTES).build();
@@ -89,15 +122,14 @@ impl FromStr for Condition {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (name, rest) = split_field(text.trim()).ok_or(FORM)?;
-        let rest = rest.trim_start();
-        let sign = SIGNS.iter().find_map(|sign| Some((*sign, rest.strip_prefix(sign)?)));
-        let (operator, written) =
-            sign.or_else(|| rest.split_once(char::is_whitespace)).unwrap_or((rest, ""));
+        let (name, operator, written) = split(text).ok_or(FORM)?;
+        refuse_slips(written.trim())?;
         let operand = Operand::new(written.trim());
         let test = match (operator, written.is_empty()) {
             ("exists", true) => FieldTest::Exists,
-            ("=" | "==", _) => FieldTest::Ordered(operand, Ordering::is_eq),
+            ("=" | "==", _) if !written.starts_with(['<', '>', '=']) => {
+                FieldTest::Ordered(operand, Ordering::is_eq)
+            }
             ("!=", _) => FieldTest::Differs(operand),
             ("<", false) if !written.starts_with('>') => {
                 FieldTest::Ordered(operand, Ordering::is_lt)
@@ -176,7 +208,7 @@ mod tests {
                units > 9; zip = 01234; paid == true; day < "2027"; day > 2026-11-30; city != Oslo;
                note = null; note != x; empty="#,
             r#"id = 9007199254740992; total = "19.9"; total > 100; zip = 1234; city > 5; note > a;
-               note = "null"; note != null; city = kraków"#,
+               note = "null"; note != null; city = kraków; id > 1999-01-01; id < a"#,
         );
     }
 
@@ -186,7 +218,7 @@ mod tests {
             &order(),
             r#"http.status = 404; items.sku = y; tags = b; tags != c; "a = b" = " c"; key = k-1;
                header.trace.id > 7; header.trace.id exists; value.city contains KÓW; * contains K-1;
-               * matches "sku.:.y"; city matches ^K"#,
+               * matches "sku.:.y"; city matches ^K; .items.sku = x; $.paid = true"#,
             "sku = x; items.sku != x; missing != 1; missing exists; header.trace = 7; city matches ^k",
         );
     }
@@ -212,11 +244,28 @@ mod tests {
 
     #[test]
     fn a_wrong_condition_says_how_to_write_one() {
-        for text in
-            ["", "a", "= 1", "a is 1", "a contains", "a <", "a <> 1", "a exists 1", "\"a = 1"]
-        {
+        for text in [
+            "",
+            "a",
+            "= 1",
+            "a is 1",
+            "a contains",
+            "a <",
+            "a <> 1",
+            "a exists 1",
+            "\"a = 1",
+            "a => 1",
+        ] {
             assert_eq!(text.parse::<Condition>().unwrap_err(), FORM, "{text}");
         }
+        for (text, cure) in [
+            ("a > 0 AND b = c", "by itself"),
+            ("a = \"b\" || a = c", "by itself"),
+            ("a = 'b'", "double quotes"),
+        ] {
+            assert!(text.parse::<Condition>().unwrap_err().contains(cure), "{text}");
+        }
+        check(&order(), r#"city != salt and pepper; city != "a or b = c""#, "city = \"'b'\"");
         assert!("a matches (".parse::<Condition>().unwrap_err().contains("cannot be searched for"));
     }
 }

@@ -12,7 +12,7 @@ use serde_json::value::RawValue;
 use super::shown::{ShownPart, ShownRecord};
 
 /// `key`, `value`, `*` for both, `header.NAME`, `key.PATH`, or `value.PATH`, which is also what any
-/// other text means.
+/// other text means. As in jq and JSON paths, `.PATH` and `$.PATH` are that too.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordField(FieldSource);
 
@@ -69,7 +69,9 @@ impl RecordField {
             ("value", _) => FieldSource::Value(None),
             (_, Some(("header", name))) => FieldSource::Header(name.to_owned()),
             (_, Some(("key", path))) => FieldSource::Key(Some(path.to_owned())),
-            (_, Some(("value", path))) | (path, _) => FieldSource::Value(Some(path.to_owned())),
+            (_, Some(("value" | "$" | "", path))) | (path, _) => {
+                FieldSource::Value(Some(path.to_owned()))
+            }
         })
     }
 

@@ -39,7 +39,7 @@ pub(super) const ALL: &[&str] = &[
     "waymark consume orders --exit-at-end",
     "waymark consume orders --from 15m --format '%p@%o\\t%k\\t%v\\n'",
     "waymark consume orders --group billing",
-    "waymark consume orders --decode --where 'cents > 1000'",
+    "waymark consume orders --decode --where 'cents>1000'",
     "waymark offsets list orders --at 1h",
     "waymark offsets show billing",
     "waymark offsets commit billing orders --to end",
