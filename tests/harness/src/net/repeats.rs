@@ -334,7 +334,7 @@ mod tests {
     }
 
     /// Calls that must not be repeated on a client's behalf, and why.
-    const NEVER: [(&str, &str); 25] = [
+    const NEVER: [(&str, &str); 26] = [
         ("AccessService/AlterAcls", "the second may undo a later change"),
         ("AccessService/DeleteUser", "the second finds no user, or another one"),
         ("AccessService/SetPassword", "the second may undo a later change"),
@@ -353,6 +353,7 @@ mod tests {
         ("ProduceService/ProduceStream", "a producer repeats what has its sequence"),
         ("RecordService/Append", "the second is another record"),
         ("RecordService/Tail", "it is a stream, and its client begins another"),
+        ("SchemaService/AlterRegistry", "the second may undo a later change"),
         ("TopicService/AlterConfigs", "the second may be of an older version"),
         ("TopicService/DeleteRecords", "the second may find more that is to go"),
         ("TopicService/DeleteTopics", "the second finds no topic, or another one"),
