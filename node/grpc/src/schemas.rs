@@ -144,6 +144,7 @@ impl SchemaService for Api {
         let registration = NewSchema {
             subject: request.subject,
             schema: definition(request.schema)?,
+            expected_number: None,
             imported: is_import.then_some(imported),
             guid: guid(&request.guid)?,
         };

@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use http::StatusCode;
 use serde::Deserialize;
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
+use serde_json::value::RawValue;
 use tokio::time::Instant;
 use waymark_node_broker::access::Guard;
 use waymark_proto::schemas::RegistryError::{InvalidSchema, InvalidSubject, InvalidVersion};
@@ -47,13 +48,14 @@ struct ReferenceBody {
     version: i32,
 }
 
-/// The metadata or the rules of a data contract. Some clients send one whose parts are all null.
-pub(crate) type Contract = BTreeMap<String, Option<IgnoredAny>>;
+/// The metadata or the rules of a data contract. Some clients send one whose parts are all empty.
+pub(crate) type Contract = BTreeMap<String, Box<RawValue>>;
 
 pub(crate) fn refuse_contracts<'a>(
     given: impl IntoIterator<Item = &'a Option<Contract>>,
 ) -> Answered<()> {
-    if given.into_iter().flatten().flat_map(Contract::values).any(Option::is_some) {
+    let mut parts = given.into_iter().flatten().flat_map(Contract::values);
+    if parts.any(|part| !["null", "{}", "[]"].contains(&part.get())) {
         return Err(InvalidSchema
             .because("metadata and rules are not supported: leave them out")
             .into());
@@ -78,7 +80,13 @@ pub(crate) fn version(text: &str) -> Answered<Option<i32>> {
         Ok(-1) => Ok(None),
         Ok(number @ 1..) => Ok(Some(number)),
         _ if text.eq_ignore_ascii_case("latest") => Ok(None),
-        _ => Err(InvalidVersion.because("a version is a number from 1 on, or \"latest\"").into()),
+        _ => {
+            let why = format!(
+                "The specified version {text:?} is not a valid version id. Give a number from 1 \
+                 on, or \"latest\""
+            );
+            Err(InvalidVersion.because(why).into())
+        }
     }
 }
 
@@ -139,7 +147,10 @@ mod tests {
 
     #[test]
     fn rules_and_contexts_are_refused_and_not_dropped() {
-        assert!(definition(r#"{"schema":"1","metadata":{"tags":null},"ruleSet":null}"#).is_ok());
+        assert!(
+            definition(r#"{"schema":"1","metadata":{"tags":null,"sensitive":[]},"ruleSet":null}"#)
+                .is_ok()
+        );
         assert!(definition(r#"{"schema":"1","ruleSet":{"domainRules":[{}]}}"#).is_err());
         assert_eq!([":.:a", ":.test:a"].map(|name| subject(name).ok()), [Some("a"), None]);
     }

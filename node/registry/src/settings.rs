@@ -4,7 +4,7 @@ use serde::Deserialize;
 use serde_json::json;
 use waymark_node_broker::schemas::SettingsChange;
 use waymark_proto::schemas::RegistryError::{
-    InvalidLevel, InvalidMode, LevelNotSet, ModeNotSet, NotPermitted,
+    InvalidLevel, InvalidMode, LevelNotSet, ModeNotSet, NotPermitted, SubjectNotFound,
 };
 use waymark_proto::schemas::{CompatibilityLevel, RegistryError, RegistryMode};
 
@@ -18,6 +18,10 @@ struct ConfigBody {
     compatibility_level: Option<String>,
     alias: Option<String>,
     compatibility_group: Option<String>,
+    compatibility_policy: Option<String>,
+    validate_fields: Option<bool>,
+    /// Changes nothing: the layout of a schema never counts.
+    normalize: Option<bool>,
     default_metadata: Option<Contract>,
     override_metadata: Option<Contract>,
     default_rule_set: Option<Contract>,
@@ -45,12 +49,13 @@ impl RestCall<'_> {
     }
 
     pub(crate) async fn get_level(&self, name: &str) -> Answered {
+        self.level_or(name, LevelNotSet).await
+    }
+
+    async fn level_or(&self, name: &str, unset: RegistryError) -> Answered {
         let view = self.guard.subject(name, self.deadline).await?;
-        let level = self.setting(
-            name,
-            [view.settings.compatibility, view.registry.compatibility],
-            LevelNotSet,
-        )?;
+        let level =
+            self.setting(name, [view.settings.compatibility, view.registry.compatibility], unset)?;
         Ok(json!({ "compatibilityLevel": level.name() }))
     }
 
@@ -62,13 +67,17 @@ impl RestCall<'_> {
             &body.default_rule_set,
             &body.override_rule_set,
         ])?;
-        if [body.alias, body.compatibility_group].iter().flatten().any(|text| !text.is_empty()) {
-            return Err(NotPermitted
-                .because("aliases and compatibility groups are not supported")
-                .into());
+        let policy = body.compatibility_policy.filter(|policy| policy != "STRICT");
+        let texts = [body.alias, body.compatibility_group, policy];
+        if body.validate_fields == Some(true) || texts.iter().flatten().any(|text| !text.is_empty())
+        {
+            let why = "alias, compatibilityGroup, compatibilityPolicy and validateFields are not \
+                supported: leave them out";
+            return Err(NotPermitted.because(why).into());
         }
+        let mut taken = body.normalize.map_or(json!({}), |given| json!({ "normalize": given }));
         let Some(level) = body.compatibility.or(body.compatibility_level) else {
-            return Ok(json!({}));
+            return Ok(taken);
         };
         let level: CompatibilityLevel = level.parse().map_err(|why| {
             InvalidLevel.because(format_args!("Invalid compatibility level: {why}"))
@@ -76,19 +85,24 @@ impl RestCall<'_> {
         let change =
             SettingsChange { compatibility: Some(Some(level)), ..SettingsChange::default() };
         self.guard.alter_registry(name, change, self.deadline).await?;
-        Ok(json!({ "compatibility": level.name() }))
+        taken["compatibility"] = level.name().into();
+        Ok(taken)
     }
 
     pub(crate) async fn unset_level(&self, name: &str) -> Answered {
-        let old = self.get_level(name).await?;
+        let old = self.level_or(name, SubjectNotFound).await?;
         let change = SettingsChange { compatibility: Some(None), ..SettingsChange::default() };
         self.guard.alter_registry(name, change, self.deadline).await?;
         Ok(old)
     }
 
     pub(crate) async fn get_mode(&self, name: &str) -> Answered {
+        self.mode_or(name, ModeNotSet).await
+    }
+
+    async fn mode_or(&self, name: &str, unset: RegistryError) -> Answered {
         let view = self.guard.subject(name, self.deadline).await?;
-        let mode = self.setting(name, [view.settings.mode, view.registry.mode], ModeNotSet)?;
+        let mode = self.setting(name, [view.settings.mode, view.registry.mode], unset)?;
         Ok(json!({ "mode": mode.name() }))
     }
 
@@ -108,7 +122,7 @@ impl RestCall<'_> {
     }
 
     pub(crate) async fn unset_mode(&self, name: &str) -> Answered {
-        let old = self.get_mode(name).await?;
+        let old = self.mode_or(name, SubjectNotFound).await?;
         let change = SettingsChange { mode: Some(None), ..SettingsChange::default() };
         self.guard.alter_registry(name, change, self.deadline).await?;
         Ok(old)

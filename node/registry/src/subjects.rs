@@ -47,8 +47,9 @@ impl RestCall<'_> {
         let number = version(number)?;
         let view = self.guard.subject(name, self.deadline).await?;
         let referrers = self.guard.referrers(view.version(number, number.is_some())?)?;
-        let live = referrers.iter().filter(|one| !one.stored.is_deleted);
-        Ok(self.page(BTreeSet::from_iter(live.map(|one| one.stored.id))).into())
+        let shown =
+            referrers.iter().filter(|one| !one.stored.is_deleted || self.has_flag("deleted"));
+        Ok(self.page(BTreeSet::from_iter(shown.map(|one| one.stored.id))).into())
     }
 
     pub(crate) async fn look_up(&self, name: &str) -> Answered {
@@ -61,13 +62,13 @@ impl RestCall<'_> {
     pub(crate) async fn register(&self, name: &str) -> Answered {
         let body: SchemaBody = self.json()?;
         let [id, number] = [body.id, body.version].map(|given| given.filter(|given| *given > 0));
-        let imported = ImportedVersion { id: id.unwrap_or(0), version: number, is_deleted: false };
         let guid =
             body.guid.as_deref().filter(|guid| !guid.is_empty()).map(Uuid::parse_str).transpose();
         let registration = NewSchema {
             subject: name.to_owned(),
             schema: body.definition()?,
-            imported: id.or(number).map(|_| imported),
+            expected_number: number.filter(|_| id.is_none()),
+            imported: id.map(|id| ImportedVersion { id, version: number, is_deleted: false }),
             guid: guid
                 .map_err(|_| InvalidSchema.because("a GUID is a UUID"))?
                 .map(Uuid::into_bytes),
@@ -80,7 +81,12 @@ impl RestCall<'_> {
     pub(crate) async fn check(&self, name: &str, number: Option<&str>) -> Answered {
         let scope = number.map(version).transpose()?.map_or(CheckScope::Level, CheckScope::Version);
         let schema = self.json::<SchemaBody>()?.definition()?;
-        let found = self.guard.check_schema(name, &schema, scope, self.deadline).await?;
+        let found = match self.guard.check_schema(name, &schema, scope, self.deadline).await {
+            Err(why) if self.has_flag("verbose") && why.actual == Some(InvalidSchema as i64) => {
+                vec![why.message.clone()]
+            }
+            found => found?,
+        };
         let mut verdict = json!({ "is_compatible": found.is_empty() });
         if self.has_flag("verbose") {
             verdict["messages"] = found.into();

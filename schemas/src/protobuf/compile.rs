@@ -77,7 +77,11 @@ impl ProtobufCompiler<'_> {
             (Some(file), _, _) => ProtobufSource::built_in(file),
             (_, Some(reference), _) => ProtobufSource::read(name, reference.text)?,
             (_, _, Some(text)) => ProtobufSource::read(name, &text)?,
-            _ => return Err(SchemaError::new("no reference has this name: add one")),
+            _ => {
+                let why =
+                    "no reference has this name: register that file, and add a reference to it";
+                return Err(SchemaError::new(why));
+            }
         };
         self.exports.insert(name.to_owned(), None);
         self.add_imports(&source)?;

@@ -27,6 +27,10 @@ impl SettingsChange {
         let old = if subject.is_empty() { registry.settings() } else { own };
         let compatibility = self.compatibility.unwrap_or(old.compatibility);
         let new = SubjectSettings { compatibility, mode: self.mode.unwrap_or(old.mode) };
+        let is_read_only = registry.in_effect(subject).1 == RegistryMode::ReadOnly;
+        if is_read_only && new.compatibility != old.compatibility {
+            return Err(NotPermitted.because("the mode is READONLY: set READWRITE first"));
+        }
         let mut scope =
             registry.subjects(subject).filter(|(name, _)| subject.is_empty() || *name == subject);
         let begins_import = new.mode == Some(RegistryMode::Import) && new.mode != old.mode;

@@ -8,7 +8,9 @@ use waymark_node_state::schemas::{
     ImportedVersion, NewVersion, Revisions, SchemaChange, SchemaEntry, SchemaRegistry, StoredSchema,
 };
 use waymark_proto::failure::{Failure, FailureCode};
-use waymark_proto::schemas::RegistryError::{Incompatible, InvalidSchema, SchemaNotFound};
+use waymark_proto::schemas::RegistryError::{
+    Incompatible, InvalidSchema, SchemaNotFound, VersionNotFound,
+};
 use waymark_proto::schemas::{CompatibilityLevel, SchemaDefinition};
 use waymark_schemas::{MAX_REFERENCES, MAX_TEXT_BYTES, Schema, SchemaError, Sides};
 
@@ -27,6 +29,8 @@ pub struct NewSchema {
     pub subject: String,
     /// Its schema.
     pub schema: SchemaDefinition,
+    /// The number that a new version must get.
+    pub expected_number: Option<i32>,
     /// Its place in another registry.
     pub imported: Option<ImportedVersion>,
     /// Its GUID there.
@@ -78,10 +82,12 @@ fn resolve(
             reference.version = newest.map_or(LATEST, |(number, _)| number);
         }
         let found = registry.version(subject, reference.version).ok_or_else(|| {
-            InvalidSchema.because(format_args!(
-                "the schema refers to version {} of subject {subject:?}: register that first",
-                reference.version
-            ))
+            let missing = match reference.version {
+                LATEST => format!("subject {subject:?}, which has no version"),
+                number => format!("version {number} of subject {subject:?}"),
+            };
+            InvalidSchema
+                .because(format_args!("the schema refers to {missing}: register that first"))
         });
         ids.push(found?.id);
     }
@@ -193,7 +199,10 @@ impl Schemas {
         let offered = self.offered(subject, schema, deadline).await?;
         let has_versions = offered.subject.listed(false).is_ok();
         match scope {
-            CheckScope::Version(number) if number.is_some() || has_versions => {
+            CheckScope::Version(Some(number)) if !has_versions => {
+                return Err(VersionNotFound.because(format_args!("Version {number} not found.")));
+            }
+            CheckScope::Version(number) if has_versions => {
                 let version = offered.subject.version(number, false)?;
                 return self.incompatibilities(&offered, vec![version], deadline).await;
             }
@@ -309,6 +318,11 @@ impl Schemas {
         }
         let change = SchemaChange::Register(new);
         self.read(|registry| registry.check(&subject, &change))??;
+        let last = offered.subject.versions.last().map_or(0, |last| last.number);
+        if request.expected_number.is_some_and(|number| number - 1 != last) {
+            let why = format!("Version is not one more than previous version, which is {last}");
+            return Err(InvalidSchema.because(why));
+        }
         if request.imported.is_none() {
             let found = self.incompatibilities_by_level(&offered, deadline).await?;
             if !found.is_empty() {

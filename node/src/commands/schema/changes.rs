@@ -67,7 +67,7 @@ fn reference(text: &str) -> Result<SchemaReference, String> {
     let (name, used) = text.split_once('=').ok_or("write it such as address.proto=address:2")?;
     let numbered =
         used.rsplit_once(':').and_then(|(subject, number)| Some((subject, number.parse().ok()?)));
-    let (subject, version) = numbered.unwrap_or((used, -1));
+    let (subject, version) = numbered.unwrap_or((used.trim_end_matches(":latest"), -1));
     Ok(SchemaReference::new(name, subject, version))
 }
 
@@ -75,16 +75,19 @@ impl SchemaArguments {
     fn definition(&self) -> Result<SchemaDefinition, Failure> {
         let text = read_text_file(&self.file)?;
         let ending = self.file.extension().unwrap_or_default().to_string_lossy().to_lowercase();
-        // JSON Schema ignores what it does not know, so it would take an Avro record for a schema.
-        let is_avro = || {
-            serde_json::from_str::<serde_json::Value>(&text)
-                .is_ok_and(|json| json["type"] == "record")
-        };
+        // JSON Schema ignores what it does not know, so it would take these two for schemas.
+        let json: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
+        let is_avro = json["type"] == "record";
+        if json["schema"].is_string() && json["type"].is_null() {
+            let why =
+                "the file is a message of the REST API: give the text of its field \"schema\"";
+            return Err(HostCommand::unusable(why.to_owned()));
+        }
         let schema_type = match (self.schema_type, ending.as_str()) {
             (Some(given), _) => given,
             (None, "avsc") => SchemaType::Avro,
             (None, "proto") => SchemaType::Protobuf,
-            (None, "json") if is_avro() => SchemaType::Avro,
+            (None, "json") if is_avro => SchemaType::Avro,
             (None, "json") => SchemaType::Json,
             _ => {
                 return Err(HostCommand::unusable(
@@ -120,10 +123,14 @@ pub(super) async fn register(given: &SchemaArguments, host: &HostCommand) -> Pri
 
 pub(super) async fn check(given: &SchemaArguments, host: &HostCommand) -> Printed {
     let (subject, schema) = (&given.subject, given.definition()?);
-    let found = host.connect().await?.admin().check_schema(subject, &schema).await?;
-    let result = json!({ "compatible": found.is_empty(), "incompatibilities": found });
+    let admin = host.connect().await?.admin();
+    let found = admin.check_schema(subject, &schema).await?;
+    // The subject's name may be mistyped.
+    let is_first = admin.describe_subject(subject).await?.version(None).is_none();
+    let note = if is_first { ", but has no version to compare it with" } else { "" };
+    let result = json!({ "compatible": found.is_empty(), "incompatibilities": found, "first_version": is_first });
     Ok(match found.is_empty() {
-        true => (Exit::Done, result, lines([format!("{subject} would take the schema")])),
+        true => (Exit::Done, result, lines([format!("{subject} would take the schema{note}")])),
         false => (Exit::Different, result, incompatible(subject, &found)),
     })
 }
@@ -153,7 +160,9 @@ pub(super) async fn set(given: &SetArguments, host: &HostCommand) -> Printed {
         Some(RegistryMode::Import) if given.force => RegistryChange::ForcedImport,
         mode => RegistryChange::Mode(mode),
     });
-    for change in level.into_iter().chain(mode) {
+    // A level cannot change in the mode READONLY.
+    let locks = given.mode.is_some_and(|mode| mode.0 == Some(RegistryMode::ReadOnly));
+    for change in if locks { [level, mode] } else { [mode, level] }.into_iter().flatten() {
         admin.alter_registry(subject, change).await?;
     }
     let now = admin.describe_subject(subject.unwrap_or_default()).await?;

@@ -8,8 +8,10 @@ use serde_json::{Value, json};
 use waymark_client::cli::{Exit, Failure, HostCommand};
 use waymark_client::{
     Admin, CompatibilityLevel, ErrorCode, RegistryChange, RegistryError, RegistryMode,
+    SchemaDefinition, SchemaKey,
 };
 use waymark_proto::v1 as wire;
+use waymark_schemas::{Referenced, Schema};
 
 use super::super::results::{Printed, blocks, lines};
 use super::other_registry::{OtherRegistry, in_path};
@@ -190,7 +192,9 @@ async fn copy(
 ) -> Result<Option<String>, Failure> {
     let mut contract =
         [&version.metadata, &version.rule_set].into_iter().flatten().flat_map(BTreeMap::values);
-    if contract.any(|part| !part.is_null()) || subject.starts_with(":.") {
+    if contract.any(|part| ![Value::Null, json!({}), json!([])].contains(part))
+        || subject.starts_with(":.")
+    {
         return Ok(Some("contexts, metadata and rules are not supported".to_owned()));
     }
     let references = version.references.iter().flatten().map(|one| wire::SchemaReference {
@@ -220,6 +224,26 @@ async fn copy(
         }
         outcome => Ok(outcome.map(|_| None)?),
     }
+}
+
+/// Returns a sentence for each copied version whose schema only the other registry's parser takes.
+async fn unparsed(admin: &Admin, source: &SourceRegistry) -> Result<Vec<String>, Failure> {
+    let mut found = Vec::new();
+    for ((subject, number), version) in &source.versions {
+        let copied = match admin.schema(SchemaKey::Id(version.id)).await {
+            Err(error) if error.is_registry(RegistryError::SchemaNotFound) => continue,
+            copied => copied?,
+        };
+        let each = copied.dependencies.iter().map(|(name, text)| Referenced { name, text });
+        let SchemaDefinition { schema_type, text, .. } = &copied.definition;
+        if let Err(why) = Schema::parse(*schema_type, text, &Vec::from_iter(each)) {
+            found.push(format!(
+                "version {number} of {subject} is served as text, but Waymark cannot decode or \
+                 compare by it: {why}"
+            ));
+        }
+    }
+    Ok(found)
 }
 
 async fn begin(admin: &Admin, is_forced: bool) -> Result<(), Failure> {
@@ -272,13 +296,15 @@ pub(super) async fn run(given: &ImportArguments, host: &HostCommand) -> Printed 
         }
         admin.alter_registry(None, RegistryChange::Mode(None)).await?;
     }
-    Ok(report(&source, missing, differences, is_importing && !finishes))
+    let unparsed = unparsed(&admin, &source).await?;
+    Ok(report(&source, missing, differences, unparsed, is_importing && !finishes))
 }
 
 fn report(
     source: &SourceRegistry,
     missing: usize,
     differences: Vec<String>,
+    unparsed: Vec<String>,
     is_importing: bool,
 ) -> (Exit, Value, String) {
     let (versions, subjects) = (source.versions.len(), source.levels.len() - 1);
@@ -295,7 +321,7 @@ fn report(
         }
         (false, false) => "They differ.",
     };
-    let result = json!({ "versions": versions, "subjects": subjects, "new_versions": missing, "differences": differences, "importing": is_importing });
+    let result = json!({ "versions": versions, "subjects": subjects, "new_versions": missing, "differences": differences, "unparsed": unparsed, "importing": is_importing });
     let exit = if differences.is_empty() { Exit::Done } else { Exit::Different };
-    (exit, result, blocks([counts, lines(differences), closing.to_owned()]))
+    (exit, result, blocks([counts, lines(unparsed), lines(differences), closing.to_owned()]))
 }

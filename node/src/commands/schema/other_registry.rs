@@ -82,8 +82,12 @@ impl OtherRegistry {
             }
         };
         let answered = timeout(patience, attempts).await.unwrap_or_else(|late| Err(late.into()));
-        let (status, body) =
-            answered.map_err(|why| failed(Exit::Unreachable, format!("{why}. Check the URL")))?;
+        let (status, body) = answered.map_err(|why| {
+            failed(
+                Exit::Unreachable,
+                format!("{why}. Check the URL, and whether it has http or https"),
+            )
+        })?;
         match status {
             StatusCode::NOT_FOUND => Ok(None),
             StatusCode::OK => serde_json::from_slice(&body).map(Some).map_err(|why| {

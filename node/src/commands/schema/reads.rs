@@ -65,6 +65,7 @@ pub(super) async fn list(given: &ListArguments, host: &HostCommand) -> Printed {
     let result = json!({ "subjects": Value::from_iter(each), "compatibility": level.name(), "mode": mode.name() });
     let header = ["subject", "type", "version", "id", "compatibility", "mode"];
     let table = match listed.subjects.is_empty() {
+        true if given.prefix.is_some() => "no subject begins so".to_owned(),
         true => "no subject; add one with: waymark schema register SUBJECT FILE".to_owned(),
         false => HostCommand::table(&header, listed.subjects.iter().map(row).collect()),
     };

@@ -85,7 +85,7 @@ impl SchemaRegistry {
     }
 
     fn delete(&mut self, name: &str, numbers: &[i32], is_permanent: bool) {
-        let was_live = self.subject_mut(name).live().next().is_some();
+        let had_versions = !self.subject_mut(name).versions.is_empty();
         for &number in numbers {
             let Some(version) = self.subject_mut(name).versions.get_mut(&number) else { continue };
             version.is_deleted = true;
@@ -94,9 +94,9 @@ impl SchemaRegistry {
             }
             self.dirty.insert(RegistryRow::Version(name.to_owned(), number));
         }
-        // As at Confluent, the settings go with the last version.
+        // As at Confluent since 8.1, the settings go when the last version is removed.
         let subject = self.subject_mut(name);
-        if was_live && subject.live().next().is_none() {
+        if had_versions && subject.versions.is_empty() {
             subject.settings = SubjectSettings::default();
         }
     }

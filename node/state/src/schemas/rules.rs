@@ -148,7 +148,8 @@ impl SchemaRegistry {
         let Some(version) = self.version(subject, number) else { return Ok(()) };
         if is_permanent && !version.is_deleted {
             return Err(VersionNotSoftDeleted.because(format_args!(
-                "version {number} of subject {subject:?} is in use: delete it before you remove it"
+                "version {number} of subject {subject:?} is not deleted yet: delete it first, and then \
+                 permanently"
             )));
         }
         let mut users = self.referrers(subject, number).flat_map(|id| self.uses(id));

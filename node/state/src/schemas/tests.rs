@@ -157,6 +157,17 @@ fn an_import_keeps_its_ids_and_overwrites_nothing() {
 }
 
 #[test]
+fn a_subject_keeps_its_settings_until_its_last_version_is_removed() {
+    let mut registry = SchemaRegistry::default();
+    registry.add("a", 1);
+    registry.change("a", in_mode(RegistryMode::ReadWrite));
+    registry.change("a", deletion(1, false));
+    assert!(registry.subjects["a"].settings.mode.is_some());
+    registry.change("a", deletion(1, true));
+    assert!(registry.subject("a").is_none());
+}
+
+#[test]
 fn a_full_or_read_only_registry_takes_no_version() {
     let mut registry = SchemaRegistry::default();
     registry.add("a", 1);

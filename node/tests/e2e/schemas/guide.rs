@@ -93,15 +93,20 @@ async fn a_forced_import_keeps_the_levels_here_and_its_end_protects_what_was_rea
     // Both give the first schema the id 1.
     target.run(&format!("schema register own {int}"));
     source.run(&format!("schema register frozen {int}"));
-    source.run("schema set frozen --mode readonly");
-    source.run("schema set --compatibility none");
+    source.run("schema set frozen --compatibility full --mode readonly");
+    source.run("schema set --compatibility none --mode import --force");
+    let unparsable = r#"{"schema":"\"decimal\"","id":2}"#;
+    assert_eq!(call(&address, "POST /subjects/odd/versions", "", unparsable).await.0, 200);
 
     let import = format!("schema import http://{address} --force --finish");
     let first = waymark(&target, &import, "");
     let printed = String::from_utf8_lossy(&first.stdout);
     assert!(first.status.code() == Some(4) && printed.contains("stays BACKWARD"), "{first:?}");
     target.run("schema set --compatibility none");
-    assert!(target.run(&import).contains("this registry takes registrations"));
+    let second = target.run(&import);
+    assert!(second.contains("takes registrations") && second.contains("odd is served as text"));
+    assert!(target.fail("schema set frozen --compatibility none").contains("READONLY"));
+    assert!(target.run(&format!("schema check frozn {long}")).contains("no version to compare"));
 
     let checked = waymark(&target, &format!("schema check frozen {long}"), "");
     let printed = String::from_utf8_lossy(&checked.stdout);

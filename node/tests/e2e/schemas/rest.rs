@@ -53,7 +53,7 @@ async fn bad_input_is_refused_with_its_cause_and_nothing_is_fetched() {
         (json!({ "schemaType": "XML", "schema": "<a/>" }), "AVRO, JSON, PROTOBUF"),
         (json!({ "schema": deep }), "Invalid schema"),
         (json!({ "schema": "x".repeat(2 << 20) }), "at most 1 MiB"),
-        (json!({ "schema": "\"int\"", "ruleSet": { "domainRules": [] } }), "not supported"),
+        (json!({ "schema": "\"int\"", "ruleSet": { "domainRules": [{}] } }), "not supported"),
         (
             json!({ "schema": "\"A\"", "references": [{ "name": "A", "subject": "a", "version": 1 }] }),
             "register that first",
@@ -74,4 +74,28 @@ async fn bad_input_is_refused_with_its_cause_and_nothing_is_fetched() {
     assert_eq!(call(&address, "GET /subjects", "Origin: http://page\r\n", "").await.0, 403);
     assert_eq!(register(&address, "a%0Ab", &record("R")).await.1["error_code"], 42208);
     assert_eq!(call(&address, "GET /subjects?deleted=True", "", "").await, (200, json!([])));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rare_requests_get_confluents_codes() {
+    let (_cluster, [address, ..]) = start_with_registries().await;
+    for (request, body, code) in [
+        ("POST /compatibility/subjects/a/versions/1", r#"{"schema":"\"int\""}"#, 40402),
+        ("POST /subjects/a/versions", r#"{"schema":"\"int\"","version":2}"#, 42201),
+        ("POST /subjects/a/versions", r#"{"schema":"\"int\"","version":1}"#, 200),
+        ("POST /compatibility/subjects/a/versions", r#"{"schema":"?"}"#, 42201),
+        ("POST /compatibility/subjects/a/versions?verbose=true", r#"{"schema":"?"}"#, 200),
+        ("GET /subjects/a/versions/first", "", 42202),
+        ("GET /config/a", "", 40408),
+        ("DELETE /config/a", "", 40401),
+        ("PUT /config/a", r#"{"normalize":true}"#, 200),
+        ("PUT /config/a", r#"{"validateFields":true}"#, 42205),
+    ] {
+        let (status, answer) = call(&address, request, "", body).await;
+        assert_eq!(
+            answer["error_code"].as_u64().unwrap_or(status.into()),
+            code,
+            "{request} {body}"
+        );
+    }
 }

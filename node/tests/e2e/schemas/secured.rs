@@ -12,7 +12,10 @@ async fn a_user_with_a_password_gets_only_the_schemas_of_its_topics() {
     cluster.run("topic create orders --partitions 1");
     cluster.run("acl allow billing read --topic orders");
     for (subject, text) in [("orders-value", "\"string\""), ("salaries-value", "\"long\"")] {
-        cluster.run(&format!("schema register {subject} {}", cluster.file(text).display()));
+        cluster.run(&format!(
+            "schema register {subject} --type avro {}",
+            cluster.file(text).display()
+        ));
     }
     cluster.run_with("produce orders --schema orders-value", "\"own\"\n");
     cluster.run_with("produce orders --schema salaries-value", "123456\n");
