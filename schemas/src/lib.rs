@@ -17,8 +17,8 @@ use self::avro::AvroSchema;
 use self::json::JsonSchema;
 use self::model::SchemaResult;
 pub use self::model::{
-    Incompatibility, MAX_REFERENCES, MAX_TEXT_BYTES, MAX_TOTAL_BYTES, Referenced, SchemaError,
-    Sides,
+    HIDDEN_BYTES, Incompatibility, MAX_REFERENCES, MAX_TEXT_BYTES, MAX_TOTAL_BYTES, Referenced,
+    SchemaError, Sides,
 };
 use self::protobuf::ProtobufSchema;
 
@@ -140,6 +140,25 @@ impl Schema {
     /// If the bytes are no such record, or it is deeper than 100 or larger than 16 MiB.
     pub fn decode(&self, payload: &[u8]) -> SchemaResult<String> {
         in_any_format!(self, parsed => parsed.decode(payload))
+    }
+
+    /// As [`Self::decode`], with [`HIDDEN_BYTES`] for Base64, in which no mask finds a field.
+    ///
+    /// # Errors
+    /// As there.
+    pub fn decode_without_bytes(&self, payload: &[u8]) -> SchemaResult<String> {
+        match &self.0 {
+            ParsedSchema::Avro(avro) => avro.decode_without_bytes(payload),
+            ParsedSchema::Protobuf(protobuf) => protobuf.decode_without_bytes(payload),
+            ParsedSchema::Json(schema) => schema.decode(payload),
+        }
+    }
+
+    /// Returns the full name of a record's Protobuf message, unless that is the first.
+    #[must_use]
+    pub fn message_of(&self, payload: &[u8]) -> Option<String> {
+        let ParsedSchema::Protobuf(protobuf) = &self.0 else { return None };
+        protobuf.message_of(payload)
     }
 
     /// Reverses [`Self::decode`]. `message` names a message of Protobuf, other than the first.

@@ -14,6 +14,8 @@ pub(crate) const MAX_DEPTH: usize = 100;
 pub(crate) const MAX_STEPS: usize = 1_000_000;
 /// The most bytes of a record as JSON.
 pub(crate) const MAX_RECORD_BYTES: usize = 16 << 20;
+/// What stands for bytes that are not shown.
+pub const HIDDEN_BYTES: &str = "••••";
 /// A check ends after so many incompatibilities.
 pub(crate) const MAX_INCOMPATIBILITIES: usize = 20;
 

@@ -27,7 +27,8 @@ function written([field, operator, value]) {
 
 /** @param {string} by @param {string} text */
 function filterCondition(by, text) {
-  if (by === 'field') return text;
+  const [, path, wanted] = /^([^=!<>"]+)=(?!=)(.*)$/s.exec(text) ?? [];
+  if (by === 'field') return path ? written([`value.${path.trim()}`, '=', wanted.trim()]) : text;
   if (by === 'key') return written(['key', '=', asText(text)]);
   if (by !== 'header') return written(['*', by === 'regex' ? 'matches' : 'contains', asText(text)]);
   const [header, ...value] = text.split('=');
@@ -62,9 +63,12 @@ export function decodingOptions() {
 /** @param {Topic} topic */
 export function consumeCommand(topic) {
   const { from = '', at, partition, tail } = route().params;
-  const start = tail ? 'end' : from === 'group' ? 'committed' : at ? `${from}:${at}` : 'beginning';
+  // The command would read a partition that ends before the offset from its beginning.
+  const short = topic.rows.filter((row) => !tail && from === 'offset' && (row.log_end ?? Infinity) < Number(at)).map((row) => row.partition);
+  const chosen = (partition ? [Number(partition)] : [...Array(topic.total).keys()]).filter((number) => !short.includes(number));
+  const start = tail || !chosen.length ? 'end' : from === 'group' ? 'committed' : at ? `${from}:${at}` : 'beginning';
   // Without partitions the command would join the group, and take some from its members.
-  const ofGroup = from === 'group' && { partition: partition ?? [...Array(topic.total).keys()].join(), group: at, 'no-commit': true };
+  const ofGroup = from === 'group' && { partition: chosen.join(), group: at, 'no-commit': true };
   const { where } = searchRequest(topic.name).filter;
-  return command('consume', [topic.name], { from: start, partition, ...ofGroup, where, 'exit-at-end': !tail, ...decodingOptions() });
+  return command('consume', [topic.name], { from: start, partition: short.length && chosen.length ? chosen.join() : partition, ...ofGroup, where, 'exit-at-end': !tail, ...decodingOptions() });
 }

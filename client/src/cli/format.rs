@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-use super::reading::{ShownPart, ShownRecord, hex};
+use super::reading::{ShownAs, ShownPart, ShownRecord, hex};
 use crate::record::ConsumerRecord;
 
 /// The help text for the tokens.
@@ -159,6 +159,11 @@ pub struct JsonRecord<'a> {
     key_schema_id: Option<i32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     key_error: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_message: Option<&'a str>,
+    /// `produce` refuses this field, so the text of a number never replaces its bytes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_as: Option<ShownAs>,
     value: Option<JsonContent<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_hex: Option<String>,
@@ -166,6 +171,10 @@ pub struct JsonRecord<'a> {
     value_schema_id: Option<i32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_error: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_message: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_as: Option<ShownAs>,
     headers: Vec<JsonHeader<'a>>,
     /// `produce` refuses this field, so what a mask hides never becomes a tombstone.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -216,10 +225,14 @@ impl<'a> JsonRecord<'a> {
             key_hex,
             key_schema_id: None,
             key_error: None,
+            key_message: None,
+            key_as: None,
             value: value.map(JsonContent::Text),
             value_hex,
             value_schema_id: None,
             value_error: None,
+            value_message: None,
+            value_as: None,
             headers: headers.collect(),
             masked: false,
         }
@@ -249,9 +262,13 @@ impl<'a> From<&'a ShownRecord> for JsonRecord<'a> {
             key: decoded(key).or(plain.key),
             key_schema_id: key.and_then(ShownPart::schema).map(|schema| schema.id),
             key_error: key.and_then(ShownPart::problem),
+            key_message: key.and_then(|part| part.message.as_deref()),
+            key_as: key.and_then(ShownPart::shown_as),
             value: decoded(value).or(plain.value),
             value_schema_id: value.and_then(ShownPart::schema).map(|schema| schema.id),
             value_error: value.and_then(ShownPart::problem),
+            value_message: value.and_then(|part| part.message.as_deref()),
+            value_as: value.and_then(ShownPart::shown_as),
             masked: all.any(|part| part.is_masked),
             ..plain
         }

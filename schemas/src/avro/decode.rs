@@ -11,11 +11,11 @@ use super::failure::{AvroFailure, AvroOutcome};
 use super::json::{excerpt, quote, quoted_length};
 use super::logical::{MAX_DECIMAL_BYTES, show_decimal, show_uuid};
 use super::types::{AvroId, AvroLogical, AvroRecord, AvroShape, AvroType, AvroTypes};
-use crate::model::{MAX_DEPTH, MAX_RECORD_BYTES, SchemaError, SchemaResult};
+use crate::model::{HIDDEN_BYTES, MAX_DEPTH, MAX_RECORD_BYTES, SchemaError, SchemaResult};
 
-pub(super) fn decode(types: &AvroTypes, payload: &[u8]) -> SchemaResult<String> {
+pub(super) fn decode(types: &AvroTypes, payload: &[u8], hides_bytes: bool) -> SchemaResult<String> {
     let out = String::with_capacity(payload.len().min(4096) * 4);
-    let mut decoder = AvroDecoder { types, rest: payload, out };
+    let mut decoder = AvroDecoder { types, rest: payload, out, hides_bytes };
     if matches!(types.root().shape, AvroShape::Bytes) {
         // Confluent's serializers write a record that is only bytes without a length.
         decoder.binary(types.root(), payload.len())?;
@@ -36,6 +36,7 @@ struct AvroDecoder<'a> {
     types: &'a AvroTypes,
     rest: &'a [u8],
     out: String,
+    hides_bytes: bool,
 }
 
 impl<'a> AvroDecoder<'a> {
@@ -161,6 +162,7 @@ impl<'a> AvroDecoder<'a> {
             }
             Some(AvroLogical::Decimal { scale, .. }) => show_decimal(&mut self.out, bytes, scale),
             Some(AvroLogical::Uuid) => show_uuid(&mut self.out, bytes),
+            None if self.hides_bytes => self.out.push_str(HIDDEN_BYTES),
             None => STANDARD.encode_string(bytes, &mut self.out),
         }
         self.out.push('"');

@@ -74,7 +74,11 @@ impl AvroSchema {
 
     /// Returns a record as one line of JSON.
     pub(crate) fn decode(&self, payload: &[u8]) -> SchemaResult<String> {
-        decode::decode(&self.types, payload)
+        decode::decode(&self.types, payload, false)
+    }
+
+    pub(crate) fn decode_without_bytes(&self, payload: &[u8]) -> SchemaResult<String> {
+        decode::decode(&self.types, payload, true)
     }
 
     /// Returns the payload of a record that is given as JSON.

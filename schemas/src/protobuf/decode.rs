@@ -13,16 +13,20 @@ use super::record::{
     ProtobufBudget, ProtobufShape, RecordResult, is_null, shape, take_indexes, too_large, wire_type,
 };
 use super::wire::{ProtobufWireField, WireType, take_field, take_value, take_varint, unzigzag};
-use crate::model::{MAX_RECORD_BYTES, SchemaResult};
+use crate::model::{HIDDEN_BYTES, MAX_RECORD_BYTES, SchemaResult};
 
 /// The most values of a record, where a packed list is one. Each takes 24 bytes while it waits.
 const MAX_VALUES: usize = 1 << 20;
 /// From the year 1 to the year 9999.
 const TIMESTAMP_SECONDS: std::ops::Range<i64> = -62_135_596_800..253_402_300_800;
 
-pub(super) fn decode(file: &FileDescriptor, mut payload: &[u8]) -> SchemaResult<String> {
+pub(super) fn decode(
+    file: &FileDescriptor,
+    mut payload: &[u8],
+    hides_bytes: bool,
+) -> SchemaResult<String> {
     let message = take_indexes(file, &mut payload)?;
-    let mut decoder = ProtobufDecoder::default();
+    let mut decoder = ProtobufDecoder { hides_bytes, ..ProtobufDecoder::default() };
     let whole = ProtobufWireField { number: 1, wire: WireType::LengthDelimited, bytes: payload };
     decoder.message(&message, &[whole]).map_err(|fault| fault.in_record(&message))?;
     Ok(decoder.json)
@@ -33,6 +37,7 @@ struct ProtobufDecoder {
     json: String,
     budget: ProtobufBudget,
     values: usize,
+    hides_bytes: bool,
 }
 
 impl ProtobufDecoder {
@@ -197,6 +202,7 @@ impl ProtobufDecoder {
             Kind::Message(message) => self.message(&message, values),
             _ if bytes.len() > MAX_RECORD_BYTES => Err(too_large().into()),
             Kind::String => self.string(str::from_utf8(bytes).map_err(|_| "it is not UTF-8")?),
+            Kind::Bytes if self.hides_bytes => self.string(HIDDEN_BYTES),
             Kind::Bytes => self.string(&BASE64_STANDARD.encode(bytes)),
             kind => self.put(&number(&kind, bytes)?),
         }

@@ -101,7 +101,17 @@ impl ProtobufSchema {
 
     /// Turns message indexes and the message after them into one line of JSON.
     pub(crate) fn decode(&self, payload: &[u8]) -> SchemaResult<String> {
-        decode::decode(&self.file, payload)
+        decode::decode(&self.file, payload, false)
+    }
+
+    pub(crate) fn decode_without_bytes(&self, payload: &[u8]) -> SchemaResult<String> {
+        decode::decode(&self.file, payload, true)
+    }
+
+    pub(crate) fn message_of(&self, mut payload: &[u8]) -> Option<String> {
+        let message = record::take_indexes(&self.file, &mut payload).ok()?;
+        let is_first = self.file.messages().next().is_some_and(|first| first == message);
+        (!is_first).then(|| message.full_name().to_owned())
     }
 
     /// Turns JSON into message indexes and a message: the named one, else the first.

@@ -6,6 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 use serde::Deserialize;
+use serde_json::json;
 use waymark_client::cli::reading::{JsonRecord, RecordField, ShownPart, ShownRecord, hex};
 use waymark_proto::printable::{printable, printable_json};
 
@@ -16,6 +17,12 @@ use crate::response::{ApiError, ApiResult};
 const CHUNK_BYTES: usize = 64 << 10;
 /// A spreadsheet keeps so many digits of a number.
 const EXACT_DIGITS: usize = 15;
+/// A spreadsheet keeps so many characters of a cell.
+const CELL_CHARACTERS: usize = 32_767;
+/// The beginnings of the words that a spreadsheet reads as a part of a date or a time.
+const DATE_WORDS: [&str; 14] = [
+    "jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec", "am", "pm",
+];
 /// The first millisecond of the year 10000.
 const LAST_TIME_MS: u64 = 253_402_300_800_000;
 
@@ -41,6 +48,8 @@ impl ExportFormat {
 pub(crate) struct SearchExport {
     pub(super) reader: WindowReader,
     pub(super) ranges: Vec<Unread>,
+    /// Whether a range ends at an open transaction.
+    pub(super) is_held_back: bool,
     pub(super) format: ExportFormat,
     /// The names of the reader's columns.
     pub(super) column_names: Vec<String>,
@@ -56,15 +65,22 @@ impl SearchExport {
         let Some(break_off) = out.reserve_error() else { return };
         if let Err(error) = self.write(out).await {
             tracing::info!(topic = self.topic(), why = error.message, "an export has failed");
+            // A proxy that speaks HTTP/1.0 makes a broken answer look whole.
+            out.send_bytes(self.warning(&error.message)).await;
             break_off.send(Err(io::Error::other(error.message)));
         }
     }
 
     async fn write(&self, out: &Lines) -> ApiResult<()> {
-        let send = async |chunk: Vec<u8>| {
-            let sent = out.send_bytes(chunk.into()).await;
-            sent.ok_or_else(|| ApiError::invalid("the browser takes no more"))
+        // In pieces, because the queue counts them, and one row may have megabytes.
+        let send = async |all: Vec<u8>| {
+            for piece in all.chunks(2 * CHUNK_BYTES) {
+                let sent = out.send_bytes(Bytes::copy_from_slice(piece)).await;
+                sent.ok_or_else(|| ApiError::invalid("the browser takes no more"))?;
+            }
+            ApiResult::Ok(())
         };
+        let mut doubt = None;
         let mut chunk = self.heading().into_bytes();
         let mut pauses = Pauses::new();
         for mut range in self.ranges.iter().copied() {
@@ -77,6 +93,9 @@ impl SearchExport {
                     }
                     if self.reader.filter.matches(&shown) {
                         self.append(&shown, &mut chunk);
+                    } else if doubt.is_none() {
+                        let at = (range.partition, shown.stored.offset);
+                        doubt = self.reader.filter.doubt(&shown).map(|why| (at, why));
                     }
                     if chunk.len() >= CHUNK_BYTES {
                         send(std::mem::take(&mut chunk)).await?;
@@ -84,7 +103,27 @@ impl SearchExport {
                 }
             }
         }
+        if let Some(((partition, offset), why)) = doubt {
+            chunk.extend(
+                self.warning(&format!("first at offset {offset} of partition {partition}, {why}")),
+            );
+        }
+        if self.is_held_back {
+            chunk.extend(self.warning("a partition ends before an open transaction"));
+        }
         send(chunk).await
+    }
+
+    /// Returns a line for the end of a file that may lack matches.
+    fn warning(&self, why: &str) -> Bytes {
+        let text = format!("Matches may be missing: {why}");
+        match self.format {
+            ExportFormat::Csv => csv_line([text.as_str()].into_iter()).into(),
+            ExportFormat::Jsonl => {
+                let line = json!({ "warning": text }).to_string();
+                [&printable_json(line.as_bytes()), &b"\n"[..]].concat().into()
+            }
+        }
     }
 
     fn heading(&self) -> String {
@@ -130,10 +169,30 @@ fn csv_row(record: &ShownRecord, columns: &[RecordField]) -> String {
     });
     let mut cells = vec![time, stored.partition.to_string(), stored.offset.to_string()];
     cells.push(whole(record.key.as_ref(), RecordField::new("key").cell(record)));
-    cells.extend(columns.iter().map(|column| text(column.cell(record))));
+    cells.extend(columns.iter().map(|column| shortened(text(column.cell(record)))));
     cells.push(whole(record.value.as_ref(), RecordField::new("value").cell(record)));
     cells.push(Vec::from_iter(headers).join(", "));
     csv_line(cells.iter().map(String::as_str))
+}
+
+/// Bounds a row, in which each chosen column could repeat a value of megabytes.
+fn shortened(cell: String) -> String {
+    match cell.char_indices().nth(CELL_CHARACTERS - 1) {
+        Some((end, _)) => format!("{}…", &cell[..end]),
+        None => cell,
+    }
+}
+
+/// Returns whether a spreadsheet may read a text with a digit as a number, a date or a time.
+fn may_be_converted(text: &str) -> bool {
+    let mut words =
+        text.split(|letter: char| !letter.is_alphabetic()).filter(|word| !word.is_empty());
+    let is_of_date = |word: &str| {
+        let start =
+            |own: &&str| word.get(..own.len()).is_some_and(|start| start.eq_ignore_ascii_case(own));
+        DATE_WORDS.iter().any(start)
+    };
+    text.parse::<f64>().is_ok() || (!text.contains(['{', '[', '"', ';']) && words.all(is_of_date))
 }
 
 fn csv_line<'a>(cells: impl Iterator<Item = &'a str>) -> String {
@@ -141,7 +200,7 @@ fn csv_line<'a>(cells: impl Iterator<Item = &'a str>) -> String {
 }
 
 /// Writes a cell on one line. An apostrophe marks as text what a spreadsheet would run as a
-/// formula, or would change as a number.
+/// formula, or would change as a number or a date.
 fn csv_cell(text: &str) -> String {
     let unsigned = text.strip_prefix('-').unwrap_or(text);
     let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, "0"));
@@ -151,7 +210,7 @@ fn csv_cell(text: &str) -> String {
     if is_digits(whole) && is_digits(fraction) && !is_padded && digits <= EXACT_DIGITS {
         return text.to_owned();
     }
-    let is_number = digits > 0 && text.parse::<f64>().is_ok();
+    let is_number = digits > 0 && may_be_converted(text);
     let guarded = |piece: &str| {
         let start =
             piece.trim_start_matches(|letter: char| letter.is_whitespace() || letter == '"');
@@ -178,6 +237,10 @@ mod tests {
             ("9007199254740993", r#""'9007199254740993""#),
             ("01234", r#""'01234""#),
             ("12e4", r#""'12e4""#),
+            ("1-2", r#""'1-2""#),
+            ("SEPT2", r#""'SEPT2""#),
+            ("(5)", r#""'(5)""#),
+            ("order-7", r#""order-7""#),
             ("-19.90", "-19.90"),
             (r#"{"a":"b,ü"}"#, r#""{""a"":""b,ü""}""#),
             ("", r#""""#),

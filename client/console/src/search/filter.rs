@@ -39,7 +39,12 @@ impl Conditions {
             Some((name, value)) => format!("{} = {}", of_header(name), quoted(value)),
             None => format!("{} exists", of_header(&header)),
         }));
-        all.extend(field.map(|field| format!("value.{}", field.trim())));
+        all.extend(field.map(|field| match field.split_once('=') {
+            Some((path, value)) => {
+                format!("{} = {}", quoted(&format!("value.{}", path.trim())), quoted(value.trim()))
+            }
+            None => field,
+        }));
         all
     }
 }
@@ -70,5 +75,10 @@ impl RecordFilter {
     /// The record must be masked already, or the result would tell what is hidden.
     pub(super) fn matches(&self, record: &ShownRecord) -> bool {
         self.0.iter().all(|condition| condition.holds(record))
+    }
+
+    /// Returns why a record that does not match might do so if it were decoded.
+    pub(super) fn doubt(&self, record: &ShownRecord) -> Option<String> {
+        Condition::doubt(&self.0, record)
     }
 }

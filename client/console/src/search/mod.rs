@@ -150,10 +150,14 @@ impl Search {
         if ranges.len() < ends.len() {
             return Err(ApiError::busy("a leader does not answer, so records would be missing"));
         }
+        let mut is_held_back = false;
         for (range, end) in ranges.iter_mut().zip(ends) {
-            range.end = end.offset.unwrap_or(range.end);
+            let stable = end.offset.unwrap_or(range.end);
+            is_held_back |= stable < range.end;
+            range.end = stable;
         }
-        Ok(SearchExport { reader: self.reader, ranges, format, column_names: self.request.columns })
+        let column_names = self.request.columns;
+        Ok(SearchExport { reader: self.reader, ranges, is_held_back, format, column_names })
     }
 
     fn chosen(&self) -> impl Iterator<Item = &PartitionStatus> {
@@ -260,8 +264,9 @@ impl Search {
                 (self.left(), self.chosen().filter(|it| it.log_end.is_none()).count());
             let is_open = self.read_page(out, PAGE, TAIL_INTERVAL, false).await.is_some();
             let tail = json!({ "read": total - self.left(), "skipped": self.left(), "silent_partitions": silent });
+            let undecoded = self.reader.undecoded.take();
             if !is_open
-                || out.send(json!({ "tail": tail })).await.is_none()
+                || out.send(json!({ "tail": tail, "undecoded": undecoded })).await.is_none()
                 || began.elapsed() > TAIL_TIME
             {
                 return Ok(out.send(json!({ "cursor": ends.values().collect::<Vec<_>>() })).await);

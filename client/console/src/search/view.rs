@@ -75,10 +75,14 @@ fn converted(shown: Option<&ShownPart>, stored: Option<&Bytes>, usual: &str, mos
     if let Some(schema) = shown.and_then(ShownPart::schema) {
         let own = schema.versions.iter().find(|(subject, _)| subject == usual);
         let (subject, version) = own.or(schema.versions.first()).cloned().unzip();
-        json["schema"] = json!({ "id": schema.id, "subject": subject, "version": version });
+        let message = shown.and_then(|part| part.message.as_deref());
+        json["schema"] =
+            json!({ "id": schema.id, "subject": subject, "version": version, "message": message });
     }
     let conversion = shown.map(|shown| &shown.conversion);
-    if let (Some(Conversion::Schema(_) | Conversion::Simple), Some(stored)) = (conversion, stored) {
+    if let (Some(Conversion::Schema(_) | Conversion::Simple(_)), Some(stored)) =
+        (conversion, stored)
+    {
         json["stored"] = content(stored, true, most);
     }
     json

@@ -28,6 +28,7 @@ impl RecordViewer {
             schemas: Arc::clone(&session.schemas),
             key_as: as_stored.or(key_as),
             value_as: as_stored.or(value_as),
+            hides_bytes: !matches!(mask, Mask::Nothing),
         };
         Ok(Self { decoder, mask: mask.clone() })
     }
@@ -56,7 +57,7 @@ fn hide(record: &mut ShownRecord, mask: &Mask) {
             *why = "the mask hides the reason, which could quote the record".into();
         }
         let masked = part.bytes.as_ref().map_or(Masked::Hidden, |bytes| mask.apply(bytes));
-        part.is_masked = !matches!(masked, Masked::Whole(_));
+        part.is_masked |= !matches!(masked, Masked::Whole(_));
         part.bytes = masked.bytes().cloned();
     }
 }

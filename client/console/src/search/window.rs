@@ -177,7 +177,7 @@ impl WindowReader {
     fn note_if_undecoded(&self, record: &ShownRecord) {
         let mut noted = self.undecoded.borrow_mut();
         if noted.is_none()
-            && let Some(message) = record.problem()
+            && let Some(message) = self.filter.doubt(record)
         {
             let stored = &record.stored;
             *noted = Some(

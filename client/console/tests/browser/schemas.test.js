@@ -96,6 +96,27 @@ test('a mask hides a decoded field from the page, the raw bytes, conditions and 
   await sees(tab, 'No record matches');
 });
 
+test('a mask hides bytes and a scalar key of a decoded record', async () => {
+  await cluster.run('topic create wrapped');
+  await register('wrapped-key', '"string"');
+  await register('wrapped-value', JSON.stringify({ type: 'record', name: 'Wrapper', fields: [{ name: 'id', type: 'int' }, { name: 'payload', type: 'bytes' }] }));
+  const payload = btoa('{"iban":"DE02"}');
+  await cluster.run('produce wrapped --input json --schema wrapped-value --key-schema wrapped-key', JSON.stringify({ key: 'k', value: { id: 7, payload } }));
+  const tab = await open(`${await cluster.console('--mask *.iban')}#/topic?name=wrapped&record=0:0`);
+  await sees(tab.getByRole('dialog'), '"••••"');
+  await tab.keyboard.press('Escape');
+  assert.deepEqual(JSON.parse(await exported(tab, 'JSON lines')).value, { id: 7, payload: '••••' });
+});
+
+test('the copied command leaves out a partition that ends before the offset', async () => {
+  await cluster.run('topic create uneven --partitions 2');
+  await cluster.run('produce uneven --partition 0', 'a\nb\nc');
+  await cluster.run('produce uneven --partition 1', 'd');
+  const tab = await open(`${cluster.url()}#/topic?name=uneven&from=offset&at=2`);
+  assert.equal((await rowsOf(tab, 'Records')).length, 1);
+  assert.equal(JSON.parse(await cluster.shell(await searchCommand(tab))).value, 'c');
+});
+
 test('a record is produced by schema, produced again, and shows its bytes or why it does not decode', async () => {
   await cluster.run('topic create stock');
   await register('stock-value', 'syntax = "proto3";\nmessage Empty {}\nmessage Item { string sku = 1; }\n', 'protobuf');
@@ -111,7 +132,9 @@ test('a record is produced by schema, produced again, and shows its bytes or why
   await sees(tab.getByRole('dialog'), 'stock-value v1');
   await button(tab, 'Raw bytes').click();
   await sees(tab.getByRole('dialog'), '02 02 0a 02 c3 a4');
-  await button(await dialogOf(tab, 'Produce again'), 'Produce').click();
+  const again = await dialogOf(tab, 'Produce again');
+  assert.equal(await field(again, 'Protobuf message').inputValue(), 'Item');
+  await button(again, 'Produce').click();
   await sees(tab, 'stock/0, offset 2');
   await button(tab, 'Done').click();
   const stored = (await cluster.run('consume stock -e --value-as hex')).trim().split('\n');
@@ -120,6 +143,7 @@ test('a record is produced by schema, produced again, and shows its bytes or why
   await cluster.run('produce stock --input json', '{"value":null,"value_hex":"000000006301"}');
   await show(tab, 'topic?name=stock&by=field&q=sku=ä');
   await sees(tab, 'Matches may be missing');
+  assert.match(await exported(tab, 'CSV'), /"Matches may be missing: first at offset 3 .*id 99"\r\n$/);
   await tab.getByRole('link', { name: 'Open record' }).click();
   await sees(tab.getByRole('dialog'), 'the registry has no schema with the id 99');
   await sees(tab.getByRole('dialog'), '00 00 00 00 63 01');

@@ -141,7 +141,7 @@ export function Messages({ topic, refusal }) {
       ${found.isRunning && !isTail && isFiltered && html`${meter(found.read / (found.read + (found.left ?? 1)), 'Progress')}<${Button} kind="quiet" onClick=${stop}>Stop<//>`}
       <div class="tools">
         ${site.info.show_records && !isTail && !params.latest && !found.error && html`<${Exports} topic=${topic.name} />`}
-        <${CopyCommand} text=${consumeCommand(topic)} />
+        ${!params.latest && html`<${CopyCommand} text=${consumeCommand(topic)} />`}
       </div>
     </div>
     <${Problems} found=${found} />

@@ -30,7 +30,7 @@ function typedFrom(part, hasLines) {
   const stored = part.stored && typedFrom(part.stored);
   if (part.schema?.subject) {
     const json = part.text ?? '';
-    return { format: 'schema', text: (hasLines && indented(json)) || json, subject: `${part.schema.subject}:${part.schema.version}`, stored };
+    return { format: 'schema', text: (hasLines && indented(json)) || json, subject: `${part.schema.subject}:${part.schema.version}`, message: part.schema.message ?? '', stored };
   }
   const isPlain = part.text != null && !INVISIBLE.test(hasLines ? part.text.replace(/[\n\t]/g, '') : part.text);
   return stored ?? (isPlain ? { format: 'text', text: part.text ?? '' } : { format: 'hex', text: hex(bytesOf(part)) });
@@ -47,6 +47,8 @@ function forServer({ format, text }) {
 /** Returns the fields of `waymark produce --input json`, whose numbers must not be parsed. @param {string} field @param {Typed} typed */
 function forCommand(field, { format, text }) {
   if (format === 'hex') return `"${field}":null,"${field}_hex":${JSON.stringify(text.replace(/\s/g, ''))}`;
+  // Without an id, the command would take this null for a tombstone.
+  if (format === 'schema' && text.trim() === 'null') return `"${field}":null,"${field}_schema_id":0`;
   return `"${field}":${format === 'schema' ? text.trim().replace(/\s*[\n\r\t]\s*/g, ' ') : JSON.stringify(format === 'text' ? text : null)}`;
 }
 

@@ -65,7 +65,7 @@ function Content({ label, part, absent, file }) {
   const json = useMemo(() => (part?.text == null ? null : indented(part.text)), [part]);
   const hasBytes = !(part?.schema && site.info.masks);
   const options = [json != null && ['json', 'JSON'], part?.text != null && ['text', 'Text'], hasBytes && ['hex', part?.stored ? 'Raw bytes' : 'Hex']].filter((one) => one !== false);
-  const [{ format, page }, setView] = useState({ format: /** @type {keyof typeof PART_LENGTH} */ (options[0][0]), page: 0 });
+  const [{ format, page }, setView] = useState({ format: /** @type {keyof typeof PART_LENGTH} */ (options[0]?.[0] ?? 'hex'), page: 0 });
   const schema = part?.schema && html`<span>${schemaLink(part)}</span>`;
   const problem = part?.problem && html`<${Banner} tone="warning"><b>Not decoded:</b> ${name(part.problem)}<//>`;
   if (!part?.size) return html`<section><header><h3>${label}</h3>${preview(part, absent)}${schema}</header>${problem}</section>`;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use waymark_proto::printable::printable_json;
 
-use super::super::exit::Failure;
+use super::super::exit::{Exit, Failure};
 use super::super::format::{Format, JsonRecord};
 use super::super::output::Output;
 use super::super::reading::{Condition, RecordDecoder, ShownAs, ShownPart, ShownRecord, hex};
@@ -24,6 +24,7 @@ pub(super) struct RecordPrinter {
     conditions: Vec<Condition>,
     /// Without it, only the conditions see what a schema makes of a record.
     prints_decoded: bool,
+    commits: bool,
     undecoded: u64,
 }
 
@@ -37,12 +38,14 @@ impl RecordPrinter {
             schemas: Arc::default(),
             key_as: arguments.key_as.or(usual),
             value_as: arguments.value_as.or(usual),
+            hides_bytes: false,
         });
         Self {
             format: arguments.format.clone(),
             decoder,
             conditions: arguments.conditions.clone(),
             prints_decoded: arguments.decode,
+            commits: arguments.commits(),
             undecoded: 0,
         }
     }
@@ -68,7 +71,7 @@ impl RecordPrinter {
         }
         self.note_problem(&shown);
         if !self.conditions.iter().all(|condition| condition.holds(&shown)) {
-            return Ok(false);
+            return self.pass_over(&shown).map(|()| false);
         }
         for (part, stored) in [(&mut shown.key, &record.key), (&mut shown.value, &record.value)] {
             if !self.prints_decoded && part.as_ref().is_some_and(|part| part.schema().is_some()) {
@@ -82,6 +85,18 @@ impl RecordPrinter {
             self.format.write(&ConsumerRecord { key, value, ..shown.stored }, out.gathered());
         }
         Ok(true)
+    }
+
+    /// Fails if a group would commit a record that could not be tested.
+    fn pass_over(&self, shown: &ShownRecord) -> Result<(), Failure> {
+        let doubt = Condition::doubt(&self.conditions, shown).filter(|_| self.commits);
+        let Some(why) = doubt else { return Ok(()) };
+        let ConsumerRecord { topic, partition, offset, .. } = &shown.stored;
+        let why = format!(
+            "{topic}/{partition}, offset {offset} may match, so the group does not pass it: {why}. \
+             Mend that, or consume this record without --where"
+        );
+        Err(Failure::new(Exit::Refused, why))
     }
 
     fn note_problem(&mut self, shown: &ShownRecord) {

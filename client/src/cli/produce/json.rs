@@ -23,6 +23,8 @@ pub(in crate::cli) struct ExportedRecord {
     pub(in crate::cli) record: ProducerRecord,
     pub(in crate::cli) from_topic: Value,
     pub(in crate::cli) from_offset: Option<i64>,
+    /// The Protobuf messages of its key and its value, if the line names them.
+    pub(super) messages: [Option<String>; 2],
 }
 
 /// Which parts of a record a schema encodes. A line has those as JSON, and the others as strings.
@@ -48,10 +50,12 @@ struct Written<'a> {
     key: Option<&'a RawValue>,
     key_hex: Option<String>,
     key_schema_id: Option<i32>,
+    key_message: Option<String>,
     #[serde(borrow, deserialize_with = "present")]
     value: Option<&'a RawValue>,
     value_hex: Option<String>,
     value_schema_id: Option<i32>,
+    value_message: Option<String>,
     /// Why `consume` has left the bytes as they were.
     #[serde(rename = "key_error")]
     _key_error: Option<IgnoredAny>,
@@ -80,16 +84,7 @@ pub(in crate::cli) const fn longest_line(record_bytes: usize) -> usize {
     record_bytes * JSON_BYTE + JSON_ROOM
 }
 
-/// Parses a line into a record for `topic`. Returns `None` for a blank line.
-pub(super) fn record(
-    topic: &Arc<str>,
-    line: &[u8],
-    with_schema: WithSchema,
-) -> Result<Option<ProducerRecord>, String> {
-    Ok(parse(topic, line, with_schema)?.map(|exported| exported.record))
-}
-
-/// Like [`record`], and keeps the record's origin.
+/// Like [`parse`], for a line that no schema encodes.
 pub(in crate::cli) fn exported(
     topic: &Arc<str>,
     line: &[u8],
@@ -97,7 +92,8 @@ pub(in crate::cli) fn exported(
     parse(topic, line, WithSchema::default())
 }
 
-fn parse(
+/// Parses a line into a record for `topic`. Returns `None` for a blank line.
+pub(super) fn parse(
     topic: &Arc<str>,
     line: &[u8],
     with_schema: WithSchema,
@@ -132,6 +128,7 @@ fn parse(
         record,
         from_topic: written.topic,
         from_offset: written.offset.as_i64(),
+        messages: [written.key_message, written.value_message],
     }))
 }
 
@@ -143,6 +140,8 @@ fn text(
     is_encoded: bool,
 ) -> Option<Option<String>> {
     match json {
+        // A schema has decoded this null, so it is no tombstone.
+        None if schema_id.is_some() => is_encoded.then(|| Some("null".to_owned())),
         None => Some(None),
         Some(json) if is_encoded => Some(Some(json.get().to_owned())),
         Some(json) => serde_json::from_str(json.get()).ok().filter(|_| schema_id.is_none()),
@@ -174,7 +173,7 @@ mod tests {
     use crate::record::ConsumerRecord;
 
     fn read(line: &str) -> Result<Option<ProducerRecord>, String> {
-        record(&"to".into(), line.as_bytes(), WithSchema::default())
+        Ok(exported(&"to".into(), line.as_bytes())?.map(|line| line.record))
     }
 
     #[test]
@@ -221,6 +220,7 @@ mod tests {
         for wrong in [
             r#"{"key":"k"}"#,
             r#"{"vaule":"v"}"#,
+            r#"{"value":"7","value_as":"long"}"#,
             r#"{"value":{"a":1}}"#,
             r#"{"value":"v","value_hex":"00"}"#,
             r#"{"value":null,"value_hex":"0"}"#,
@@ -237,10 +237,14 @@ mod tests {
     fn a_decoded_value_keeps_its_digits_and_is_never_sent_without_a_schema() {
         let line = r#"{"key":"k","value":{"id":18446744073709551615},"value_schema_id":1}"#;
         let with_schema = WithSchema { key: false, value: true };
-        let copy = record(&"to".into(), line.as_bytes(), with_schema).unwrap().unwrap();
+        let copy = parse(&"to".into(), line.as_bytes(), with_schema).unwrap().unwrap().record;
         assert_eq!(copy.key.unwrap(), "k");
         assert_eq!(copy.value.unwrap(), r#"{"id":18446744073709551615}"#);
-        for decoded in [line, r#"{"value":"a string","value_schema_id":1}"#] {
+        for decoded in [
+            line,
+            r#"{"value":"a string","value_schema_id":1}"#,
+            r#"{"value":null,"value_schema_id":1}"#,
+        ] {
             assert!(read(decoded).unwrap_err().contains("--schema"), "{decoded}");
         }
     }

@@ -331,6 +331,7 @@ impl Sender {
     /// line between JSON records.
     fn record(&self, bytes: Bytes) -> Result<Option<ProducerRecord>, String> {
         let is_for_schema = self.with_schema.value && !self.tombstone;
+        let mut messages = [None, None];
         let mut record = match &self.parting {
             Parting::Key(_) if is_for_schema && bytes.trim_ascii().is_empty() => return Ok(None),
             Parting::Key(split) => {
@@ -342,14 +343,17 @@ impl Sender {
                 record.key = parts.key;
                 record
             }
-            Parting::Json => match json::record(&self.topic, &bytes, self.with_schema)? {
-                Some(record) => record,
+            Parting::Json => match json::parse(&self.topic, &bytes, self.with_schema)? {
+                Some(line) => {
+                    messages = line.messages;
+                    line.record
+                }
                 None => return Ok(None),
             },
         };
         record.partition = self.partition.or(record.partition);
         record.headers.extend_from_slice(&self.headers);
-        self.encoder.encode(&mut record)?;
+        self.encoder.encode_as(&mut record, messages)?;
         Ok(Some(record))
     }
 

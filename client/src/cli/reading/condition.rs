@@ -154,6 +154,14 @@ fn any_item(value: FieldValue<'_>, depth: usize, test: &dyn Fn(FieldValue<'_>) -
 }
 
 impl Condition {
+    /// Returns why a record that fails these conditions might meet them if it were decoded.
+    #[must_use]
+    pub fn doubt(all: &[Self], record: &ShownRecord) -> Option<String> {
+        record.problem()?;
+        let failed = all.iter().filter(|condition| !condition.holds(record));
+        failed.map(|condition| condition.field.problem(record)).collect::<Option<Vec<_>>>()?.pop()
+    }
+
     /// Returns whether it holds for a record.
     #[must_use]
     pub fn holds(&self, record: &ShownRecord) -> bool {
@@ -240,6 +248,18 @@ mod tests {
         record.key =
             Some(ShownPart::new(r#""a\"b""#.into(), Conversion::Schema(Default::default())));
         check(&record, r#"key = a"b"#, "key = a");
+    }
+
+    #[test]
+    fn a_record_is_in_doubt_only_if_all_that_fails_needs_a_part_that_is_not_decoded() {
+        let mut record = order();
+        record.key = Some(ShownPart::new("\0".into(), Conversion::Failed("why".into())));
+        let doubt = |texts: &str| {
+            let all = Vec::from_iter(texts.split(';').map(|text| text.parse().unwrap()));
+            Condition::doubt(&all, &record)
+        };
+        assert_eq!(doubt("key.id = 1; paid = true").unwrap(), "the key is not decoded: why");
+        assert_eq!((doubt("paid = false"), doubt("key.id = 1; paid = false")), (None, None));
     }
 
     #[test]

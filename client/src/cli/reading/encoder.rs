@@ -72,10 +72,11 @@ impl PartEncoder {
         Ok(Self { id: found.id, schema, name, message })
     }
 
-    fn encode(&self, json: &[u8]) -> Result<Bytes, String> {
+    fn encode(&self, json: &[u8], message: Option<String>) -> Result<Bytes, String> {
         let json = str::from_utf8(json).map_err(|_| "it is not UTF-8")?;
         let json = json.trim_start_matches('\u{feff}');
-        let payload = self.schema.encode(json, self.message.as_deref());
+        let own = message.filter(|_| self.schema.schema_type() == SchemaType::Protobuf);
+        let payload = self.schema.encode(json, own.as_deref().or(self.message.as_deref()));
         let payload = payload.map_err(|why| why.to_string())?;
         Ok([&[0][..], &self.id.to_be_bytes(), &payload].concat().into())
     }
@@ -112,13 +113,22 @@ impl RecordEncoder {
     /// # Errors
     /// If the JSON does not fit the schema. The text names the field and the cause.
     pub fn encode(&self, record: &mut ProducerRecord) -> Result<(), String> {
-        for (what, encoder, bytes, schema_header) in [
-            ("key", &self.key, &mut record.key, KEY_SCHEMA_HEADER),
-            ("value", &self.value, &mut record.value, VALUE_SCHEMA_HEADER),
+        self.encode_as(record, [None, None])
+    }
+
+    /// As [`Self::encode`], with Protobuf messages that replace the chosen ones.
+    pub(in crate::cli) fn encode_as(
+        &self,
+        record: &mut ProducerRecord,
+        [of_key, of_value]: [Option<String>; 2],
+    ) -> Result<(), String> {
+        for (what, encoder, bytes, message, schema_header) in [
+            ("key", &self.key, &mut record.key, of_key, KEY_SCHEMA_HEADER),
+            ("value", &self.value, &mut record.value, of_value, VALUE_SCHEMA_HEADER),
         ] {
             let (Some(encoder), Some(json)) = (encoder, bytes) else { continue };
             let misfit = |why| format!("the {what} does not fit {}: {why}", encoder.name);
-            *json = encoder.encode(json).map_err(misfit)?;
+            *json = encoder.encode(json, message).map_err(misfit)?;
             // Readers would trust this header of a copied record more than the new id.
             record.headers.retain(|header| header.key != schema_header);
         }

@@ -75,6 +75,17 @@ impl RecordField {
         })
     }
 
+    /// Returns why the part that has this field was not decoded, as a sentence.
+    pub(super) fn problem(&self, record: &ShownRecord) -> Option<String> {
+        let (what, part) = match self.0 {
+            FieldSource::Key(_) => ("key", &record.key),
+            // Many plain keys begin like an id, so only the value counts for both.
+            FieldSource::Value(_) | FieldSource::KeyAndValue => ("value", &record.value),
+            FieldSource::Header(_) => return None,
+        };
+        Some(format!("the {what} is not decoded: {}", part.as_ref()?.problem()?))
+    }
+
     /// Returns its values: several for a repeated header, or for a path through an array.
     pub(super) fn values<'a>(&self, record: &'a ShownRecord) -> Vec<FieldValue<'a>> {
         let whole =

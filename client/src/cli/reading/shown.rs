@@ -7,14 +7,17 @@ use std::sync::Arc;
 use bytes::Bytes;
 use uuid::Uuid;
 use waymark_proto::schemas::{KEY_SCHEMA_HEADER, SchemaKey, VALUE_SCHEMA_HEADER};
+use waymark_schemas::{HIDDEN_BYTES, SchemaError};
 
-use super::schema_cache::{NoSchema, SchemaCache, SchemaOrigin};
+use super::schema_cache::{CachedSchema, NoSchema, SchemaCache, SchemaOrigin};
 use crate::admin::Admin;
 use crate::error::Error;
 use crate::record::{ConsumerRecord, Header};
 
 /// A way to show bytes without a schema.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum, serde::Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum, serde::Deserialize, serde::Serialize,
+)]
 #[serde(rename_all = "snake_case")]
 #[allow(missing_docs, reason = "help would give each name a line of its own")]
 pub enum ShownAs {
@@ -53,7 +56,7 @@ impl ShownAs {
                 .map(|uuid| uuid.to_string()),
         };
         match text {
-            Ok(text) => ShownPart::new(text.into(), Conversion::Simple),
+            Ok(text) => ShownPart::new(text.into(), Conversion::Simple(self)),
             Err(why) => ShownPart::new(bytes.clone(), Conversion::Failed(why.into())),
         }
     }
@@ -67,7 +70,7 @@ pub enum Conversion {
     /// They are JSON now.
     Schema(Arc<SchemaOrigin>),
     /// They are the text of a number, a UUID or their hexadecimal digits now.
-    Simple,
+    Simple(ShownAs),
     /// Nothing, for this reason.
     Failed(Arc<str>),
     /// Nothing, because the cluster does not give their schema now.
@@ -83,13 +86,15 @@ pub struct ShownPart {
     pub is_masked: bool,
     /// How the bytes follow from the stored ones.
     pub conversion: Conversion,
+    /// The Protobuf message that it was decoded as, unless that is its schema's first.
+    pub message: Option<String>,
 }
 
 impl ShownPart {
     /// Shows bytes that no mask has touched.
     #[must_use]
     pub fn new(bytes: Bytes, conversion: Conversion) -> Self {
-        Self { bytes: Some(bytes), is_masked: false, conversion }
+        Self { bytes: Some(bytes), is_masked: false, conversion, message: None }
     }
 
     pub(in crate::cli) fn stored(bytes: &Bytes) -> Self {
@@ -100,6 +105,12 @@ impl ShownPart {
     #[must_use]
     pub fn schema(&self) -> Option<&SchemaOrigin> {
         if let Conversion::Schema(origin) = &self.conversion { Some(origin) } else { None }
+    }
+
+    /// Returns the simple type that it was converted from.
+    #[must_use]
+    pub fn shown_as(&self) -> Option<ShownAs> {
+        if let Conversion::Simple(shown_as) = self.conversion { Some(shown_as) } else { None }
     }
 
     /// Returns why it was not converted.
@@ -170,6 +181,8 @@ pub struct RecordDecoder {
     pub key_as: Option<ShownAs>,
     /// The same for values.
     pub value_as: Option<ShownAs>,
+    /// Whether the fields of the type bytes are hidden.
+    pub hides_bytes: bool,
 }
 
 impl RecordDecoder {
@@ -180,6 +193,19 @@ impl RecordDecoder {
         let value =
             self.part(record.value.as_ref(), self.value_as, headers, VALUE_SCHEMA_HEADER).await;
         ShownRecord::new(record, key, value)
+    }
+
+    fn decoded(&self, schema: &CachedSchema, payload: &[u8]) -> Result<ShownPart, SchemaError> {
+        let json = match self.hides_bytes {
+            true => schema.parsed.decode_without_bytes(payload)?,
+            false => schema.parsed.decode(payload)?,
+        };
+        Ok(ShownPart {
+            is_masked: self.hides_bytes && json.contains(HIDDEN_BYTES),
+            bytes: Some(json.into()),
+            conversion: Conversion::Schema(Arc::clone(&schema.origin)),
+            message: schema.parsed.message_of(payload),
+        })
     }
 
     async fn part(
@@ -204,11 +230,8 @@ impl RecordDecoder {
             both => Cow::Owned(both.concat()),
         };
         let failure = match self.schemas.get(&self.admin, key).await {
-            Ok(schema) => match schema.parsed.decode(&payload) {
-                Ok(json) => {
-                    let conversion = Conversion::Schema(Arc::clone(&schema.origin));
-                    return Some(ShownPart::new(json.into(), conversion));
-                }
+            Ok(schema) => match self.decoded(&schema, &payload) {
+                Ok(part) => return Some(part),
                 Err(why) => Conversion::Failed(
                     format!("it does not fit the schema with the {key}: {why}").into(),
                 ),

@@ -46,6 +46,10 @@ async fn each_format_is_written_read_and_searched_as_json() {
         let none = format!("consume {topic} -e --where id>9007199254740992 --where city=Oslo");
         assert_eq!(cluster.run(&none), "");
     }
+    // The lines name their message, which is not the first.
+    let lines = cluster.run("consume protobuf -e --decode --output json");
+    cluster.run_with("produce protobuf --input json --schema protobuf-value", &lines);
+    assert_eq!(cluster.run("consume protobuf -e -d --where city=Oslo").lines().count(), 2);
     // Without --decode, a match keeps the bytes that Confluent's serializer would write.
     let stored = json_lines(&cluster.run("consume avro -e --where city=Oslo --output json"));
     assert_eq!(stored[0]["value_hex"], "0000000001808080808080802002084f736c6f");
@@ -99,6 +103,10 @@ async fn what_fits_no_schema_gets_its_line_or_its_offset_and_the_reason() {
     let unknown = &json_lines(&printed)[1];
     assert_eq!(unknown["value_hex"], "0000000063ff");
     assert_eq!(unknown["value_error"], "the registry has no schema with the id 99");
+    for _attempt in 0..2 {
+        let stopped = cluster.fail("consume orders -g g -e --where id>0");
+        assert!(stopped.contains("offset 0 may match"), "{stopped}");
+    }
     assert_eq!(cluster.run("consume orders -e --value-as long --where value>254"), "255\n");
 }
 
