@@ -30,14 +30,14 @@ avro_search() {
     for _ in 1 2 3; do search "http://127.0.0.1:$((port + 300))" "value.id < 0" | say "search of Avro:"; done
 }
 
-# Two topics take turns, because the machine's speed changes.
+# One topic is measured with and without the check, in an order that cancels a drift of the machine's speed.
 checked_ids() {
     local id
-    id=$("$waymark" schema register checked-value "$folder/order.avsc" | grep -o '[0-9]*$')
-    "$waymark" topic create checked --partitions 12 -c confluent.value.schema.validation=true > /dev/null
+    id=$("$waymark" schema register bench-value "$folder/order.avsc" | grep -o '[0-9]*$')
     bench throughput --secs 5 > /dev/null
-    for _ in 1 2 3 4 5; do
-        for topic in bench checked; do bench throughput --secs 3 --topic $topic --schema-id "$id" | tr '\n' ' ' | say "$topic:"; done
+    for checks in false true true false true false false true false true true false; do
+        "$waymark" topic alter bench --set confluent.value.schema.validation=$checks > /dev/null
+        bench throughput --secs 3 --schema-id "$id" | tr '\n' ' ' | say "checks $checks:"
     done
 }
 
