@@ -192,7 +192,8 @@ fn may_be_converted(text: &str) -> bool {
             |own: &&str| word.get(..own.len()).is_some_and(|start| start.eq_ignore_ascii_case(own));
         DATE_WORDS.iter().any(start)
     };
-    text.parse::<f64>().is_ok() || (!text.contains(['{', '[', '"', ';']) && words.all(is_of_date))
+    text.parse::<f64>().is_ok()
+        || (!text.contains(['{', '[', '"', ';', '=']) && words.all(is_of_date))
 }
 
 fn csv_line<'a>(cells: impl Iterator<Item = &'a str>) -> String {
