@@ -37,6 +37,8 @@ const PROCESSES: [&str; 2] = ["mirror-1", "mirror-2"];
 const PAUSE: Duration = Duration::from_millis(100);
 /// For how long a check may fail before it counts.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(25);
+/// The offsets by which a copy with a backlog must grow in that time.
+const LEAST_PROGRESS: i64 = 2_000;
 
 /// The source, and the processes that copy it.
 pub(crate) struct MirroredTopics {
@@ -114,6 +116,12 @@ impl MirroredTopics {
     pub(crate) fn calm(&self) {
         self.is_stirring.store(false, Ordering::SeqCst);
         self.source.0.lock().is_down = false;
+    }
+
+    /// Waits while the copies grow. The source gives few batches at a time, so the backlog of a
+    /// long storm takes longer than [`PATIENCE`].
+    pub(crate) fn await_backlogs(&self, sim: &mut SimRun) -> Result<(), Broken> {
+        TOPICS.into_iter().try_for_each(|topic| await_end(sim, topic, self.contents(topic).end))
     }
 
     /// Waits until every topic and the group's offset are as at the source.
@@ -199,6 +207,19 @@ pub(crate) fn eventually<T: 'static>(
         }
     });
     checked?.map_err(|why| Broken(format!("mirror: {why}")))
+}
+
+fn await_end(sim: &mut SimRun, topic: &'static str, end: i64) -> Result<(), Broken> {
+    let mut copied = 0;
+    while copied < end {
+        copied = eventually(sim, async move |client| {
+            match copy::bound(client, topic, OffsetSpec::Latest).await? {
+                now if now >= end.min(copied + LEAST_PROGRESS) => Ok(now),
+                now => Err(format!("topic {topic}: the copy stays at {now} of {end}").into()),
+            }
+        })?;
+    }
+    Ok(())
 }
 
 pub(crate) fn assert_contents(

@@ -89,6 +89,7 @@ impl StormWorkload for MirroredTopics {
     }
 
     fn settle(self: Box<Self>, sim: &mut SimRun) -> Result<(), Broken> {
+        self.await_backlogs(sim)?;
         self.assert_copied(sim)?;
         kill_processes(sim);
         Ok(())
