@@ -1,6 +1,6 @@
 """Confluent's serializers in all three formats, each with a reference.
 
-produce REGISTRY KAFKA FORMAT   registers the schemas, and sends a record with the id in front and one with a GUID in its header
+produce REGISTRY KAFKA FORMAT   registers the schemas, and sends one record with an id and one with a GUID
 consume REGISTRY KAFKA FORMAT   prints both records
 """
 
@@ -15,15 +15,24 @@ from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSe
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory, text_format
+from google.protobuf.message import Message
 
 ORDER = {"id": 7, "address": {"city": "Oslo"}}
 AVRO = (
     {"type": "record", "name": "shop.Address", "fields": [{"name": "city", "type": "string"}]},
-    {"type": "record", "name": "shop.Order", "fields": [{"name": "id", "type": "int"}, {"name": "address", "type": "shop.Address"}]},
+    {
+        "type": "record",
+        "name": "shop.Order",
+        "fields": [{"name": "id", "type": "int"}, {"name": "address", "type": "shop.Address"}],
+    },
 )
 JSON_SCHEMA = (
     {"type": "object", "properties": {"city": {"type": "string"}}},
-    {"title": "Order", "type": "object", "properties": {"id": {"type": "integer"}, "address": {"$ref": "address.json"}}},
+    {
+        "title": "Order",
+        "type": "object",
+        "properties": {"id": {"type": "integer"}, "address": {"$ref": "address.json"}},
+    },
 )
 PROTOBUF = (
     """name: "shop/address.proto" package: "shop" syntax: "proto3"
@@ -35,7 +44,7 @@ PROTOBUF = (
 )
 
 
-def order_class() -> Any:
+def order_class() -> type[Message]:
     pool = descriptor_pool.DescriptorPool()
     for text in PROTOBUF:
         pool.AddSerializedFile(text_format.Parse(text, descriptor_pb2.FileDescriptorProto()).SerializeToString())
@@ -48,16 +57,20 @@ def with_reference(registry: SchemaRegistryClient, kind: str, name: str, schemas
     return Schema(json.dumps(schemas[1]), kind, [SchemaReference(name, subject, 1)])
 
 
-def serialize(registry: SchemaRegistryClient, kind: str, settings: dict[str, Any], context: SerializationContext) -> Any:
+def serialize(registry: SchemaRegistryClient, kind: str, conf: dict[str, Any], context: SerializationContext) -> bytes:
     if kind == "avro":
-        return AvroSerializer(registry, with_reference(registry, "AVRO", "shop.Address", AVRO), conf=settings)(ORDER, context)
+        schema = with_reference(registry, "AVRO", "shop.Address", AVRO)
+        return bytes(AvroSerializer(registry, schema, conf=conf)(ORDER, context))
     if kind == "json":
-        return JSONSerializer(with_reference(registry, "JSON", "address.json", JSON_SCHEMA), registry, conf=settings)(ORDER, context)
+        schema = with_reference(registry, "JSON", "address.json", JSON_SCHEMA)
+        return bytes(JSONSerializer(schema, registry, conf=conf)(ORDER, context))
     order = order_class()
-    return ProtobufSerializer(order, registry, settings)(json_format.ParseDict(ORDER, order()), context)
+    return bytes(ProtobufSerializer(order, registry, conf)(json_format.ParseDict(ORDER, order()), context))
 
 
-def deserialize(registry: SchemaRegistryClient, kind: str, value: bytes | None, context: SerializationContext) -> Any:
+def deserialize(
+    registry: SchemaRegistryClient, kind: str, value: bytes | None, context: SerializationContext
+) -> object:
     if kind == "avro":
         return AvroDeserializer(registry)(value, context)
     if kind == "json":
@@ -69,7 +82,10 @@ def deserialize(registry: SchemaRegistryClient, kind: str, value: bytes | None, 
 def produce(registry: SchemaRegistryClient, kafka: str, kind: str) -> None:
     producer = Producer({"bootstrap.servers": kafka, "enable.idempotence": True})
     failures: list[Any] = []
-    choices: list[dict[str, Any]] = [{}, {"auto.register.schemas": False, "schema.id.serializer": header_schema_id_serializer}]
+    choices: list[dict[str, Any]] = [
+        {},
+        {"auto.register.schemas": False, "schema.id.serializer": header_schema_id_serializer},
+    ]
     for settings in choices:
         headers: Any = []
         value = serialize(registry, kind, settings, SerializationContext(kind, MessageField.VALUE, headers))
@@ -88,4 +104,6 @@ def consume(registry: SchemaRegistryClient, kafka: str, kind: str) -> None:
 
 
 if __name__ == "__main__":
-    {"produce": produce, "consume": consume}[sys.argv[1]](SchemaRegistryClient({"url": sys.argv[2]}), sys.argv[3], sys.argv[4])
+    {"produce": produce, "consume": consume}[sys.argv[1]](
+        SchemaRegistryClient({"url": sys.argv[2]}), sys.argv[3], sys.argv[4]
+    )
