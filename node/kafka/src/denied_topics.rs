@@ -6,6 +6,7 @@
 //! admitted, and assigned a *placeholder*: a partition number that no topic has. The group does not
 //! know of it, and it keeps no record from any other member.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kafka_protocol::messages::ConsumerProtocolSubscription;
@@ -34,6 +35,8 @@ const PATIENCE: Duration = Duration::from_secs(5);
 pub(super) struct DeniedTopics {
     is_java: AtomicBool,
     stage: Mutex<Stage>,
+    /// The topics of the last assignment.
+    topics: Mutex<BTreeSet<String>>,
 }
 
 #[derive(Debug, Default)]
@@ -65,6 +68,12 @@ impl DeniedTopics {
         let at =
             TopicPartition { partition: PartitionId(PLACEHOLDER), ..TopicPartition::default() };
         Some(Assigned { at, topic, fencing_epoch: 0, committed: None, revoked: None })
+    }
+
+    /// Notes the partitions that a member is assigned.
+    pub(super) fn note_assigned<'a>(&self, partitions: impl Iterator<Item = &'a Assigned>) {
+        let names = BTreeSet::from_iter(partitions.map(|held| &held.topic));
+        *self.topics.lock() = names.into_iter().cloned().collect();
     }
 
     /// Returns whether a heartbeat must make the member join again.
@@ -99,6 +108,16 @@ impl KafkaService {
             None => {}
         }
         Ok(())
+    }
+
+    /// Returns whether a member has lost a topic with its right. If no other member reads that
+    /// topic, the group forgets its partitions at once, and so revokes none.
+    pub(super) fn has_lost_topic(&self, assigned: &[Assigned]) -> bool {
+        let topics = self.connection.denied_topics.topics.lock();
+        topics.iter().any(|topic| {
+            self.guard.may(Read, Resource::topic(topic)) == Ok(false)
+                && assigned.iter().all(|held| held.topic != *topic)
+        })
     }
 
     /// Returns the error code for the committed offset of a placeholder.

@@ -40,6 +40,7 @@ impl KafkaService {
             }
             Ok(reported) => {
                 self.generations.record(group, member, asked.generation_id);
+                self.connection.denied_topics.note_assigned(kept(&reported, asked.generation_id));
                 let placeholder = self.connection.denied_topics.assign();
                 let partitions = kept(&reported, asked.generation_id).chain(&placeholder);
                 return SyncGroupResponse::default()
@@ -92,7 +93,8 @@ impl KafkaService {
             Ok(reported) => {
                 self.generations.record(&asked.group_id, &asked.member_id, asked.generation_id);
                 let again = must_join_again(&reported, asked.generation_id)
-                    || self.connection.denied_topics.must_rejoin();
+                    || self.connection.denied_topics.must_rejoin()
+                    || self.has_lost_topic(&reported.assigned);
                 if again { REBALANCE_IN_PROGRESS } else { NONE }
             }
             Err(failure) => code_of(&failure, Family::Groups),

@@ -52,6 +52,8 @@ async fn a_member_that_may_only_describe_its_topic_is_told_so_until_it_may_read(
     for member in ["eager", "cooperative", "seeking"] {
         members.notes_until(member, "read granted").await;
     }
+    // A member would join again anyway before its first heartbeat has confirmed its assignment.
+    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
     cluster.run("acl remove guest read --topic orders");
     // Its last fetch may be denied too, but that ends when its partitions are taken away.
     members.notes_until("eager", &format!("assigned [orders-{}]", i32::MAX)).await;
