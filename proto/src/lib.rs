@@ -2,6 +2,7 @@
 
 pub mod batch;
 pub mod codec;
+pub mod dead_letter;
 pub mod environment;
 pub mod failure;
 #[cfg(test)]

@@ -49,11 +49,13 @@ pub enum Feature {
     Mirror,
     /// The schema registry, and topics that demand known schemas (S34).
     Schemas,
+    /// Share groups, and the settings of groups (S35).
+    ShareGroups,
 }
 
 impl Feature {
     /// Every feature that this program knows, in the order of their bits.
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 18] = [
         Self::ResetKeepsHandOff,
         Self::JournalReferences,
         Self::KafkaCompatibility,
@@ -71,6 +73,7 @@ impl Feature {
         Self::RackAwareAssignment,
         Self::Mirror,
         Self::Schemas,
+        Self::ShareGroups,
     ];
 
     /// Returns the name that is stored on disks and in catalogs.
@@ -94,6 +97,7 @@ impl Feature {
             Self::RackAwareAssignment => "rack-aware-assignment",
             Self::Mirror => "mirror",
             Self::Schemas => "schemas",
+            Self::ShareGroups => "share-groups",
         }
     }
 
@@ -130,6 +134,7 @@ impl Feature {
             Self::RackAwareAssignment => "groups give a partition to a member in one of its racks",
             Self::Mirror => "a topic may copy one of another cluster, with the same offsets",
             Self::Schemas => "the cluster stores schemas, and a topic may demand a known one",
+            Self::ShareGroups => "any number of workers may share a partition, as in a queue",
         }
     }
 
@@ -264,6 +269,7 @@ impl Command {
             Self::Group(entry) => return entry.change.feature(),
             Self::Catalog(command) => return command.feature(),
             Self::Compaction(_) => return Some(Feature::Compaction),
+            Self::Share(_) => return Some(Feature::ShareGroups),
             Self::Mirror(_) => return Some(Feature::Mirror),
             Self::OpenPartitions { settings, .. } | Self::AlterPartitions { settings, .. }
                 if settings.role != PartitionRole::Writable =>
@@ -312,6 +318,7 @@ impl GroupChange {
         match self {
             Self::ResetInPlace(_) => Some(Feature::ResetKeepsHandOff),
             Self::Rebalance(_) => Some(Feature::ClientAssignedGroups),
+            Self::JoinShare(_) | Self::ResetShare(_) => Some(Feature::ShareGroups),
             Self::Racks(_) => Some(Feature::RackAwareAssignment),
             Self::Join(join) => join.protocol.as_ref().map(|_| Feature::KafkaCompatibility),
             Self::Release(_)
@@ -338,6 +345,7 @@ impl CatalogCommand {
                 KeySet::ReadOnly => return Some(Feature::Mirror),
                 KeySet::Schemas => return Some(Feature::Schemas),
             },
+            Self::AlterGroup { .. } => return Some(Feature::ShareGroups),
             Self::Schema(_) => return Some(Feature::Schemas),
             Self::Mirror { .. } => return Some(Feature::Mirror),
             Self::ScatterSlots => return Some(Feature::ScatteredSlots),

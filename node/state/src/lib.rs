@@ -15,6 +15,7 @@
 //! | `compaction` | rewrites of segments, and how far a log is clean |
 //! | `groups`, `offsets` | consumer groups: members, hand-off, committed offsets and their history |
 //! | `transactions`, `transactional_writes`, `pending_offsets` | transactions, their records and their offsets |
+//! | `share` | which records share groups have finished |
 //! | `mirror` | imports of another cluster's batches and offsets |
 //! | `retention_holds` | the floors at which groups hold back retention |
 //! | `deleted` | topics that are gone, so that a late command does not bring them back |
@@ -49,6 +50,7 @@ mod retention_holds;
 pub mod rows;
 pub mod schemas;
 mod shard;
+pub mod share;
 pub mod topic_config;
 mod transactional_writes;
 pub mod transactions;

@@ -188,6 +188,13 @@ impl Offsets {
         self.dirty.entry(group.to_owned()).or_default().insert(at);
     }
 
+    /// Gives an offset that was just put another fencing epoch.
+    pub(super) fn set_fencing_epoch(&mut self, group: &str, at: TopicPartition, epoch: i64) {
+        if let Some(stored) = self.groups.get_mut(group).and_then(|offsets| offsets.get_mut(&at)) {
+            stored.fencing_epoch = Some(epoch);
+        }
+    }
+
     /// Deletes a group's offsets, or all of them if `partitions` is empty. Returns the count.
     pub(super) fn delete(&mut self, group: &str, partitions: &[TopicPartition]) -> u64 {
         self.pending.drop_where(group, |at| partitions.is_empty() || partitions.contains(at));

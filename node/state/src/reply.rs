@@ -6,6 +6,7 @@ use waymark_proto::ids::{ShardId, TopicId, TopicPartition};
 
 use super::groups::Changed;
 use super::mirror::MirrorRefusal;
+use super::share::ShareStart;
 use super::transactions::{TransactionRefusal, TransactionReply};
 
 /// The answer to one command, on the replica that proposed it.
@@ -43,6 +44,8 @@ pub enum Reply {
     Incarnation(u32),
     /// What a transaction coordinator tells its producer.
     Transaction(TransactionReply),
+    /// Where each reported share partition starts, if its group has an offset there.
+    ShareStarts(Vec<Option<ShareStart>>),
     /// The command was refused as a whole.
     Refused(Refusal),
 }
@@ -216,7 +219,7 @@ pub enum Refusal {
     /// The log start of a topic with `cleanup.policy=compact` cannot rise.
     #[error("records of this topic are only compacted: set cleanup.policy=compact,delete first")]
     OnlyCompacted,
-    /// The partition has changed since the leader planned this step of compaction.
+    /// The partition has changed since the leader planned this step.
     #[error("the partition has changed since the pass began")]
     Outdated,
     /// A rule of transactions is broken.

@@ -1,6 +1,7 @@
 //! The complete state of one shard, which changes only by applying entries. Dispatches each command
 //! to the module that owns the affected state. Never fails: any entry content gets a verdict (S17).
 
+mod queries;
 mod recovery;
 
 use bytes::Bytes;
@@ -13,14 +14,13 @@ use super::command::{CatalogCommand, Command, LogStartRise, Produce, ProduceItem
 use super::compaction::{CompactionEntry, StepAt};
 use super::deleted::Deleted;
 use super::feature::{Features, UnknownFeature};
-use super::groups::{Group, GroupEntry, Groups};
+use super::groups::{GroupEntry, Groups};
 use super::leader::{LeaderId, Leaders};
 use super::mirror::MirrorChange;
-use super::offsets::CommittedOffset;
-use super::partition::{AppendAt, EpochEnd, Partition, PartitionView};
+use super::partition::{AppendAt, Partition};
 use super::partition_table::Partitions;
-use super::producer::Producer;
 use super::reply::{Effect, Refusal, Reply};
+use super::share::SharePartitions;
 use super::transactions::Coordinator;
 use super::transactions::participant::Participant;
 
@@ -68,6 +68,7 @@ pub struct ShardState {
     pub(super) leaders: Leaders,
     pub(super) partitions: Partitions,
     pub(super) groups: Groups,
+    pub(super) shares: SharePartitions,
     pub(super) deleted: Deleted,
     pub(super) coordinator: Coordinator,
     pub(super) participant: Participant,
@@ -84,6 +85,7 @@ impl ShardState {
             leaders: Leaders::default(),
             partitions: Partitions::default(),
             groups: Groups::default(),
+            shares: SharePartitions::default(),
             deleted: Deleted::default(),
             coordinator: Coordinator::default(),
             participant: Participant::default(),
@@ -95,6 +97,7 @@ impl ShardState {
     pub fn apply(&mut self, at: EntryAt, command: Command) -> AppliedOutcome {
         let mut effects = self.count_leader(at);
         let reply = self.change(at, command, &mut effects);
+        self.shares.follow(&effects);
         if std::mem::take(&mut self.partitions.has_raised_epoch) {
             self.leaders.epoch_raises = self.leaders.epoch_raises.saturating_add(1);
             self.leaders.dirty = true;
@@ -207,6 +210,7 @@ impl ShardState {
             }
             Command::Group(entry) => self.change_group(at, entry, effects),
             Command::Transaction(entry) => self.change_transactions(at, entry, effects),
+            Command::Share(entry) => self.apply_share(at, entry),
             Command::Mirror(entry) => self.apply_mirror(at, entry, effects),
             Command::ForgetTransactionalIds { ids, last_used_before_ms } => {
                 self.coordinator.forget(ids, last_used_before_ms);
@@ -302,98 +306,5 @@ impl ShardState {
             effects.push(Effect::CatalogChanged);
         }
         reply
-    }
-}
-
-/// Read-only queries.
-impl ShardState {
-    /// Returns the shard's id.
-    #[must_use]
-    pub fn shard(&self) -> ShardId {
-        self.shard
-    }
-
-    /// The leader whose entry was applied last: leader epochs count up to it.
-    #[must_use]
-    pub fn last_leader(&self) -> Option<LeaderId> {
-        self.leaders.last
-    }
-
-    /// Returns the number of entries that raised leader epochs without a new leader.
-    #[must_use]
-    pub fn epoch_raises(&self) -> u64 {
-        self.leaders.epoch_raises
-    }
-
-    /// One partition.
-    #[must_use]
-    pub fn partition(&self, at: TopicPartition) -> Option<PartitionView<'_>> {
-        self.partitions.by_id.get(&at).map(|partition| partition.view(self.leaders.seen))
-    }
-
-    /// All partitions, in the order of their ids.
-    pub fn partitions(&self) -> impl Iterator<Item = (TopicPartition, PartitionView<'_>)> {
-        let seen = self.leaders.seen;
-        self.partitions.by_id.iter().map(move |(at, partition)| (*at, partition.view(seen)))
-    }
-
-    /// Returns the end of a partition's leader epoch, or `None` if the epoch has not begun or the
-    /// partition does not exist.
-    #[must_use]
-    pub fn epoch_end_offset(&self, at: TopicPartition, leader_epoch: i32) -> Option<EpochEnd> {
-        self.partitions.by_id.get(&at)?.epoch_end(leader_epoch, self.leaders.seen)
-    }
-
-    /// The idempotent producers of a partition that have not expired, with their ids; `None`: no
-    /// such partition.
-    pub fn producers(&self, at: TopicPartition) -> Option<impl Iterator<Item = (i64, &Producer)>> {
-        let partition = self.partitions.by_id.get(&at)?;
-        Some(
-            partition
-                .producers
-                .iter()
-                .filter(|(_, producer)| !producer.expired)
-                .map(|(id, producer)| (*id, producer)),
-        )
-    }
-
-    /// A group's progress in one partition; `None`: never committed.
-    #[must_use]
-    pub fn committed(&self, group: &str, at: TopicPartition) -> Option<&CommittedOffset> {
-        self.groups.offsets.groups.get(group)?.get(&at).filter(|stored| stored.is_position())
-    }
-
-    /// All of a group's progress, in the order of partitions.
-    pub fn group_offsets(
-        &self,
-        group: &str,
-    ) -> impl Iterator<Item = (TopicPartition, &CommittedOffset)> {
-        self.group_commits(group).filter(|(_, stored)| stored.is_position())
-    }
-
-    /// Like [`ShardState::group_offsets`], but with the negative offsets of Kafka's clients.
-    pub fn group_commits(
-        &self,
-        group: &str,
-    ) -> impl Iterator<Item = (TopicPartition, &CommittedOffset)> {
-        let offsets = &self.groups.offsets.groups;
-        offsets.get(group).into_iter().flatten().map(|(at, offset)| (*at, offset))
-    }
-
-    /// Groups of this shard, in the order of their names.
-    pub fn groups(&self) -> impl Iterator<Item = (&str, &Group)> {
-        self.groups.by_name.iter().map(|(name, group)| (name.as_str(), group))
-    }
-
-    /// One group.
-    #[must_use]
-    pub fn group(&self, name: &str) -> Option<&Group> {
-        self.groups.by_name.get(name)
-    }
-
-    /// The catalog; only shard 0 has one.
-    #[must_use]
-    pub fn catalog(&self) -> Option<&Catalog> {
-        self.catalog.as_ref()
     }
 }

@@ -5,6 +5,7 @@
 //! Shard 0 itself is not among the shards listed here: it is initialized before there is a catalog
 //! (S12).
 
+mod group_configs;
 mod incarnations;
 mod mirrors;
 pub mod pools;
@@ -67,6 +68,7 @@ pub struct Catalog {
     pub(crate) successors: BTreeMap<String, Successor>,
     pub(crate) access: AccessState,
     pub(crate) schemas: SchemaRegistry,
+    pub(crate) group_configs: BTreeMap<String, BTreeMap<String, String>>,
     pub(crate) topology: Topology,
     pub(crate) dirty: CatalogDirty,
 }
@@ -90,6 +92,7 @@ pub(crate) struct CatalogDirty {
     pub(crate) shards: BTreeSet<ShardId>,
     pub(crate) incarnations: BTreeSet<NodeId>,
     pub(crate) successors: BTreeSet<String>,
+    pub(crate) group_configs: BTreeSet<String>,
 }
 
 impl Default for Catalog {
@@ -111,6 +114,7 @@ impl Default for Catalog {
             successors: BTreeMap::new(),
             access: AccessState::default(),
             schemas: SchemaRegistry::default(),
+            group_configs: BTreeMap::new(),
             topology: Topology::default(),
             dirty: CatalogDirty::default(),
         }
@@ -168,6 +172,7 @@ impl Catalog {
             }
             CatalogCommand::Access(change) => self.change_access(change),
             CatalogCommand::Schema(entry) => self.change_schemas(entry),
+            CatalogCommand::AlterGroup { group, ops } => self.alter_group(group, ops),
             CatalogCommand::Topology(change) => self.change_topology(change),
             CatalogCommand::Audited(..) => Err(Refusal::Misplaced("a change has one record")),
             CatalogCommand::ActivateFeatures { features } => Ok(self.activate(features)),

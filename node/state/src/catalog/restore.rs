@@ -202,6 +202,8 @@ impl ShardState {
             partition.floors.clear();
             true
         });
+        self.shares.by_key.retain(|key, _| self.partitions.by_id.contains_key(&key.at));
+        self.shares.forget_producer_ids();
         let producers = self.partitions.by_id.values().flat_map(|kept| kept.producers.values());
         self.partitions.active_producers = producers.filter(|producer| !producer.expired).count();
     }

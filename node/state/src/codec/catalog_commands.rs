@@ -69,6 +69,7 @@ pub(super) fn to_stored(command: &CatalogCommand) -> Option<Kind> {
         CatalogCommand::Access(change) => Kind::Access(stored_change(change)),
         CatalogCommand::Topology(change) => Kind::Topology(topology::stored_change(change.clone())),
         CatalogCommand::Mirror { topic, change } => mirror::stored_change(*topic, change),
+        CatalogCommand::AlterGroup { group, ops } => super::share::stored_alter_group(group, ops),
         CatalogCommand::Schema(entry) => Kind::Schema(schemas::stored_entry(entry)),
         CatalogCommand::Audited(record, command) => stored_audited(record, command),
         CatalogCommand::CreateTopic { .. } => stored_create(command)?,
@@ -279,6 +280,7 @@ impl fmt::Display for CatalogCommand {
                 write!(f, "raise topic {topic} to {total} partitions")
             }
             Self::DeleteTopic { topic, .. } => write!(f, "delete topic {topic}"),
+            Self::AlterGroup { group, .. } => write!(f, "alter group {group:?}"),
             Self::Schema(entry) => write!(f, "change subject {:?}", entry.subject),
             Self::Mirror { topic, .. } => write!(f, "change the mirror topic {topic}"),
             Self::PreferLeader { shard, node } => write!(f, "node {node} leads shard {shard}"),

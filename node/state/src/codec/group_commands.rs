@@ -33,7 +33,7 @@ pub(super) fn to_stored(entry: &GroupEntry) -> Kind {
             let sets = stored_racks(racks);
             return Kind::GroupRacks(stored::GroupRacksEntry { group_id, time_ms, actor, sets });
         }
-        GroupChange::Join(it) => Change::Join(stored_join(it)),
+        GroupChange::Join(join) | GroupChange::JoinShare(join) => Change::Join(stored_join(join)),
         GroupChange::Release(it) => Change::Release(stored_release(it)),
         GroupChange::Leave { release, to_return } => Change::Leave(stored::GroupLeave {
             release: Some(stored_release(release)),
@@ -59,7 +59,9 @@ pub(super) fn to_stored(entry: &GroupEntry) -> Kind {
             let topics = stored_topics(topics);
             Change::Topics(stored::GroupTopics { topics, members, seen: *seen })
         }
-        GroupChange::Reset(reset) => Change::Reset(stored_reset(reset)),
+        GroupChange::Reset(reset) | GroupChange::ResetShare(reset) => {
+            Change::Reset(stored_reset(reset))
+        }
         GroupChange::Delete => Change::Delete(stored::GroupDelete {}),
         GroupChange::AnnounceExpiry { at_ms } => {
             Change::AnnounceExpiry(stored::GroupAnnounceExpiry { at_ms: *at_ms })
@@ -67,7 +69,9 @@ pub(super) fn to_stored(entry: &GroupEntry) -> Kind {
         GroupChange::Expire => Change::Expire(stored::GroupExpire {}),
     };
     let has_protocol = matches!(&entry.change, GroupChange::Join(join) if join.protocol.is_some());
+    let is_share = matches!(entry.change, GroupChange::JoinShare(_) | GroupChange::ResetShare(_));
     let kind = if has_protocol { Kind::GroupWithProtocol } else { Kind::Group };
+    let kind = if is_share { Kind::ShareGroup } else { kind };
     kind(stored::GroupEntry { group_id, time_ms, actor, change: Some(change) })
 }
 
@@ -143,6 +147,20 @@ pub(super) fn group(
         time_ms: stored.time_ms,
         actor: actor(stored.actor),
         change: change(stored.change.ok_or(DecodeError::UnknownCommand)?)?,
+    })
+}
+
+pub(super) fn share_group(stored: stored::GroupEntry) -> Result<GroupEntry, DecodeError> {
+    let change = match stored.change {
+        Some(Change::Join(member)) => GroupChange::JoinShare(join(member)?),
+        Some(Change::Reset(moved)) => GroupChange::ResetShare(reset(moved)?),
+        _ => return Err(DecodeError::UnknownCommand),
+    };
+    Ok(GroupEntry {
+        group: stored.group_id,
+        time_ms: stored.time_ms,
+        actor: actor(stored.actor),
+        change,
     })
 }
 
@@ -297,7 +315,7 @@ pub(crate) fn named_in<T: Copy>(all: &[T], number: i32) -> Option<T> {
 impl fmt::Display for GroupChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Join(it) => write!(f, "member {} joins", it.member),
+            Self::Join(join) | Self::JoinShare(join) => write!(f, "member {} joins", join.member),
             Self::Release(it) => {
                 write!(f, "member {} gives up {} partitions", it.member, it.partitions.len())
             }
@@ -308,8 +326,8 @@ impl fmt::Display for GroupChange {
             Self::Expel { members, .. } => write!(f, "expel {} members", members.len()),
             Self::Overdue { partitions } => write!(f, "fence {} partitions", partitions.len()),
             Self::Topics { topics, .. } => write!(f, "it reads {} topics", topics.len()),
-            Self::Reset(it) | Self::ResetInPlace(it) => {
-                write!(f, "move {} offsets", it.items.len())
+            Self::Reset(reset) | Self::ResetInPlace(reset) | Self::ResetShare(reset) => {
+                write!(f, "move {} offsets", reset.items.len())
             }
             Self::Racks(sets) => write!(f, "its partitions are in {} sets of racks", sets.len()),
             Self::Rebalance(step) => step.fmt(f),

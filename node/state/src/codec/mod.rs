@@ -14,6 +14,7 @@ pub(crate) mod group_values;
 pub(crate) mod mirror;
 pub(crate) mod schemas;
 mod shard_commands;
+pub(crate) mod share;
 pub(crate) mod topology;
 pub(crate) mod transactions;
 pub(crate) mod values;
@@ -172,6 +173,10 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::ResetInPlace(it) => group_commands::reset_in_place(it).map(Command::Group),
         Kind::GroupRacks(entry) => group_commands::group_racks(entry).map(Command::Group),
         Kind::Rebalance(it) => client_assigned::entry(it).map(Command::Group),
+        Kind::ShareGroup(entry) => group_commands::share_group(entry).map(Command::Group),
+        Kind::OpenShares(entry) => share::open(entry).map(Command::Share),
+        Kind::SettleShares(entry) => share::settle(entry).map(Command::Share),
+        Kind::ReportShares(entry) => share::report(entry).map(Command::Share),
         Kind::Coordinator(it) => transactions::coordinator(it),
         Kind::ExpireTransactionalIds(it) => Ok(transactions::expire_ids(it)),
         Kind::ForgetTransactionalIds(stored) => Ok(transactions::forget_ids(stored)),
@@ -190,7 +195,7 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         | Kind::AddPartitions(_) | Kind::DeleteTopic(_) | Kind::DeleteTopicKeepingEpoch(_)
         | Kind::PreferLeader(_) | Kind::AdmitDisk(_) | Kind::ReplaceReplica(_)
         | Kind::ReplicaReplaced(_) | Kind::AllocateProducerIds(_) | Kind::Access(_)
-        | Kind::Topology(_) | Kind::Audited(_) | Kind::ActivateFeatures(_)
+        | Kind::Topology(_) | Kind::Audited(_) | Kind::AlterGroup(_) | Kind::ActivateFeatures(_)
         => from_catalog_kind(kind).map(Command::Catalog),
     }
 }
@@ -200,6 +205,7 @@ fn from_catalog_kind(kind: Kind) -> Result<CatalogCommand, DecodeError> {
     use CatalogCommand as Catalog;
     use KeySet::LargeMessageLimit;
     Ok(match kind {
+        Kind::AlterGroup(entry) => share::alter_group(entry),
         Kind::Schema(entry) => Catalog::Schema(schemas::entry(entry)?),
         Kind::CreateTopicWithSchemas(entry) => create(entry, KeySet::Schemas)?,
         Kind::AlterTopicWithSchemas(entry) => alter(entry, KeySet::Schemas)?,
@@ -279,6 +285,7 @@ impl fmt::Display for Command {
             Self::DeleteOffsets { group, partitions, .. } => {
                 write!(f, "delete {} offsets of group {group:?}", partitions.len())
             }
+            Self::Share(_) => f.write_str("change share partitions"),
             Self::Mirror(_) => f.write_str("import from another cluster"),
             Self::Transaction(_) => f.write_str("take a step of a transaction"),
             Self::ForgetTransactionalIds { ids, .. } => {

@@ -37,6 +37,7 @@ pub(super) fn to_stored(command: &Command) -> Option<Kind> {
             stored_open(*topic, settings, partitions, *inheritance)
         }
         Command::AlterPartitions { topic, settings } => stored_alter(*topic, settings),
+        Command::Share(entry) => super::share::to_stored(entry),
         Command::Mirror(entry) => mirror::to_stored(entry),
         Command::ClosePartitions { topic } => {
             Kind::ClosePartitions(stored::ClosePartitions { topic_id: topic_bytes(*topic) })

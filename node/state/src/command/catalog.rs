@@ -163,6 +163,13 @@ pub enum CatalogCommand {
     Access(AccessChange),
     /// Changes the schema registry.
     Schema(crate::schemas::SchemaEntry),
+    /// Change a group's settings.
+    AlterGroup {
+        /// The group.
+        group: String,
+        /// Key and new value; `None` restores the default.
+        ops: Vec<(String, Option<String>)>,
+    },
     /// Change the nodes, or the homes of replicas.
     Topology(TopologyChange),
     /// Apply another command and, if it changes anything, add a record to the history.

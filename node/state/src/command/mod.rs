@@ -16,6 +16,7 @@ use super::groups::{Actor, GroupEntry};
 use super::mirror::MirrorEntry;
 use super::producer::SequenceRule;
 use super::retention_holds::Hold;
+use super::share::ShareEntry;
 use super::transactions::{TransactionEntry, TransactionalWrite};
 
 /// A change to a shard's state, carried by a Raft entry.
@@ -89,6 +90,8 @@ pub enum Command {
     Transaction(TransactionEntry),
     /// Import batches or offsets of another cluster.
     Mirror(MirrorEntry),
+    /// Change the delivery state of share groups.
+    Share(ShareEntry),
     /// Make room for new transactional ids. One that was used in the meantime stays.
     ForgetTransactionalIds {
         /// The ids.

@@ -30,6 +30,8 @@ pub struct GroupEntry {
 pub enum GroupChange {
     /// A member joins or changes its subscription. Idempotent.
     Join(Join),
+    /// The same for a share group.
+    JoinShare(Join),
     /// A member releases partitions. One entry commits its final offsets and sets the new owners.
     Release(Release),
     /// A member leaves and commits its final offsets.
@@ -69,6 +71,8 @@ pub enum GroupChange {
     Reset(GroupReset),
     /// Resets offsets. Each partition stays with its owner until the owner releases it.
     ResetInPlace(GroupReset),
+    /// Resets the offsets of a share group without members, which it creates if needed.
+    ResetShare(GroupReset),
     /// A step in the rebalance of a client-assigned group.
     Rebalance(RebalanceStep),
     /// Deletes the group if it has no members.
@@ -86,13 +90,15 @@ impl GroupChange {
     /// Removes deleted topics from subscriptions and reset targets.
     pub(crate) fn forget_topics(&mut self, is_gone: impl Fn(TopicId) -> bool) {
         match self {
-            Self::Join(join) => join.topics.retain(|topic, _| !is_gone(*topic)),
+            Self::Join(join) | Self::JoinShare(join) => {
+                join.topics.retain(|topic, _| !is_gone(*topic))
+            }
             Self::Topics { topics, members, .. } => {
                 topics.retain(|topic, _| !is_gone(*topic));
                 members.iter_mut().for_each(|(_, own)| own.retain(|topic| !is_gone(*topic)));
             }
             // Deleted topics must stay without offsets. Keep the items: the reply is positional.
-            Self::Reset(reset) | Self::ResetInPlace(reset) => {
+            Self::Reset(reset) | Self::ResetInPlace(reset) | Self::ResetShare(reset) => {
                 let gone = reset.items.iter_mut().filter(|(at, _)| is_gone(at.topic));
                 gone.for_each(|(_, to)| *to = None);
             }

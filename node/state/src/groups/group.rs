@@ -14,7 +14,7 @@ use super::ledger::Ledger;
 use crate::access::ANONYMOUS;
 use crate::leader::LeaderId;
 
-/// A consumer group.
+/// A consumer group or a share group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Group {
     /// The group's creation number in this shard. Forms the high half of fencing epochs, so a
@@ -32,6 +32,8 @@ pub struct Group {
     pub protocol: Option<GroupProtocol>,
     /// Set if a member computes the assignment, or did so last.
     pub client_assigned: Option<ClientAssigned>,
+    /// Set if it is a share group, from its creation to its deletion.
+    pub share: Option<ShareTopics>,
     /// By member id.
     pub members: BTreeMap<MemberId, Member>,
     /// The topics that members may read or have not yet released, as last reported by the leader.
@@ -54,6 +56,13 @@ pub struct Group {
     pub events: Events,
     /// Every change of a committed offset.
     pub ledger: Ledger,
+}
+
+/// What a share group remembers of its topics.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ShareTopics {
+    /// The partitions of each topic when the group first subscribed to it.
+    pub first_partitions: BTreeMap<TopicId, i32>,
 }
 
 /// The protocol and assignor of a group, as Kafka's tools show them. Never affects an assignment.

@@ -35,6 +35,9 @@ impl Group {
     /// Reassigns the partitions in the current generation, which the caller has incremented.
     pub(super) fn rebalance(&mut self, reason: Reason, change: &ChangeContext) {
         self.reason = reason;
+        if self.is_share() {
+            return;
+        }
         // Partitions of a deleted topic have nothing to drain.
         self.holdings.retain(|at, _| self.topics.contains_key(&at.topic));
         let mut next: BTreeMap<TopicPartition, Option<MemberId>> =

@@ -12,6 +12,7 @@
 //! | `assign` | the target assignment |
 //! | `racks` | the racks that have the replicas of the group's partitions |
 //! | `client_assigned` | groups in which a member computes the assignment |
+//! | `share` | the assignment and the start offsets of share groups |
 //! | `offset_changes` | commits, resets, undo, expiry, and their facts |
 //! | `pending` | the offsets of open transactions, and the hand-offs that wait for them |
 //! | `ledger` | every change of a committed offset |
@@ -31,6 +32,7 @@ mod offset_changes;
 mod pending;
 mod racks;
 mod repeated_requests;
+mod share;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,7 +46,7 @@ pub use client_assigned::{
 pub use command::{GroupChange, GroupEntry, GroupReset, Join, Release};
 pub use events::{Event, EventKind, ExpelCause};
 pub use group::{
-    Actor, Group, GroupProtocol, Holding, Limits, Member, Reason, Revoke, Subscription,
+    Actor, Group, GroupProtocol, Holding, Limits, Member, Reason, Revoke, ShareTopics, Subscription,
 };
 use handoff::ChangeContext;
 pub use holdings::Holdings;
@@ -131,13 +133,15 @@ impl Groups {
         if matches!(change, GroupChange::Delete) {
             return self.delete(&name);
         }
-        let makes = matches!(
-            change,
-            GroupChange::Join(_)
-                | GroupChange::Rebalance(RebalanceStep::Join(_))
-                | GroupChange::Reset(_)
-                | GroupChange::ResetInPlace(_)
-        );
+        let is_share = matches!(change, GroupChange::JoinShare(_) | GroupChange::ResetShare(_));
+        let makes = is_share
+            || matches!(
+                change,
+                GroupChange::Join(_)
+                    | GroupChange::Rebalance(RebalanceStep::Join(_))
+                    | GroupChange::Reset(_)
+                    | GroupChange::ResetInPlace(_)
+            );
         let known = self.by_name.remove(&name);
         let made = known.is_none();
         if made && !makes {
@@ -145,6 +149,9 @@ impl Groups {
         }
         let when = ChangeContext { time_ms, actor: Arc::new(actor) };
         let mut group = known.unwrap_or_else(|| Group::new(self.made.saturating_add(1), time_ms));
+        if made && is_share {
+            group.share = Some(ShareTopics::default());
+        }
         let from = (group.events.next_number(), group.ledger.next());
         group.note_leader(leader, &when, made);
         group.generation = group.generation.saturating_add(1);
@@ -167,6 +174,7 @@ impl Groups {
             self.made = self.made.saturating_add(1);
             self.dirty.made = true;
         }
+        group.update_share_topics(&name, &self.offsets);
         self.dirty.history_of(&name, &mut group);
         self.dirty.groups.insert(name.clone());
         self.by_name.insert(name, group);
@@ -215,10 +223,13 @@ impl Group {
         change: &ChangeContext,
         offsets: &mut Offsets,
     ) -> Result<Changed, Refusal> {
+        self.check_share_change(&what)?;
         self.check_kind(&what)?;
         let mut changed = Changed::default();
         match what {
-            GroupChange::Join(join) => changed.notifies = self.join(join, change)?,
+            GroupChange::Join(join) | GroupChange::JoinShare(join) => {
+                changed.notifies = self.join(join, change)?
+            }
             GroupChange::Release(release) => {
                 changed.offsets = self.final_offsets(name, &release, change, offsets)?;
                 changed.notifies = self.release(&release.member, &release.partitions, change);
@@ -241,7 +252,7 @@ impl Group {
                 changed.before = self.reset(name, &reset, Self::restart, change, offsets)?;
                 changed.notifies = true;
             }
-            GroupChange::ResetInPlace(reset) => {
+            GroupChange::ResetInPlace(reset) | GroupChange::ResetShare(reset) => {
                 let restart = Self::restart_in_place;
                 changed.before = self.reset(name, &reset, restart, change, offsets)?;
                 changed.notifies = true;
@@ -276,6 +287,8 @@ impl Group {
                     .to_owned(),
             )),
             GroupChange::Rebalance(_)
+            | GroupChange::JoinShare(_)
+            | GroupChange::ResetShare(_)
             | GroupChange::Leave { to_return: false, .. }
             | GroupChange::Expel { .. }
             | GroupChange::Delete

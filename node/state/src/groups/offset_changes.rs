@@ -41,6 +41,7 @@ impl Groups {
         is_gone: impl Fn(TopicId) -> bool,
     ) -> Result<Vec<Result<(), Refusal>>, Refusal> {
         let name = commit.group.clone();
+        self.by_name.get(&name).map_or(Ok(()), |group| group.check_share(false))?;
         let time_ms = commit.commit_time_ms;
         let known = self.by_name.remove(&name);
         let made = known.is_none();
@@ -80,7 +81,12 @@ impl Groups {
         let gone: Vec<TopicPartition> =
             all.into_iter().filter(|at| named.is_empty() || named.contains(at)).collect();
         // Members would commit the deleted offsets again, or resume at an unexpected offset.
-        let in_use = |group: &Group| gone.iter().any(|at| group.holdings.contains_key(at));
+        let in_use = |group: &Group| {
+            gone.iter().any(|at| {
+                group.holdings.contains_key(at)
+                    || group.is_share() && group.has_subscriber(at.topic)
+            })
+        };
         if self.by_name.get(name).is_some_and(in_use) {
             return Err(Refusal::TopicInUse);
         }
@@ -289,6 +295,9 @@ impl Group {
             let before = offsets.get(name, *at);
             if !waymark_node_base::mutants::planted!("reset-moves-nobody") {
                 offsets.put(name, *at, *to, change.time_ms);
+            }
+            if self.is_share() {
+                offsets.set_fencing_epoch(name, *at, self.share_epoch());
             }
             self.note_move(*at, before, *to, &offset_change);
             restart(self, *at);

@@ -8,6 +8,7 @@ use crate::catalog::Topology;
 use crate::reply::Row;
 use crate::schemas::RegistryRow;
 use crate::shard::ShardState;
+use crate::share::ShareKey;
 
 /// Rows per chunk.
 const PART: usize = 1_024;
@@ -36,6 +37,8 @@ enum About {
     Participant(i64),
     ForgottenMarkers,
     PendingOffsets(String, TopicPartition),
+    SharePartition(ShareKey),
+    GroupConfigs(String),
 }
 
 impl ShardState {
@@ -61,6 +64,7 @@ impl ShardState {
         all.extend(self.deleted.topics.keys().map(|topic| About::Deleted(*topic)));
         self.all_of_groups(&mut all);
         self.all_of_transactions(&mut all);
+        all.extend(self.shares.by_key.keys().cloned().map(About::SharePartition));
         if let Some(catalog) = &self.catalog {
             all.extend(catalog.bootstrap.map(|_| About::Catalog));
             all.extend((!catalog.features.is_empty()).then_some(About::Features));
@@ -71,6 +75,7 @@ impl ShardState {
             all.extend(catalog.access.rows().map(About::Access));
             all.extend((catalog.topology != Topology::default()).then_some(About::Topology));
             all.extend(catalog.schemas.rows().map(About::Registry));
+            all.extend(catalog.group_configs.keys().cloned().map(About::GroupConfigs));
         }
         all
     }
@@ -123,6 +128,10 @@ impl ShardState {
             (About::ForgottenMarkers, _) => self.participant.is_forgotten_dirty = true,
             (About::PendingOffsets(name, at), _) => {
                 groups.offsets.pending.dirty.extend([(name, at)])
+            }
+            (About::SharePartition(key), _) => self.shares.dirty.extend([key]),
+            (About::GroupConfigs(name), Some(catalog)) => {
+                catalog.dirty.group_configs.extend([name])
             }
             (About::Catalog, Some(catalog)) => catalog.dirty.root = true,
             (About::Features, Some(catalog)) => catalog.dirty.features = true,

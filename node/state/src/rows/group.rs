@@ -17,11 +17,11 @@ use crate::codec::group_values::{
     limits, racks, stored_limits, stored_racks, stored_topics, topics,
 };
 use crate::codec::values::{
-    actor, replica, stored_actor, stored_replica, topic_bytes, topic_partition,
+    actor, replica, stored_actor, stored_replica, topic, topic_bytes, topic_partition,
 };
 use crate::groups::{
     ClassicMember, ClientAssigned, Group, Groups, Holding, Member, MemberId, Reason,
-    RebalancePhase, Revoke,
+    RebalancePhase, Revoke, ShareTopics,
 };
 use crate::leader::LeaderId;
 use crate::reply::Row;
@@ -81,7 +81,20 @@ fn to_stored(group: &Group) -> GroupRow {
         leader: group.last_leader.map(|leader| stored_replica(leader.replica)),
         next_fact: group.ledger.next(),
         client_assigned: group.client_assigned.as_ref().map(stored_client_assigned),
+        share: group.share.as_ref().map(stored_share),
     }
+}
+
+fn stored_share(share: &ShareTopics) -> stored::StoredShareGroup {
+    let topics = share.first_partitions.iter().map(|(id, partitions)| {
+        stored::stored_share_group::Topic { topic_id: topic_bytes(*id), partitions: *partitions }
+    });
+    stored::StoredShareGroup { topics: topics.collect() }
+}
+
+fn share(stored: &stored::StoredShareGroup) -> Result<ShareTopics, DecodeError> {
+    let topics = stored.topics.iter().map(|first| Ok((topic(&first.topic_id)?, first.partitions)));
+    Ok(ShareTopics { first_partitions: topics.collect::<Result<_, DecodeError>>()? })
 }
 
 fn stored_client_assigned(state: &ClientAssigned) -> stored::group_row::ClientAssigned {
@@ -167,6 +180,7 @@ fn from_stored(stored: GroupRow) -> Result<Group, DecodeError> {
     group.moved = stored.moved;
     group.protocol = stored.protocol.map(protocol);
     group.client_assigned = stored.client_assigned.map(client_assigned).transpose()?;
+    group.share = stored.share.as_ref().map(share).transpose()?;
     group.assignor = assignor(&stored.assignor)?;
     group.topics = topics(stored.topics)?;
     group.racks = racks(stored.racks)?;

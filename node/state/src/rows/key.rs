@@ -32,6 +32,8 @@ pub(super) const REGISTRY: u8 = 25;
 pub(super) const SCHEMA: u8 = 26;
 pub(super) const SUBJECT: u8 = 27;
 pub(super) const SCHEMA_VERSION: u8 = 28;
+pub(super) const SHARE_PARTITION: u8 = 29;
+pub(super) const GROUP_CONFIGS: u8 = 30;
 
 /// A key being written.
 pub(super) struct KeyWriter(Vec<u8>);

@@ -32,6 +32,8 @@
 //! | 26 | id | a schema | shard 0, while a version has it |
 //! | 27 | subject | its settings | shard 0, while it has a version or a setting |
 //! | 28 | subject, version | a version | shard 0, until it is deleted permanently |
+//! | 29 | topic, partition, group | a share partition | until its offset or its partition is deleted |
+//! | 30 | group | its settings | shard 0, while one is set |
 //!
 //! Tags from 64 upward are reserved for other layers.
 
@@ -52,6 +54,7 @@ mod partition_transactions;
 mod producer;
 mod schemas;
 mod shard_entry;
+mod share;
 mod successor;
 mod topic;
 mod topology;
@@ -126,6 +129,7 @@ impl ShardState {
         if let Some(state) = &mut self.catalog {
             schemas::drain(&mut state.schemas, &mut rows);
         }
+        share::drain(self, &mut rows);
         rows
     }
 
@@ -163,6 +167,8 @@ impl ShardState {
             (key::TRANSACTIONAL_ID..=key::PENDING_OFFSETS, _) => {
                 transactions::load(self, *tag, key, value)
             }
+            (key::SHARE_PARTITION, _) => share::load(&mut self.shares, key, value),
+            (key::GROUP_CONFIGS, Some(state)) => share::load_configs(state, key, value),
             (key::CATALOG, Some(state)) => catalog::load(state, key, value),
             (key::TOPIC, Some(state)) => topic::load(state, key, value),
             (key::SHARD_ENTRY, Some(state)) => shard_entry::load(state, key, value),
@@ -182,6 +188,7 @@ impl ShardState {
                 | key::SHARD_ENTRY
                 | key::INCARNATIONS
                 | key::FEATURES
+                | key::GROUP_CONFIGS
                 | key::SUCCESSOR..=key::TOPOLOGY
                 | key::REGISTRY..=key::SCHEMA_VERSION,
                 None,

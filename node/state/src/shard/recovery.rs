@@ -13,6 +13,7 @@ impl ShardState {
         self.leaders.seen = self.leaders.seen.saturating_add(skipped.into());
         self.leaders.dirty = true;
         self.coordinator.outdate_producer_ids();
+        self.shares.forget_producer_ids();
         skip_fencing_epochs(&mut self.groups, skipped);
         if let Some(catalog) = &mut self.catalog {
             skip_versions(catalog, skipped);

@@ -480,7 +480,9 @@ fn of_catalog() -> impl Strategy<Value = Command> {
 /// Any command at all.
 pub(crate) fn command() -> impl Strategy<Value = Command> {
     let schemas = super::arbitrary_schemas::schema_entry().prop_map(Command::Catalog);
-    prop_oneof![12 => of_shard(), 8 => of_catalog(), 3 => super::arbitrary_mirror::command(), 2 => schemas]
+    let mirror = super::arbitrary_mirror::command();
+    let shares = super::arbitrary_shares::command();
+    prop_oneof![12 => of_shard(), 8 => of_catalog(), 3 => mirror, 2 => schemas, 3 => shares]
 }
 
 /// Generates a log of shard 0 with leader changes. Setup commands come first, so that the random

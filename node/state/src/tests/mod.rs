@@ -10,10 +10,12 @@ use waymark_proto::ids::{ShardId, TopicPartition};
 pub(crate) mod arbitrary;
 mod arbitrary_mirror;
 mod arbitrary_schemas;
+mod arbitrary_shares;
 mod arbitrary_topology;
 mod arbitrary_transactions;
 mod effects;
 mod kafka_compatibility;
+mod shares;
 mod transactions;
 
 use waymark_node_base::mutants;

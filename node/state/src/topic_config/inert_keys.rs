@@ -55,16 +55,10 @@ const SWITCH: (Legal, &str) = (Boolean, "true or false");
 const REPLICAS: (Legal, &str) = (List, "a list of at most 16 KiB");
 
 /// The keys, in the order of names, with Kafka's defaults and ranges.
-pub(super) static INERT_KEYS: [InertKey; 22] = [
+pub(super) static INERT_KEYS: [InertKey; 21] = [
     inert("compression.gzip.level", "-1", (Int(-1, 9), "-1 to 9"), NO_ENCODING),
     inert("compression.lz4.level", "9", (Int(1, 17), "1 to 17"), NO_ENCODING),
     inert("compression.zstd.level", "3", (Int(-131_072, 22), "-131072 to 22"), NO_ENCODING),
-    inert(
-        "errors.deadletterqueue.group.enable",
-        "false",
-        SWITCH,
-        "No effect: there are no share groups.",
-    ),
     inert("file.delete.delay.ms", "60000", FROM_0, OF_KAFKA),
     inert("flush.messages", NEVER, FROM_1, ALWAYS_SYNCED),
     inert("flush.ms", NEVER, FROM_0, ALWAYS_SYNCED),

@@ -35,7 +35,7 @@ pub enum ValueKind {
 }
 
 /// Every key that has an effect, in the order of names.
-pub const TOPIC_KEYS: [TopicKey; 22] = [
+pub const TOPIC_KEYS: [TopicKey; 23] = [
     TopicKey {
         name: "cleanup.policy",
         kind: ValueKind::List,
@@ -91,6 +91,14 @@ pub const TOPIC_KEYS: [TopicKey; 22] = [
         default: "86400000",
         range: "at least 0",
         doc: "How long a tombstone stays after compaction has removed the older records of its key.",
+    },
+    TopicKey {
+        name: "errors.deadletterqueue.group.enable",
+        kind: ValueKind::Boolean,
+        unit: "",
+        default: "false",
+        range: "true or false",
+        doc: "Share groups may write their dead letters to this topic.",
     },
     TopicKey {
         name: "max.compaction.lag.ms",

@@ -8,15 +8,13 @@
 
 mod inert_keys;
 mod keys;
-
-use std::collections::BTreeSet;
-use std::ops::RangeInclusive;
-use std::str::FromStr;
+mod values;
 
 use thiserror::Error;
 
 use self::inert_keys::INERT_KEYS;
 pub use self::keys::{TOPIC_KEYS, TopicKey, ValueKind};
+use self::values::{bad, groups, is_on, limit, millionths, number, word};
 use super::command::{PartitionRole, PartitionSettings};
 use super::compaction::CompactionSettings;
 use super::feature::{Feature, InactiveFeature};
@@ -60,6 +58,7 @@ impl KeySet {
             _ if key.starts_with("confluent.") => Self::Schemas,
             "compression.type" if value.trim() != "producer" => Self::Kafka,
             "delete.retention.ms"
+            | "errors.deadletterqueue.group.enable"
             | "max.compaction.lag.ms"
             | "message.timestamp.before.max.ms"
             | "min.cleanable.dirty.ratio"
@@ -154,6 +153,8 @@ pub struct TopicConfig {
     pub min_insync_replicas: i32,
     /// `read.only`.
     pub is_read_only: bool,
+    /// `errors.deadletterqueue.group.enable`.
+    pub takes_dead_letters: bool,
     /// `retention.bytes`; `None`: no limit.
     pub retention_bytes: Option<i64>,
     /// `retention.hold.groups`, sorted.
@@ -186,6 +187,7 @@ impl Default for TopicConfig {
             log_append_time: false,
             min_insync_replicas: 1,
             is_read_only: false,
+            takes_dead_letters: false,
             retention_bytes: None,
             hold_groups: Vec::new(),
             hold_max_bytes: Some(10 << 30),
@@ -267,9 +269,8 @@ impl TopicConfig {
                 self.log_append_time = word(key, value, &["CreateTime", "LogAppendTime"])? == 1;
             }
             "min.insync.replicas" => self.min_insync_replicas = number(key, value, 1..=i32::MAX)?,
-            "read.only" => {
-                self.is_read_only = word(key, &value.to_lowercase(), &["false", "true"])? == 1;
-            }
+            "errors.deadletterqueue.group.enable" => self.takes_dead_letters = is_on(key, value)?,
+            "read.only" => self.is_read_only = is_on(key, value)?,
             "retention.bytes" => self.retention_bytes = limit(key, value)?,
             "retention.hold.groups" => self.hold_groups = groups(key, value)?,
             "retention.hold.max.bytes" => self.hold_max_bytes = limit(key, value)?,
@@ -345,49 +346,6 @@ fn find(key: &str) -> Result<&'static TopicKey, TopicConfigError> {
 
 fn supported() -> String {
     TOPIC_KEYS.map(|key| key.name).join(", ")
-}
-
-fn bad(key: &'static TopicKey, value: &str) -> TopicConfigError {
-    let is_whole = matches!(key.kind, ValueKind::Int | ValueKind::Long);
-    let legal = match key.unit {
-        _ if !is_whole || value.trim().parse::<i128>().is_ok() => key.range.to_owned(),
-        "" => format!("a whole number, {}", key.range),
-        unit => format!("a whole number of {unit} in digits alone, {}", key.range),
-    };
-    TopicConfigError::BadValue { key: key.name, legal, value: value.to_owned() }
-}
-
-fn word(key: &'static TopicKey, value: &str, legal: &[&str]) -> Result<usize, TopicConfigError> {
-    legal.iter().position(|word| *word == value.trim()).ok_or_else(|| bad(key, value))
-}
-
-fn number<T: FromStr + PartialOrd>(
-    key: &'static TopicKey,
-    value: &str,
-    legal: RangeInclusive<T>,
-) -> Result<T, TopicConfigError> {
-    let number = value.trim().parse().ok().filter(|number| legal.contains(number));
-    number.ok_or_else(|| bad(key, value))
-}
-
-#[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a ratio of 0 to 1")]
-fn millionths(ratio: f64) -> u32 {
-    (ratio * 1e6).round() as u32
-}
-
-/// Parses a limit, where −1 means "no limit".
-fn limit(key: &'static TopicKey, value: &str) -> Result<Option<i64>, TopicConfigError> {
-    number(key, value, -1..=i64::MAX).map(|number| (number >= 0).then_some(number))
-}
-
-/// Parses group ids, sorted and deduplicated. An id that contains a comma cannot be listed.
-fn groups(key: &'static TopicKey, value: &str) -> Result<Vec<String>, TopicConfigError> {
-    let words = value.split(',').map(str::trim).filter(|word| !word.is_empty());
-    let groups: BTreeSet<&str> = words.collect();
-    if groups.len() > MAX_HOLD_GROUPS || groups.iter().any(|group| group.len() > MAX_GROUP_ID) {
-        return Err(bad(key, value));
-    }
-    Ok(groups.into_iter().map(str::to_owned).collect())
 }
 
 #[cfg(test)]

@@ -1,0 +1,17 @@
+//! The headers by which a dead letter names its original. Their values are text. They follow the
+//! copied headers, so the last one of a name counts.
+
+/// The name of the original's topic.
+pub const TOPIC: &str = "__dlq.errors.topic";
+/// The id of that topic. Kafka writes all other headers too.
+pub const TOPIC_ID: &str = "__dlq.errors.topic.id";
+/// The original's partition.
+pub const PARTITION: &str = "__dlq.errors.partition";
+/// The original's offset.
+pub const OFFSET: &str = "__dlq.errors.offset";
+/// The share group that gave it up.
+pub const GROUP: &str = "__dlq.errors.group";
+/// How often it was delivered.
+pub const DELIVERY_COUNT: &str = "__dlq.errors.delivery.count";
+/// Why it was given up.
+pub const MESSAGE: &str = "__dlq.errors.message";
