@@ -75,16 +75,18 @@ impl AbortedIndex {
     }
 }
 
-/// What decides whether a stored batch is hidden.
-struct StoredBatch {
-    base_offset: i64,
+/// What decides which records of a stored batch a reader gets.
+pub(super) struct StoredBatch {
+    pub(super) base_offset: i64,
+    pub(super) next_offset: i64,
+    pub(super) record_count: i32,
     attributes: i16,
     producer_id: i64,
     /// Its pieces: the store never puts two batches into one.
-    pieces: Range<usize>,
+    pub(super) pieces: Range<usize>,
 }
 
-fn batches_of(pieces: &[Bytes]) -> impl Iterator<Item = StoredBatch> {
+pub(super) fn batches_of(pieces: &[Bytes]) -> impl Iterator<Item = StoredBatch> {
     let mut next = 0;
     std::iter::from_fn(move || {
         let (first, mut header) = (next, [0; HEADER_LEN]);
@@ -95,8 +97,11 @@ fn batches_of(pieces: &[Bytes]) -> impl Iterator<Item = StoredBatch> {
             left = left.saturating_sub(pieces.get(next)?.len());
             next += 1;
         }
+        let base_offset = (&header[field::BASE_OFFSET]).get_i64();
         Some(StoredBatch {
-            base_offset: (&header[field::BASE_OFFSET]).get_i64(),
+            base_offset,
+            next_offset: base_offset + i64::from((&header[field::LAST_OFFSET_DELTA]).get_i32()) + 1,
+            record_count: (&header[field::RECORD_COUNT]).get_i32(),
             attributes: (&header[field::ATTRIBUTES]).get_i16(),
             producer_id: (&header[field::PRODUCER_ID]).get_i64(),
             pieces: first..next,
@@ -109,7 +114,8 @@ fn batches_of(pieces: &[Bytes]) -> impl Iterator<Item = StoredBatch> {
 fn apply_view(read: &mut Batches, aborted: &AbortedIndex, is_raw: bool) {
     let pieces = std::mem::take(&mut read.bytes).into_vec();
     let (mut kept, mut listed) = (Pieces::default(), BTreeSet::new());
-    for StoredBatch { base_offset, attributes, producer_id, pieces: own } in batches_of(&pieces) {
+    for StoredBatch { base_offset, attributes, producer_id, pieces: own, .. } in batches_of(&pieces)
+    {
         let is_data = attributes & (TRANSACTIONAL | CONTROL) == TRANSACTIONAL;
         let transaction = aborted.find(producer_id, base_offset).filter(|_| is_data);
         if is_raw && transaction.is_some_and(|first_offset| listed.insert(first_offset)) {

@@ -21,6 +21,7 @@
 //! | `topics` | topic lookup and changes, and their propagation to the shards |
 //! | `offsets` | offset lookups and committed offsets |
 //! | `groups` | consumer groups: members, hand-off, history |
+//! | `share` | share groups: locks, acknowledgements, dead letters; the settings of groups |
 //! | `cluster` | node liveness, leaders, health and replica comparison |
 //! | `balance` | where replicas and leaders belong as nodes join and leave |
 //! | `retention`, `old_timestamps` | removal by age and size, and warnings about early removal |
@@ -73,6 +74,7 @@ mod retention_holds;
 mod routing;
 pub mod schemas;
 mod sequence_starts;
+pub mod share;
 mod startup;
 mod stats;
 mod time_limits;
@@ -182,6 +184,7 @@ struct BrokerCore {
     erasures: compaction::Erasures,
     transaction_ages: transactions::Ages,
     registry: schemas::RegistryWork,
+    shares: share::ShareWork,
     stats: BrokerStats,
     sampled: Mutex<metric_history::SampledMetrics>,
 }
@@ -226,6 +229,7 @@ impl Broker {
             erasures: compaction::Erasures::default(),
             transaction_ages: transactions::Ages::default(),
             registry: schemas::RegistryWork::default(),
+            shares: share::ShareWork::default(),
             stats: BrokerStats::default(),
             sampled: Mutex::default(),
         };
@@ -254,6 +258,7 @@ impl Broker {
             retention_holds::run(&self.core),
             Box::pin(transactions::run(&self.core)),
             Box::pin(schemas::confirm_unknown_ids(&self.core)),
+            Box::pin(share::run(self)),
         );
     }
 }

@@ -24,6 +24,7 @@ use super::logs::{Isolation, Watermarks};
 use super::read_token::ReadToken;
 use super::refusal::{failure, not_open, refused, unexpected, unproposed, unread};
 use super::routing::moved_coordinator;
+use super::share::start_offsets;
 use super::{Broker, BrokerCore};
 
 /// Bytes of one read while scanning a segment.
@@ -150,6 +151,7 @@ impl OffsetAdmin for Broker {
         if !mutants::planted!("stale-offsets-read") {
             self.core.confirm_coordinator(&shard, deadline).await?;
         }
+        Box::pin(start_offsets::refresh(&self.core, &shard, group, deadline)).await;
         let is_wanted = |at: &TopicPartition| match wanted {
             WantedOffsets::Of(partitions) => partitions.contains(at),
             WantedOffsets::All | WantedOffsets::AllWithNegative => true,
@@ -187,14 +189,17 @@ impl OffsetAdmin for Broker {
         let shard = self.core.coordinating(group)?;
         let partitions = at.unwrap_or_default();
         let time_ms = self.core.env.clock.now_ms();
-        let group = group.to_owned();
-        let command = Command::DeleteOffsets { group, partitions, time_ms, actor };
-        let done = shard.propose(command, deadline).await;
-        match done.map_err(|error| moved_coordinator(self.core.unwritten(&error)))?.reply {
-            Reply::OffsetsDeleted(_) => Ok(()),
-            Reply::Refused(refusal) => Err(refused(&refusal)),
-            _ => Err(unexpected()),
-        }
+        let command =
+            Command::DeleteOffsets { group: group.to_owned(), partitions, time_ms, actor };
+        let delete = async {
+            let done = shard.propose(command, deadline).await;
+            match done.map_err(|error| moved_coordinator(self.core.unwritten(&error)))?.reply {
+                Reply::OffsetsDeleted(_) => Ok(()),
+                Reply::Refused(refusal) => Err(refused(&refusal)),
+                _ => Err(unexpected()),
+            }
+        };
+        start_offsets::change(&self.core, &shard, group, deadline, delete).await
     }
 }
 

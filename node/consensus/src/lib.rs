@@ -45,9 +45,10 @@ pub use bootstrap::upgrade::{Program, Programs, UpgradeError};
 use bootstrap::{catalog_bootstrap, discovery, disk_check, formation, join};
 pub use network::{
     CatchUpProgress, CompactionStatus, DiskSpace, DiskSpaceOptions, EraseRequest, ErasedShard,
-    FROM_HEADER, HealthIssue, HeartbeatInfo, LedShard, MOST_POSITIONS, NetworkOptions, NodeInfo,
-    NodeReport, Note, OffsetStatus, PartitionStatus, PeerError, RemovalForecast, ReplicaStatus,
-    ReplicaStatusRequest, ReplicaUsage, SpaceLevel, StatusRequest,
+    FROM_HEADER, HealthIssue, HeartbeatInfo, LedShard, MOST_POSITIONS, MOST_SHARE_STATUSES,
+    NetworkOptions, NodeInfo, NodeReport, Note, OffsetStatus, PartitionStatus, PeerError,
+    RemovalForecast, ReplicaStatus, ReplicaStatusRequest, ReplicaUsage, ShareCounts, ShareStatus,
+    SpaceLevel, StatusRequest,
 };
 use node::context::NodeContext;
 pub use node::context::{Consensus, ConsensusParts};

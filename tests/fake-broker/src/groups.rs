@@ -97,6 +97,7 @@ impl FakeGroups {
         let contents = self.contents.lock();
         GroupSummary {
             group: group.to_owned(),
+            is_share: false,
             phase: if contents.held.is_empty() { GroupPhase::Empty } else { GroupPhase::Stable },
             generation: contents.generation,
             members: contents.held.len(),
@@ -218,6 +219,7 @@ impl GroupCoordinator for FakeGroups {
     async fn lags(&self, groups: &[String], _: Instant) -> Vec<Result<GroupLag, Failure>> {
         let lag = |group: &String| GroupLag {
             group: group.clone(),
+            is_share: false,
             phase: GroupPhase::Empty,
             members: 0,
             generation: 1,

@@ -6,13 +6,18 @@ use waymark_node_consensus::enumerated;
 use waymark_proto::failure::Failure;
 
 use super::{Guard, Operation, Resource};
-use crate::admin::{ClusterChange, ClusterLayout, ConfigOperation, NodeAdmin};
+use crate::admin::{CatalogQuorum, ClusterChange, ClusterLayout, ConfigOperation, NodeAdmin};
 
 #[async_trait]
 impl NodeAdmin for Guard {
     async fn layout(&self, deadline: Instant) -> Result<ClusterLayout, Failure> {
         self.check(Operation::Describe, Resource::CLUSTER)?;
         self.parts().admin.layout(deadline).await
+    }
+
+    async fn catalog_quorum(&self, deadline: Instant) -> Result<CatalogQuorum, Failure> {
+        self.check(Operation::Describe, Resource::CLUSTER)?;
+        self.parts().admin.catalog_quorum(deadline).await
     }
 
     async fn change_cluster(

@@ -27,6 +27,7 @@ mod guarded_metrics;
 mod guarded_mirror;
 mod guarded_nodes;
 mod guarded_schemas;
+mod guarded_shares;
 mod guarded_transactions;
 mod imported_keys;
 mod management;

@@ -14,6 +14,7 @@ use waymark_proto::ids::NodeId;
 use crate::Broker;
 use crate::admin::Admin;
 use crate::schemas::Schemas;
+use crate::share::ShareGroups;
 
 /// What access control needs of a broker besides the calls that it guards.
 #[async_trait]
@@ -43,6 +44,11 @@ pub trait AccessStore: Debug + Send + Sync + 'static {
 
     /// Returns the schema registry. A deletion or a setting leaves the record in the history.
     fn schemas(&self, _record: Option<AuditRecord>) -> Option<Schemas> {
+        None
+    }
+
+    /// Returns the share groups. A change of settings leaves the record in the history.
+    fn shares(&self, _record: Option<AuditRecord>) -> Option<ShareGroups> {
         None
     }
 }
@@ -78,5 +84,9 @@ impl AccessStore for Broker {
 
     fn schemas(&self, record: Option<AuditRecord>) -> Option<Schemas> {
         Some(Schemas(Self { core: Arc::clone(&self.core), audit: record.map(Arc::new) }))
+    }
+
+    fn shares(&self, record: Option<AuditRecord>) -> Option<ShareGroups> {
+        Some(ShareGroups(Self { core: Arc::clone(&self.core), audit: record.map(Arc::new) }))
     }
 }

@@ -35,8 +35,8 @@ pub use self::mirror::{
     DescribedMirror, DescribedMirrorPartition, GroupOffsets, MirrorAdmin, MirrorRequest,
 };
 pub use self::nodes::{
-    ClusterChange, ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeAdmin, NodeLayout,
-    NodePhase, PoolLayout, ShardLayout,
+    CatalogQuorum, CatalogReplica, ClusterChange, ClusterLayout, MoveReason, MoveStatus, MoveStep,
+    NodeAdmin, NodeLayout, NodePhase, PoolLayout, ShardLayout,
 };
 pub use self::offsets::{
     Commits, EpochEnd, FoundOffset, GroupCommit, OffsetAdmin, OffsetSpec, WantedOffsets,

@@ -176,11 +176,38 @@ pub struct MoveStatus {
     pub time_left: Duration,
 }
 
+/// The replicas of the catalog.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CatalogQuorum {
+    /// Their leader.
+    pub leader: NodeId,
+    /// Its term.
+    pub term: u64,
+    /// The replicas that vote.
+    pub voters: Vec<CatalogReplica>,
+    /// The others.
+    pub observers: Vec<CatalogReplica>,
+}
+
+/// One node's replica of the catalog.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CatalogReplica {
+    /// The node.
+    pub node: NodeId,
+    /// The index of the last entry that it has applied; `None` if it has never said.
+    pub applied: Option<u64>,
+    /// When it was last in contact with the node that answers, Unix ms.
+    pub heard_ms: Option<i64>,
+}
+
 /// Changes of the nodes. The cluster carries them out by itself, whatever becomes of the caller.
 #[async_trait]
 pub trait NodeAdmin: Send + Sync + Debug + 'static {
     /// Describes the nodes and the moves.
     async fn layout(&self, deadline: Instant) -> Result<ClusterLayout, Failure>;
+
+    /// Describes the replicas of the catalog. Fails while they have no majority.
+    async fn catalog_quorum(&self, deadline: Instant) -> Result<CatalogQuorum, Failure>;
 
     /// Begins a change, and returns the layout that follows from it. A dry run returns the same.
     async fn change_cluster(

@@ -16,7 +16,7 @@ use super::layout::{check_stop, obstacles};
 use super::lost_disks;
 use super::planner::BalancePlan;
 use super::view::Observations;
-use crate::admin::{ClusterChange, ClusterLayout, ConfigOperation, NodeAdmin};
+use crate::admin::{CatalogQuorum, ClusterChange, ClusterLayout, ConfigOperation, NodeAdmin};
 use crate::refusal::failure;
 use crate::{Broker, BrokerCore};
 
@@ -43,6 +43,10 @@ impl NodeAdmin for Broker {
             layout.is_settled = false;
         }
         Ok(layout)
+    }
+
+    async fn catalog_quorum(&self, deadline: Instant) -> Result<CatalogQuorum, Failure> {
+        self.core.catalog_quorum(deadline).await
     }
 
     async fn change_cluster(

@@ -8,6 +8,7 @@
 //! | `remote_epochs` | the leader epochs of partitions without a voter here |
 //! | `nodes` | nodes and their load, coordinators |
 //! | `positions` | the age of unread records and the time until their removal |
+//! | `quorum` | the leader and the replicas of the catalog |
 //! | `partition_stats` | partition statistics for metrics |
 //! | `transfer` | leadership transfers |
 //! | `health` | the cluster's problems and their remedies |
@@ -31,6 +32,7 @@ mod notes;
 mod partition_stats;
 pub(super) mod peer_reports;
 mod positions;
+mod quorum;
 mod remote_epochs;
 mod shard_contents;
 mod shared_addresses;

@@ -15,15 +15,16 @@ use waymark_node_state::{Feature, Refusal, ShardState};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
 
+use super::assigned::{assigned, count_down};
 use super::coordinator::{
     Assigner, ClassicSync, ClientProtocol, EventsPage, GroupCoordinator, GroupDescription,
     GroupLag, GroupPhase, GroupSummary, JoinedGeneration, MemberAssignment, MemberState,
     MemberUpdate, OffsetHistory, PartitionReset, RebalanceView, ResetOutcome, ResetRequest,
 };
 use super::liveness::{GroupLiveness, millis};
-use super::session::{assigned, count_down};
 use super::{eager, refusals};
 use crate::refusal::{failure, refused};
+use crate::share::start_offsets;
 use crate::{Broker, BrokerCore};
 
 #[async_trait]
@@ -109,7 +110,7 @@ impl GroupCoordinator for Broker {
     async fn delete(&self, group: &str, actor: Actor, deadline: Instant) -> Result<(), Failure> {
         let shard = self.core.coordinating(group)?;
         let done = self.core.change_group(&shard, group, actor, GroupChange::Delete, deadline);
-        done.await.map(drop)
+        start_offsets::change(&self.core, &shard, group, deadline, done).await.map(drop)
     }
 
     async fn remove(
@@ -157,7 +158,8 @@ impl GroupCoordinator for Broker {
         let in_place = self.core.is_active(Feature::ResetKeepsHandOff);
         let reset =
             if in_place { GroupChange::ResetInPlace(reset) } else { GroupChange::Reset(reset) };
-        let changed = self.core.change_group(&shard, group, actor, reset, deadline).await?;
+        let reset = self.core.change_group(&shard, group, actor, reset, deadline);
+        let changed = start_offsets::change(&self.core, &shard, group, deadline, reset).await?;
         let members = shard.read(|state| state.group(group).map_or(0, |group| group.members.len()));
         Ok(ResetOutcome { generation: changed.generation, before: changed.before, after, members })
     }
@@ -216,7 +218,7 @@ impl GroupCoordinator for Broker {
 
 impl BrokerCore {
     /// Returns the group's local replica once it has applied everything committed before the call.
-    async fn fresh(&self, group: &str, deadline: Instant) -> Result<Shard, Failure> {
+    pub(crate) async fn fresh(&self, group: &str, deadline: Instant) -> Result<Shard, Failure> {
         let shard = self.coordinating(group)?;
         self.confirm_coordinator(&shard, deadline).await?;
         Ok(shard)
@@ -226,6 +228,7 @@ impl BrokerCore {
         GroupSummary {
             group: name.to_owned(),
             phase: phase(group),
+            is_share: group.is_share(),
             generation: group.generation,
             members: group.members.len(),
             committed: state.group_offsets(name).count(),
@@ -271,8 +274,9 @@ impl BrokerCore {
                 speaks: group.client_assigned.as_ref().map(|_| ClientProtocol::KafkaClassic),
                 classic: member.classic.clone(),
             };
-            let unowned =
-                group.subscribed_partitions().filter(|at| !group.holdings.contains_key(at));
+            let unowned = group
+                .subscribed_partitions()
+                .filter(|at| !group.is_share() && !group.holdings.contains_key(at));
             Ok(GroupDescription {
                 summary: self.summary(state, name, group),
                 members: group.members.iter().map(member).collect(),

@@ -8,14 +8,16 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
-use waymark_node_consensus::Shard;
+use waymark_node_consensus::{Shard, ShareStatus};
 use waymark_node_state::groups::Group;
+use waymark_node_state::share::ShareKey;
 use waymark_proto::failure::Failure;
 use waymark_proto::ids::TopicPartition;
 
 use super::progress::{GroupLag, PartitionLag};
 use crate::BrokerCore;
 use crate::cluster::Position;
+use crate::share::start_offsets;
 
 /// A rate is measured over at least this long.
 const RATE_OVER: Duration = Duration::from_secs(5);
@@ -154,8 +156,9 @@ impl BrokerCore {
         names: &[String],
         deadline: Instant,
     ) -> Vec<Result<GroupLag, Failure>> {
-        let known: Vec<Result<GroupLag, Failure>> =
+        let mut known: Vec<Result<GroupLag, Failure>> =
             names.iter().map(|name| self.unmeasured(name)).collect();
+        Box::pin(measure_shares(self, &mut known, deadline)).await;
         let asked: Vec<(TopicPartition, i64)> = known
             .iter()
             .flatten()
@@ -194,10 +197,16 @@ impl BrokerCore {
             for at in group.holdings.keys() {
                 locations.entry(*at).or_insert(None);
             }
+            if group.is_share() {
+                for at in group.subscribed_partitions() {
+                    locations.entry(at).or_insert(None);
+                }
+            }
             let each = locations.into_iter().map(|(at, committed)| lag_of(group, at, committed));
             Ok(GroupLag {
                 group: name.to_owned(),
                 phase: super::describe::phase(group),
+                is_share: group.is_share(),
                 members: group.members.len(),
                 generation: group.generation,
                 partitions: each.collect(),
@@ -205,6 +214,30 @@ impl BrokerCore {
                 measured_ms: 0,
             })
         })
+    }
+}
+
+/// Fills in what only the leaders of share partitions know: which records after the start offset
+/// are finished.
+async fn measure_shares(
+    core: &BrokerCore,
+    lags: &mut [Result<GroupLag, Failure>],
+    deadline: Instant,
+) {
+    let shares: Vec<&mut GroupLag> = lags.iter_mut().flatten().filter(|lag| lag.is_share).collect();
+    let names: Vec<&str> = shares.iter().map(|lag| lag.group.as_str()).collect();
+    let statuses = start_offsets::statuses(core, &names, deadline).await;
+    for group in shares {
+        for partition in &mut group.partitions {
+            let key = ShareKey { at: partition.at, group: group.group.as_str().into() };
+            let Some(ShareStatus { start, lag, lost, counts }) = statuses.get(&key) else {
+                continue;
+            };
+            partition.committed = Some(start.offset);
+            partition.records = Some(*lag);
+            partition.lost_records = *lost;
+            partition.share = Some(*counts);
+        }
     }
 }
 
@@ -225,8 +258,10 @@ fn fill(lag: &mut PartitionLag, position: &Position, now_ms: i64) {
     // log.
     let from = lag.committed.unwrap_or(position.log_start);
     let records = (position.high_watermark - from.max(position.log_start) - position.hidden).max(0);
-    lag.records = Some(records);
-    lag.lost_records = (position.log_start - from - position.hidden_below_start).max(0);
+    let records = *lag.records.get_or_insert(records);
+    if lag.share.is_none() {
+        lag.lost_records = (position.log_start - from - position.hidden_below_start).max(0);
+    }
     lag.behind_ms = if records == 0 {
         Some(0)
     } else {

@@ -5,7 +5,7 @@
 //! | file | owns |
 //! |---|---|
 //! | `coordinator` | the interface for the group service |
-//! | `session` | a member request and its response |
+//! | `session`, `assigned` | a member request and its response |
 //! | `client_assigned`, `classic_calls` | the members of groups in which a member assigns |
 //! | `eager`, `joins` | the end of a rebalance, for members that stop reading when they join |
 //! | `refusals`, `refused_commits` | the trace of refused commits and unreadable topics |
@@ -19,6 +19,7 @@
 //! | `topics` | resolving names and patterns |
 //! | `describe` | groups, their history and their members, as operators see them |
 
+mod assigned;
 mod classic_calls;
 mod client_assigned;
 pub mod coordinator;
@@ -103,7 +104,7 @@ impl Coordination {
 
 impl BrokerCore {
     /// Proposes a group change to the group's shard.
-    async fn change_group(
+    pub(super) async fn change_group(
         &self,
         shard: &Shard,
         group: &str,

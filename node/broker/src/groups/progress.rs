@@ -1,5 +1,6 @@
 //! How far a group is with its rebalance and with its records, as operators see it.
 
+use waymark_node_consensus::ShareCounts;
 use waymark_proto::ids::TopicPartition;
 
 /// The rebalancing phase of a group.
@@ -20,6 +21,8 @@ pub struct GroupLag {
     pub group: String,
     /// The group's phase.
     pub phase: GroupPhase,
+    /// Whether it is a share group.
+    pub is_share: bool,
     /// How many members it has.
     pub members: usize,
     /// Its generation.
@@ -59,4 +62,6 @@ pub struct PartitionLag {
     pub lost_records: i64,
     /// Whether this group holds back retention in this partition.
     pub held: bool,
+    /// Parts of a share group's lag, if the leader responded.
+    pub share: Option<ShareCounts>,
 }

@@ -45,7 +45,7 @@ pub(super) async fn update(
 
 fn member_racks(group: &Group) -> BTreeSet<&str> {
     let racks = group.members.values().map(|member| member.rack.as_str());
-    racks.filter(|rack| !rack.is_empty()).collect()
+    racks.filter(|rack| !rack.is_empty() && !group.is_share()).collect()
 }
 
 /// Returns the racks of a group's partitions, if the group must learn them.

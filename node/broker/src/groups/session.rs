@@ -8,14 +8,15 @@ use std::time::Duration;
 use tokio::time::Instant;
 use waymark_node_base::mutants;
 use waymark_node_consensus::Shard;
-use waymark_node_state::groups::{Assignor, Group, GroupChange, Join, Limits, MemberId, Release};
+use waymark_node_state::groups::{Assignor, GroupChange, Join, Limits, MemberId, Release};
 use waymark_node_state::{Feature, ShardState};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicPartition;
 
-use super::coordinator::{Assigned, MemberAssignment, MemberUpdate, RebalanceView, Revoked};
+use super::assigned::{assigned, count_down};
+use super::coordinator::{MemberAssignment, MemberUpdate, RebalanceView};
 use super::eager::JoinSignal;
-use super::liveness::{GroupLiveness, millis};
+use super::liveness::GroupLiveness;
 use super::racks;
 use super::refusals::name_the_other;
 use super::repeated_calls::{left_before, verdicts};
@@ -99,7 +100,7 @@ impl BrokerCore {
             join.topics = topics;
         }
         let (group, instance) = (&update.group, join.instance.clone().unwrap_or_default());
-        let join = GroupChange::Join(join);
+        let join = join_change(join, update.is_share);
         let joined = self.change_group(shard, group, update.actor, join, deadline).await;
         joined.map_err(|refused| name_the_other(shard, group, &instance, refused))?;
         self.note_heartbeat(shard, group, &member, update.working_on);
@@ -161,7 +162,8 @@ impl BrokerCore {
         if self.says_something_new(shard, &id, &update, assignor) {
             self.catalog_barrier(deadline).await?;
             let again = Join { assignor, ..self.subscribed_anew(shard, &id, &update)? };
-            self.change_group(shard, group, actor, GroupChange::Join(again), deadline).await?;
+            self.change_group(shard, group, actor, join_change(again, update.is_share), deadline)
+                .await?;
             racks::update(self, shard, group, deadline).await;
         } else if !gives_up {
             self.confirm_lately(shard, deadline).await?;
@@ -173,6 +175,7 @@ impl BrokerCore {
     fn member_of(&self, shard: &Shard, update: &MemberUpdate) -> Result<MemberId, Failure> {
         shard.read(|state| {
             let group = state.group(&update.group).ok_or_else(stranger)?;
+            group.check_share(update.is_share).map_err(|refusal| refused(&refusal))?;
             let id = group.check_member(&update.member, update.instance.as_deref());
             id.cloned().map_err(|refusal| refused(&refusal))
         })
@@ -305,40 +308,8 @@ impl BrokerCore {
     }
 }
 
-/// Returns a member's partitions with their committed offsets. Revoked partitions show the full
-/// drain timeout.
-pub(super) fn assigned(
-    state: &ShardState,
-    name: &str,
-    group: &Group,
-    member: &str,
-) -> Vec<Assigned> {
-    let limit = group.members.get(member).map_or(0, |owner| owner.limits.drain_ms);
-    let held = group.held_by(member).filter(|(at, _)| !state.is_withheld(name, *at));
-    let held = held.map(|(at, holding)| {
-        let fencing_epoch = group.fencing_epoch(holding);
-        let committed =
-            state.committed(name, at).map(|commit| (commit.offset, commit.leader_epoch));
-        let revoke = holding.revoke.as_ref();
-        let revoked = revoke.map(|revoke| Revoked {
-            left_ms: limit.max(0),
-            asked_ms: revoke.asked_ms,
-            reason: revoke.reason,
-        });
-        let topic = group.topics.get(&at.topic).map(|topic| topic.name.clone()).unwrap_or_default();
-        Assigned { at, topic, fencing_epoch, committed, revoked }
-    });
-    held.collect()
-}
-
-/// Subtracts the elapsed time from the drain timeout of each revoked partition.
-pub(super) fn count_down(assigned: &mut [Assigned], presences: &GroupLiveness, now: Instant) {
-    for partition in assigned {
-        let Some(revoked) = &mut partition.revoked else { continue };
-        let past = presences.revoked_for(partition.at, revoked.asked_ms, now);
-        let past_ms = i32::try_from(millis(past)).unwrap_or(i32::MAX);
-        revoked.left_ms = revoked.left_ms.saturating_sub(past_ms).max(0);
-    }
+fn join_change(join: Join, is_share: bool) -> GroupChange {
+    if is_share { GroupChange::JoinShare(join) } else { GroupChange::Join(join) }
 }
 
 /// Builds the release of the assigned partitions that the member no longer reports as owned.

@@ -15,6 +15,7 @@ mod holding;
 mod leading;
 mod many_producers;
 mod positions;
+mod queues;
 mod reading;
 mod refusing;
 mod repeating;

@@ -29,6 +29,7 @@ use tokio::time::Instant;
 use waymark_node_base::metrics::Counter;
 use waymark_node_state::Features;
 use waymark_node_state::catalog::NodeList;
+use waymark_node_state::share::ShareKey;
 use waymark_node_state::transactions::TransactionalId;
 use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ShardId, TopicPartition};
 use waymark_proto::peer;
@@ -64,6 +65,7 @@ mod range;
 mod replica_status;
 mod report_types;
 mod service;
+mod shares;
 mod stream;
 mod throttle;
 mod transactions;
@@ -145,6 +147,7 @@ pub use report_types::{
     CatchUpProgress, CompactionStatus, HealthIssue, LedShard, NodeReport, Note, PartitionStatus,
     ReplicaCondition, ReplicaUsage, StatusRequest,
 };
+pub use shares::{MOST_SHARE_STATUSES, ShareCounts, ShareStatus};
 
 /// Segment bytes transferred for catch-up and repair since this node started.
 #[derive(Debug, Default)]
@@ -228,6 +231,10 @@ pub trait PeerHandler: Send + Sync + 'static {
         _asked: Vec<(TopicPartition, i64)>,
         _deadline: Instant,
     ) -> Vec<OffsetStatus> {
+        Vec::new()
+    }
+    /// Returns the status of each share partition, if this node leads it.
+    fn share_statuses(&self, _keys: &[ShareKey]) -> Vec<Option<ShareStatus>> {
         Vec::new()
     }
     /// Returns the read index, if the local replica leads with a quorum.

@@ -9,6 +9,7 @@ use waymark_node_state::{Receipt, Refusal, Reply};
 use waymark_proto::ids::{NodeId, ShardId, TopicId};
 use waymark_proto::peer;
 
+use super::shares;
 use super::wire::{self, Malformed};
 use crate::raft::proposal::{Committed, OutcomeLost, ProposeError};
 use crate::raft::types::{from_raft_log_id, to_raft_log_id};
@@ -108,6 +109,9 @@ fn reply_to(reply: Reply) -> peer::Reply {
             number: it.number,
             is_first_of_epoch: it.is_first_of_epoch,
         }),
+        Reply::ShareStarts(starts) => Kind::ShareStarts(peer::ShareStartsReply {
+            starts: starts.into_iter().map(shares::start_to).collect(),
+        }),
         Reply::Refused(refusal) => Kind::Refused(refusal_to(refusal)),
     };
     peer::Reply { kind: Some(kind) }
@@ -137,6 +141,9 @@ fn reply_from(reply: peer::Reply) -> Result<Reply, Malformed> {
                 number: it.number,
                 is_first_of_epoch: it.is_first_of_epoch,
             })
+        }
+        Kind::ShareStarts(list) => {
+            Reply::ShareStarts(list.starts.into_iter().map(shares::start_from).collect())
         }
         Kind::Refused(refusal) => Reply::Refused(refusal_from(refusal)?),
     })

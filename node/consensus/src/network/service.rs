@@ -28,7 +28,7 @@ use super::throttle::{PullPace, Throttle};
 use super::wire::{self, Malformed, Route};
 use super::{
     PeerHandler, entries, heartbeat, joining, leader_probe, node_report, outcome, positions,
-    pull_source, replica_status,
+    pull_source, replica_status, shares,
 };
 use crate::raft::membership::decode_stored_membership;
 use crate::raft::proposal::ProposeError;
@@ -377,6 +377,14 @@ impl Peer for PeerService {
         let deadline = after(request.timeout_ms - request.timeout_ms / WAY_BACK);
         let statuses = self.host.positions(asked, deadline).await;
         Ok(Response::new(positions::response_to(statuses)))
+    }
+
+    async fn share_statuses(
+        &self,
+        request: Request<peer::ShareStatusesRequest>,
+    ) -> Rpc<peer::ShareStatusesResponse> {
+        let keys = shares::request_from(self.admit_member(request)?.1).map_err(malformed)?;
+        Ok(Response::new(shares::response_to(self.host.share_statuses(&keys))))
     }
 
     async fn entries(&self, request: Request<peer::EntriesRequest>) -> Rpc<peer::EntriesResponse> {

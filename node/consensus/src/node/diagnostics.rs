@@ -7,9 +7,10 @@ use std::sync::atomic::AtomicBool;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use waymark_node_base::metrics::Counter;
+use waymark_node_state::share::ShareKey;
 use waymark_proto::ids::ShardId;
 
-use crate::network::{Note, ReplicaUsage};
+use crate::network::{Note, ReplicaUsage, ShareCounts};
 use crate::replica::write_rate::WriteRates;
 
 /// Counters and notes for operators, since this node started.
@@ -31,6 +32,10 @@ pub(crate) struct Diagnostics {
     pub(crate) write_rates: Mutex<WriteRates>,
     /// The latest size and growth of each running replica.
     pub(crate) usage: Mutex<BTreeMap<ShardId, ReplicaUsage>>,
+    /// The locked and waiting records of the share partitions that this node leads.
+    pub(crate) share_counts: Mutex<BTreeMap<ShareKey, ShareCounts>>,
+    /// What stops those share partitions.
+    pub(crate) share_problems: Mutex<Vec<Note>>,
 }
 
 impl Diagnostics {

@@ -7,4 +7,5 @@ pub(crate) mod offset_positions;
 pub(crate) mod raft_status;
 pub(crate) mod readiness;
 pub(crate) mod report_builder;
+pub(crate) mod share_statuses;
 pub(crate) mod stats;

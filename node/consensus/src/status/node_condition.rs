@@ -72,7 +72,8 @@ pub(super) fn unled_since_restore(context: &NodeContext) -> Vec<ShardId> {
 /// Returns this node's faults that make its cluster unhealthy.
 pub(super) fn problems(context: &NodeContext) -> Vec<Note> {
     let misaddressed = context.misaddressed.lock().clone();
-    misaddressed.into_iter().chain(second_cluster(context)).collect()
+    let of_shares = context.diagnostics.share_problems.lock().clone();
+    misaddressed.into_iter().chain(second_cluster(context)).chain(of_shares).collect()
 }
 
 /// Returns the notes on this node's place in its cluster.

@@ -11,6 +11,7 @@ use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
 use waymark_node_state::Features;
 use waymark_node_state::command::MoveReason;
+use waymark_node_state::share::ShareKey;
 use waymark_node_state::transactions::TransactionalId;
 use waymark_node_storage::shard_store::StoreError;
 use waymark_proto::ids::{ClusterId, NodeId, ReplicaId, ShardId, TopicPartition};
@@ -20,14 +21,14 @@ use crate::bootstrap::upgrade;
 use crate::network::{
     EntriesRequest, EntriesResponse, EraseRequest, HeartbeatInfo, HelloAnswer, NodeReport,
     OffsetStatus, PeerHandler, PullHeld, RaftRpc, RefusedFollower, ReplicaStatus,
-    ReplicaStatusRequest, RequestRefused, SegmentFiles, SpaceLevel, StatusRequest,
+    ReplicaStatusRequest, RequestRefused, SegmentFiles, ShareStatus, SpaceLevel, StatusRequest,
 };
 use crate::node::context::NodeContext;
 use crate::node::replicas::Replicas;
 use crate::node::{erase, members, propose, read_index};
 use crate::raft::proposal::{Committed, ProposeError};
 use crate::repair::{disk_admission, log_repair, lost_disk};
-use crate::status::{offset_positions, report_builder};
+use crate::status::{offset_positions, report_builder, share_statuses};
 
 /// This node, as its peers see it.
 #[derive(Debug, Clone)]
@@ -183,6 +184,10 @@ impl PeerHandler for NodePeerHandler {
     ) -> Vec<OffsetStatus> {
         let rates = &self.0.diagnostics.write_rates;
         offset_positions::answer(&self.0.replicas, rates, &asked, deadline).await
+    }
+
+    fn share_statuses(&self, keys: &[ShareKey]) -> Vec<Option<ShareStatus>> {
+        share_statuses::answer(&self.0, keys)
     }
 
     async fn read_index(&self, shard: ShardId, deadline: Instant) -> Result<u64, ProposeError> {

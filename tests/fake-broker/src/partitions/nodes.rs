@@ -2,7 +2,9 @@
 
 use async_trait::async_trait;
 use tokio::time::Instant;
-use waymark_node_broker::admin::{ClusterChange, ClusterLayout, ConfigOperation, NodeAdmin};
+use waymark_node_broker::admin::{
+    CatalogQuorum, ClusterChange, ClusterLayout, ConfigOperation, NodeAdmin,
+};
 use waymark_proto::failure::{Failure, FailureCode};
 
 use super::Fake;
@@ -11,6 +13,10 @@ use super::Fake;
 impl NodeAdmin for Fake {
     async fn layout(&self, _: Instant) -> Result<ClusterLayout, Failure> {
         Ok(ClusterLayout { is_settled: true, ..ClusterLayout::default() })
+    }
+
+    async fn catalog_quorum(&self, _: Instant) -> Result<CatalogQuorum, Failure> {
+        Err(Failure::new(FailureCode::NoLeader, "the fake has no replicas"))
     }
 
     async fn change_cluster(

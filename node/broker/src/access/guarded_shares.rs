@@ -1,0 +1,200 @@
+//! The rights that share groups and the settings of groups need.
+
+use std::collections::BTreeSet;
+
+use futures::future::BoxFuture;
+use tokio::time::Instant;
+use waymark_node_base::mutants;
+use waymark_node_state::groups::Actor;
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::{TopicId, TopicPartition};
+
+use super::Operation::{AlterConfigs, Delete, DescribeConfigs, Read, Write};
+use super::{Guard, Resource};
+use crate::admin::ConfigOperation;
+use crate::groups::coordinator::MemberAssignment;
+use crate::refusal::failure;
+use crate::share::{
+    AcknowledgedRange, ByteLimit, DEAD_LETTER_TOPIC, FetchedShares, GroupConfigChange,
+    GroupConfigs, GroupSettings, MembershipStep, RedriveVerdict, ShareFetch, ShareGroups,
+    ShareHeartbeat, ShareMember,
+};
+
+#[allow(clippy::missing_errors_doc, reason = "each fails without its right, or as it says")]
+impl Guard {
+    /// Returns the share groups, with a record for the history if a change is to leave one.
+    fn shares(&self, change: Option<&str>) -> Result<ShareGroups, Failure> {
+        let shares = self.parts().store.shares(change.map(|change| self.record(change)));
+        shares.ok_or_else(|| failure(FailureCode::Unsupported, "this node has no share groups"))
+    }
+
+    /// Returns the settings of a group in the local catalog, for the answers to its members.
+    #[must_use]
+    pub fn group_settings(&self, group: &str) -> GroupSettings {
+        self.shares(None).and_then(|shares| shares.settings(group)).unwrap_or_default()
+    }
+
+    /// Handles a heartbeat at the coordinator, and returns the member's partitions. The name of a
+    /// consumer group gets `GroupKindMismatch`, and a member that must join again `UnknownMember`.
+    pub async fn share_heartbeat(
+        &self,
+        heartbeat: ShareHeartbeat,
+        deadline: Instant,
+    ) -> Result<MemberAssignment, Failure> {
+        self.check(Read, Resource::group(&heartbeat.group))?;
+        if heartbeat.step == MembershipStep::Join {
+            for name in heartbeat.subscription.iter().flat_map(|subscription| &subscription.names) {
+                self.check(Read, Resource::topic(name))?;
+            }
+        }
+        self.shares(None)?.heartbeat(heartbeat, deadline).await
+    }
+
+    /// Locks and reads records. It returns once a partition has records or a failure. A partition
+    /// to which no member has ever subscribed gets `GroupNotFound`. A dropped call locks nothing.
+    pub async fn share_fetch(
+        &self,
+        mut fetch: ShareFetch,
+        byte_limit: ByteLimit<'_>,
+    ) -> Result<FetchedShares, Failure> {
+        let group = fetch.member.group.clone();
+        self.check(Read, Resource::group(&group))?;
+        let mut denied = FetchedShares::new();
+        for at in fetch.partitions.iter().filter(|_| !mutants::planted!("read-unchecked")) {
+            if let Err(denial) = self.check_id(Read, at.topic).await {
+                denied.insert(*at, Err(denial));
+                fetch.wait_until = Instant::now();
+            }
+        }
+        fetch.partitions.retain(|at| !denied.contains_key(at));
+        let topics: BTreeSet<TopicId> = fetch.partitions.iter().map(|at| at.topic).collect();
+        // A right may end while the fetch waits.
+        let mut limit = || if self.may_read_all(&group, &topics) { byte_limit() } else { 0 };
+        let mut fetched = self.shares(None)?.fetch(fetch, &mut limit).await?;
+        fetched.append(&mut denied);
+        Ok(fetched)
+    }
+
+    fn may_read_all(&self, group: &str, topics: &BTreeSet<TopicId>) -> bool {
+        let may_read = |resource: Resource<'_>| self.may(Read, resource) == Ok(true);
+        let mut names = topics.iter().filter_map(|topic| self.parts().admin.topic_name(*topic));
+        !self.is_enforced()
+            || may_read(Resource::group(group))
+                && names.all(|name| may_read(Resource::topic(&name)))
+    }
+
+    /// Checks the acknowledgements of one partition, and starts to write them. The returned future
+    /// tells whether they are durable; dropping it cancels nothing.
+    ///
+    /// They are all refused with `NotOwner` if the member lacks one of their locks, with
+    /// `InvalidArgument` unless they ascend without overlap, and with `PolicyViolation` if the
+    /// group forbids a renewal. After any failure but `OutcomeUnknown`, none is stored.
+    pub async fn share_acknowledge(
+        &self,
+        member: &ShareMember,
+        at: TopicPartition,
+        ranges: &[AcknowledgedRange],
+        deadline: Instant,
+    ) -> Result<BoxFuture<'static, Result<(), Failure>>, Failure> {
+        self.check(Read, Resource::group(&member.group))?;
+        self.check_id(Read, at.topic).await?;
+        self.shares(None)?.acknowledge(member, at, ranges, deadline).await
+    }
+
+    /// Releases the locks that a session holds at this node, as failed deliveries.
+    pub fn end_share_session(&self, member: &ShareMember) {
+        if let Ok(shares) = self.shares(None) {
+            shares.end_session(member);
+        }
+    }
+
+    /// Makes finished records of a partition available to a group again, at the partition's leader.
+    /// Returns a verdict for each offset. A dry run ignores the limit of unfinished records.
+    pub async fn redrive(
+        &self,
+        group: &str,
+        at: TopicPartition,
+        offsets: &[i64],
+        operation: ConfigOperation,
+    ) -> Result<Vec<RedriveVerdict>, Failure> {
+        self.check(Read, Resource::group(group))?;
+        self.check_id(Read, at.topic).await?;
+        let shares = self.shares(None)?;
+        let redrive = shares.redrive(group, at, offsets, operation);
+        if operation.validate_only {
+            return redrive.await;
+        }
+        self.logging(&format!("redrive records of group {group:?}"), redrive).await
+    }
+
+    /// Sets start offsets as Kafka does: the share group must be empty, and is created if needed.
+    pub async fn alter_share_offsets(
+        &self,
+        group: &str,
+        offsets: Vec<(TopicPartition, i64)>,
+        actor: Actor,
+        deadline: Instant,
+    ) -> Result<(), Failure> {
+        self.check(Read, Resource::group(group))?;
+        for (at, _) in &offsets {
+            self.check_id(Read, at.topic).await?;
+        }
+        let shares = self.shares(None)?;
+        let altered = shares.alter_offsets(group, offsets, actor, deadline);
+        self.logging(&format!("move offsets of group {group:?}"), altered).await
+    }
+
+    /// Deletes the start offsets of an empty share group. Returns the topics that had any.
+    pub async fn delete_share_offsets(
+        &self,
+        group: &str,
+        topics: &BTreeSet<TopicId>,
+        actor: Actor,
+        deadline: Instant,
+    ) -> Result<BTreeSet<TopicId>, Failure> {
+        self.check(Delete, Resource::group(group))?;
+        for topic in topics {
+            self.check_id(Read, *topic).await?;
+        }
+        let shares = self.shares(None)?;
+        let deleted = shares.delete_offsets(group, topics, actor, deadline);
+        self.logging(&format!("delete offsets of group {group:?}"), deleted).await
+    }
+
+    /// Returns the newest settings of a group, which need not exist. Any node answers.
+    pub async fn group_configs(
+        &self,
+        group: &str,
+        deadline: Instant,
+    ) -> Result<GroupConfigs, Failure> {
+        self.check(DescribeConfigs, Resource::group(group))?;
+        self.shares(None)?.configs(group, deadline).await
+    }
+
+    /// Lists the groups that have settings. Any node answers.
+    pub async fn configured_groups(&self, deadline: Instant) -> Result<Vec<String>, Failure> {
+        self.check(DescribeConfigs, Resource::CLUSTER)?;
+        self.shares(None)?.configured_groups(deadline).await
+    }
+
+    /// Changes a group's settings at any node, and returns them. An unknown key, a value out of
+    /// range and a missing topic for dead letters get `InvalidConfig`, and change nothing.
+    pub async fn alter_group_configs(
+        &self,
+        change: GroupConfigChange,
+        operation: ConfigOperation,
+    ) -> Result<GroupConfigs, Failure> {
+        self.check(AlterConfigs, Resource::group(&change.group))?;
+        let named = change.ops.iter().filter(|(key, _)| key == DEAD_LETTER_TOPIC);
+        for topic in named.filter_map(|(_, topic)| topic.as_deref()).map(str::trim) {
+            if !topic.is_empty() {
+                self.check(Write, Resource::topic(topic))?;
+            }
+        }
+        let change = change.checked()?;
+        let text = change.to_string();
+        let shares = self.shares(Some(&text))?;
+        let altered = shares.alter_configs(change, operation);
+        if operation.validate_only { altered.await } else { self.logging(&text, altered).await }
+    }
+}

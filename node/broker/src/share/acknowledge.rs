@@ -1,0 +1,60 @@
+//! Ends deliveries: by a member's acknowledgements, or with its session.
+
+use std::sync::Arc;
+
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, ready};
+use tokio::time::Instant;
+use waymark_node_base::mutants;
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::TopicPartition;
+
+use super::ShareGroups;
+use super::calls::{AcknowledgeKind, AcknowledgedRange, ShareMember};
+use super::locks::no_lock;
+use super::settlements::settle;
+use crate::refusal::failure;
+
+impl ShareGroups {
+    pub(crate) async fn acknowledge(
+        &self,
+        member: &ShareMember,
+        at: TopicPartition,
+        ranges: &[AcknowledgedRange],
+        deadline: Instant,
+    ) -> Result<BoxFuture<'static, Result<(), Failure>>, Failure> {
+        let ascends = ranges.is_sorted_by(|one, next| one.offsets.end <= next.offsets.start);
+        if !ascends || ranges.iter().any(|range| range.offsets.is_empty()) {
+            let why = "the offsets of acknowledgements must ascend without overlap";
+            return Err(failure(FailureCode::InvalidArgument, why));
+        }
+        let core = self.core();
+        let leader = self.leader_of(&member.group, at).await?;
+        let Some(first) = ranges.first() else { return Ok(ready(Ok(())).boxed()) };
+        if !leader.is_open() {
+            return Err(no_lock(first.offsets.start));
+        }
+        let pending =
+            settle(core, &leader, |view| view.locks.acknowledge(member, ranges, view.settings))?;
+        if ranges.iter().any(|range| range.kind == AcknowledgeKind::Unlock) {
+            leader.changed.notify_waiters();
+        }
+        if mutants::planted!("answer-before-entry") {
+            return Ok(ready(Ok(())).boxed());
+        }
+        // No entry proves that the renewed locks are still the partition's.
+        if ranges.iter().all(|range| range.kind == AcknowledgeKind::Renew) {
+            let core = Arc::clone(core);
+            return Ok(async move { core.confirm_leader(&leader.shard).await }.boxed());
+        }
+        Ok(pending.applied(deadline))
+    }
+
+    pub(crate) fn end_session(&self, member: &ShareMember) {
+        let core = self.core();
+        for leader in core.shares.leaders.matching(|leader| leader.key.group == member.group) {
+            let _or_they_expire =
+                settle(core, &leader, |view| Ok(view.locks.end_session(member, view.settings)));
+        }
+    }
+}

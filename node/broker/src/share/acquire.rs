@@ -1,0 +1,201 @@
+//! Reads the available records of one share partition, and reserves them for a fetch.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use waymark_node_state::share::intersection;
+use waymark_proto::failure::Failure;
+
+use super::availability::{ShareView, push_range};
+use super::calls::{AcquireMode, AcquiredRange, AcquiredRecords, ShareFetch, ShareMember};
+use super::leader::ShareLeader;
+use super::locks::Claim;
+use super::reads::{SCAN_BYTES, ShareRead};
+use super::settings::GroupSettings;
+use super::settlements::settle;
+use crate::BrokerCore;
+use crate::refusal::no_leader;
+
+/// The most reads in one turn, since other fetches wait for it.
+const READS_PER_TURN: usize = 16;
+/// One read covers available records that are at most this many offsets apart.
+const NEAR: i64 = 64;
+/// The offsets whose keys one read learns, so that a batch is not unpacked for each record.
+const KEYS_PER_READ: i64 = 1_000;
+
+/// What a response can still take.
+#[derive(Debug)]
+pub(super) struct ResponseRoom {
+    records: i64,
+    bytes: usize,
+    mode: AcquireMode,
+    has_records: bool,
+}
+
+impl ResponseRoom {
+    pub(super) fn new(fetch: &ShareFetch, bytes: usize) -> Self {
+        let records = i64::try_from(fetch.max_records).unwrap_or(i64::MAX);
+        Self { records, bytes, mode: fetch.mode, has_records: false }
+    }
+
+    pub(super) fn is_used_up(&self) -> bool {
+        self.records <= 0 || self.bytes == 0
+    }
+
+    /// Returns those of a batch's available records that the response takes.
+    fn take(
+        &mut self,
+        available: impl Iterator<Item = AcquiredRange>,
+        settings: &GroupSettings,
+    ) -> Vec<AcquiredRange> {
+        let mut taken = Vec::new();
+        for mut range in available {
+            let is_alone = settings.is_delivered_alone(range.delivery_count);
+            let most = match self.mode {
+                _ if is_alone => i64::from(!self.has_records),
+                AcquireMode::RecordLimit => self.records,
+                AcquireMode::BatchOptimized => i64::MAX,
+            };
+            let count = most.min(range.offsets.end - range.offsets.start);
+            range.offsets.end = range.offsets.start + count;
+            taken.extend((count > 0).then_some(range));
+            self.has_records = true;
+            self.records -= count;
+            if is_alone {
+                self.records = 0;
+                break;
+            }
+        }
+        taken
+    }
+}
+
+/// Records that no member has got yet. Dropping this makes them available, without a failure.
+#[derive(Debug)]
+pub(super) struct ReservedRecords {
+    pub(super) leader: Arc<ShareLeader>,
+    epoch: i64,
+    records: AcquiredRecords,
+}
+
+impl Drop for ReservedRecords {
+    fn drop(&mut self) {
+        if !self.records.ranges.is_empty() {
+            let ranges = self.records.ranges.drain(..);
+            self.leader.end_claims(self.epoch, |locks, _| {
+                ranges.for_each(|range| locks.claims.remove(range.offsets))
+            });
+        }
+    }
+}
+
+impl ReservedRecords {
+    /// Reserves the oldest available records, if there are any. The caller has the leader's turn.
+    pub(super) async fn of(
+        core: &Arc<BrokerCore>,
+        leader: &Arc<ShareLeader>,
+        member: &ShareMember,
+        room: &mut ResponseRoom,
+    ) -> Result<Option<Self>, Failure> {
+        let settings = leader.settings(core)?;
+        let epoch = leader.view(core, |view| view.share.epoch)?;
+        let mut reserved =
+            Self { leader: Arc::clone(leader), epoch, records: AcquiredRecords::default() };
+        let mut rest = 0..i64::MAX;
+        for step in 0..READS_PER_TURN {
+            let available =
+                leader.view(core, |view| view.available(member, &rest, room.records))?;
+            let wanted = offsets_to_read(&available.ranges, &settings);
+            if let Some(offset) = available.unread_key.filter(|_| step == 0 || wanted.is_none()) {
+                let wanted = offset..offset.saturating_add(KEYS_PER_READ);
+                let read =
+                    ShareRead::of(core, leader, wanted.clone(), settings.isolation, SCAN_BYTES)
+                        .await?;
+                let (offsets, keys) = core.env.compute.run(move || read.keys(&wanted)).await;
+                leader.view(core, |view| view.learn_keys(&offsets, &keys))?;
+                continue;
+            }
+            let Some(wanted) = wanted else { break };
+            let read = ShareRead::of(core, leader, wanted, settings.isolation, room.bytes).await?;
+            let (read, gaps) = read.with_gaps(core).await;
+            rest.start = read.offsets.end;
+            settle(core, leader, |view| {
+                reserved.check_epoch(view)?;
+                let finished = view.finish_gaps(&gaps);
+                view.locks.begin_settling(&finished);
+                reserved.add(view, member, read, room);
+                Ok(finished)
+            })?;
+            if room.is_used_up() {
+                break;
+            }
+        }
+        Ok(Some(reserved).filter(|reserved| !reserved.records.ranges.is_empty()))
+    }
+
+    fn check_epoch(&self, view: &ShareView<'_>) -> Result<(), Failure> {
+        let is_same = view.share.epoch == self.epoch;
+        is_same
+            .then_some(())
+            .ok_or_else(|| no_leader("the group's start offset has just been reset"))
+    }
+
+    /// Reserves what is available in a read, whose gaps are claimed already.
+    fn add(
+        &mut self,
+        view: &mut ShareView<'_>,
+        member: &ShareMember,
+        read: ShareRead,
+        room: &mut ResponseRoom,
+    ) {
+        let available = view.available(member, &read.offsets, i64::MAX).ranges;
+        for batch in read.batches {
+            if room.has_records && batch.bytes() > room.bytes {
+                room.bytes = 0;
+            }
+            if room.is_used_up() {
+                return;
+            }
+            let first = available.partition_point(|range| range.offsets.end <= batch.offsets.start);
+            let in_batch = available[first..].iter().map(|range| AcquiredRange {
+                offsets: intersection(&range.offsets, &batch.offsets),
+                delivery_count: range.delivery_count,
+            });
+            let taken =
+                room.take(in_batch.take_while(|range| !range.offsets.is_empty()), view.settings);
+            if !taken.is_empty() {
+                room.bytes = room.bytes.saturating_sub(batch.bytes());
+                batch.pieces.into_iter().for_each(|piece| self.records.batches.push(piece));
+            }
+            for range in taken {
+                view.locks.claims.insert(range.offsets.clone(), Claim::Reserved);
+                push_range(&mut self.records.ranges, range);
+            }
+        }
+    }
+
+    /// Gives the records to the member, whose lock time starts now.
+    pub(super) fn lock(
+        mut self,
+        core: &BrokerCore,
+        member: &ShareMember,
+    ) -> Result<AcquiredRecords, Failure> {
+        let leader_epoch = self.leader.view(core, |view| {
+            self.check_epoch(view)?;
+            view.locks.lock(&self.records.ranges, member, view.settings);
+            Ok::<_, Failure>(view.marks.leader_epoch)
+        })??;
+        Ok(AcquiredRecords { leader_epoch, ..std::mem::take(&mut self.records) })
+    }
+}
+
+/// Returns the first available offsets that are worth one read.
+fn offsets_to_read(available: &[AcquiredRange], settings: &GroupSettings) -> Option<Range<i64>> {
+    let near =
+        available.chunk_by(|one, next| next.offsets.start - one.offsets.end <= NEAR).next()?;
+    let first = near.first()?;
+    match settings.is_delivered_alone(first.delivery_count) {
+        true => Some(first.offsets.start..first.offsets.start + 1),
+        false => Some(first.offsets.start..near.last()?.offsets.end),
+    }
+}

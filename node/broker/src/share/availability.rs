@@ -1,0 +1,177 @@
+//! Finds the records that a fetch may get: unfinished, unclaimed, within the partition's limit
+//! and, with order per key, first of their key. Never reads a record.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use waymark_node_base::mutants;
+use waymark_node_state::share::{RangeOutcome, SharePartition, Unfinished, intersection};
+
+use super::calls::{AcquiredRange, ShareMember};
+use super::locks::{Claim, Locks};
+use super::settings::GroupSettings;
+use crate::logs::Watermarks;
+
+/// All that a leader knows of a share partition at one moment.
+#[derive(Debug)]
+pub(super) struct ShareView<'a> {
+    pub(super) locks: &'a mut Locks,
+    pub(super) share: &'a SharePartition,
+    pub(super) settings: &'a GroupSettings,
+    pub(super) marks: Watermarks,
+    /// Whether the node has reached its own limit of unfinished records.
+    pub(super) is_node_full: bool,
+}
+
+/// The oldest available offsets. Only a read tells which of them have records.
+#[derive(Debug, Default)]
+pub(super) struct Available {
+    pub(super) ranges: Vec<AcquiredRange>,
+    count: i64,
+    /// The offset at which the search ended because its key is not read yet.
+    pub(super) unread_key: Option<i64>,
+    /// Whether the search passed over a last attempt that another member may get.
+    pub(super) has_more_for_others: bool,
+}
+
+/// Appends a range, and joins it with the last one if possible.
+pub(super) fn push_range(ranges: &mut Vec<AcquiredRange>, next: AcquiredRange) {
+    match ranges.last_mut() {
+        Some(last)
+            if last.offsets.end == next.offsets.start
+                && last.delivery_count == next.delivery_count =>
+        {
+            last.offsets.end = next.offsets.end;
+        }
+        _ => ranges.push(next),
+    }
+}
+
+impl ShareView<'_> {
+    /// Returns the offset at which new records would exceed the limit. Each outcome moves the end
+    /// of the state, so only unfinished records use up the room.
+    fn limit(&self) -> i64 {
+        if mutants::planted!("locks-unbounded") {
+            return i64::MAX;
+        }
+        let used = match mutants::planted!("slow-record-blocks") {
+            true => self.share.end - self.share.start().offset,
+            false => self.share.unfinished_count(),
+        };
+        let room = if self.is_node_full { 0 } else { self.settings.max_unfinished - used };
+        self.share.end.saturating_add(room.max(0))
+    }
+
+    /// Returns the unfinished offsets of a range that the group can read, also those beyond the
+    /// end of the state.
+    fn unfinished_in(
+        &self,
+        offsets: &Range<i64>,
+    ) -> impl Iterator<Item = (Range<i64>, Unfinished)> + use<'_> {
+        let readable = self.marks.log_start..self.marks.end_for(self.settings.isolation);
+        let offsets = intersection(offsets, &readable);
+        let stored = self.share.unfinished.overlapping(offsets.clone());
+        stored
+            .map(|(range, record)| (range.clone(), *record))
+            .chain([(self.share.end..i64::MAX, Unfinished::default())])
+            .map(move |(range, record)| (intersection(&range, &offsets), record))
+            .filter(|(range, _)| !range.is_empty())
+    }
+
+    /// Returns the first offsets of a range that a member may get, up to a number.
+    pub(super) fn available(
+        &self,
+        member: &ShareMember,
+        within: &Range<i64>,
+        most: i64,
+    ) -> Available {
+        // A client that fetches ahead would otherwise lose two last attempts in one crash.
+        let holds_last_attempt = self.locks.holds_last_attempt(member);
+        let mut found = Available::default();
+        let mut offer = |offsets: Range<i64>, record: Unfinished| {
+            let offsets = intersection(&offsets, within);
+            if offsets.is_empty() || record.given_up.is_some() {
+                return true;
+            }
+            let delivery_count = record.failures.saturating_add(1);
+            for free in self.locks.claims.gaps(&offsets) {
+                if holds_last_attempt && self.settings.is_delivered_alone(delivery_count) {
+                    found.has_more_for_others = true;
+                } else if found.count < most {
+                    let count = (free.end - free.start).min(most - found.count);
+                    let offsets = free.start..free.start + count;
+                    push_range(&mut found.ranges, AcquiredRange { offsets, delivery_count });
+                    found.count += count;
+                }
+            }
+            found.count < most
+        };
+        let end = self.limit().min(within.end);
+        if self.settings.orders_keys {
+            found.unread_key = self.offer_first_of_each_key(end, offer);
+        } else {
+            self.unfinished_in(&(within.start..end))
+                .all(|(offsets, record)| offer(offsets, record));
+        }
+        found
+    }
+
+    /// Offers records until `offer` wants no more. Returns the offset of an unread key, which
+    /// could be that of any later record.
+    fn offer_first_of_each_key(
+        &self,
+        end: i64,
+        mut offer: impl FnMut(Range<i64>, Unfinished) -> bool,
+    ) -> Option<i64> {
+        let Locks { claims, keys, .. } = &*self.locks;
+        // After a redrive, the record that a member works on may be a later one.
+        let in_work =
+            claims.iter().filter(|(_, claim)| matches!(claim, Claim::Reserved | Claim::Locked(_)));
+        let in_work = in_work.flat_map(|(offsets, _)| keys.overlapping(offsets));
+        let mut blocked: BTreeSet<u64> = in_work.filter_map(|(_, key)| *key).collect();
+        for (offsets, record) in self.unfinished_in(&(0..end)) {
+            let unread = keys.gaps(&offsets).next().map(|gap| gap.start);
+            let known = offsets.start..unread.unwrap_or(offsets.end);
+            for (run, key) in keys.overlapping(&known) {
+                let run = intersection(run, &known);
+                let offered = match key {
+                    _ if record.failures > 0 && mutants::planted!("release-overtaken") => run,
+                    None => run,
+                    Some(key) if blocked.insert(*key) => run.start..run.start + 1,
+                    Some(_) => continue,
+                };
+                if !offer(offered, record) {
+                    return None;
+                }
+            }
+            if unread.is_some() {
+                return unread;
+            }
+        }
+        None
+    }
+
+    /// Remembers the keys that a read of these offsets has found. The others have no order.
+    pub(super) fn learn_keys(&mut self, offsets: &Range<i64>, keys: &[(i64, u64)]) {
+        let unfinished: Vec<_> =
+            self.unfinished_in(offsets).map(|(range, _)| (range, None)).collect();
+        self.locks.keys.extend(unfinished);
+        let keys = keys.iter().filter(|(offset, _)| !self.share.is_finished(*offset));
+        self.locks.keys.extend(keys.map(|(offset, key)| (*offset..offset + 1, Some(*key))));
+        self.locks.keys.remove(i64::MIN..self.marks.log_start);
+    }
+
+    /// Returns the outcomes that finish offsets without records. A gap beyond the limit has to
+    /// wait, because its entry would make all records before it unfinished.
+    pub(super) fn finish_gaps(&self, gaps: &[Range<i64>]) -> Vec<RangeOutcome> {
+        let limit = self.limit();
+        let reached = gaps.iter().take_while(|gap| gap.start <= limit);
+        let mut outcomes = Vec::new();
+        for (offsets, record) in reached.flat_map(|gap| self.unfinished_in(gap)) {
+            if record.given_up.is_none() {
+                outcomes.extend(self.locks.claims.gaps(&offsets).map(|free| (free, None)));
+            }
+        }
+        outcomes
+    }
+}

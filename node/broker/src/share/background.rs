@@ -1,0 +1,90 @@
+//! The timers of share partitions, and what this node publishes about them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use waymark_node_consensus::Note;
+use waymark_node_state::share::ShareKey;
+
+use super::leader::{MAX_UNFINISHED, ShareLeader};
+use super::settlements::settle;
+use super::{ShareGroups, dead_letters};
+use crate::{Broker, BrokerCore};
+
+/// How late a lock or a back-off may end.
+const TICK: Duration = Duration::from_millis(50);
+/// The time between two looks at all share partitions.
+const SURVEY_INTERVAL: Duration = Duration::from_secs(1);
+/// Letters that fail for a shorter time, as in an election, are no problem of the cluster.
+const LETTER_PATIENCE: Duration = Duration::from_secs(3);
+/// The most groups whose problems a node reports.
+const MOST_PROBLEMS: usize = 20;
+
+/// Runs the background work of share groups, for ever.
+pub(crate) async fn run(broker: &Broker) {
+    let shares = ShareGroups(broker.clone());
+    futures::join!(
+        keep_time(&broker.core),
+        shares.report_periodically(),
+        dead_letters::run(&broker.core)
+    );
+}
+
+async fn keep_time(core: &Arc<BrokerCore>) {
+    loop {
+        let next_survey = Instant::now() + SURVEY_INTERVAL;
+        let tick = if survey(core) { TICK } else { SURVEY_INTERVAL };
+        while Instant::now() < next_survey {
+            sleep(tick).await;
+            let now = Instant::now();
+            for leader in core.shares.leaders.matching(|leader| leader.has_timer_due(now)) {
+                let _or_at_the_next_tick =
+                    settle(core, &leader, |view| Ok(view.locks.expire(now, view.settings)));
+                leader.changed.notify_waiters();
+            }
+        }
+    }
+}
+
+/// Gives each share partition of the led shards a leader, and publishes their counts and problems.
+/// Returns whether there is any.
+fn survey(core: &BrokerCore) -> bool {
+    let leaders = &core.shares.leaders;
+    leaders.evict();
+    for shard in core.led_shards() {
+        let keys: Vec<ShareKey> =
+            shard.read(|state| state.share_partitions().map(|(key, _)| key.clone()).collect());
+        keys.into_iter().for_each(|key| drop(leaders.of(&shard, key)));
+    }
+    let all = leaders.matching(|_| true);
+    // Nothing else tells a waiting fetch of a reset, of new settings, or of room on the node.
+    all.iter().for_each(|leader| leader.changed.notify_waiters());
+    let counts = all.iter().filter_map(|leader| {
+        leader.view(core, |view| (leader.key.clone(), view.locks.counts())).ok()
+    });
+    core.consensus.publish_shares(counts.collect(), problems(core, &all));
+    !all.is_empty()
+}
+
+fn problems(core: &BrokerCore, leaders: &[Arc<ShareLeader>]) -> Vec<Note> {
+    let waiting = leaders.iter().filter_map(|leader| {
+        let (since, why) = leader.memory.lock().letter_problem.clone()?;
+        let lasts = since.elapsed() >= LETTER_PATIENCE && dead_letters::has_dead(leader);
+        lasts.then_some((&leader.key.group, why))
+    });
+    let of_groups =
+        BTreeMap::from_iter(waiting).into_iter().take(MOST_PROBLEMS).map(|(group, why)| Note {
+            subject: format!("group {group}"),
+            message: format!("its dead letters wait on node {}, because {why}", core.node),
+        });
+    let of_node = core.shares.leaders.is_full().then(|| Note {
+        subject: format!("node {}", core.node),
+        message: format!(
+            "its share groups have {MAX_UNFINISHED} unfinished records, so they get no new ones. \
+             Let the members finish them, or delete unused share groups"
+        ),
+    });
+    of_groups.chain(of_node).collect()
+}

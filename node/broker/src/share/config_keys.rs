@@ -1,0 +1,164 @@
+//! The keys of a group's settings, and the values that they take.
+
+use waymark_node_state::topic_config::{TopicKey, ValueKind};
+use waymark_proto::names::check_topic_name;
+
+use super::offset_reset::ShareOffsetReset;
+
+/// The key that names a group's topic for dead letters.
+pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+
+/// The longest value, in bytes.
+const LONGEST_VALUE: usize = 255;
+
+/// A setting of groups.
+#[derive(Debug)]
+pub struct GroupKey {
+    /// Its name, default and description.
+    pub key: TopicKey,
+    legal: LegalValues,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum LegalValues {
+    Int(i32, i32),
+    Boolean,
+    OneOf(&'static [&'static str]),
+    OffsetReset,
+    Topic,
+}
+
+use LegalValues::{Boolean, Int, OffsetReset, OneOf, Topic};
+
+const fn key(
+    name: &'static str,
+    default: &'static str,
+    (legal, range): (LegalValues, &'static str),
+    doc: &'static str,
+) -> GroupKey {
+    let kind = match legal {
+        Int(..) => ValueKind::Int,
+        Boolean => ValueKind::Boolean,
+        OneOf(_) | OffsetReset | Topic => ValueKind::String,
+    };
+    let unit = if matches!(name.as_bytes(), [.., b'.', b'm', b's']) { "ms" } else { "" };
+    GroupKey { key: TopicKey { name, kind, unit, default, range, doc }, legal }
+}
+
+const SWITCH: (LegalValues, &str) = (Boolean, "true or false");
+const UP_TO_AN_HOUR: (LegalValues, &str) = (Int(0, 3_600_000), "0 to 3600000");
+const AT_ONCE: &str = "No effect: an assignment is computed at once.";
+
+/// Every key, in the order of names.
+pub static GROUP_KEYS: &[GroupKey] = &[
+    key("consumer.assignment.interval.ms", "1000", UP_TO_AN_HOUR, AT_ONCE),
+    key("consumer.assignor.offload.enable", "true", SWITCH, AT_ONCE),
+    key(
+        "consumer.heartbeat.interval.ms",
+        "3000",
+        (Int(100, 60_000), "100 to 60000, and below consumer.session.timeout.ms"),
+        "How often Kafka's consumers with group.protocol=consumer send heartbeats; at least twice within their session timeout.",
+    ),
+    key(
+        "consumer.session.timeout.ms",
+        "45000",
+        (Int(6_000, 1_800_000), "6000 to 1800000"),
+        "A Kafka consumer with group.protocol=consumer is expelled after this time without a heartbeat. It applies from its next join.",
+    ),
+    key(
+        "errors.deadletterqueue.copy.record.enable",
+        "false",
+        SWITCH,
+        "A dead letter has the key, value and headers of its original, besides the headers that name it.",
+    ),
+    key(
+        DEAD_LETTER_TOPIC,
+        "",
+        (Topic, "empty, or a topic whose name does not begin with __"),
+        "The topic that gets one dead letter for each record that is given up. It needs errors.deadletterqueue.group.enable=true.",
+    ),
+    key("share.assignment.interval.ms", "1000", UP_TO_AN_HOUR, AT_ONCE),
+    key("share.assignor.offload.enable", "true", SWITCH, AT_ONCE),
+    key(
+        "share.auto.offset.reset",
+        "latest",
+        (OffsetReset, "latest, earliest, or by_duration:PnDTnHnMn.nS, such as by_duration:PT2H"),
+        "Where the group starts in a partition without a start offset. A partition that is added later starts at its beginning.",
+    ),
+    key(
+        "share.delivery.count.limit",
+        "5",
+        (Int(1, 1_000), "1 to 1000"),
+        "A record is given up after this many failed deliveries.",
+    ),
+    key(
+        "share.heartbeat.interval.ms",
+        "5000",
+        (Int(100, 60_000), "100 to 60000, and below share.session.timeout.ms"),
+        "How often members send heartbeats, and so learn of new partitions.",
+    ),
+    key(
+        "share.isolation.level",
+        "read_uncommitted",
+        (OneOf(&["read_committed", "read_uncommitted"]), "read_committed or read_uncommitted"),
+        "With read_committed, members get no records of open or aborted transactions.",
+    ),
+    key(
+        "share.order",
+        "none",
+        (OneOf(&["none", "key"]), "none or key"),
+        "With key, a record waits until the earlier records of its key in its partition are finished. Not a key of Kafka.",
+    ),
+    key(
+        "share.partition.max.record.locks",
+        "2000",
+        (Int(100, 10_000), "100 to 10000"),
+        "A partition hands out no new records while this many are unfinished.",
+    ),
+    key(
+        "share.record.lock.duration.ms",
+        "30000",
+        (Int(1_000, 43_200_000), "1000 to 43200000"),
+        "A delivery fails unless its member acknowledges the record or renews the lock within this time.",
+    ),
+    key("share.renew.acknowledge.enable", "true", SWITCH, "Members may renew their locks."),
+    key(
+        "share.retry.backoff.max.ms",
+        "900000",
+        UP_TO_AN_HOUR,
+        "The longest wait between two deliveries of a record. Not a key of Kafka.",
+    ),
+    key(
+        "share.retry.backoff.ms",
+        "0",
+        UP_TO_AN_HOUR,
+        "The wait after a record's first failed delivery. It doubles with each further one. Not a key of Kafka.",
+    ),
+    key(
+        "share.session.timeout.ms",
+        "45000",
+        (Int(1_000, 3_600_000), "1000 to 3600000"),
+        "A member is expelled after this time without a heartbeat.",
+    ),
+];
+
+impl GroupKey {
+    pub(super) fn named(name: &str) -> Option<&'static Self> {
+        GROUP_KEYS.iter().find(|known| known.key.name == name)
+    }
+
+    pub(super) fn takes(&self, value: &str) -> bool {
+        value.len() <= LONGEST_VALUE
+            && match self.legal {
+                Int(least, most) => {
+                    value.parse().is_ok_and(|number: i32| (least..=most).contains(&number))
+                }
+                Boolean => ["true", "false"].iter().any(|word| value.eq_ignore_ascii_case(word)),
+                OneOf(words) => words.contains(&value),
+                OffsetReset => ShareOffsetReset::parse(value).is_some(),
+                Topic => {
+                    value.is_empty() || check_topic_name(value).is_ok() && !value.starts_with("__")
+                }
+            }
+    }
+}

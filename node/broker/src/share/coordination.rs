@@ -1,0 +1,92 @@
+//! The calls of share groups that their coordinator answers, on top of those of consumer groups.
+
+use std::collections::BTreeSet;
+
+use tokio::time::Instant;
+use waymark_node_state::Refusal;
+use waymark_node_state::groups::{Actor, ChangeKind, Group, GroupChange, GroupReset, Limits};
+use waymark_proto::failure::Failure;
+use waymark_proto::ids::{TopicId, TopicPartition};
+
+use super::calls::{MembershipStep, ShareHeartbeat};
+use super::{ShareGroups, start_offsets};
+use crate::admin::OffsetAdmin as _;
+use crate::groups::coordinator::{GroupCoordinator as _, MemberAssignment, MemberUpdate};
+use crate::refusal::refused;
+
+fn check_empty(group: &Group) -> Result<(), Refusal> {
+    group.check_share(true)?;
+    group.members.is_empty().then_some(()).ok_or(Refusal::GroupNotEmpty)
+}
+
+impl ShareGroups {
+    pub(crate) async fn heartbeat(
+        &self,
+        heartbeat: ShareHeartbeat,
+        deadline: Instant,
+    ) -> Result<MemberAssignment, Failure> {
+        let ShareHeartbeat { group, member, step, subscription, rack, speaks, actor } = heartbeat;
+        let settings = self.settings(&group)?;
+        // Locks limit the time for a record, and no partition is handed over.
+        let limits =
+            Limits { session_ms: settings.session_ms, processing_ms: i32::MAX, drain_ms: 0 };
+        let update = MemberUpdate {
+            group,
+            member,
+            is_share: true,
+            member_epoch: (step != MembershipStep::Join).then_some(0),
+            leave: (step == MembershipStep::Leave).then_some(false),
+            limits: Some(limits),
+            speaks: Some(speaks),
+            subscription,
+            rack,
+            actor,
+            ..MemberUpdate::default()
+        };
+        let assignment = self.0.update(update, deadline).await?;
+        Ok(MemberAssignment { heartbeat_ms: settings.heartbeat_ms, ..assignment })
+    }
+
+    pub(crate) async fn alter_offsets(
+        &self,
+        group: &str,
+        offsets: Vec<(TopicPartition, i64)>,
+        actor: Actor,
+        deadline: Instant,
+    ) -> Result<(), Failure> {
+        let core = self.core();
+        let shard = core.fresh(group, deadline).await?;
+        // The entry checks again. But a reset that must fail should lower no retention holds.
+        let checked = shard.read(|state| state.group(group).map_or(Ok(()), check_empty));
+        checked.map_err(|refusal| refused(&refusal))?;
+        Box::pin(core.lower_holds(group, &offsets, deadline)).await;
+        // To Kafka, a negative offset means none.
+        let items =
+            offsets.into_iter().map(|(at, offset)| (at, (offset >= 0).then_some(offset))).collect();
+        let reset = GroupReset { items, kind: ChangeKind::Reset, note: String::new(), seen: None };
+        let reset =
+            core.change_group(&shard, group, actor, GroupChange::ResetShare(reset), deadline);
+        Box::pin(start_offsets::change(core, &shard, group, deadline, reset)).await.map(drop)
+    }
+
+    pub(crate) async fn delete_offsets(
+        &self,
+        group: &str,
+        topics: &BTreeSet<TopicId>,
+        actor: Actor,
+        deadline: Instant,
+    ) -> Result<BTreeSet<TopicId>, Failure> {
+        let shard = self.core().fresh(group, deadline).await?;
+        let partitions = shard.read(|state| {
+            check_empty(state.group(group).ok_or(Refusal::NoGroup)?)?;
+            let partitions = state.group_offsets(group).map(|(at, _)| at);
+            Ok(partitions.filter(|at| topics.contains(&at.topic)).collect())
+        });
+        let partitions: Vec<TopicPartition> = partitions.map_err(|refusal| refused(&refusal))?;
+        let deleted = partitions.iter().map(|at| at.topic).collect();
+        if !partitions.is_empty() {
+            self.0.delete_offsets(group, Some(partitions), actor, deadline).await?;
+        }
+        Ok(deleted)
+    }
+}

@@ -1,0 +1,252 @@
+//! Writes exactly one letter for each dead record, in three entries (S35): the first fixes a batch
+//! and its producer epoch, the second appends it, and the third finishes the records. A successor
+//! repeats the second, and the destination recognises the repeat as that of any producer.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use tokio::time::{Instant, sleep, timeout};
+use waymark_node_base::mutants;
+use waymark_node_state::catalog::{TopicEntry, TopicPhase};
+use waymark_node_state::command::{Produce, ProduceItem};
+use waymark_node_state::share::{LetterBatch, ShareChange, ShareKey, SharePartition, Unfinished};
+use waymark_node_state::{Catalog, Command, Reply, SequenceRule};
+use waymark_proto::batch::{self, Compression, PlainRecord, ProducerStamp};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::{NodeId, PartitionId, ShardId, TopicPartition};
+
+use super::PROPOSAL_TIME;
+use super::leader::ShareLeader;
+use super::letter_content::LetterWriter;
+use super::letter_topic::letter_topic;
+use super::settlements::enqueue;
+use crate::BrokerCore;
+use crate::batch_validation::stamp_time;
+use crate::disk_full::storage_full;
+use crate::refusal::{failure, not_open, refused, unexpected, unproposed};
+
+/// The most letters in a batch.
+const LETTERS_PER_BATCH: usize = 500;
+/// The share partitions that build or send a batch at a time.
+const CONCURRENT_BATCHES: usize = 8;
+/// The pause after a failed batch, and the longest between two searches for dead records.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// The shortest pause between two searches.
+const SEARCH_PAUSE: Duration = Duration::from_millis(20);
+
+/// Writes the letters of the share partitions that this node leads, for ever.
+pub(super) async fn run(core: &Arc<BrokerCore>) {
+    let permits = tokio::sync::Semaphore::new(CONCURRENT_BATCHES);
+    let mut running = FuturesUnordered::new();
+    let mut busy: BTreeSet<ShareKey> = BTreeSet::new();
+    loop {
+        let mut due = std::pin::pin!(async {
+            let _or_timed_out = timeout(RETRY_PAUSE, core.shares.letters_due.notified()).await;
+            sleep(SEARCH_PAUSE).await;
+        });
+        loop {
+            tokio::select! {
+                biased;
+                Some(key) = running.next() => drop(busy.remove(&key)),
+                () = &mut due => break,
+            }
+        }
+        for leader in core.shares.leaders.matching(has_dead) {
+            if busy.insert(leader.key.clone()) {
+                running.push(write_all(core, leader, &permits));
+            }
+        }
+    }
+}
+
+pub(super) fn has_dead(leader: &ShareLeader) -> bool {
+    leader.shard.read(|state| state.share_partition(&leader.key)?.dead().next()).is_some()
+}
+
+async fn write_all(
+    core: &Arc<BrokerCore>,
+    leader: Arc<ShareLeader>,
+    permits: &tokio::sync::Semaphore,
+) -> ShareKey {
+    while has_dead(&leader) && leader.is_open() {
+        let permit = permits.acquire().await;
+        let written = Box::pin(write_batch(core, &leader)).await;
+        drop(permit);
+        let before = leader.memory.lock().letter_problem.take();
+        if let Err(failure) = written {
+            let since = before.map_or_else(Instant::now, |(since, _)| since);
+            leader.memory.lock().letter_problem = Some((since, failure.to_string()));
+            sleep(RETRY_PAUSE).await;
+            break;
+        }
+    }
+    leader.key.clone()
+}
+
+/// The partition that gets a batch of letters.
+#[derive(Debug)]
+struct LetterDestination {
+    at: TopicPartition,
+    shard: ShardId,
+    voters: Vec<NodeId>,
+    max_bytes: usize,
+    log_append_time: bool,
+}
+
+impl LetterDestination {
+    /// A pending batch may be stored already, so it keeps its destination while that exists.
+    fn of(
+        catalog: &Catalog,
+        name: &str,
+        source: TopicPartition,
+        pending: Option<&LetterBatch>,
+    ) -> Result<Self, Failure> {
+        let exists = |topic: &&TopicEntry| topic.phase != TopicPhase::Deleting;
+        let fixed = pending.and_then(|batch| {
+            Some((catalog.topic(batch.destination.topic).filter(exists)?, batch.destination))
+        });
+        let topic = letter_topic(catalog, fixed.map_or(name, |(topic, _)| &topic.name));
+        let topic = topic.map_err(|why| failure(FailureCode::InvalidConfig, why))?;
+        let partitions = i32::try_from(topic.partition_shards.len()).unwrap_or(i32::MAX);
+        let partition = PartitionId(source.partition.0 % partitions.max(1));
+        let at = fixed.map_or(TopicPartition { topic: topic.id, partition }, |(_, at)| at);
+        let shard = topic
+            .shard_of(at.partition)
+            .and_then(|shard| catalog.shard(shard))
+            .ok_or_else(not_open)?;
+        let settings = topic.settings();
+        Ok(Self {
+            at,
+            shard: shard.shard,
+            voters: shard.replicas.iter().map(|replica| replica.node).collect(),
+            max_bytes: usize::try_from(settings.max_message_bytes).unwrap_or(0),
+            log_append_time: settings.log_append_time,
+        })
+    }
+}
+
+fn records_at(
+    share: &SharePartition,
+    offsets: impl Iterator<Item = i64>,
+) -> Vec<(i64, Unfinished)> {
+    offsets
+        .map(|offset| (offset, share.unfinished.get(&offset).copied().unwrap_or_default()))
+        .collect()
+}
+
+/// Takes the pending batch, or else a new one, through its entries.
+async fn write_batch(core: &Arc<BrokerCore>, leader: &Arc<ShareLeader>) -> Result<(), Failure> {
+    let share = leader.view(core, |view| view.share.clone())?;
+    let store =
+        |change| enqueue(core, leader, share.epoch, change).applied(Instant::now() + PROPOSAL_TIME);
+    let finish = |offsets: &[i64]| {
+        store(ShareChange::Outcomes(
+            offsets.iter().map(|offset| (*offset..offset + 1, None)).collect(),
+        ))
+    };
+    // An old catalog would take a new topic for deleted, or the group for one without letters.
+    core.catalog_barrier(Instant::now() + PROPOSAL_TIME).await?;
+    let settings = leader.settings(core)?;
+    let source = leader.key.at;
+    let source_topic = core.topic_name(source.topic).ok_or_else(not_open)?;
+    // A letter about a letter would come back to the group for ever.
+    let Some(name) = settings.dead_letter_topic.as_ref().filter(|name| **name != source_topic)
+    else {
+        return finish(&Vec::from_iter(share.dead())).await;
+    };
+    let destination = core.catalog(|catalog| {
+        LetterDestination::of(catalog, name, source, share.pending_letters())
+    })??;
+    core.consensus.check_room_on(destination.voters.clone()).map_err(|full| storage_full(&full))?;
+    let writer = LetterWriter {
+        core,
+        leader,
+        source_topic,
+        copies_records: settings.copies_records,
+        max_bytes: destination.max_bytes,
+        time_ms: core.env.clock.now_ms(),
+    };
+    let (batch, letters) = match share
+        .pending_letters()
+        .filter(|batch| batch.destination == destination.at)
+        .cloned()
+    {
+        Some(mut batch) => {
+            if mutants::planted!("parcel-changes-on-retry") {
+                batch.producer_id = core.new_producer_id(Instant::now() + PROPOSAL_TIME).await?;
+            }
+            let dead = records_at(&share, batch.offsets.iter().copied());
+            (batch, writer.all_letters(&dead).await?)
+        }
+        None => {
+            let dead = records_at(&share, share.dead().take(LETTERS_PER_BATCH));
+            let letters = writer.first_letters(&dead).await?;
+            let batch = next_batch(core, &share, destination.at, &letters).await?;
+            store(ShareChange::Letters(batch.clone())).await?;
+            (batch, letters)
+        }
+    };
+    if mutants::planted!("finished-before-letter") {
+        finish(&batch.offsets).await?;
+    }
+    append(core, &destination, &batch, letters).await?;
+    finish(&batch.offsets).await
+}
+
+async fn next_batch(
+    core: &BrokerCore,
+    share: &SharePartition,
+    destination: TopicPartition,
+    letters: &[PlainRecord],
+) -> Result<LetterBatch, Failure> {
+    let next_epoch =
+        |last: &LetterBatch| Some((last.producer_id, last.producer_epoch.checked_add(1)?));
+    let (producer_id, producer_epoch) = match share.letters.as_ref().and_then(next_epoch) {
+        Some(producer) => producer,
+        None => (core.new_producer_id(Instant::now() + PROPOSAL_TIME).await?, 0),
+    };
+    let offsets = letters.iter().map(|letter| letter.offset).collect();
+    Ok(LetterBatch { offsets, destination, producer_id, producer_epoch })
+}
+
+async fn append(
+    core: &BrokerCore,
+    destination: &LetterDestination,
+    fixed: &LetterBatch,
+    letters: Vec<PlainRecord>,
+) -> Result<(), Failure> {
+    let producer =
+        ProducerStamp { id: fixed.producer_id, epoch: fixed.producer_epoch, base_sequence: 0 };
+    let batch = core
+        .env
+        .compute
+        .run(move || batch::encode(&letters, Compression::None, Some(producer)))
+        .await;
+    let batch = batch.map_err(|error| failure(FailureCode::Internal, error.to_string()))?;
+    let append_time_ms = core.env.clock.now_ms();
+    let item = ProduceItem {
+        at: destination.at,
+        batch: if destination.log_append_time { stamp_time(&batch, append_time_ms) } else { batch },
+        expected_base_offset: None,
+        sequence_rule: SequenceRule::Resume,
+        transaction: None,
+    };
+    let command = Command::Produce(Produce { append_time_ms, items: vec![item] });
+    let done = core
+        .consensus
+        .propose_anywhere(destination.shard, command, Instant::now() + PROPOSAL_TIME)
+        .await;
+    let Reply::Produced(mut verdicts) = done.map_err(|error| unproposed(&error))?.reply else {
+        return Err(unexpected());
+    };
+    verdicts.pop().ok_or_else(unexpected)?.map(drop).map_err(|refusal| {
+        let mut failure = refused(&refusal);
+        if failure.code == FailureCode::BatchTooLarge {
+            failure.message.push_str(": raise max.message.bytes of the topic for dead letters");
+        }
+        failure
+    })
+}

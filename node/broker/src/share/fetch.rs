@@ -1,0 +1,167 @@
+//! Serves a share fetch: waits for its turn at a partition with available records, reserves them,
+//! and locks them once a quorum has confirmed the leader. Writes nothing about a delivery.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{BoxFuture, join_all};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
+use tokio::sync::MutexGuard;
+use tokio::task::yield_now;
+use tokio::time::{Instant, timeout_at};
+use waymark_node_base::mutants;
+use waymark_proto::failure::Failure;
+
+use super::ShareGroups;
+use super::acquire::{ReservedRecords, ResponseRoom};
+use super::calls::{ByteLimit, FetchedShares, ShareFetch, ShareMember};
+use super::leader::ShareLeader;
+use crate::BrokerCore;
+
+/// Even a fetch that does not wait for records waits this long for its turn.
+const SHORTEST_WAIT: Duration = Duration::from_millis(5);
+
+type FetchTurn<'a> = MutexGuard<'a, ()>;
+
+impl ShareGroups {
+    pub(crate) fn fetch<'a>(
+        &'a self,
+        fetch: ShareFetch,
+        byte_limit: ByteLimit<'a>,
+    ) -> BoxFuture<'a, Result<FetchedShares, Failure>> {
+        async move {
+            self.confirm_active().await?;
+            let mut fetched = FetchedShares::new();
+            let leaders = self.open_leaders(&fetch, &mut fetched).await;
+            let reserved = reserve(self.core(), &leaders, &fetch, byte_limit, &mut fetched).await;
+            fetched.append(&mut lock_all(self.core(), reserved, &fetch.member).await);
+            Ok(fetched)
+        }
+        .boxed()
+    }
+
+    /// Returns the share partitions that can be served, from a random one on, so that none starves.
+    async fn open_leaders(
+        &self,
+        fetch: &ShareFetch,
+        failed: &mut FetchedShares,
+    ) -> Vec<Arc<ShareLeader>> {
+        let mut leaders = Vec::with_capacity(fetch.partitions.len());
+        let find = fetch.partitions.iter().map(|at| self.leader_of(&fetch.member.group, *at));
+        for (at, leader) in fetch.partitions.iter().zip(join_all(find).await) {
+            match leader {
+                Ok(leader) => leaders.push(leader),
+                Err(failure) => drop(failed.insert(*at, Err(failure))),
+            }
+        }
+        leaders.sort_by_key(|leader| leader.key.at);
+        leaders.dedup_by_key(|leader| leader.key.at);
+        let unopened = self.open_idle(&leaders).await;
+        failed.extend(unopened.into_iter().map(|(key, failure)| (key.at, Err(failure))));
+        leaders.retain(|leader| !failed.contains_key(&leader.key.at));
+        let first = self.core().env.random.below(leaders.len() as u64);
+        leaders.rotate_left(usize::try_from(first).unwrap_or(0));
+        leaders
+    }
+}
+
+/// Returns the leader's turn once it has something for the member.
+async fn until_available<'a>(
+    core: &BrokerCore,
+    leader: &'a ShareLeader,
+    member: &ShareMember,
+) -> Result<FetchTurn<'a>, Failure> {
+    let mut turn = Some(leader.turn.lock().await);
+    let waiter = core.notifier.wait(leader.shard.id(), leader.key.at);
+    loop {
+        // Register before checking, so that no later change is missed.
+        let appended = waiter.next();
+        let unclaimed = leader.changed.notified();
+        let available = leader.view(core, |view| view.available(member, &(0..i64::MAX), 1))?;
+        leader.memory.lock().fetched_at = Some(Instant::now());
+        if !available.ranges.is_empty() || available.unread_key.is_some() {
+            return Ok(if let Some(turn) = turn { turn } else { leader.turn.lock().await });
+        }
+        if available.has_more_for_others {
+            turn = None;
+        }
+        tokio::select! {
+            biased;
+            () = appended => {}
+            () = unclaimed => {}
+        }
+    }
+}
+
+/// Waits for the first partition with records, and adds what the others have at that moment.
+async fn reserve(
+    core: &Arc<BrokerCore>,
+    leaders: &[Arc<ShareLeader>],
+    fetch: &ShareFetch,
+    byte_limit: ByteLimit<'_>,
+    failed: &mut FetchedShares,
+) -> Vec<ReservedRecords> {
+    let soon = Instant::now() + SHORTEST_WAIT;
+    let until = if failed.is_empty() { fetch.wait_until.max(soon) } else { soon };
+    let mut reserved = Vec::new();
+    loop {
+        let wait = |position: usize| {
+            until_available(core, &leaders[position], &fetch.member)
+                .map(move |turn| (position, turn))
+        };
+        let mut waits: FuturesUnordered<_> = (0..leaders.len()).map(wait).collect();
+        let Ok(Some((first, turn))) = timeout_at(until, waits.next()).await else { break };
+        drop(waits);
+        let mut room = ResponseRoom::new(fetch, byte_limit());
+        let mut first_turn = Some(turn);
+        for leader in leaders[first..].iter().chain(&leaders[..first]) {
+            let outcome = match first_turn.take().or_else(|| leader.turn.try_lock().ok().map(Ok)) {
+                Some(Err(failure)) => Err(failure),
+                _ if room.is_used_up() => return reserved,
+                Some(Ok(_turn)) => {
+                    ReservedRecords::of(core, leader, &fetch.member, &mut room).await
+                }
+                None => continue,
+            };
+            match outcome {
+                Ok(records) => reserved.extend(records),
+                Err(failure) => drop(failed.insert(leader.key.at, Err(failure))),
+            }
+        }
+        if !reserved.is_empty() || !failed.is_empty() || Instant::now() >= until {
+            break;
+        }
+        // The available offsets had no records, and a read from memory never yields.
+        yield_now().await;
+    }
+    reserved
+}
+
+/// A deposed leader would deliver records that its successor has seen accepted, so a quorum
+/// confirms each leader first.
+async fn lock_all(
+    core: &BrokerCore,
+    reserved: Vec<ReservedRecords>,
+    member: &ShareMember,
+) -> FetchedShares {
+    let shards = reserved.iter().map(|records| (records.leader.shard.id(), &records.leader.shard));
+    let shards: BTreeMap<_, _> = shards.collect();
+    let mut rounds = Vec::new();
+    for (id, shard) in shards {
+        if !mutants::planted!("deposed-delivers") {
+            rounds.push(core.confirm_leader(shard).map(move |outcome| Some((id, outcome.err()?))));
+        }
+    }
+    let unconfirmed: BTreeMap<_, _> = join_all(rounds).await.into_iter().flatten().collect();
+    let lock = |records: ReservedRecords| {
+        let at = records.leader.key.at;
+        let shard = records.leader.shard.id();
+        match unconfirmed.get(&shard) {
+            Some(failure) => (at, Err(core.with_epoch(shard, at, failure.clone()))),
+            None => (at, records.lock(core, member)),
+        }
+    };
+    reserved.into_iter().map(lock).collect()
+}

@@ -1,0 +1,196 @@
+//! The share partitions that this node leads. Each lives for one leadership, and takes its locks
+//! along when it ends.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+use waymark_node_consensus::Shard;
+use waymark_node_state::share::{ShareKey, SharePartition, ShareStart};
+use waymark_node_state::{LeaderId, ShardState};
+use waymark_proto::failure::Failure;
+
+use super::availability::ShareView;
+use super::locks::Locks;
+use super::settings::GroupSettings;
+use crate::BrokerCore;
+use crate::refusal::{no_leader, not_open, unfollowed};
+
+/// A node hands out no new records while its share partitions have this many unfinished ones (G8).
+pub(super) const MAX_UNFINISHED: i64 = 1_000_000;
+
+/// All share partitions that this node leads.
+#[derive(Debug, Default)]
+pub(super) struct ShareLeaders {
+    by_key: Mutex<BTreeMap<ShareKey, Arc<ShareLeader>>>,
+    unfinished: Arc<AtomicI64>,
+}
+
+impl ShareLeaders {
+    /// Returns the leader of a share partition, given the replica that leads its partition.
+    pub(super) fn of(&self, shard: &Shard, key: ShareKey) -> Result<Arc<ShareLeader>, Failure> {
+        let mut by_key = self.by_key.lock();
+        if let Some(known) = by_key.get(&key).filter(|known| known.is_current()) {
+            return Ok(Arc::clone(known));
+        }
+        let own = shard.read(ShardState::last_leader).filter(|id| id.replica == shard.replica());
+        let leader = Arc::new(ShareLeader {
+            key: key.clone(),
+            shard: shard.clone(),
+            id: own.ok_or_else(|| no_leader("the leader has just changed"))?,
+            turn: tokio::sync::Mutex::default(),
+            changed: Notify::new(),
+            memory: Mutex::default(),
+            unfinished_of_node: Arc::clone(&self.unfinished),
+        });
+        by_key.insert(key, Arc::clone(&leader));
+        Ok(leader)
+    }
+
+    pub(super) fn matching(
+        &self,
+        is_wanted: impl Fn(&ShareLeader) -> bool,
+    ) -> Vec<Arc<ShareLeader>> {
+        self.by_key.lock().values().filter(|leader| is_wanted(leader)).cloned().collect()
+    }
+
+    /// Forgets ended leaderships, and unused leaders of share partitions that do not exist.
+    pub(super) fn evict(&self) {
+        self.by_key.lock().retain(|_, leader| {
+            leader.is_current() && (Arc::strong_count(leader) > 1 || leader.start().is_some())
+        });
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.unfinished.load(Ordering::Relaxed) >= MAX_UNFINISHED
+    }
+}
+
+/// This node as the leader of one share partition.
+#[derive(Debug)]
+pub(super) struct ShareLeader {
+    pub(super) key: ShareKey,
+    pub(super) shard: Shard,
+    pub(super) id: LeaderId,
+    /// Fetches queue here, so they are served in turn, and a change wakes only the first.
+    pub(super) turn: tokio::sync::Mutex<()>,
+    /// Notified when claims end.
+    pub(super) changed: Notify,
+    /// Lock this before a shard is read, never while it is.
+    pub(super) memory: Mutex<LeaderMemory>,
+    unfinished_of_node: Arc<AtomicI64>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct LeaderMemory {
+    /// `None` until the group has confirmed an epoch.
+    locks: Option<Locks>,
+    settings: Arc<GroupSettings>,
+    /// The catalog's version of the settings. A restarted replica of the catalog may be older.
+    catalog_version: u64,
+    /// What this leader has added to the node's unfinished records.
+    counted: i64,
+    /// When a member last fetched.
+    pub(super) fetched_at: Option<Instant>,
+    /// When the group last answered a report, and its committed offset then.
+    pub(super) reported: Option<(Instant, i64)>,
+    /// Since when dead letters have failed, and why.
+    pub(super) letter_problem: Option<(Instant, String)>,
+}
+
+impl Drop for ShareLeader {
+    fn drop(&mut self) {
+        self.unfinished_of_node.fetch_sub(self.memory.get_mut().counted, Ordering::Relaxed);
+    }
+}
+
+impl ShareLeader {
+    fn is_current(&self) -> bool {
+        self.shard.leadership().ready && self.shard.read(ShardState::last_leader) == Some(self.id)
+    }
+
+    pub(super) fn start(&self) -> Option<ShareStart> {
+        self.shard.read(|state| state.share_partition(&self.key).map(SharePartition::start))
+    }
+
+    /// Returns whether the group has confirmed the present epoch to this leader.
+    pub(super) fn is_open(&self) -> bool {
+        let confirmed = self.memory.lock().locks.as_ref().map(|locks| locks.epoch);
+        self.start().is_some_and(|start| Some(start.epoch) == confirmed)
+    }
+
+    pub(super) fn has_timer_due(&self, now: Instant) -> bool {
+        let next = self.memory.lock().locks.as_ref().and_then(|locks| locks.next_timer);
+        next.is_some_and(|next| next <= now)
+    }
+
+    /// Returns the newest settings that this leader has seen.
+    pub(super) fn settings(&self, core: &BrokerCore) -> Result<Arc<GroupSettings>, Failure> {
+        let mut memory = self.memory.lock();
+        core.catalog(|catalog| {
+            if catalog.metadata_version() > memory.catalog_version {
+                memory.catalog_version = catalog.metadata_version();
+                memory.settings = Arc::new(GroupSettings::of(catalog, &self.key.group));
+            }
+            Arc::clone(&memory.settings)
+        })
+    }
+
+    /// Serves the epoch that the group has named, if the state has it.
+    pub(super) fn open(&self, committed: ShareStart) -> Result<(), Failure> {
+        let mut memory = self.memory.lock();
+        self.shard.read(|state| {
+            let share = state.share_partition(&self.key);
+            let share =
+                share.filter(|share| share.epoch == committed.epoch).ok_or_else(not_open)?;
+            if memory.locks.as_ref().is_none_or(|locks| locks.epoch != share.epoch) {
+                memory.locks = Some(Locks::new(share, &memory.settings));
+            }
+            memory.reported = Some((Instant::now(), committed.offset));
+            Ok(())
+        })
+    }
+
+    /// Checks that this leadership lasts, and that a quorum answers.
+    pub(super) fn check_leading(&self, core: &BrokerCore) -> Result<(), Failure> {
+        if !self.is_current() {
+            core.serving_partition(self.key.at)?;
+            return Err(no_leader("the leader has just changed"));
+        }
+        if self.shard.leadership().followed { Ok(()) } else { Err(unfollowed()) }
+    }
+
+    /// Shows the state together with the locks, if this node still serves them.
+    pub(super) fn view<T>(
+        &self,
+        core: &BrokerCore,
+        work: impl FnOnce(&mut ShareView<'_>) -> T,
+    ) -> Result<T, Failure> {
+        self.check_leading(core)?;
+        let settings = &*self.settings(core)?;
+        let LeaderMemory { locks, counted, .. } = &mut *self.memory.lock();
+        let seen = self.shard.read(|state| {
+            let share = state.share_partition(&self.key)?;
+            let locks = locks.as_mut().filter(|locks| locks.epoch == share.epoch)?;
+            let unfinished = share.unfinished_count() + locks.locked_beyond(share.end);
+            let added = unfinished - std::mem::replace(counted, unfinished);
+            let of_node = self.unfinished_of_node.fetch_add(added, Ordering::Relaxed) + added;
+            let marks = state.partition(self.key.at)?.into();
+            let is_node_full = of_node >= MAX_UNFINISHED;
+            Some(work(&mut ShareView { locks, share, settings, marks, is_node_full }))
+        });
+        seen.ok_or_else(|| no_leader("the group's start offset has just been reset or deleted"))
+    }
+
+    /// Ends claims of an epoch, even if this node cannot serve now.
+    pub(super) fn end_claims(&self, epoch: i64, end: impl FnOnce(&mut Locks, &GroupSettings)) {
+        let LeaderMemory { locks, settings, .. } = &mut *self.memory.lock();
+        if let Some(locks) = locks.as_mut().filter(|locks| locks.epoch == epoch) {
+            end(locks, settings);
+        }
+        self.changed.notify_waiters();
+    }
+}

@@ -1,0 +1,116 @@
+//! Serves share groups (S35): any number of members read one partition, and acknowledge each
+//! record alone. The partition's leader keeps the locks in its memory, and writes outcomes into
+//! its own shard. The group's shard has the members and the start offsets.
+//!
+//! | file | owns |
+//! |---|---|
+//! | `calls` | what listeners send and get |
+//! | `config_keys`, `offset_reset`, `settings`, `configs` | the settings of groups |
+//! | `locks` | who holds a record, and until when |
+//! | `availability` | which records a fetch may get |
+//! | `leader` | the share partitions that this node leads |
+//! | `settlements` | the entries of outcomes |
+//! | `reads`, `acquire`, `fetch` | a fetch: its reads, its reserved records, its wait |
+//! | `acknowledge` | acknowledgements, and the end of a session |
+//! | `reports` | what a partition's leader asks of the group |
+//! | `start_offsets`, `coordination` | what the coordinator asks of the leaders; its calls |
+//! | `letter_topic`, `letter_content`, `dead_letters`, `redrive` | records that are given up |
+//! | `background` | timers, counts and problems |
+
+mod acknowledge;
+mod acquire;
+mod availability;
+mod background;
+mod calls;
+mod config_keys;
+mod configs;
+mod coordination;
+mod dead_letters;
+mod fetch;
+mod leader;
+mod letter_content;
+mod letter_topic;
+mod locks;
+mod offset_reset;
+mod reads;
+mod redrive;
+mod reports;
+mod settings;
+mod settlements;
+pub(crate) mod start_offsets;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::time::Instant;
+pub use waymark_node_consensus::ShareCounts;
+use waymark_node_state::share::ShareKey;
+use waymark_node_state::{Feature, InactiveFeature};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::TopicPartition;
+
+pub(crate) use self::background::run;
+pub use self::calls::{
+    AcknowledgeKind, AcknowledgedRange, AcquireMode, AcquiredRange, AcquiredRecords, ByteLimit,
+    FetchedShares, GroupConfigChange, GroupConfigs, MAX_REDRIVE_OFFSETS, MembershipStep,
+    RedriveVerdict, ShareFetch, ShareHeartbeat, ShareMember,
+};
+pub use self::config_keys::{DEAD_LETTER_TOPIC, GROUP_KEYS, GroupKey};
+use self::leader::{ShareLeader, ShareLeaders};
+pub use self::offset_reset::ShareOffsetReset;
+pub use self::settings::GroupSettings;
+use self::settlements::SettlementQueues;
+use crate::refusal::failure;
+use crate::{Broker, BrokerCore};
+
+/// The timeout of a proposal for which no caller has set one.
+const PROPOSAL_TIME: Duration = Duration::from_secs(3);
+
+/// What share groups keep outside of the replicated state.
+#[derive(Debug, Default)]
+pub(crate) struct ShareWork {
+    leaders: ShareLeaders,
+    settlements: SettlementQueues,
+    /// Notified when a record has been given up.
+    letters_due: Notify,
+}
+
+/// The share groups, without any check of rights.
+#[derive(Debug, Clone)]
+pub struct ShareGroups(pub(crate) Broker);
+
+impl ShareGroups {
+    fn core(&self) -> &Arc<BrokerCore> {
+        &self.0.core
+    }
+
+    fn check_active(&self) -> Result<(), Failure> {
+        if self.core().is_active(Feature::ShareGroups) {
+            return Ok(());
+        }
+
+        Err(failure(FailureCode::Unsupported, InactiveFeature(Feature::ShareGroups).to_string()))
+    }
+
+    /// Refuses only by the newest catalog, because a restarted node begins with an old one.
+    async fn confirm_active(&self) -> Result<(), Failure> {
+        if self.check_active().is_err() {
+            Box::pin(self.core().catalog_barrier(Instant::now() + PROPOSAL_TIME)).await?;
+        }
+        self.check_active()
+    }
+
+    async fn leader_of(
+        &self,
+        group: &Arc<str>,
+        at: TopicPartition,
+    ) -> Result<Arc<ShareLeader>, Failure> {
+        // A fetch has one such future for each partition, so the rare barrier stays out of it.
+        let shard = match self.core().serving_partition(at) {
+            Ok(shard) => shard,
+            Err(_) => Box::pin(self.core().serving_known(at)).await?,
+        };
+        self.core().shares.leaders.of(&shard, ShareKey { at, group: Arc::clone(group) })
+    }
+}

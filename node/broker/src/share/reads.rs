@@ -1,0 +1,141 @@
+//! Reads a range of a partition for a share group, and finds out which offsets have records.
+
+use std::hash::{DefaultHasher, Hasher as _};
+use std::ops::Range;
+
+use bytes::Bytes;
+use rangemap::RangeSet;
+use waymark_node_state::share::intersection;
+use waymark_proto::batch::UnpackedBatch;
+use waymark_proto::batch::header::ReceivedBatch;
+use waymark_proto::failure::Failure;
+
+use super::leader::ShareLeader;
+use crate::BrokerCore;
+use crate::committed_reads::batches_of;
+use crate::logs::{Batches, Isolation, ReadAt, ReadView, Watermarks};
+use crate::refusal::{not_open, unread};
+
+/// The bytes of a read whose batches stay on the node.
+pub(super) const SCAN_BYTES: usize = 1 << 20;
+
+/// A stored batch that is neither a marker nor hidden.
+#[derive(Debug)]
+pub(super) struct VisibleBatch {
+    pub(super) pieces: Vec<Bytes>,
+    pub(super) offsets: Range<i64>,
+    has_gaps: bool,
+}
+
+impl VisibleBatch {
+    pub(super) fn bytes(&self) -> usize {
+        self.pieces.iter().map(Bytes::len).sum()
+    }
+
+    /// A batch that cannot be unpacked counts as whole and without keys: its deliveries then fail,
+    /// and it blocks nothing.
+    fn unpacked(&self) -> Option<UnpackedBatch> {
+        let batch = ReceivedBatch::split_from(&mut self.pieces.concat().into(), false);
+        UnpackedBatch::new(batch.ok()?).ok()
+    }
+}
+
+/// All records of a range of offsets.
+#[derive(Debug)]
+pub(super) struct ShareRead {
+    /// Begins with the wanted offsets, and may end before or after them.
+    pub(super) offsets: Range<i64>,
+    pub(super) batches: Vec<VisibleBatch>,
+}
+
+impl ShareRead {
+    /// Reads the first of the wanted offsets, which the isolation must let the group see.
+    pub(super) async fn of(
+        core: &BrokerCore,
+        leader: &ShareLeader,
+        wanted: Range<i64>,
+        isolation: Isolation,
+        max_bytes: usize,
+    ) -> Result<Self, Failure> {
+        let at = leader.key.at;
+        let marks = || {
+            leader
+                .shard
+                .read(|state| state.partition(at).map(Watermarks::from))
+                .ok_or_else(not_open)
+        };
+        let whole_log = marks()?;
+        let log_end = whole_log.end_for(isolation);
+        let end = wanted.end.min(log_end);
+        let view = ReadView { isolation, is_raw: false };
+        let offset = wanted.start;
+        let mut from = ReadAt {
+            at,
+            offset,
+            leader_epoch: None,
+            last_fetched_epoch: None,
+            max_bytes,
+            rack: None,
+            view,
+        };
+        let up_to = Watermarks { high_watermark: end, last_stable_offset: end, ..whole_log };
+        let mut read = core.read_stored(&leader.shard, &from, up_to).await;
+        if matches!(read, Ok(None)) {
+            // Compaction may have removed millions of offsets, so find the end of the gap.
+            from.max_bytes = 1;
+            read = core.read_stored(&leader.shard, &from, whole_log).await;
+        }
+        let log_start = marks()?.log_start;
+        match read {
+            Ok(Some(read)) => Ok(Self::from_batches(offset, read)),
+            Ok(None) => Ok(Self { offsets: offset..log_end.max(offset), batches: Vec::new() }),
+            Err(_) if offset < log_start => {
+                Ok(Self { offsets: offset..log_start, batches: Vec::new() })
+            }
+            Err(error) => Err(unread(&error)),
+        }
+    }
+
+    fn from_batches(offset: i64, read: Batches) -> Self {
+        let pieces = read.bytes.into_vec();
+        let batches = batches_of(&pieces).map(|batch| VisibleBatch {
+            offsets: batch.base_offset..batch.next_offset,
+            has_gaps: i64::from(batch.record_count) < batch.next_offset - batch.base_offset,
+            pieces: pieces[batch.pieces].to_vec(),
+        });
+        Self { offsets: offset..read.next_offset, batches: batches.collect() }
+    }
+
+    /// Returns the offsets without records. Only compacted batches are unpacked for that.
+    pub(super) async fn with_gaps(self, core: &BrokerCore) -> (Self, Vec<Range<i64>>) {
+        let must_unpack = self.batches.iter().any(|batch| batch.has_gaps);
+        let find = move || {
+            let mut present = RangeSet::new();
+            for batch in self.batches.iter().filter(|batch| !batch.offsets.is_empty()) {
+                match batch.has_gaps.then(|| batch.unpacked()).flatten() {
+                    Some(unpacked) => present
+                        .extend(unpacked.records().map(|record| record.offset..record.offset + 1)),
+                    None => present.insert(batch.offsets.clone()),
+                }
+            }
+            let gaps = present.gaps(&self.offsets).collect();
+            (self, gaps)
+        };
+        if must_unpack { core.env.compute.run(find).await } else { find() }
+    }
+
+    /// Returns the wanted offsets that were read, and the hashes of their keys.
+    pub(super) fn keys(&self, wanted: &Range<i64>) -> (Range<i64>, Vec<(i64, u64)>) {
+        let offsets = intersection(&self.offsets, wanted);
+        let mut keys = Vec::new();
+        for batch in self.batches.iter().filter_map(VisibleBatch::unpacked) {
+            for record in batch.records().filter(|record| offsets.contains(&record.offset)) {
+                let Some(key) = record.key else { continue };
+                let mut hasher = DefaultHasher::new();
+                hasher.write(key);
+                keys.push((record.offset, hasher.finish()));
+            }
+        }
+        (offsets, keys)
+    }
+}

@@ -1,0 +1,171 @@
+//! Keeps share partitions and their groups in agreement. A leader reports its start offset to the
+//! group's shard, and the answer says which epoch holds. That opens a new share partition, and
+//! repairs one that has missed a reset or a deletion.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::time::{Instant, sleep};
+use waymark_node_state::share::{ShareEntry, ShareKey, ShareOpening, ShareReport, ShareStart};
+use waymark_node_state::{Command, Reply};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::ShardId;
+
+use super::leader::ShareLeader;
+use super::offset_reset::ShareOffsetReset;
+use super::start_offsets::{ITEMS_PER_ENTRY, open_shares};
+use super::{PROPOSAL_TIME, ShareGroups};
+use crate::BrokerCore;
+use crate::admin::{OffsetAdmin as _, OffsetSpec};
+use crate::refusal::{failure, no_leader, unexpected};
+
+/// A share partition without a fetch for this long asks its group before it serves again.
+const IDLE_AFTER: Duration = Duration::from_secs(10);
+/// The seconds between two reports of a share partition in use.
+const REPORT_SECONDS: u32 = 5;
+/// The time between two reports of any other, by which it learns that its group has expired.
+const IDLE_REPORT_INTERVAL: Duration = Duration::from_secs(3_600);
+
+type Unopened = BTreeMap<ShareKey, Failure>;
+
+fn is_idle(leader: &ShareLeader) -> bool {
+    leader.memory.lock().fetched_at.is_none_or(|time| time.elapsed() > IDLE_AFTER)
+}
+
+fn has_news(leader: &ShareLeader, start: ShareStart) -> bool {
+    let reported = leader.memory.lock().reported;
+    reported.is_none_or(|(time, offset)| {
+        offset != start.offset || time.elapsed() > IDLE_REPORT_INTERVAL
+    })
+}
+
+impl ShareGroups {
+    /// Reports for ever: at once after a change of leader or epoch, and else all together.
+    pub(super) async fn report_periodically(&self) {
+        for second in (0..REPORT_SECONDS).cycle() {
+            sleep(Duration::from_secs(1)).await;
+            let mut due = self.core().shares.leaders.matching(|_| true);
+            due.retain(|leader| {
+                let Some(start) = leader.start() else { return false };
+                !leader.is_open() || second == 0 && (!is_idle(leader) || has_news(leader, start))
+            });
+            if let Some((key, failure)) = self.report(&due, false).await.pop_first() {
+                tracing::debug!(group = &*key.group, %failure, "a group has not confirmed its start offset");
+            }
+        }
+    }
+
+    /// Makes share partitions ready for a fetch, and returns those that are not.
+    pub(super) async fn open_idle(&self, leaders: &[Arc<ShareLeader>]) -> Unopened {
+        let idle = leaders.iter().filter(|leader| is_idle(leader) || !leader.is_open());
+        let idle: Vec<_> = idle.cloned().collect();
+        let unopened = match idle.is_empty() {
+            true => Unopened::new(),
+            false => Box::pin(self.report(&idle, true)).await,
+        };
+        for leader in leaders.iter().filter(|leader| !unopened.contains_key(&leader.key)) {
+            leader.memory.lock().fetched_at = Some(Instant::now());
+        }
+        unopened
+    }
+
+    pub(super) async fn report(
+        &self,
+        leaders: &[Arc<ShareLeader>],
+        proposes_start: bool,
+    ) -> Unopened {
+        let deadline = Instant::now() + PROPOSAL_TIME;
+        let prepared = leaders.iter().map(|leader| self.prepare(leader, proposes_start, deadline));
+        let mut unopened = Unopened::new();
+        let mut by_shard: BTreeMap<ShardId, Vec<_>> = BTreeMap::new();
+        for (leader, prepared) in leaders.iter().zip(join_all(prepared).await) {
+            match prepared {
+                Ok((shard, report)) => by_shard.entry(shard).or_default().push((&**leader, report)),
+                Err(failure) => drop(unopened.insert(leader.key.clone(), failure)),
+            }
+        }
+        let mut entries = Vec::new();
+        for (shard, reports) in &by_shard {
+            for reports in reports.chunks(ITEMS_PER_ENTRY) {
+                entries.push(Box::pin(exchange(self.core(), *shard, reports)));
+            }
+        }
+        unopened.extend(join_all(entries).await.into_iter().flatten());
+        unopened
+    }
+
+    /// Returns a share partition's report, and the shard of its group.
+    async fn prepare(
+        &self,
+        leader: &ShareLeader,
+        proposes_start: bool,
+        deadline: Instant,
+    ) -> Result<(ShardId, ShareReport), Failure> {
+        let core = self.core();
+        leader.check_leading(core)?;
+        if proposes_start || !leader.is_open() {
+            // Old settings could start at the wrong offset, or give a record up without a letter.
+            Box::pin(core.catalog_barrier(deadline)).await?;
+            core.confirm_leader(&leader.shard).await?;
+        }
+        let settings = leader.settings(core)?;
+        let mut first_offset = None;
+        if proposes_start {
+            let find = |spec| self.0.find_offset(leader.key.at, spec, settings.isolation, None);
+            let end = find(OffsetSpec::Latest).await?.offset;
+            first_offset = match settings.offset_reset {
+                ShareOffsetReset::Latest => end,
+                ShareOffsetReset::Earliest => find(OffsetSpec::Earliest).await?.offset,
+                ShareOffsetReset::ByDuration(age) => {
+                    let age_ms = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
+                    let time_ms = core.env.clock.now_ms().saturating_sub(age_ms).max(0);
+                    find(OffsetSpec::AtTime(time_ms)).await?.offset.or(end)
+                }
+            };
+        }
+        let committed = leader.memory.lock().reported.map(|(_, offset)| offset);
+        let report =
+            ShareReport { key: leader.key.clone(), first_offset, start: leader.start(), committed };
+        Ok((core.group_shard(&leader.key.group)?, report))
+    }
+}
+
+/// Sends reports to one shard, and follows its answers.
+async fn exchange(
+    core: &BrokerCore,
+    shard: ShardId,
+    reports: &[(&ShareLeader, ShareReport)],
+) -> Unopened {
+    let deadline = Instant::now() + PROPOSAL_TIME;
+    let items = reports.iter().map(|(_, report)| report.clone()).collect();
+    let command = Command::Share(ShareEntry::Report { time_ms: core.env.clock.now_ms(), items });
+    let fail_all = |failure: Failure| {
+        reports.iter().map(|(_, report)| (report.key.clone(), failure.clone())).collect()
+    };
+    let starts = match core
+        .consensus
+        .propose_anywhere(shard, command, deadline)
+        .await
+        .map(|done| done.reply)
+    {
+        Ok(Reply::ShareStarts(starts)) if starts.len() == reports.len() => starts,
+        Ok(_) => return fail_all(unexpected()),
+        Err(error) => {
+            return fail_all(no_leader(format!(
+                "the group's coordinator does not answer: {error}"
+            )));
+        }
+    };
+    let openings = reports.iter().zip(&starts).filter_map(|((_, report), start)| {
+        ShareOpening::between(report.key.clone(), report.start, *start)
+    });
+    let _the_state_tells = open_shares(core, openings.collect(), deadline).await;
+    let unopened = reports.iter().zip(starts).filter_map(|((leader, _), start)| {
+        let why = "no member of such a share group subscribes to the topic: join the group first";
+        let start = start.ok_or_else(|| failure(FailureCode::GroupNotFound, why));
+        Some((leader.key.clone(), start.and_then(|start| leader.open(start)).err()?))
+    });
+    unopened.collect()
+}

@@ -1,0 +1,167 @@
+//! Writes the decisions of share partitions. A shard has one such entry in flight, and all that is
+//! decided meanwhile shares the next. The claims on their records bound the queue.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep};
+use waymark_node_consensus::{OutcomeLost, Shard};
+use waymark_node_state::share::{RangeOutcome, Settlement, ShareChange, ShareEntry};
+use waymark_node_state::{Command, Refusal, Reply};
+use waymark_proto::failure::{Failure, FailureCode};
+use waymark_proto::ids::ShardId;
+
+use super::availability::ShareView;
+use super::leader::ShareLeader;
+use crate::BrokerCore;
+use crate::refusal::{failure, refused, unexpected};
+
+/// An entry takes no further settlement beyond this size.
+const ENTRY_BYTES: usize = 64 << 10;
+/// The pause after a failed entry, because fetches would at once decide the same again.
+const FAILURE_PAUSE: Duration = Duration::from_millis(20);
+
+/// The waiting settlements. A shard has a queue while its task runs.
+#[derive(Debug, Default)]
+pub(super) struct SettlementQueues(Mutex<BTreeMap<ShardId, VecDeque<QueuedSettlement>>>);
+
+#[derive(Debug)]
+struct QueuedSettlement {
+    leader: Arc<ShareLeader>,
+    settlement: Settlement,
+    sender: oneshot::Sender<Result<(), Failure>>,
+}
+
+/// A settlement on its way. Dropping this cancels nothing.
+#[derive(Debug)]
+pub(super) struct PendingSettlement(Option<(Shard, oneshot::Receiver<Result<(), Failure>>)>);
+
+impl PendingSettlement {
+    /// Waits until its entry is applied.
+    pub(super) fn applied(self, deadline: Instant) -> BoxFuture<'static, Result<(), Failure>> {
+        let since = Instant::now();
+        async move {
+            let Some((shard, receiver)) = self.0 else { return Ok(()) };
+            let outcome = shard.outcome(receiver, since, deadline).await;
+            outcome.map_err(|why| failure(FailureCode::OutcomeUnknown, why.to_string()))?
+        }
+        .boxed()
+    }
+}
+
+/// Decides outcomes and claims their records in one step, and starts to write them.
+pub(super) fn settle(
+    core: &Arc<BrokerCore>,
+    leader: &Arc<ShareLeader>,
+    decide: impl FnOnce(&mut ShareView<'_>) -> Result<Vec<RangeOutcome>, Failure>,
+) -> Result<PendingSettlement, Failure> {
+    let (epoch, outcomes) = leader.view(core, |view| {
+        let outcomes = decide(view).inspect(|outcomes| view.locks.begin_settling(outcomes));
+        (view.share.epoch, outcomes)
+    })?;
+    match outcomes? {
+        outcomes if outcomes.is_empty() => Ok(PendingSettlement(None)),
+        outcomes => Ok(enqueue(core, leader, epoch, ShareChange::Outcomes(outcomes))),
+    }
+}
+
+/// Starts to write a change.
+pub(super) fn enqueue(
+    core: &Arc<BrokerCore>,
+    leader: &Arc<ShareLeader>,
+    epoch: i64,
+    change: ShareChange,
+) -> PendingSettlement {
+    let shard = leader.shard.id();
+    let (sender, receiver) = oneshot::channel();
+    let settlement = Settlement { key: leader.key.clone(), epoch, leader: leader.id, change };
+    let mut queues = core.shares.settlements.0.lock();
+    let queue = queues.entry(shard).or_insert_with(|| {
+        tokio::spawn(write_all(Arc::clone(core), shard));
+        VecDeque::new()
+    });
+    queue.push_back(QueuedSettlement { leader: Arc::clone(leader), settlement, sender });
+    PendingSettlement(Some((leader.shard.clone(), receiver)))
+}
+
+fn estimated_bytes(settlement: &Settlement) -> usize {
+    let items = match &settlement.change {
+        ShareChange::Outcomes(outcomes) => outcomes.len(),
+        ShareChange::Reopen { offsets, .. } => offsets.len(),
+        ShareChange::Letters(batch) => batch.offsets.len(),
+    };
+    64 + settlement.key.group.len() + 16 * items
+}
+
+impl SettlementQueues {
+    /// Takes the settlements of the next entry, or removes the empty queue.
+    fn take(&self, shard: ShardId) -> Vec<QueuedSettlement> {
+        let mut queues = self.0.lock();
+        let mut taken = Vec::new();
+        let mut bytes = 0;
+        while bytes < ENTRY_BYTES
+            && let Some(next) = queues.get_mut(&shard).and_then(VecDeque::pop_front)
+        {
+            bytes += estimated_bytes(&next.settlement);
+            taken.push(next);
+        }
+        if taken.is_empty() {
+            queues.remove(&shard);
+        }
+        taken
+    }
+}
+
+async fn write_all(core: Arc<BrokerCore>, shard: ShardId) {
+    loop {
+        let taken = core.shares.settlements.take(shard);
+        let Some(newest) = taken.last() else { return };
+        let items = taken.iter().map(|queued| queued.settlement.clone()).collect();
+        let verdicts = write(&core, &newest.leader.shard, items).await;
+        for (position, queued) in taken.into_iter().enumerate() {
+            let verdict = match verdicts.as_ref().map(|verdicts| verdicts.get(position)) {
+                Ok(Some(verdict)) => verdict.as_ref().map_err(refused).copied(),
+                Ok(None) => Err(unexpected()),
+                Err(failure) => Err(core.with_epoch(shard, queued.leader.key.at, failure.clone())),
+            };
+            conclude(&core, queued, verdict);
+        }
+        if verdicts.is_err() {
+            sleep(FAILURE_PAUSE).await;
+        }
+    }
+}
+
+/// Has no deadline: while this node leads, the entry may yet be applied, so its records must stay
+/// unavailable.
+async fn write(
+    core: &BrokerCore,
+    shard: &Shard,
+    items: Vec<Settlement>,
+) -> Result<Vec<Result<(), Refusal>>, Failure> {
+    let (sender, receiver) = oneshot::channel();
+    let done = Box::new(move |outcome| drop(sender.send(outcome)));
+    shard.submit(Command::Share(ShareEntry::Settle(items)), done).await;
+    let outcome = receiver.await.unwrap_or_else(|_| Err(OutcomeLost::Stopped.into()));
+    match outcome.map_err(|error| core.unwritten(&error))?.reply {
+        Reply::Committed(verdicts) => Ok(verdicts),
+        _ => Err(unexpected()),
+    }
+}
+
+fn conclude(core: &BrokerCore, queued: QueuedSettlement, verdict: Result<(), Failure>) {
+    let Settlement { epoch, change, .. } = queued.settlement;
+    let outcomes = if let ShareChange::Outcomes(outcomes) = change { outcomes } else { Vec::new() };
+    let has_dead =
+        outcomes.iter().filter_map(|(_, outcome)| *outcome).any(|record| record.given_up.is_some());
+    queued.leader.end_claims(epoch, |locks, settings| locks.end_settling(outcomes, settings));
+    if has_dead {
+        core.shares.letters_due.notify_one();
+    }
+    let _nobody_may_wait = queued.sender.send(verdict);
+}
