@@ -13,7 +13,8 @@ use waymark_node_base::coverage_marks::mark;
 use waymark_node_base::mutants;
 use waymark_node_consensus::{PeerInfo, Shard};
 use waymark_node_state::command::LogStartRise;
-use waymark_node_state::{Command, PartitionSettings, PartitionView, majority};
+use waymark_node_state::share::ShareKey;
+use waymark_node_state::{Command, PartitionSettings, PartitionView, ShardState, majority};
 use waymark_node_storage::shard_store::SegmentInfo;
 use waymark_proto::ids::{NodeId, ShardId, TopicPartition};
 
@@ -58,15 +59,22 @@ struct Warned {
     old_timestamps: OldTimestamps,
 }
 
+/// A redrive lowers a share group's start at once, and its floor only seconds later.
+fn log_bounds(state: &ShardState, at: TopicPartition, view: &PartitionView<'_>) -> LogBounds {
+    let share_starts = view.settings.hold_groups.iter().filter_map(|group| {
+        let share = state.share_partition(&ShareKey { at, group: group.as_str().into() })?;
+        Some(share.start().offset.max(view.log_start))
+    });
+    LogBounds { start: view.log_start, floor: share_starts.chain(view.hold_floor).min() }
+}
+
 async fn retain(core: &BrokerCore, shard: &Shard, clock: Option<i64>, reported: &mut Warned) {
     let limited = |settings: &PartitionSettings| {
         settings.retention_bytes.is_some() || settings.retention_ms.is_some()
     };
     let partitions: Vec<(TopicPartition, LogBounds, PartitionSettings)> = shard.read(|state| {
         let all = state.partitions().filter(|(_, view)| limited(view.settings));
-        let log =
-            |view: &PartitionView<'_>| LogBounds { start: view.log_start, floor: view.hold_floor };
-        all.map(|(at, view)| (at, log(&view), view.settings.clone())).collect()
+        all.map(|(at, view)| (at, log_bounds(state, at, &view), view.settings.clone())).collect()
     });
     let (mut items, mut early) = (Vec::new(), BTreeSet::new());
     for (at, log, settings) in partitions {

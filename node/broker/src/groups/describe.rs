@@ -155,9 +155,7 @@ impl GroupCoordinator for Broker {
         let items: Vec<(TopicPartition, Option<i64>)> = items.collect();
         let after = items.iter().map(|(_, to)| *to).collect();
         let reset = GroupReset { items, kind, note, seen };
-        let in_place = self.core.is_active(Feature::ResetKeepsHandOff);
-        let reset =
-            if in_place { GroupChange::ResetInPlace(reset) } else { GroupChange::Reset(reset) };
+        let reset = reset_change(&self.core, &shard, group, reset);
         let reset = self.core.change_group(&shard, group, actor, reset, deadline);
         let changed = start_offsets::change(&self.core, &shard, group, deadline, reset).await?;
         let members = shard.read(|state| state.group(group).map_or(0, |group| group.members.len()));
@@ -295,6 +293,21 @@ impl BrokerCore {
             described.refusals.extend(group.refused.recent(now));
         }
         Ok(described)
+    }
+}
+
+/// Returns the entry for a reset. If it creates the group, the name's settings decide the kind.
+fn reset_change(core: &BrokerCore, shard: &Shard, group: &str, reset: GroupReset) -> GroupChange {
+    let has_share_settings = core.catalog(|catalog| {
+        let mut configs = catalog.group_configs().get(group).into_iter().flatten();
+        configs.any(|(key, _)| key.starts_with("share.") || key.starts_with("errors."))
+    });
+    if has_share_settings == Ok(true) && shard.read(|state| state.group(group).is_none()) {
+        GroupChange::ResetShare(reset)
+    } else if core.is_active(Feature::ResetKeepsHandOff) {
+        GroupChange::ResetInPlace(reset)
+    } else {
+        GroupChange::Reset(reset)
     }
 }
 

@@ -324,6 +324,7 @@ mod tests {
     fn measured(loss_in_ms: Option<i64>, behind_ms: Option<i64>) -> GroupLag {
         let nothing = PartitionLag { committed: Some(0), ..PartitionLag::default() };
         GroupLag {
+            is_share: false,
             group: "g".to_owned(),
             phase: super::super::progress::GroupPhase::Empty,
             members: 0,

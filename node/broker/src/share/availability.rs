@@ -62,6 +62,11 @@ impl ShareView<'_> {
         self.share.end.saturating_add(room.max(0))
     }
 
+    /// Returns whether the limit keeps back every record that could be appended.
+    pub(super) fn is_at_limit(&self) -> bool {
+        self.limit() <= self.marks.end_for(self.settings.isolation)
+    }
+
     /// Returns the unfinished offsets of a range that the group can read, also those beyond the
     /// end of the state.
     fn unfinished_in(

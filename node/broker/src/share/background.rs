@@ -52,6 +52,8 @@ async fn keep_time(core: &Arc<BrokerCore>) {
 /// Returns whether there is any.
 fn survey(core: &BrokerCore) -> bool {
     let leaders = &core.shares.leaders;
+    // Nothing else tells a waiting fetch of a reset, of new settings, or of room on the node.
+    leaders.matching(|_| true).iter().for_each(|leader| leader.changed.notify_waiters());
     leaders.evict();
     for shard in core.led_shards() {
         let keys: Vec<ShareKey> =
@@ -59,8 +61,7 @@ fn survey(core: &BrokerCore) -> bool {
         keys.into_iter().for_each(|key| drop(leaders.of(&shard, key)));
     }
     let all = leaders.matching(|_| true);
-    // Nothing else tells a waiting fetch of a reset, of new settings, or of room on the node.
-    all.iter().for_each(|leader| leader.changed.notify_waiters());
+
     let counts = all.iter().filter_map(|leader| {
         leader.view(core, |view| (leader.key.clone(), view.locks.counts())).ok()
     });

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout};
 use waymark_node_base::mutants;
 use waymark_node_state::catalog::{TopicEntry, TopicPhase};
@@ -22,7 +23,7 @@ use super::PROPOSAL_TIME;
 use super::leader::ShareLeader;
 use super::letter_content::LetterWriter;
 use super::letter_topic::letter_topic;
-use super::settlements::enqueue;
+use super::settlements::{enqueue, flush};
 use crate::BrokerCore;
 use crate::batch_validation::stamp_time;
 use crate::disk_full::storage_full;
@@ -30,8 +31,9 @@ use crate::refusal::{failure, not_open, refused, unexpected, unproposed};
 
 /// The most letters in a batch.
 const LETTERS_PER_BATCH: usize = 500;
-/// The share partitions that build or send a batch at a time.
-const CONCURRENT_BATCHES: usize = 8;
+/// The share partitions that send a batch at a time. As many may retry besides, so that an
+/// unreachable topic does not hold up the letters of other groups.
+const CONCURRENT_BATCHES: usize = 4;
 /// The pause after a failed batch, and the longest between two searches for dead records.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The shortest pause between two searches.
@@ -39,7 +41,8 @@ const SEARCH_PAUSE: Duration = Duration::from_millis(20);
 
 /// Writes the letters of the share partitions that this node leads, for ever.
 pub(super) async fn run(core: &Arc<BrokerCore>) {
-    let permits = tokio::sync::Semaphore::new(CONCURRENT_BATCHES);
+    let first_tries = Semaphore::new(CONCURRENT_BATCHES);
+    let retries = Semaphore::new(CONCURRENT_BATCHES);
     let mut running = FuturesUnordered::new();
     let mut busy: BTreeSet<ShareKey> = BTreeSet::new();
     loop {
@@ -56,7 +59,7 @@ pub(super) async fn run(core: &Arc<BrokerCore>) {
         }
         for leader in core.shares.leaders.matching(has_dead) {
             if busy.insert(leader.key.clone()) {
-                running.push(write_all(core, leader, &permits));
+                running.push(write_all(core, leader, &first_tries, &retries));
             }
         }
     }
@@ -69,9 +72,12 @@ pub(super) fn has_dead(leader: &ShareLeader) -> bool {
 async fn write_all(
     core: &Arc<BrokerCore>,
     leader: Arc<ShareLeader>,
-    permits: &tokio::sync::Semaphore,
+    first_tries: &Semaphore,
+    retries: &Semaphore,
 ) -> ShareKey {
     while has_dead(&leader) && leader.is_open() {
+        let permits =
+            if leader.memory.lock().letter_problem.is_some() { retries } else { first_tries };
         let permit = permits.acquire().await;
         let written = Box::pin(write_batch(core, &leader)).await;
         drop(permit);
@@ -79,6 +85,10 @@ async fn write_all(
         if let Err(failure) = written {
             let since = before.map_or_else(Instant::now, |(since, _)| since);
             leader.memory.lock().letter_problem = Some((since, failure.to_string()));
+            // The batch may yet be finished, and then redriven. A retry must not finish it again.
+            if failure.code == FailureCode::OutcomeUnknown {
+                flush(core, &leader).await;
+            }
             sleep(RETRY_PAUSE).await;
             break;
         }

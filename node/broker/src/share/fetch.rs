@@ -79,7 +79,8 @@ async fn until_available<'a>(
         // Register before checking, so that no later change is missed.
         let appended = waiter.next();
         let unclaimed = leader.changed.notified();
-        let available = leader.view(core, |view| view.available(member, &(0..i64::MAX), 1))?;
+        let (available, is_at_limit) = leader
+            .view(core, |view| (view.available(member, &(0..i64::MAX), 1), view.is_at_limit()))?;
         leader.memory.lock().fetched_at = Some(Instant::now());
         if !available.ranges.is_empty() || available.unread_key.is_some() {
             return Ok(if let Some(turn) = turn { turn } else { leader.turn.lock().await });
@@ -89,7 +90,7 @@ async fn until_available<'a>(
         }
         tokio::select! {
             biased;
-            () = appended => {}
+            () = appended, if !is_at_limit => {}
             () = unclaimed => {}
         }
     }

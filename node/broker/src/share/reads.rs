@@ -87,11 +87,10 @@ impl ShareRead {
         }
         let log_start = marks()?.log_start;
         match read {
+            // A segment keeps deleted records for a while, and no dead letter may copy one.
+            _ if offset < log_start => Ok(Self { offsets: offset..log_start, batches: Vec::new() }),
             Ok(Some(read)) => Ok(Self::from_batches(offset, read)),
             Ok(None) => Ok(Self { offsets: offset..log_end.max(offset), batches: Vec::new() }),
-            Err(_) if offset < log_start => {
-                Ok(Self { offsets: offset..log_start, batches: Vec::new() })
-            }
             Err(error) => Err(unread(&error)),
         }
     }

@@ -89,6 +89,15 @@ pub(super) fn enqueue(
     PendingSettlement(Some((leader.shard.clone(), receiver)))
 }
 
+/// Waits until every change that is on its way in a leader's shard has an outcome.
+pub(super) async fn flush(core: &Arc<BrokerCore>, leader: &Arc<ShareLeader>) {
+    if let PendingSettlement(Some((_, receiver))) =
+        enqueue(core, leader, 0, ShareChange::Outcomes(Vec::new()))
+    {
+        let _any_verdict = receiver.await;
+    }
+}
+
 fn estimated_bytes(settlement: &Settlement) -> usize {
     let items = match &settlement.change {
         ShareChange::Outcomes(outcomes) => outcomes.len(),

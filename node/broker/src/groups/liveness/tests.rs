@@ -255,7 +255,7 @@ fn one_walk_finds_what_is_due_in_every_group_and_begins_those_that_are_new() {
 
 #[test]
 fn time_to_give_up_is_counted_from_when_the_revoke_was_first_seen() {
-    use crate::groups::session::{assigned, count_down};
+    use crate::groups::assigned::{assigned, count_down};
     let mut watch = Watch::new();
     watch.join("a", LIMITS);
     watch.join("b", LIMITS);

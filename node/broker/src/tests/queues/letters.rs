@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use tokio::time::sleep;
+use waymark_node_config::BrokerSection;
 use waymark_proto::batch::{PlainRecord, decode};
 use waymark_proto::dead_letter::{DELIVERY_COUNT, MESSAGE, OFFSET};
 use waymark_proto::ids::{PartitionId, TopicPartition};
@@ -11,7 +12,9 @@ use crate::admin::{NamedTopic, NewTopic, OffsetAdmin as _, TopicAdmin as _};
 use crate::logs::ReadAt;
 use crate::share::AcknowledgeKind::{Accept, Reject};
 use crate::share::RedriveVerdict::{Gone, Later, Reopened, Unfinished};
-use crate::tests::fixture::{at, change, from, sized, to};
+use crate::tests::fixture::{
+    BrokerFixture, MOMENT, NOON, at, change, from, limits_with, settings, sized, to,
+};
 
 fn letter_topic() -> NamedTopic {
     NamedTopic { name: Some("failed".to_owned()), id: None }
@@ -131,4 +134,21 @@ async fn a_redrive_keeps_to_the_limit_and_waits_for_a_later_record_of_its_key() 
     assert_eq!(node.fetch("a", 999).await, [(2..101, 1)]);
     node.acknowledge("b", 102..103, Accept).await.unwrap();
     assert_eq!(node.fetch("a", 999).await, [(1..2, 1)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retention_hold_covers_a_redriven_record_at_once() {
+    let settings = BrokerSection { retention_interval: MOMENT, ..settings() };
+    let configs = [("retention.hold.groups", GROUP), ("retention.ms", "1000")];
+    let node = QueueNode::on(BrokerFixture::with(limits_with(settings), &configs).await, &[]).await;
+    node.produce("a").await;
+    node.reject_all().await;
+    sleep(11 * SECOND).await;
+    assert_eq!(node.shares().redrive(GROUP, at(0), &[0], change()).await, Ok(vec![Reopened]));
+    node.0.clock.set(NOON + 60_000);
+    sleep(SECOND).await;
+    assert_eq!(node.fetch("a", 1).await, [(0..1, 1)]);
+    node.acknowledge("a", 0..1, Accept).await.unwrap();
+    sleep(11 * SECOND).await;
+    assert_eq!(node.lag().await.log_start, 1);
 }
