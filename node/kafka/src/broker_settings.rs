@@ -3,6 +3,7 @@
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use kafka_protocol::protocol::StrBytes;
 use waymark_node_broker::limits::MAX_METADATA;
+use waymark_node_broker::share::GroupSettings;
 use waymark_node_state::groups::MAX_MEMBERS;
 use waymark_node_state::topic_config::ValueKind::{self, Boolean, Int, List, Long, String as Text};
 use waymark_node_state::topic_config::{TopicConfig, all_keys};
@@ -10,7 +11,6 @@ use waymark_node_state::topic_config::{TopicConfig, all_keys};
 use super::KafkaService;
 use super::configs::config_type;
 use super::connection::IDLE;
-use super::consumer_group_heartbeat::SESSION_MS;
 use super::frames::LONGEST;
 use super::join_group::{INITIAL_DELAY, SESSIONS};
 use super::log_dirs::FOLDER;
@@ -102,10 +102,11 @@ impl KafkaService {
 /// Returns the settings that are the same on every node.
 fn fixed() -> impl Iterator<Item = Setting> {
     let retention_hours = TopicConfig::default().retention_ms.map_or(-1, |ms| ms / HOUR_MS);
+    let session_ms = GroupSettings::default().consumer_session_ms;
     let limits = [
         ("connections.max.idle.ms", Long, IDLE.as_millis().to_string()),
         ("delete.topic.enable", Boolean, true.to_string()),
-        ("group.consumer.session.timeout.ms", Int, SESSION_MS.to_string()),
+        ("group.consumer.session.timeout.ms", Int, session_ms.to_string()),
         ("group.initial.rebalance.delay.ms", Int, INITIAL_DELAY.as_millis().to_string()),
         ("group.max.session.timeout.ms", Int, SESSIONS.end().to_string()),
         ("group.max.size", Int, MAX_MEMBERS.to_string()),

@@ -122,14 +122,12 @@ impl KafkaService {
             verdict.as_ref().is_err_and(|failure| failure.code == FailureCode::UnknownMember)
         };
         // Kafka uses a different code when the member's whole group no longer exists.
+        let is_missing = |failure: Failure| failure.code == FailureCode::GroupNotFound;
         let is_gone = verdicts.iter().any(is_unknown)
-            && self
-                .groups()
-                .describe(&group, deadline)
-                .await
-                .is_err_and(|failure| failure.code == FailureCode::GroupNotFound);
+            && self.groups().describe(&group, deadline).await.is_err_and(is_missing);
         let code = |failure: &Failure| match failure.code {
             FailureCode::UnknownMember if is_gone && is_consumer => GROUP_ID_NOT_FOUND,
+            FailureCode::GroupKindMismatch => GROUP_ID_NOT_FOUND,
             // Classic members send version 9 too, and this code makes them join again.
             FailureCode::UnknownMember if is_gone => ILLEGAL_GENERATION,
             FailureCode::NotOwner if mutants::planted!("kafka-not-owner-is-success") => NONE,

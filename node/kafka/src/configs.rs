@@ -1,4 +1,4 @@
-//! Settings of topics and nodes, shown and changed by Kafka's admin clients and tools.
+//! Settings of topics, groups and nodes, shown and changed by Kafka's admin clients and tools.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,24 +23,20 @@ use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::mirror;
 
 use super::KafkaService;
+use super::config_resources::{CLIENT_METRICS, GROUP, LOGGER, NODE, TOPIC};
 use super::error_codes::{Family, code_of, message_of, outcome_of};
 use super::metadata::legal_name;
 use super::turns::in_turns;
 
-/// Kafka's config resource types.
-const TOPIC: i8 = 2;
-const NODE: i8 = 4;
-/// Loggers, client metrics and groups, which have no settings here.
-const WITHOUT_SETTINGS: [i8; 3] = [8, 16, 32];
 /// Kafka's config sources.
 const OF_THE_TOPIC: i8 = 1;
 const DEFAULT: i8 = 5;
 /// Timeout of a config change.
-const WITHIN: Duration = Duration::from_secs(30);
+pub(super) const WITHIN: Duration = Duration::from_secs(30);
 
 /// The operation to apply to a setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Change {
+pub(super) enum Change {
     Set,
     ToDefault,
     Append,
@@ -48,10 +44,10 @@ enum Change {
 }
 
 /// One requested change: the setting's name, the operation and its value.
-struct ConfigChange {
-    name: String,
-    change: Change,
-    value: String,
+pub(super) struct ConfigChange {
+    pub(super) name: String,
+    pub(super) change: Change,
+    pub(super) value: String,
 }
 
 impl ConfigChange {
@@ -60,25 +56,25 @@ impl ConfigChange {
     }
 }
 
-fn text(text: &str) -> StrBytes {
+pub(super) fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
 fn not_of_a_topic() -> Failure {
-    let why =
-        "settings of nodes are in their configuration files; only those of topics change here";
+    let why = "settings of nodes are in their configuration files; only those of topics and \
+               groups change here";
     Failure::new(FailureCode::InvalidArgument, why.to_owned())
 }
 
 impl KafkaService {
     pub(super) async fn describe_configs(
         &self,
-        asked: DescribeConfigsRequest,
+        request: DescribeConfigsRequest,
         _: i16,
     ) -> DescribeConfigsResponse {
-        let documented = asked.include_documentation;
+        let documented = request.include_documentation;
         let resources =
-            Repeats::limit(asked.resources, |it| (it.resource_type, it.resource_name.clone()));
+            Repeats::limit(request.resources, |it| (it.resource_type, it.resource_name.clone()));
         let described = resources.into_iter().map(async |resource| {
             let answer = DescribeConfigsResult::default()
                 .with_resource_type(resource.resource_type)
@@ -118,7 +114,8 @@ impl KafkaService {
                 let why = "ask the node whose settings these are".to_owned();
                 return Err(Failure::new(FailureCode::InvalidArgument, why));
             }
-            kind if WITHOUT_SETTINGS.contains(&kind) => Vec::new(),
+            GROUP => self.settings_of_group(&resource.resource_name, documented).await?,
+            LOGGER | CLIENT_METRICS => Vec::new(),
             kind => {
                 let why = format!("resource type {kind} is not known");
                 return Err(Failure::new(FailureCode::InvalidArgument, why));
@@ -134,10 +131,10 @@ impl KafkaService {
     /// Changes the settings that are named, and leaves the others.
     pub(super) async fn set_configs(
         &self,
-        asked: IncrementalAlterConfigsRequest,
+        request: IncrementalAlterConfigsRequest,
         _: i16,
     ) -> IncrementalAlterConfigsResponse {
-        let changed = asked.resources.into_iter().map(async |resource| {
+        let changed = request.resources.into_iter().map(async |resource| {
             let changes = resource.configs.iter().map(|config| {
                 let change = match config.config_operation {
                     0 => Change::Set,
@@ -154,9 +151,12 @@ impl KafkaService {
             });
             let changes = changes.collect::<Result<Vec<_>, _>>();
             let done = async {
-                let topic =
-                    self.topic_to_change(resource.resource_type, &resource.resource_name).await?;
-                self.change_topic(&topic, changes?, asked.validate_only).await
+                let name = &resource.resource_name;
+                if resource.resource_type == GROUP {
+                    return self.change_group(name, changes?, false, request.validate_only).await;
+                }
+                let topic = self.topic_to_change(resource.resource_type, name).await?;
+                self.change_topic(&topic, changes?, request.validate_only).await
             };
             let (code, message) = outcome_of(&done.await);
             incremental_alter_configs_response::AlterConfigsResourceResponse::default()
@@ -171,12 +171,22 @@ impl KafkaService {
     /// Replaces all settings: those that are not named go back to their defaults.
     pub(super) async fn replace_configs(
         &self,
-        asked: AlterConfigsRequest,
+        request: AlterConfigsRequest,
         _: i16,
     ) -> AlterConfigsResponse {
-        let changed = asked.resources.into_iter().map(async |resource| {
+        let changed = request.resources.into_iter().map(async |resource| {
             let (name, configs) = (&resource.resource_name, &resource.configs);
             let done = async {
+                let set = configs.iter().map(|config| ConfigChange {
+                    name: config.name.to_string(),
+                    change: if config.value.is_some() { Change::Set } else { Change::ToDefault },
+                    value: config.value.as_ref().map(ToString::to_string).unwrap_or_default(),
+                });
+                if resource.resource_type == GROUP {
+                    return self
+                        .change_group(name, set.collect(), true, request.validate_only)
+                        .await;
+                }
                 let topic = self.topic_to_change(resource.resource_type, name).await?;
                 let named: BTreeSet<&str> = configs.iter().map(|config| &*config.name).collect();
                 let others = topic.configs.keys().filter(|key| !named.contains(&***key));
@@ -185,12 +195,7 @@ impl KafkaService {
                     change: Change::ToDefault,
                     value: String::new(),
                 });
-                let set = configs.iter().map(|config| ConfigChange {
-                    name: config.name.to_string(),
-                    change: if config.value.is_some() { Change::Set } else { Change::ToDefault },
-                    value: config.value.as_ref().map(ToString::to_string).unwrap_or_default(),
-                });
-                self.change_topic(&topic, others.chain(set).collect(), asked.validate_only).await
+                self.change_topic(&topic, others.chain(set).collect(), request.validate_only).await
             };
             let (code, message) = outcome_of(&done.await);
             alter_configs_response::AlterConfigsResourceResponse::default()
@@ -281,7 +286,7 @@ pub(super) fn topic_settings(
     topic: &Topic,
     documented: bool,
 ) -> impl Iterator<Item = DescribeConfigsResourceResult> {
-    all_keys().map(move |key| setting(key, topic, documented))
+    all_keys().map(move |key| setting(key, &topic.configs, OF_THE_TOPIC, documented))
 }
 
 /// Returns the entry that names the source of a topic that is a mirror, or was one.
@@ -307,15 +312,21 @@ pub(super) fn config_type(kind: ValueKind) -> i8 {
     }
 }
 
-fn setting(key: &TopicKey, topic: &Topic, documented: bool) -> DescribeConfigsResourceResult {
-    let own = topic.configs.get(key.name);
+/// Describes a setting of a resource whose own `values` have this `source`.
+pub(super) fn setting(
+    key: &TopicKey,
+    values: &BTreeMap<String, String>,
+    source: i8,
+    documented: bool,
+) -> DescribeConfigsResourceResult {
+    let own = values.get(key.name);
     let value = own.map_or(key.default, |value| value.trim());
     // Kafka shows the value as it has parsed it.
     let value = if key.kind == ValueKind::Boolean { &value.to_lowercase() } else { value };
     DescribeConfigsResourceResult::default()
         .with_name(text(key.name))
         .with_value(Some(text(value)))
-        .with_config_source(if own.is_some() { OF_THE_TOPIC } else { DEFAULT })
+        .with_config_source(if own.is_some() { source } else { DEFAULT })
         .with_config_type(config_type(key.kind))
         .with_documentation(documented.then(|| text(key.doc)))
 }

@@ -118,7 +118,8 @@ async fn write(stream: &mut (impl AsyncWrite + Unpin), answer: Option<Frame>) ->
 }
 
 /// Returns a request's share of [`IN_FLIGHT`], held until its response is written. A fetch response
-/// may be as large as the whole limit, so no request starts while a fetch is in flight.
+/// may be as large as the whole limit, so no request starts while a fetch is in flight. Reading
+/// goes on during a `ShareFetch`, which must notice that its client has gone.
 fn cost(frame: &[u8]) -> usize {
     let is_fetch = frame.starts_with(&(ApiKey::Fetch as i16).to_be_bytes());
     if is_fetch { IN_FLIGHT } else { frame.len() }
@@ -213,8 +214,8 @@ fn ready(answer: Option<Frame>) -> Framed {
 fn framed(answering: Answering, key: ApiKey, correlation: i32, work: Lease, room: Lease) -> Framed {
     let framed = answering.map(move |answer| {
         // A fetch has taken its memory before it read the records.
-        let held =
-            |answer: Response| if key == ApiKey::Fetch { answer } else { answer.held_by(room) };
+        let is_fetch = matches!(key, ApiKey::Fetch | ApiKey::ShareFetch);
+        let held = |answer: Response| if is_fetch { answer } else { answer.held_by(room) };
         let frame = answer?.map(|answer| held(answer).framed(correlation));
         drop(work);
         Ok(frame)

@@ -63,7 +63,7 @@ impl KafkaService {
         id: &str,
         deadline: Instant,
     ) -> Result<GroupDescription, Failure> {
-        let group = self.groups().describe(id, deadline).await?;
+        let group = self.describe_consumers(id, deadline).await?;
         let assigned = group.members.iter().flat_map(|member| &member.assigned);
         for held in assigned.filter(|_| !is_classic(&group.summary)) {
             self.guard.check(Operation::Describe, Resource::topic(&held.topic))?;

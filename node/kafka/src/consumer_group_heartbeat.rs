@@ -29,8 +29,6 @@ use super::topic_names::{from_uuid, to_uuid};
 const JOINS: i32 = 0;
 const LEAVES: i32 = -1;
 const LEAVES_TO_RETURN: i32 = -2;
-/// The session timeout, which the coordinator sets, as in Kafka.
-pub(super) const SESSION_MS: i32 = 45_000;
 /// Number of heartbeats for which a member may ignore a revocation before it must resend its full
 /// state.
 const UNANSWERED: u32 = 10;
@@ -95,6 +93,7 @@ impl KafkaService {
             _ => asked.member_epoch,
         };
         let name = asked.server_assignor.as_deref().unwrap_or(UNIFORM);
+        let settings = self.guard.group_settings(group);
         let update = MemberUpdate {
             speaks: Some(ClientProtocol::KafkaConsumer),
             group: group.to_owned(),
@@ -107,7 +106,7 @@ impl KafkaService {
             assignor: Some(assignor(name)?),
             assignor_only_if_first: true,
             protocol: joins.then(|| GroupProtocol { is_classic: false, assignor: name.to_owned() }),
-            limits: limits(asked)?,
+            limits: limits(asked, settings.consumer_session_ms)?,
             owned: before.map(|before| still_owned(&before, &view.may_own)),
             actor: self.caller().actor(member),
             ..MemberUpdate::default()
@@ -120,9 +119,11 @@ impl KafkaService {
         let epoch = if waits { epoch } else { after.generation };
         let announced: BTreeSet<TopicPartition> = kept(&after, epoch).map(|held| held.at).collect();
         let has_changed = says_all(asked) || announced != view.announced;
+        // The member may have joined with a shorter session than the group has now.
+        let heartbeat_ms = settings.consumer_heartbeat_ms.min(after.limits.session_ms / 2);
         let answer = ConsumerGroupHeartbeatResponse::default()
             .with_member_epoch(epoch)
-            .with_heartbeat_interval_ms(after.heartbeat_ms)
+            .with_heartbeat_interval_ms(heartbeat_ms)
             .with_assignment(has_changed.then(|| by_topic(&announced)));
         let may_own = view.may_own.union(&announced).copied().collect();
         let unanswered = if waits { view.unanswered + 1 } else { 0 };
@@ -207,10 +208,13 @@ fn assignor(name: &str) -> Result<Assignor, Failure> {
 }
 
 /// Returns the member's timeouts, or `None` if they are unchanged.
-fn limits(asked: &ConsumerGroupHeartbeatRequest) -> Result<Option<Limits>, Failure> {
+fn limits(
+    asked: &ConsumerGroupHeartbeatRequest,
+    session_ms: i32,
+) -> Result<Option<Limits>, Failure> {
     match asked.rebalance_timeout_ms {
         1.. => Ok(Some(Limits {
-            session_ms: SESSION_MS,
+            session_ms,
             processing_ms: LONGEST_WORK_MS,
             drain_ms: asked.rebalance_timeout_ms.min(LONGEST_DRAIN_MS),
         })),

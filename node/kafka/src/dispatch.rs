@@ -8,7 +8,7 @@ use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, ApiKey, ConsumerGroupHeartbeatRequest,
     DeleteGroupsRequest, EndTxnRequest, HeartbeatRequest, InitProducerIdRequest, JoinGroupRequest,
     LeaveGroupRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
-    SyncGroupRequest, TxnOffsetCommitRequest,
+    ShareGroupHeartbeatRequest, SyncGroupRequest, TxnOffsetCommitRequest,
 };
 use kafka_protocol::protocol::Decodable;
 use tokio::sync::watch;
@@ -27,7 +27,8 @@ const MOST_WORK: usize = 256 << 20;
 /// Returns the memory that a request takes for each of its fields, decoded, handled and answered.
 fn bytes_per_field(key: ApiKey) -> usize {
     match key {
-        ApiKey::Fetch | ApiKey::ConsumerGroupHeartbeat => 64,
+        ApiKey::Fetch | ApiKey::ConsumerGroupHeartbeat | ApiKey::ShareGroupHeartbeat => 64,
+        ApiKey::ShareFetch | ApiKey::ShareAcknowledge => 128,
         ApiKey::Produce
         | ApiKey::OffsetCommit
         | ApiKey::TxnOffsetCommit
@@ -58,9 +59,14 @@ pub(super) struct Request<'a> {
 impl Request<'_> {
     /// Decodes the body once there is memory to handle it. Only the bytes are kept meanwhile.
     pub(super) async fn read<T: Decodable>(&mut self) -> Result<T, Unanswerable> {
+        self.read_as(self.version).await
+    }
+
+    /// As [`Self::read`], for a body that has the form of another version.
+    pub(super) async fn read_as<T: Decodable>(&mut self, version: i16) -> Result<T, Unanswerable> {
         loop {
             let needed = {
-                let (asked, fields) = self.decode()?;
+                let (asked, fields) = self.decode(version)?;
                 let needed = fields * bytes_per_field(self.key);
                 if self.key == ApiKey::Produce {
                     // The request has waited for this pool already, and holds a part of it.
@@ -77,20 +83,22 @@ impl Request<'_> {
     }
 
     /// Like Kafka, ignores bytes after the last field: librdkafka sends some.
-    fn decode<T: Decodable>(&self) -> Result<(T, usize), Unanswerable> {
+    fn decode<T: Decodable>(&self, version: i16) -> Result<(T, usize), Unanswerable> {
         // Every API introduced tagged fields and compact lengths in the same version.
         let has_tags = self.key.request_header_version(self.version) >= HEADER_WITH_TAGS;
         let lengths = if has_tags { Lengths::Variable } else { Lengths::Fixed };
         // The metadata of an offset is the one string that applications fill as they like.
         let is_lossy = matches!(self.key, ApiKey::OffsetCommit | ApiKey::TxnOffsetCommit);
         let most_fields = MOST_WORK / bytes_per_field(self.key);
-        let rules = Decoding { version: self.version, lengths, is_lossy, most_fields };
-        rules.read(&mut self.body.clone()).map_err(|why| {
-            let Self { key, version, client_id, .. } = self;
-            Unanswerable::Never(format!(
-                "{key:?} version {version} of client {client_id:?} cannot be read: {why}"
-            ))
-        })
+        let rules = Decoding { version, lengths, is_lossy, most_fields };
+        rules.read(&mut self.body.clone()).map_err(|why| self.unreadable(&why))
+    }
+
+    pub(super) fn unreadable(&self, why: &str) -> Unanswerable {
+        let Self { key, version, client_id, .. } = self;
+        Unanswerable::Never(format!(
+            "{key:?} version {version} of client {client_id:?} cannot be read: {why}"
+        ))
     }
 }
 
@@ -106,6 +114,14 @@ impl KafkaService {
                 let (asked, session) = (request.read().await?, request.session);
                 let account = request.account;
                 Ok(async move { Ok(Some(this.fetch(asked, version, session, &account).await)) }
+                    .boxed())
+            }
+            ApiKey::ShareFetch => this.share_fetch(request).boxed().await,
+            ApiKey::ShareAcknowledge => this.share_acknowledge(request).boxed().await,
+            ApiKey::DescribeShareGroupOffsets => {
+                // The library lacks version 1, which changes only the response.
+                let wanted = request.read_as(0).await?;
+                Ok(async move { Ok(Some(this.describe_share_offsets(wanted, version).await)) }
                     .boxed())
             }
             ApiKey::Metadata => {
@@ -217,6 +233,7 @@ impl KafkaService {
             ApiKey::ConsumerGroupHeartbeat => {
                 in_order!(ConsumerGroupHeartbeatRequest, consumer_heartbeat)
             }
+            ApiKey::ShareGroupHeartbeat => in_order!(ShareGroupHeartbeatRequest, share_heartbeat),
             ApiKey::LeaveGroup => in_order!(LeaveGroupRequest, leave_group),
             ApiKey::OffsetDelete => in_order!(OffsetDeleteRequest, delete_offsets),
             ApiKey::DeleteGroups => in_order!(DeleteGroupsRequest, delete_groups, |asked| {
@@ -253,6 +270,11 @@ impl KafkaService {
             ApiKey::ListGroups => answered!(list_groups),
             ApiKey::DescribeGroups => answered!(describe_groups),
             ApiKey::ConsumerGroupDescribe => answered!(describe_consumer_groups),
+            ApiKey::ShareGroupDescribe => answered!(describe_share_groups),
+            ApiKey::AlterShareGroupOffsets => answered!(alter_share_offsets),
+            ApiKey::DeleteShareGroupOffsets => answered!(delete_share_offsets),
+            ApiKey::DescribeQuorum => answered!(describe_quorum),
+            ApiKey::ListConfigResources => answered!(list_config_resources),
             ApiKey::DescribeConfigs => answered!(describe_configs),
             ApiKey::AlterConfigs => answered!(replace_configs),
             ApiKey::IncrementalAlterConfigs => answered!(set_configs),

@@ -7,6 +7,8 @@ use waymark_node_base::mutants;
 use waymark_node_broker::access::{ResourceType, denied_type};
 use waymark_proto::failure::{Failure, FailureCode};
 
+use super::share::error_codes as share;
+
 pub(super) const NONE: i16 = 0;
 pub(super) const OFFSET_OUT_OF_RANGE: i16 = 1;
 pub(super) const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
@@ -111,6 +113,11 @@ pub(super) enum Family {
     TransactionalProduce,
     /// Offsets that a transaction commits.
     TransactionalCommit,
+    ShareHeartbeat,
+    ShareFetch,
+    ShareAcknowledge,
+    /// Describing share groups, and changing their offsets.
+    ShareAdmin,
 }
 
 /// The code of a failure for a family of calls.
@@ -137,6 +144,10 @@ pub(super) fn code_of(failure: &Failure, family: Family) -> i16 {
         Family::Transactions => transactions(failure.code),
         Family::TransactionalProduce => transactional_produce(failure.code),
         Family::TransactionalCommit => transactional_commit(failure.code),
+        Family::ShareHeartbeat => share::heartbeat(failure.code),
+        Family::ShareFetch => share::fetch(failure.code),
+        Family::ShareAcknowledge => share::acknowledge(failure.code),
+        Family::ShareAdmin => share::admin(failure.code),
     }
 }
 
@@ -275,7 +286,7 @@ fn topics(code: FailureCode) -> i16 {
         Is::InvalidReplication => INVALID_REPLICATION_FACTOR,
         Is::InvalidConfig => INVALID_CONFIG,
         Is::PolicyViolation => POLICY_VIOLATION,
-        Is::InvalidArgument | Is::Unsupported => INVALID_REQUEST,
+        Is::InvalidArgument | Is::InvalidGroupId | Is::Unsupported => INVALID_REQUEST,
         _ => UNKNOWN_SERVER_ERROR,
     }
 }
@@ -312,7 +323,7 @@ fn groups(code: FailureCode) -> i16 {
     }
 }
 
-fn consumer_heartbeat(code: FailureCode) -> i16 {
+pub(super) fn consumer_heartbeat(code: FailureCode) -> i16 {
     match code {
         // The member rejoins and starts afresh.
         FailureCode::MemberFenced | FailureCode::MemberEpochStale => FENCED_MEMBER_EPOCH,
@@ -371,7 +382,7 @@ fn transactional_commit(code: FailureCode) -> i16 {
     }
 }
 
-fn group_admin(code: FailureCode) -> i16 {
+pub(super) fn group_admin(code: FailureCode) -> i16 {
     match code {
         FailureCode::GroupNotEmpty => NON_EMPTY_GROUP,
         FailureCode::GroupNotFound | FailureCode::GroupKindMismatch => GROUP_ID_NOT_FOUND,
@@ -385,7 +396,9 @@ mod tests {
 
     /// The codes that Java's clients handle for each family. Any other code is fatal to a consumer,
     /// or makes a producer give up.
-    const HANDLED: [(Family, &[i16]); 10] = [
+    const HANDLED: [(Family, &[i16]); 12] = [
+        (Family::ShareFetch, &[3, 6, 56, 100]),
+        (Family::ShareAcknowledge, &[3, 6, 7, 42, 56, 100, 121]),
         (Family::Produce, &[-1, 2, 3, 6, 7, 10, 19, 32, 42, 44, 45, 46, 47, 56, 59, 76, 87]),
         (Family::Fetch, &[-1, 0, 1, 3, 6, 56, 74, 75]),
         (Family::Offsets, &[-1, 1, 3, 5, 6, 56, 74, 75]),

@@ -34,7 +34,7 @@ const STORAGE_ERROR: i16 = 6;
 const BY_ID: i16 = 13;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum bytes per response, whatever the request allows. The first batch is always whole.
-const LARGEST: usize = 64 << 20;
+pub(super) const LARGEST: usize = 64 << 20;
 /// Partitions that one request reads concurrently, so that their disk accesses overlap.
 const CONCURRENT_READS: usize = 8;
 

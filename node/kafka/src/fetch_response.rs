@@ -1,7 +1,7 @@
 //! A custom encoder for Fetch responses, because the library would copy every record once more.
 //! Tests check the layout against the library's decoder.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::BufMut;
 use kafka_protocol::messages;
 use kafka_protocol::messages::TopicName;
 use kafka_protocol::messages::produce_response::NodeEndpoint;
@@ -12,6 +12,7 @@ use waymark_node_storage::pieces::Pieces;
 use waymark_proto::ids::NodeId;
 
 use super::metadata::broker;
+use super::piece_writer::{PieceWriter, in_field};
 use super::response::Response;
 use super::versions::response_header;
 
@@ -138,7 +139,7 @@ impl FetchResponse {
     }
 
     pub(super) fn encode(self, version: i16) -> Response {
-        let mut out = PieceWriter { flexible: version >= FLEXIBLE, ..PieceWriter::default() };
+        let mut out = PieceWriter::new(version >= FLEXIBLE);
         out.open.put_i32(self.throttle_ms);
         if version >= WHOLE_ERROR {
             out.open.put_i16(self.error_code);
@@ -156,21 +157,13 @@ impl FetchResponse {
             out.no_tags();
         }
         if version >= WITH_ENDPOINTS && !self.endpoints.is_empty() {
-            out.endpoints(&self.endpoints);
+            out.tagged_endpoints(&self.endpoints);
         } else {
             out.no_tags();
         }
         let header = response_header::<messages::FetchResponse>(version);
         Response { header, pieces: out.end() }
     }
-}
-
-/// Buffers small fields in pieces of their own and puts records between them without copying.
-#[derive(Default)]
-struct PieceWriter {
-    pieces: Vec<Bytes>,
-    open: BytesMut,
-    flexible: bool,
 }
 
 impl PieceWriter {
@@ -186,10 +179,7 @@ impl PieceWriter {
         if version >= PREFERRED_REPLICA {
             self.open.put_i32(partition.preferred_replica.map_or(-1, |node| broker(node).0));
         }
-        // librdkafka treats a length of -1 as an error, so empty records have length 0.
-        self.length(partition.records.len());
-        self.pieces.push(self.open.split().freeze());
-        self.pieces.extend(std::mem::take(&mut partition.records).into_vec());
+        self.records(std::mem::take(&mut partition.records).into_vec());
         if self.flexible {
             self.tags(&partition);
         }
@@ -225,19 +215,9 @@ impl PieceWriter {
     }
 
     /// Writes the response's only tagged field.
-    fn endpoints(&mut self, endpoints: &[NodeEndpoint]) {
-        let mut field = Self { flexible: true, ..Self::default() };
-        field.count(endpoints.len());
-        for endpoint in endpoints {
-            field.open.put_i32(endpoint.node_id.0);
-            field.string(&endpoint.host);
-            field.open.put_i32(endpoint.port);
-            match &endpoint.rack {
-                Some(rack) => field.string(rack),
-                None => field.varint(0),
-            }
-            field.no_tags();
-        }
+    fn tagged_endpoints(&mut self, endpoints: &[NodeEndpoint]) {
+        let mut field = Self::new(true);
+        field.endpoints(endpoints);
         self.varint(1);
         self.varint(NODE_ENDPOINTS);
         self.varint(in_field(field.open.len()));
@@ -249,67 +229,12 @@ impl PieceWriter {
         self.varint(number);
         self.varint(in_field(bytes + 1));
     }
-
-    /// Writes the length of an array.
-    fn count(&mut self, items: usize) {
-        self.length(items);
-    }
-
-    /// Writes a null array.
-    fn no_array(&mut self) {
-        if self.flexible {
-            self.varint(0);
-        } else {
-            self.open.put_i32(-1);
-        }
-    }
-
-    fn length(&mut self, length: usize) {
-        if self.flexible {
-            self.varint(in_field(length + 1));
-        } else {
-            self.open.put_u32(in_field(length));
-        }
-    }
-
-    fn string(&mut self, text: &str) {
-        if self.flexible {
-            self.varint(in_field(text.len() + 1));
-        } else {
-            // The name fits, because the request carried it in a field of the same size.
-            self.open.put_u16(u16::try_from(text.len()).unwrap_or(u16::MAX));
-        }
-        self.open.put_slice(text.as_bytes());
-    }
-
-    fn no_tags(&mut self) {
-        if self.flexible {
-            self.varint(0);
-        }
-    }
-
-    fn varint(&mut self, mut value: u32) {
-        while value >= 0x80 {
-            self.open.put_u8(value.to_le_bytes()[0] | 0x80);
-            value >>= 7;
-        }
-        self.open.put_u8(value.to_le_bytes()[0]);
-    }
-
-    fn end(mut self) -> Vec<Bytes> {
-        self.pieces.push(self.open.freeze());
-        self.pieces
-    }
-}
-
-/// Converts a length to 32 bits. Responses are far smaller than that limit.
-fn in_field(length: usize) -> u32 {
-    u32::try_from(length).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]
 mod tests {
     use bytes::Buf as _;
+    use bytes::Bytes;
     use kafka_protocol::protocol::Decodable as _;
     use proptest::prelude::*;
 

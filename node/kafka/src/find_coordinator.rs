@@ -28,7 +28,7 @@ const SEVERAL: i16 = 4;
 /// The key types of coordinators.
 const OF_GROUPS: i8 = 0;
 const OF_TRANSACTIONS: i8 = 1;
-const NO_SHARE_GROUPS: &str = "there are no share groups: use a consumer group";
+const NO_SUCH_TYPE: &str = "only groups and transactional ids have coordinators";
 
 impl KafkaService {
     pub(super) async fn find_coordinator(
@@ -77,9 +77,9 @@ impl KafkaService {
             let (code, why) = if kind == OF_TRANSACTIONS {
                 (self.refuse_transactions("FindCoordinator"), NO_TRANSACTIONS)
             } else {
-                let why = format!("FindCoordinator failed, because {NO_SHARE_GROUPS}");
+                let why = format!("FindCoordinator failed, because {NO_SUCH_TYPE}");
                 self.log_unsupported(&why);
-                (INVALID_REQUEST, NO_SHARE_GROUPS)
+                (INVALID_REQUEST, NO_SUCH_TYPE)
             };
             let why = StrBytes::from_static_str(why);
             return answer.with_key(key).with_error_code(code).with_error_message(Some(why));

@@ -32,6 +32,7 @@ use super::error_codes::{
     Family, GROUP_SUBSCRIBED_TO_TOPIC, NONE, UNKNOWN_TOPIC_OR_PARTITION, code_of, message_of,
 };
 use super::members::{assignor_name, is_classic};
+use super::share::SHARE;
 use super::turns::in_turns;
 
 /// From this version on, a group that does not exist is an error; before, it is a dead group.
@@ -64,6 +65,9 @@ pub(super) fn state_of_kip_848(phase: GroupPhase) -> &'static str {
 
 /// Returns the protocol type of a group, which is empty if it only has commits.
 fn protocol_type(group: &GroupSummary) -> StrBytes {
+    if group.is_share {
+        return StrBytes::from_static_str(SHARE);
+    }
     if let Some(rebalance) = &group.rebalance {
         return StrBytes::from_string(rebalance.protocol_type.clone());
     }
@@ -87,6 +91,7 @@ impl KafkaService {
         let all = self.groups().led().into_iter();
         let listed = all.map(|group| {
             let (kind, state) = match is_classic(&group) {
+                _ if group.is_share => (SHARE, state_of_kip_848(group.phase)),
                 true => ("classic", state(&group)),
                 false => (CONSUMER, state_of_kip_848(group.phase)),
             };
@@ -103,6 +108,20 @@ impl KafkaService {
         ListGroupsResponse::default().with_groups(listed.collect())
     }
 
+    /// Describes a group. As in Kafka, the calls for consumer groups do not find a share group.
+    pub(super) async fn describe_consumers(
+        &self,
+        id: &str,
+        deadline: Instant,
+    ) -> Result<GroupDescription, Failure> {
+        let group = self.groups().describe(id, deadline).await?;
+        if group.summary.is_share {
+            let why = "the group is a share group: use kafka-share-groups";
+            return Err(Failure::new(FailureCode::GroupNotFound, why));
+        }
+        Ok(group)
+    }
+
     pub(super) async fn describe_groups(
         &self,
         asked: DescribeGroupsRequest,
@@ -113,7 +132,7 @@ impl KafkaService {
             |id: &str| self.operations(asked.include_authorized_operations, Resource::group(id));
         let described = Repeats::limit(asked.groups, GroupId::clone).into_iter().map(async |id| {
             let answer = DescribedGroup::default().with_group_id(id.clone());
-            match self.groups().describe(&id, deadline).await {
+            match self.describe_consumers(&id, deadline).await {
                 Ok(group) => described(&group, answer).with_authorized_operations(operations(&id)),
                 Err(failure) => {
                     let is_dead = failure.code == FailureCode::GroupNotFound;
@@ -168,7 +187,7 @@ impl KafkaService {
         let (group, deadline) = (limits::group_id(&asked.group_id)?, Instant::now() + WITHIN);
         self.guard.check(Operation::Delete, Resource::group(group))?;
         let GroupDescription { summary, members, .. } =
-            self.groups().describe(group, deadline).await?;
+            self.describe_consumers(group, deadline).await?;
         if !members.is_empty() && &*protocol_type(&summary) != CONSUMER {
             return Err(Failure::new(FailureCode::GroupNotEmpty, "its members may read any topic"));
         }

@@ -11,7 +11,7 @@
 //! | `acls`, `credentials`, `client_quotas` | the calls of `kafka-acls` and `kafka-configs` |
 //! | `stats` | counters |
 //! | `versions` | the supported APIs and versions |
-//! | `response` | encoded responses, without copying records |
+//! | `response`, `piece_writer` | encoded responses, without copying records |
 //! | `error_codes` | the mapping from failures to Kafka's error codes |
 //! | `duplicates` | names that one request has twice |
 //! | `turns` | how many entries of a request are handled at a time |
@@ -28,6 +28,8 @@
 //! | `consumer_protocol` | the encoding of subscriptions and assignments |
 //! | `group_admin`, `consumer_group_describe` | listing, describing and deleting groups |
 //! | `configs`, `broker_settings`, `cluster`, `log_dirs` | settings, nodes and sizes, for tools and consoles |
+//! | `group_configs`, `config_resources`, `quorum` | the settings of groups; what has settings; the catalog's replicas |
+//! | `share` | share groups |
 //! | `operations` | the operations that a client is authorized to perform |
 //! | `produce`, `producers` | appending records; producer ids |
 //! | `transactions`, `transactional_offsets`, `transaction_admin` | a producer's transactions and their offsets; listing them |
@@ -46,6 +48,7 @@ mod client_assigned;
 mod client_quotas;
 mod cluster;
 mod commits;
+mod config_resources;
 mod configs;
 mod connection;
 mod connection_state;
@@ -67,6 +70,7 @@ mod find_coordinator;
 mod follower_redirects;
 mod frames;
 mod group_admin;
+mod group_configs;
 mod group_order;
 mod groups;
 mod issued_ids;
@@ -78,14 +82,17 @@ mod metadata;
 mod metadata_cache;
 mod offsets;
 mod operations;
+mod piece_writer;
 mod pipelined_batches;
 mod produce;
 mod producers;
+mod quorum;
 mod reassignments;
 mod remembered_members;
 mod replica_lists;
 mod response;
 mod sasl;
+mod share;
 mod stats;
 #[cfg(test)]
 mod tests;
@@ -128,6 +135,7 @@ pub use self::listener::KafkaListener;
 use self::metadata_cache::MetadataCache;
 use self::remembered_members::RememberedMembers;
 use self::response::Response;
+use self::share::ShareSessions;
 pub use self::stats::KafkaStats;
 use self::topic_names::TopicNames;
 use self::topics::UnconfirmedTopics;
@@ -209,6 +217,7 @@ struct KafkaService {
     /// Members of the newer protocol.
     consumers: Arc<RememberedMembers<MemberView>>,
     sessions: Arc<FetchSessions>,
+    share_sessions: Arc<ShareSessions>,
     /// The connections that commit offsets in transactions, and those that add to transactions.
     committers: Arc<NewestConnections>,
     adders: Arc<NewestConnections>,
@@ -275,6 +284,7 @@ impl KafkaService {
             issued_ids: Arc::default(),
             consumers: Arc::default(),
             sessions: Arc::default(),
+            share_sessions: Arc::default(),
             committers: Arc::default(),
             adders: Arc::default(),
             refusals: Arc::default(),

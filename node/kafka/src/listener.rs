@@ -72,7 +72,11 @@ async fn accept(service: KafkaService, mut incoming: Incoming, closing: Cancella
                         continue;
                     };
                     let service = service.for_connection(socket.remote(), closing.child_token());
-                    connections.spawn(attend(socket, service));
+                    let stopping = closing.clone();
+                    connections.spawn(async move {
+                        attend(socket, service.clone()).await;
+                        service.end_share_sessions(stopping.is_cancelled());
+                    });
                 }
                 Some(Err(error)) => tracing::warn!(%error, "a connection to the Kafka port failed"),
                 None => {

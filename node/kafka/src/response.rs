@@ -11,7 +11,7 @@ use super::Unanswerable;
 use super::versions::response_header;
 
 /// First response header version that ends with tagged fields. We send none.
-const HEADER_WITH_TAGS: i16 = 1;
+pub(super) const HEADER_WITH_TAGS: i16 = 1;
 
 /// A response body, without length prefix or header.
 #[derive(Debug, Clone)]
@@ -56,8 +56,7 @@ impl Response {
         if has_tags {
             head.put_u8(0);
         }
-        let pieces = std::iter::once(head.freeze()).chain(self.pieces);
-        Frame(pieces.filter(|piece| !piece.is_empty()).collect())
+        Frame::of(std::iter::once(head.freeze()).chain(self.pieces))
     }
 }
 
@@ -66,15 +65,14 @@ impl Response {
 pub(super) struct Frame(VecDeque<Bytes>);
 
 impl Frame {
+    pub(super) fn of(pieces: impl IntoIterator<Item = Bytes>) -> Self {
+        Self(pieces.into_iter().filter(|piece| !piece.is_empty()).collect())
+    }
+
     /// Returns a frame that has only a length before its bytes.
     pub(super) fn bare(bytes: Bytes) -> Self {
         let length = i32::try_from(bytes.len()).unwrap_or(i32::MAX).to_be_bytes();
-        Self(
-            [Bytes::copy_from_slice(&length), bytes]
-                .into_iter()
-                .filter(|it| !it.is_empty())
-                .collect(),
-        )
+        Self::of([Bytes::copy_from_slice(&length), bytes])
     }
 }
 

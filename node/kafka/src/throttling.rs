@@ -13,13 +13,15 @@ use super::KafkaService;
 use super::frames::{ConnectionError, FrameReader, ReadFrame};
 
 /// A member that is throttled must still keep its partitions and commit its work.
-const FREE: [ApiKey; 6] = [
+const FREE: [ApiKey; 8] = [
     ApiKey::Heartbeat,
     ApiKey::ConsumerGroupHeartbeat,
     ApiKey::JoinGroup,
     ApiKey::SyncGroup,
     ApiKey::LeaveGroup,
     ApiKey::OffsetCommit,
+    ApiKey::ShareGroupHeartbeat,
+    ApiKey::ShareAcknowledge,
 ];
 /// The longest pause that a fetch reports; the next one reports more. KafkaJS sends no heartbeat
 /// while it pauses.

@@ -35,7 +35,7 @@ const fn served(key: ApiKey, least: i16, most: i16) -> Served {
 
 /// Clients infer features from this list. Produce is advertised from version 0, although versions
 /// below 3 are refused, because librdkafka up to 2.11 otherwise disables compression.
-const TABLE: [Served; 49] = [
+const TABLE: [Served; 58] = [
     served(ApiKey::Produce, 0, 13),
     served(ApiKey::Fetch, 4, 16),
     served(ApiKey::ListOffsets, 1, 8),
@@ -85,7 +85,18 @@ const TABLE: [Served; 49] = [
     served(ApiKey::DescribeTopicPartitions, 0, 0),
     served(ApiKey::ConsumerGroupHeartbeat, 0, 1),
     served(ApiKey::ConsumerGroupDescribe, 0, 1),
+    served(ApiKey::ShareGroupHeartbeat, 1, 1),
+    served(ApiKey::ShareGroupDescribe, 1, 1),
+    served(ApiKey::ShareFetch, 1, 2),
+    served(ApiKey::ShareAcknowledge, 1, 2),
+    served(ApiKey::DescribeShareGroupOffsets, 0, 1),
+    served(ApiKey::AlterShareGroupOffsets, 0, 0),
+    served(ApiKey::DeleteShareGroupOffsets, 0, 0),
+    served(ApiKey::ListConfigResources, 0, 1),
+    served(ApiKey::DescribeQuorum, 0, 2),
 ];
+/// Kafka's features. At these levels, clients use KIP-890, and share groups have dead letters.
+const FEATURES: [(&str, i16); 2] = [("transaction.version", 2), ("share.version", 2)];
 /// First version of Produce that carries the current batch format.
 const LEAST_PRODUCE: i16 = 3;
 /// Maximum bytes of a client id in a log line.
@@ -164,24 +175,27 @@ fn not_served(number: i16, version: i16, row: Option<&Served>, client_id: &str) 
     ))
 }
 
-/// Returns the response that lists all supported APIs. Those of transactions are always among them:
-/// a node that has just started may not know that they are active, and a client would give up.
+/// Returns the response that lists all supported APIs. Those of transactions and share groups are
+/// always among them: a node that has just started may not know that they are active, and a client
+/// would give up.
 pub(super) fn all() -> ApiVersionsResponse {
-    // Clients that know KIP-890 use it at this level.
-    let (name, level) = (StrBytes::from_static_str("transaction.version"), 2);
-    let supported = SupportedFeatureKey::default()
-        .with_name(name.clone())
-        .with_min_version(1)
-        .with_max_version(level);
-    let finalized = FinalizedFeatureKey::default()
-        .with_name(name)
-        .with_min_version_level(level)
-        .with_max_version_level(level);
+    let supported = FEATURES.map(|(name, level)| {
+        SupportedFeatureKey::default()
+            .with_name(StrBytes::from_static_str(name))
+            .with_min_version(1)
+            .with_max_version(level)
+    });
+    let finalized = FEATURES.map(|(name, level)| {
+        FinalizedFeatureKey::default()
+            .with_name(StrBytes::from_static_str(name))
+            .with_min_version_level(level)
+            .with_max_version_level(level)
+    });
     ApiVersionsResponse::default()
         .with_api_keys(TABLE.iter().map(advertised).collect())
-        .with_supported_features(vec![supported])
+        .with_supported_features(supported.into())
         .with_finalized_features_epoch(1)
-        .with_finalized_features(vec![finalized])
+        .with_finalized_features(finalized.into())
 }
 
 /// Returns the response for a client newer than this node, which then retries in a shared version.
@@ -214,9 +228,13 @@ mod tests {
 
     #[test]
     fn the_library_reads_every_version_that_clients_are_told() {
+        // `share` reads the newest version of these as the one before.
+        let ahead =
+            [ApiKey::ShareFetch, ApiKey::ShareAcknowledge, ApiKey::DescribeShareGroupOffsets];
         for row in &TABLE {
             let (known, served) = (row.key.valid_versions(), row.versions());
-            assert!(known.min <= *served.start() && row.most <= known.max, "{:?}", row.key);
+            let most = row.most - i16::from(ahead.contains(&row.key));
+            assert!(known.min <= *served.start() && most <= known.max, "{:?}", row.key);
         }
     }
 
