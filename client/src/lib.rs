@@ -24,7 +24,8 @@
 //! # Layout
 //!
 //! - [`Client`] finds the cluster and keeps `metadata`; `connections` holds its channels.
-//! - [`Producer`], [`Consumer`], [`AtomicWriter`] and [`Admin`] are made from it.
+//! - [`Producer`], [`Consumer`], [`ShareConsumer`], [`AtomicWriter`] and [`Admin`] are made from
+//!   it.
 //! - `retry` is the only place that decides to try again, by the class that every failure carries.
 //! - `config` has every key, by builder and by Kafka's names.
 //! - `rpc` and `server_error` are the only readers of generated messages.
@@ -84,6 +85,10 @@ pub use admin::{
     ClusterChange, ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeLayout, NodePhase,
     PoolLayout, ShardLayout, ShardLoss,
 };
+pub use admin::{
+    GroupSettings, GroupType, MissingOriginal, RedriveOptions, RedriveReport, ShareCounts,
+    ShareGroupLag,
+};
 #[doc(hidden)]
 pub use admin::{MirrorCalls, ShardReader};
 pub use admin::{MirrorGroup, MirrorGroupState, MirrorState, MirrorStatus, MirrorTopic};
@@ -97,6 +102,9 @@ pub use client::Client;
 pub use config::{
     Acks, Assignor, AutoCommit, ClientConfig, CommitAfter, Compression, ConsumerConfig,
     OffsetReset, ProducerConfig, Security,
+};
+pub use consumer::{
+    AcknowledgeFuture, ShareCommit, ShareConsumer, ShareRecord, UnconfirmedAcknowledgement,
 };
 pub use consumer::{
     CommitFuture, Consumer, GroupMetadata, Notice, OwnedPartition, RebalanceContext,

@@ -11,6 +11,7 @@ use waymark_proto::v1 as wire;
 use wire::cluster_service_client::ClusterServiceClient;
 use wire::offset_service_client::OffsetServiceClient;
 use wire::produce_service_client::ProduceServiceClient;
+use wire::share_service_client::ShareServiceClient;
 
 use crate::connections::NodeLink;
 use crate::error::{Error, ErrorCode, Result, RetryClass, ServerError};
@@ -56,6 +57,12 @@ pub(crate) fn cluster_service(link: &NodeLink) -> ClusterServiceClient<Channel> 
 /// As [`cluster_service`].
 pub(crate) fn offset_service(link: &NodeLink) -> OffsetServiceClient<Channel> {
     OffsetServiceClient::new(link.channel.clone())
+        .max_decoding_message_size(waymark_proto::transport::MAX_MESSAGE)
+}
+
+/// As [`cluster_service`].
+pub(crate) fn share_service(link: &NodeLink) -> ShareServiceClient<Channel> {
+    ShareServiceClient::new(link.channel.clone())
         .max_decoding_message_size(waymark_proto::transport::MAX_MESSAGE)
 }
 

@@ -82,7 +82,8 @@ call_answers! {
     ResetOffsetsResponse TransferLeadersResponse VerifyReplicasResponse VerifyStateResponse
     DescribeCompactionResponse EraseFilesResponse EraseKeyResponse ClusterLayout
     GetMetricHistoryResponse FetchResponse InitWriterResponse ListTransactionsResponse
-    TransactionDescription
+    TransactionDescription ShareHeartbeatResponse ReceiveResponse SettleResponse RedriveResponse
+    DescribeSharePartitionsResponse GroupConfigsResponse
 }
 
 /// Reads a node's error from a failed call's trailers. Returns `None` for a transport error.

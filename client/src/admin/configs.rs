@@ -56,7 +56,7 @@ impl Admin {
     }
 }
 
-fn to_wire(change: ConfigChange) -> wire::ConfigChange {
+pub(super) fn to_wire(change: ConfigChange) -> wire::ConfigChange {
     let (op, key, value) = match change {
         ConfigChange::Set(key, value) => (wire::ConfigOp::Set, key, value),
         ConfigChange::Delete(key) => (wire::ConfigOp::Delete, key, String::new()),

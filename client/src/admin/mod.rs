@@ -60,6 +60,10 @@ pub use groups::{
     MemberRemoval, MembersToRemove, OffsetChange, OffsetChangeKind, OffsetHistory,
     OffsetResetResult, PartitionLag, ResetScope, ResetTo, Revocation,
 };
+pub use groups::{
+    GroupSettings, GroupType, MissingOriginal, RedriveOptions, RedriveReport, ShareCounts,
+    ShareGroupLag,
+};
 pub use layout::{
     ClusterLayout, MoveReason, MoveStatus, MoveStep, NodeLayout, NodePhase, PoolLayout,
     ShardLayout, ShardLoss,

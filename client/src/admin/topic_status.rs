@@ -56,9 +56,9 @@ pub struct TopicSetting {
     pub key: String,
     /// The value in effect.
     pub value: Option<String>,
-    /// Whether the topic sets it, or else has the default.
+    /// Whether the topic or group sets it, or else has the default.
     pub is_set: bool,
-    /// The value that holds unless the topic sets one.
+    /// The value that holds unless one is set.
     pub default: String,
     /// Whether it cannot be changed.
     pub read_only: bool,
@@ -140,7 +140,7 @@ fn status(it: wire::PartitionDescription) -> PartitionStatus {
     }
 }
 
-fn setting(it: wire::ConfigEntry) -> TopicSetting {
+pub(super) fn setting(it: wire::ConfigEntry) -> TopicSetting {
     TopicSetting {
         is_set: it.source() == wire::ConfigSource::Topic,
         key: it.key,

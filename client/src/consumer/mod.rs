@@ -11,6 +11,7 @@
 //! - `notice` defines events that are reported to the application without stopping it.
 //! - `offsets` and `subscribe` are the rest of [`Consumer`]; `core` is what it shares with a
 //!   rebalance listener.
+//! - `share` is the consumer of share groups.
 
 mod commit;
 mod core;
@@ -23,6 +24,7 @@ mod membership;
 mod membership_status;
 mod notice;
 mod offsets;
+mod share;
 mod start_offsets;
 mod state;
 mod stream;
@@ -46,6 +48,9 @@ pub(crate) use inputs::Inputs;
 pub use membership::{OwnedPartition, RebalanceContext, RebalanceListener};
 pub use membership_status::GroupMetadata;
 pub use notice::Notice;
+pub use share::{
+    AcknowledgeFuture, ShareCommit, ShareConsumer, ShareRecord, UnconfirmedAcknowledgement,
+};
 pub use start_offsets::StartAt;
 pub use subscription::Subscription;
 

@@ -65,3 +65,15 @@ impl Subscription {
         }
     }
 }
+
+impl<S: Into<String>, const N: usize> From<[S; N]> for Subscription {
+    fn from(topics: [S; N]) -> Self {
+        Self::topics(topics)
+    }
+}
+
+impl<S: Into<String>> From<Vec<S>> for Subscription {
+    fn from(topics: Vec<S>) -> Self {
+        Self::topics(topics)
+    }
+}

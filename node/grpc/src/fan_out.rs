@@ -44,7 +44,7 @@ macro_rules! item_answers {
 }
 
 item_answers!(OffsetAnswer, EpochAnswer, DeleteRecordsResult, LeaderMoveResult, OffsetResult);
-item_answers!(GroupDescription, GroupResult, GroupLag, AppendedRecords);
+item_answers!(GroupDescription, GroupResult, GroupLag, AppendedRecords, SettlementResult);
 
 /// Groups the items that other nodes lead by the leader's address.
 fn misplaced<A: ItemAnswer>(answers: &[A], here: i32) -> BTreeMap<String, Vec<usize>> {

@@ -18,6 +18,7 @@
 //! | `fetch`, `fetch_stream`, `cursors`, `frame`, `read_consistency` | reading |
 //! | `atomic_write`, `transactions` | writing in a transaction; listing and aborting them |
 //! | `groups` | group membership and administration |
+//! | `shares` | share groups |
 //! | `records`, `offsets`, `topics`, `cluster`, `compaction`, `metadata_stream` | everything else |
 //! | `reflection` | gRPC reflection |
 //! | `convert` | wire ⇄ domain |
@@ -57,6 +58,7 @@ mod records;
 mod reflection;
 mod refusal;
 mod schemas;
+mod shares;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -94,6 +96,7 @@ use waymark_proto::v1::offset_service_server::OffsetServiceServer;
 use waymark_proto::v1::produce_service_server::ProduceServiceServer;
 use waymark_proto::v1::record_service_server::RecordServiceServer;
 use waymark_proto::v1::schema_service_server::SchemaServiceServer;
+use waymark_proto::v1::share_service_server::ShareServiceServer;
 use waymark_proto::v1::topic_service_server::TopicServiceServer;
 use waymark_proto::v1::transaction_service_server::TransactionServiceServer;
 
@@ -159,7 +162,7 @@ struct Api {
 }
 
 /// The public services, for health and reflection.
-pub const SERVICES: [&str; 15] = [
+pub const SERVICES: [&str; 16] = [
     "waymark.v1.AccessService",
     "waymark.v1.AtomicWriteService",
     "waymark.v1.BackupService",
@@ -173,6 +176,7 @@ pub const SERVICES: [&str; 15] = [
     "waymark.v1.ProduceService",
     "waymark.v1.RecordService",
     "waymark.v1.SchemaService",
+    "waymark.v1.ShareService",
     "waymark.v1.TopicService",
     "waymark.v1.TransactionService",
 ];
@@ -214,6 +218,7 @@ fn with_services(routes: Routes, shared: &Arc<ApiShared>, entrance: Entrance) ->
         .add_service(served!(ProduceServiceServer))
         .add_service(served!(RecordServiceServer))
         .add_service(served!(SchemaServiceServer))
+        .add_service(served!(ShareServiceServer))
         .add_service(served!(TopicServiceServer))
         .add_service(served!(TransactionServiceServer))
         .add_service(served!(|_| Reflection::<false>))

@@ -74,7 +74,7 @@ const IMPORT: Method = here("import_batches", true).charged(Rate::Produce);
 const REFLECTION: Method = Method { unformed: true, ..here("reflection", false).stream() };
 
 /// Sorted by path.
-const METHODS: [(&str, Method); 80] = [
+const METHODS: [(&str, Method); 87] = [
     ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", REFLECTION),
     ("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", REFLECTION),
     ("/waymark.v1.AccessService/AlterAcls", here("alter_acls", true)),
@@ -143,6 +143,13 @@ const METHODS: [(&str, Method); 80] = [
     ("/waymark.v1.SchemaService/GetSchema", read("get_schema")),
     ("/waymark.v1.SchemaService/ListSubjects", read("list_subjects")),
     ("/waymark.v1.SchemaService/RegisterSchema", change("register_schema")),
+    ("/waymark.v1.ShareService/AlterGroupConfigs", change("alter_group_configs")),
+    ("/waymark.v1.ShareService/DescribeGroupConfigs", read("describe_group_configs")),
+    ("/waymark.v1.ShareService/DescribeSharePartitions", read("describe_share_partitions")),
+    ("/waymark.v1.ShareService/Heartbeat", change("share_heartbeat").free()),
+    ("/waymark.v1.ShareService/Receive", read("receive").charged(Rate::Consume)),
+    ("/waymark.v1.ShareService/Redrive", change("redrive")),
+    ("/waymark.v1.ShareService/Settle", change("settle").free()),
     ("/waymark.v1.TopicService/AddPartitions", change("add_partitions")),
     ("/waymark.v1.TopicService/AlterConfigs", change("alter_configs")),
     ("/waymark.v1.TopicService/CreateTopics", change("create_topics")),

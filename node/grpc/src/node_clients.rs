@@ -7,6 +7,7 @@ use waymark_proto::v1::cluster_service_client::ClusterServiceClient;
 use waymark_proto::v1::group_service_client::GroupServiceClient;
 use waymark_proto::v1::offset_service_client::OffsetServiceClient;
 use waymark_proto::v1::record_service_client::RecordServiceClient;
+use waymark_proto::v1::share_service_client::ShareServiceClient;
 use waymark_proto::v1::topic_service_client::TopicServiceClient;
 use waymark_proto::v1::transaction_service_client::TransactionServiceClient;
 
@@ -23,6 +24,7 @@ clients! {
     groups: GroupServiceClient,
     offsets: OffsetServiceClient,
     records: RecordServiceClient,
+    shares: ShareServiceClient,
     topics: TopicServiceClient,
     transactions: TransactionServiceClient,
 }

@@ -63,6 +63,7 @@ async fn logs_in_with_a_certificate_and_with_a_password(outcome: impl Fn(&[&str]
     }
     cluster.run("acl allow ann create,read,write --topic from-python-*");
     cluster.run("acl allow ann read --group python");
+    cluster.run("acl allow ann read,alter-configs --group from-python-*");
     assert_eq!(outcome(&[&second, &ca, &login]), SUCCESS);
 }
 

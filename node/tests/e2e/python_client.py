@@ -1,4 +1,4 @@
-"""Creates a topic, appends, reads and commits, on whatever node it is given.
+"""Creates a topic, appends, reads, commits and works in a share group, on whatever node it is given.
 
 Usage: client.py HOST:PORT [CA CERTIFICATE KEY | CA USER:PASSWORD]
 """
@@ -8,6 +8,7 @@ from pathlib import Path
 
 import grpc
 from grpc_status import rpc_status
+from waymark.v1 import groups_pb2 as groups, share_pb2 as share, share_pb2_grpc
 from waymark.v1 import offsets_pb2 as offsets, offsets_pb2_grpc, records_pb2 as records, records_pb2_grpc
 from waymark.v1 import topics_pb2 as topics, topics_pb2_grpc, types_pb2 as types
 
@@ -40,6 +41,19 @@ assert not committed.HasField("failure") and not committed.results[0].HasField("
 found = table.FetchOffsets(offsets.FetchOffsetsRequest(
     group_id="python", partitions=[types.PartitionRef(topic=topic, partition=1)]))
 assert found.offsets[0].offset == 10, found
+queue = share_pb2_grpc.ShareServiceStub(channel)
+queue.AlterGroupConfigs(share.AlterGroupConfigsRequest(group_id=name, changes=[
+    topics.ConfigChange(key="share.auto.offset.reset", op=topics.CONFIG_OP_SET, value="earliest")]))
+queue.Heartbeat(share.ShareHeartbeatRequest(
+    group_id=name, member_id="one", step=share.MEMBERSHIP_STEP_JOIN, subscription=groups.Subscription(topics=[name])))
+received = queue.Receive(share.ReceiveRequest(
+    group_id=name, member_id="one", max_wait_ms=20_000, partitions=[types.PartitionRef(topic=topic, partition=1)]))
+jobs = [locked.record for locked in received.partitions[0].records]
+assert jobs == list(read.records), received
+done = [share.Acknowledgement(first_offset=job.offset, acknowledge_type=share.ACKNOWLEDGE_TYPE_ACCEPT) for job in jobs]
+settled = queue.Settle(share.SettleRequest(
+    group_id=name, member_id="one", settlements=[share.Settlement(topic=topic, partition=1, acknowledgements=done)]))
+assert not settled.results[0].HasField("failure"), settled
 try:
     table.FetchOffsets(offsets.FetchOffsetsRequest(group_id=""))
     sys.exit("a call without a group was answered")

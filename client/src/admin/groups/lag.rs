@@ -183,7 +183,7 @@ async fn lag_page(
     link.answer(service(link).get_lag(link.call(request, timeout)).await)
 }
 
-fn read(lag: wire::GroupLag) -> Result<GroupLag> {
+pub(super) fn read(lag: wire::GroupLag) -> Result<GroupLag> {
     check(lag.failure.as_ref())?;
     let state = GroupState::read(lag.state());
     let mut partitions =

@@ -1,9 +1,11 @@
 //! Lists, describes and deletes groups, and expels members. The coordinator decides membership.
 
+use std::collections::BTreeMap;
+
 use waymark_proto::v1 as wire;
 
 use super::model::description;
-use super::{GroupDescription, GroupFilter, GroupListing, GroupListings, service, some};
+use super::{GroupDescription, GroupFilter, GroupListing, GroupListings, GroupType, service, some};
 use crate::admin::{Admin, only};
 use crate::error::Result;
 use crate::server_error::check;
@@ -42,7 +44,19 @@ impl Admin {
     /// When the pattern is invalid or no node answers in time. Individual unresponsive nodes are
     /// not an error: the result lists them.
     pub async fn list_groups(&self, filter: &GroupFilter) -> Result<GroupListings> {
+        Ok(self.list_groups_with_types(filter).await?.0)
+    }
+
+    /// As [`Self::list_groups`], with the type of each group by its name.
+    ///
+    /// # Errors
+    /// As [`Self::list_groups`].
+    pub async fn list_groups_with_types(
+        &self,
+        filter: &GroupFilter,
+    ) -> Result<(GroupListings, BTreeMap<String, GroupType>)> {
         let mut all = GroupListings::default();
+        let mut types = BTreeMap::new();
         let mut token = String::new();
         loop {
             let request = &filter.page(LISTED_GROUPS, token);
@@ -52,13 +66,16 @@ impl Admin {
                     link.answer(service(&link).list_groups(call).await)
                 })
                 .await?;
-            all.groups.extend(page.groups.into_iter().map(GroupListing::from));
+            for group in page.groups {
+                types.insert(group.group_id.clone(), GroupType::read(group.kind()));
+                all.groups.push(GroupListing::from(group));
+            }
             all.silent_nodes.extend(page.silent_nodes);
             token = page.next_page_token;
             if token.is_empty() {
                 all.silent_nodes.sort_unstable();
                 all.silent_nodes.dedup();
-                return Ok(all);
+                return Ok((all, types));
             }
         }
     }

@@ -6,7 +6,9 @@
 //! - `refusals` tells what the coordinator refuses the group's clients
 //! - `moves` resets committed offsets, or restores earlier ones
 //! - `history` reads the offset ledger, `events` the group's events, and `lag` its lag
+//! - `shares` has the counts and settings of share groups; `redrive` reads their `dead_letters`
 
+mod dead_letters;
 mod events;
 mod history;
 mod lag;
@@ -14,7 +16,9 @@ mod members;
 mod model;
 mod moves;
 mod protocols;
+mod redrive;
 mod refusals;
+mod shares;
 
 pub use events::{Actor, ExpelCause, GroupEvent, GroupEventKind};
 pub use history::{OffsetChange, OffsetChangeKind, OffsetHistory};
@@ -28,8 +32,10 @@ pub use moves::{
     GroupReset, GroupResetResult, GroupRestore, OffsetResetResult, ResetScope, ResetTo,
 };
 
-pub use protocols::{ClientProtocol, GroupProtocols};
+pub use protocols::{ClientProtocol, GroupProtocols, GroupType};
+pub use redrive::{MissingOriginal, RedriveOptions, RedriveReport};
 pub use refusals::{GroupRefusal, GroupRefusalKind};
+pub use shares::{GroupSettings, ShareCounts, ShareGroupLag};
 use tonic::transport::Channel;
 use waymark_proto::ids::TopicId;
 use waymark_proto::v1 as wire;

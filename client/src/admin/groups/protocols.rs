@@ -10,11 +10,49 @@ use crate::admin::Admin;
 use crate::error::Result;
 use crate::server_error::check;
 
+/// How a group divides its records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum GroupType {
+    /// The cluster gives each partition to one member.
+    Consumer,
+    /// A member does that, by Kafka's classic protocol.
+    Classic,
+    /// Members share the partitions, and acknowledge each record.
+    Share,
+    /// A type that this client does not know.
+    Unknown,
+}
+
+impl GroupType {
+    /// Returns Kafka's name, in lower case.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Consumer => "consumer",
+            Self::Classic => "classic",
+            Self::Share => "share",
+            Self::Unknown => "unknown",
+        }
+    }
+
+    pub(super) fn read(kind: wire::GroupKind) -> Self {
+        match kind {
+            wire::GroupKind::Consumer => Self::Consumer,
+            wire::GroupKind::Classic => Self::Classic,
+            wire::GroupKind::Share => Self::Share,
+            wire::GroupKind::Streams | wire::GroupKind::Unspecified => Self::Unknown,
+        }
+    }
+}
+
 /// How a group and its members work.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct GroupProtocols {
-    /// The kind of program: `consumer`, or another such as `connect`.
+    /// The type of the group.
+    pub group_type: GroupType,
+    /// The kind of program: `consumer`, `share`, or another such as `connect`.
     pub protocol_type: String,
     /// Whether a member assigns the partitions, or else the cluster.
     pub is_client_assigned: bool,
@@ -42,10 +80,13 @@ impl Admin {
 fn protocols(group: wire::GroupDescription) -> Result<GroupProtocols> {
     check(group.failure.as_ref())?;
     let members = group.members.iter().map(|it| (it.member_id.clone(), it.protocol()));
+    let group_type = GroupType::read(group.kind());
+    let program = if group_type == GroupType::Share { "share" } else { "consumer" };
     Ok(GroupProtocols {
+        group_type,
         is_client_assigned: group.kind() == wire::GroupKind::Classic,
         members: members.filter(|(_, it)| *it != ClientProtocol::Unspecified).collect(),
-        protocol_type: some(group.protocol_type).unwrap_or_else(|| "consumer".to_owned()),
+        protocol_type: some(group.protocol_type).unwrap_or_else(|| program.to_owned()),
         assigning_member: some(group.assigning_member),
     })
 }

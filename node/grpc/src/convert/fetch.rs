@@ -54,7 +54,7 @@ pub(crate) fn stream_limits(first: &v1::FetchControl) -> Result<FetchLimits, Fai
     limits(first.max_wait_ms, sizes, view)
 }
 
-fn limits(
+pub(super) fn limits(
     wait: Option<i32>,
     [min, max, message]: [i32; 3],
     view: ReadView,

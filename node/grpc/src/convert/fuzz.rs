@@ -9,7 +9,7 @@ use waymark_node_broker::groups::coordinator::Actor;
 use waymark_proto::ids::{PartitionId, TopicId, TopicPartition};
 use waymark_proto::v1;
 
-use super::{fetch, groups, offsets, produce, records, topics};
+use super::{fetch, groups, offsets, produce, records, shares, topics};
 
 const AT: TopicPartition = TopicPartition { topic: TopicId([7; 16]), partition: PartitionId(3) };
 
@@ -49,6 +49,11 @@ fn no_offset_and_no_member_makes_a_node_panic() {
         });
         read(bytes, |message: v1::OffsetCommit| offsets::commit_item(AT, &message).map(drop));
         read(bytes, |message| groups::update(message, Vec::new(), Actor::default()).map(drop));
+        read(bytes, |message| shares::heartbeat(message, Actor::default()).map(drop));
+        read(bytes, |message: v1::ReceiveRequest| shares::receive_limits(&message));
+        read(bytes, |settlement| shares::acknowledged_ranges(&[settlement]));
+        read(bytes, |message: v1::RedriveRequest| shares::redrive_offsets(&message.offsets));
+        read(bytes, shares::config_change);
     });
 }
 

@@ -23,12 +23,18 @@ fn count(number: usize) -> i32 {
     i32::try_from(number).unwrap_or(i32::MAX)
 }
 
-fn group_kind(it: &GroupSummary) -> v1::GroupKind {
-    if it.rebalance.is_some() { v1::GroupKind::Classic } else { v1::GroupKind::Consumer }
+fn group_kind(group: &GroupSummary) -> v1::GroupKind {
+    match group.rebalance {
+        _ if group.is_share => v1::GroupKind::Share,
+        Some(_) => v1::GroupKind::Classic,
+        None => v1::GroupKind::Consumer,
+    }
 }
 
-fn assignor(it: &GroupSummary) -> String {
-    it.rebalance.as_ref().map_or(it.assignor.name(), |rebalance| &rebalance.protocol).to_owned()
+fn assignor(group: &GroupSummary) -> String {
+    // Kafka's name for the only assignor of share groups.
+    let of_cluster = if group.is_share { "simple" } else { group.assignor.name() };
+    group.rebalance.as_ref().map_or(of_cluster, |rebalance| &rebalance.protocol).to_owned()
 }
 
 pub(crate) fn summary(it: &GroupSummary, coordinator: Option<v1::Node>) -> v1::GroupSummary {
@@ -276,6 +282,20 @@ fn partition_lag(it: PartitionLag, name_of: NameOf<'_>) -> v1::PartitionLag {
         held: it.held,
         failure: None,
     }
+}
+
+/// Returns a share group's unfinished records in a partition, if its leader has answered.
+pub(crate) fn share_counts(lag: &PartitionLag, name_of: NameOf<'_>) -> Option<v1::ShareCounts> {
+    let counts = lag.share.as_ref()?;
+    let v1::PartitionRef { topic, partition } = location(lag.at, name_of);
+    Some(v1::ShareCounts {
+        topic,
+        partition,
+        leader_epoch: counts.leader_epoch,
+        locked: counts.locked,
+        waiting: counts.waiting,
+        dead: counts.dead,
+    })
 }
 
 /// Parses a page token into the first sequence number of a history page.

@@ -53,7 +53,7 @@ fn limits(update: &v1::MemberUpdate) -> Result<Limits, Failure> {
     })
 }
 
-fn subscription(given: v1::Subscription) -> Result<Subscription, Failure> {
+pub(super) fn subscription(given: v1::Subscription) -> Result<Subscription, Failure> {
     if given.topics.len() > MAX_NAMES {
         return Err(too_large("topics of a subscription", MAX_NAMES));
     }
@@ -77,7 +77,7 @@ fn assignor(name: &str) -> Result<Option<Assignor>, Failure> {
     Assignor::from_name(name).map(Some).ok_or_else(unknown)
 }
 
-fn id(field: &str, id: &str) -> Result<(), Failure> {
+pub(super) fn id(field: &str, id: &str) -> Result<(), Failure> {
     match id.len() {
         0 => Err(missing(field)),
         1..=MAX_ID => Ok(()),
@@ -116,6 +116,7 @@ pub(crate) fn update(
         speaks: Some(ClientProtocol::Grpc),
         protocol: None,
         is_eager: None,
+        is_share: false,
         replaces: false,
         assignor_only_if_first: false,
         member_epoch,

@@ -14,6 +14,7 @@ pub(super) mod nodes;
 pub(super) mod offsets;
 pub(super) mod produce;
 pub(super) mod records;
+pub(super) mod shares;
 pub(super) mod topics;
 pub(super) mod upgrade;
 

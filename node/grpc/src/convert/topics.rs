@@ -119,11 +119,11 @@ pub(crate) fn config_entries(
         [] => TOPIC_KEYS.contains(key) || topic.configs.contains_key(key.name),
         named => named.iter().any(|name| name == key.name),
     };
-    Ok(all_keys().filter(asked).map(|key| config_entry(topic, key)).collect())
+    Ok(all_keys().filter(asked).map(|key| config_entry(&topic.configs, key)).collect())
 }
 
-fn config_entry(topic: &Topic, key: &TopicKey) -> v1::ConfigEntry {
-    let set = topic.configs.get(key.name);
+pub(super) fn config_entry(values: &BTreeMap<String, String>, key: &TopicKey) -> v1::ConfigEntry {
+    let set = values.get(key.name);
     let source = if set.is_some() { v1::ConfigSource::Topic } else { v1::ConfigSource::Default };
     let kind = match key.kind {
         ValueKind::Int => "int",

@@ -11,7 +11,7 @@ use waymark_client::{Clock as _, NewTopic, SchemaDefinition, SchemaType, SystemC
 use waymark_node::mutants;
 use waymark_proto::batch::{Compression, PlainRecord, encode};
 use waymark_proto::v1::change_mirror_request::Change;
-use waymark_proto::v1::{ConfigOp, OffsetSpec, ResetTo};
+use waymark_proto::v1::{AcknowledgeType, ConfigOp, MembershipStep, OffsetSpec, ResetTo};
 
 use super::calls::{GrpcCall, wire};
 use super::nodes::{ALL, Nodes};
@@ -147,6 +147,27 @@ fn of_groups() -> GrpcRows {
     ]
 }
 
+/// These follow the deletion of the consumer group, whose name they use.
+#[rustfmt::skip]
+fn of_share_groups() -> GrpcRows {
+    let group = || GROUP.to_owned();
+    let set = |key: &str, value: &str| vec![wire!(ConfigChange, key: key.into(), op: ConfigOp::Set.into(), value: value.into())];
+    let subscription = Some(wire!(Subscription, topics: vec![TOPIC.into()]));
+    let partitions = vec![wire!(PartitionRef, topic: named(TOPIC), partition: Some(0))];
+    let accept = wire!(Acknowledgement, first_offset: Some(0), acknowledge_type: AcknowledgeType::Accept.into());
+    let settlement = wire!(Settlement, topic: named(TOPIC), partition: Some(0), acknowledgements: vec![accept]);
+    vec![
+        row!("describe-configs group", "ShareService/DescribeGroupConfigs", DescribeGroupConfigsRequest, group_id: group()),
+        row!("alter-configs group", "ShareService/AlterGroupConfigs", AlterGroupConfigsRequest, group_id: group(), changes: set("share.auto.offset.reset", "earliest")),
+        row!("alter-configs group, write topic", "ShareService/AlterGroupConfigs", AlterGroupConfigsRequest, group_id: group(), changes: set("errors.deadletterqueue.topic.name", TOPIC), validate_only: true),
+        row!("read group, read topic", "ShareService/Heartbeat", ShareHeartbeatRequest, group_id: group(), member_id: "a".into(), step: MembershipStep::Join.into(), subscription: subscription),
+        row!("read group, read topic", "ShareService/Receive", ReceiveRequest, group_id: group(), member_id: "a".into(), partitions: partitions, max_records: 1).showing(RECORD),
+        row!("read group, read topic", "ShareService/Settle", SettleRequest, group_id: group(), member_id: "a".into(), settlements: vec![settlement]),
+        row!("read group, read topic", "ShareService/Redrive", RedriveRequest, group_id: group(), topic: named(TOPIC), partition: Some(0), offsets: vec![0]),
+        row!("describe group, describe topic", "ShareService/DescribeSharePartitions", DescribeSharePartitionsRequest, group_id: group()).showing(TOPIC),
+    ]
+}
+
 #[rustfmt::skip]
 fn of_transactions(id: &Bytes) -> GrpcRows {
     let identity = Some(wire!(WriterIdentity, producer_id: Some(1), producer_epoch: Some(0)));
@@ -225,6 +246,7 @@ async fn every_grpc_call_needs_exactly_its_rights_at_every_node() {
         of_mirrors(&id),
         of_schemas(),
         of_groups(),
+        of_share_groups(),
     ]
     .into_iter()
     .flatten()

@@ -35,6 +35,7 @@ mod mirror;
 mod nodes;
 mod records;
 mod schemas;
+mod shares;
 mod topics;
 mod transactions;
 
@@ -104,6 +105,7 @@ async fn round(caller: &mut FieldCaller, name: &str) -> Checked {
     groups::reset(caller, &topic).await?;
     groups::join_and_leave(caller, &topic).await?;
     groups::list_and_delete(caller, &topic).await?;
+    shares::accept_and_redrive(caller, &topic).await?;
     topics::inspect(caller, &topic).await?;
     transactions::write_and_abort(caller, &topic).await?;
     topics::compact(caller, &topic).await?;
