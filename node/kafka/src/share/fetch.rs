@@ -29,6 +29,8 @@ use crate::{Answering, KafkaService, Unanswerable, after};
 
 /// Java repeats a failed fetch at once, so a response with nothing but errors waits this long.
 const ERROR_PAUSE: Duration = Duration::from_millis(50);
+/// The memory for the wait, the failure and the entry of one partition.
+const WORK_PER_PARTITION: usize = 1 << 10;
 
 /// A fetch whose session and limits are checked.
 struct CheckedFetch {
@@ -50,6 +52,11 @@ impl KafkaService {
         let pause_until = after(request.max_wait_ms).min(Instant::now() + ERROR_PAUSE);
         let mut lease = raw.account.lease(Pool::Responses);
         let begun = self.begin_share_fetch(&request, added, raw.account).await;
+        if let Ok((fetch, _)) = &begun {
+            // A request of a few bytes fetches all partitions of its session.
+            let needed = fetch.session.partitions.len() * WORK_PER_PARTITION;
+            raw.work.resize(needed.max(raw.work.bytes())).await;
+        }
         let answering = async move {
             let response = match begun {
                 Ok((fetch, writes)) => self.finish_share_fetch(&fetch, writes, &mut lease).await,
@@ -192,7 +199,7 @@ impl KafkaService {
         let SessionView { member, partitions, .. } = &fetch.session;
         let wanted = ShareFetch {
             member: member.clone(),
-            partitions: partitions.clone(),
+            partitions: partitions.iter().copied().collect(),
             max_records: fetch.max_records,
             mode: fetch.mode,
             wait_until,

@@ -54,7 +54,7 @@ struct ShareSession {
     connection: u64,
     /// The epoch of the next request.
     epoch: i32,
-    partitions: BTreeSet<TopicPartition>,
+    partitions: Arc<BTreeSet<TopicPartition>>,
     memory: Lease,
     ended: CancellationToken,
 }
@@ -70,7 +70,7 @@ pub(super) struct PartitionChanges {
 #[derive(Debug)]
 pub(super) struct SessionView {
     pub(super) member: ShareMember,
-    pub(super) partitions: Vec<TopicPartition>,
+    pub(super) partitions: Arc<BTreeSet<TopicPartition>>,
     /// Fires when the session is closed or replaced.
     pub(super) ended: CancellationToken,
 }
@@ -96,7 +96,7 @@ impl ShareSessions {
             member: ShareMember { group, id, session: number },
             connection,
             epoch: OPENS,
-            partitions: BTreeSet::new(),
+            partitions: Arc::default(),
             memory,
             ended: CancellationToken::new(),
         };
@@ -121,7 +121,7 @@ impl ShareSessions {
         let mut table = self.0.lock();
         if epoch == CLOSES {
             let ShareSession { member, ended, .. } = table.remove(key).ok_or_else(not_found)?;
-            return Ok(SessionView { member, partitions: Vec::new(), ended });
+            return Ok(SessionView { member, partitions: Arc::default(), ended });
         }
         match table.sessions.get_mut(key) {
             Some(session) if session.epoch == epoch => session.advance(changes),
@@ -166,12 +166,15 @@ impl ShareSession {
                        more members, or subscribe to fewer topics";
             return Err(ErrorFields::new(SHARE_SESSION_LIMIT_REACHED, why));
         }
-        self.partitions.extend(&changes.added);
-        for at in &changes.forgotten {
-            self.partitions.remove(at);
+        if new > 0 || !changes.forgotten.is_empty() {
+            let partitions = Arc::make_mut(&mut self.partitions);
+            partitions.extend(&changes.added);
+            for at in &changes.forgotten {
+                partitions.remove(at);
+            }
         }
         self.epoch = self.epoch.checked_add(1).unwrap_or(OPENS + 1);
-        let partitions = self.partitions.iter().copied().collect();
+        let partitions = Arc::clone(&self.partitions);
         Ok(SessionView { member: self.member.clone(), partitions, ended: self.ended.clone() })
     }
 }
