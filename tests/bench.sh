@@ -2,7 +2,7 @@
 # Measures a three-node cluster on this machine: real processes, real disks, every acknowledgement after a sync on a quorum.
 # bench.sh RESULTS [FOLDER]: appends lines of text and JSON to RESULTS; data goes to FOLDER (up to 25 GB, removed at the end).
 # Run nothing else meanwhile. About ten minutes after the build. ONLY=load runs one part; the others are beside and passes,
-# for compaction, security, moves, schemas, mirror, which needs a JDK with Maven, and console,
+# for compaction, security, moves, schemas, queues, which needs Go, mirror, which needs a JDK with Maven, and console,
 # which needs Chromium and `npm ci` in client/console.
 set -eu
 out=$(realpath "$1"); folder=${2:-$(mktemp -d)}
@@ -246,10 +246,18 @@ console() {
     usage | say "cpu,rss after the pages:"
 }
 
+queues() {
+    has_kafka=1 start
+    for round in warm-up 1 2 3; do
+        tests/bench-queues.sh "127.0.0.1:$((port + 400))" -pids "$(cat "$folder"/[123].pid)" > "$folder/round"
+        while read -r line; do say "queues, round $round:" <<< "$line"; done < "$folder/round"
+    done
+}
+
 . tests/bench-mirror.sh
 . tests/bench-schemas.sh
 
-for part in ${ONLY:-load beside passes security moves mirror schemas console}; do
+for part in ${ONLY:-load beside passes security moves mirror schemas queues console}; do
     $part
     stop
 done
