@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use waymark_node_config::AuthMode;
 use waymark_node_state::access::Operation::{
-    All, ClusterAction, Delete, Describe, IdempotentWrite, Read, Write,
+    All, AlterConfigs, ClusterAction, Delete, Describe, DescribeConfigs, IdempotentWrite, Read,
+    Write,
 };
 use waymark_node_state::access::{
     Acl, Acls, CLUSTER_NAME, EVERY_NAME, EVERY_USER, Operation, QuotaEntity, Resource, ResourceType,
@@ -62,7 +63,9 @@ fn inner_star(acl: &Acl) -> Option<String> {
 fn is_needed(operation: Operation, kind: ResourceType) -> bool {
     match kind {
         ResourceType::Topic => !matches!(operation, ClusterAction | IdempotentWrite),
-        ResourceType::Group => matches!(operation, All | Read | Delete | Describe),
+        ResourceType::Group => {
+            matches!(operation, All | Read | Delete | Describe | DescribeConfigs | AlterConfigs)
+        }
         ResourceType::TransactionalId => matches!(operation, All | Write | Describe),
         ResourceType::Cluster => !matches!(operation, Read | Write | Delete),
     }

@@ -16,7 +16,7 @@ use crate::groups::coordinator::ClientProtocol;
 pub const MAX_REDRIVE_OFFSETS: usize = 1_000;
 
 /// A member of a share group.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct ShareMember {
     /// The group.
     pub group: Arc<str>,

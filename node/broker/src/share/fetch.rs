@@ -58,7 +58,7 @@ impl ShareGroups {
         }
         leaders.sort_by_key(|leader| leader.key.at);
         leaders.dedup_by_key(|leader| leader.key.at);
-        let unopened = self.open_idle(&leaders).await;
+        let unopened = self.open_for(&fetch.member, &leaders).await;
         failed.extend(unopened.into_iter().map(|(key, failure)| (key.at, Err(failure))));
         leaders.retain(|leader| !failed.contains_key(&leader.key.at));
         let first = self.core().env.random.below(leaders.len() as u64);

@@ -1,7 +1,7 @@
 //! The share partitions that this node leads. Each lives for one leadership, and takes its locks
 //! along when it ends.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -95,6 +95,8 @@ pub(super) struct LeaderMemory {
     counted: i64,
     /// When a member last fetched.
     pub(super) fetched_at: Option<Instant>,
+    /// The hashes of the members for which the group has confirmed the epoch.
+    pub(super) known_members: BTreeSet<u64>,
     /// When the group last answered a report, and its committed offset then.
     pub(super) reported: Option<(Instant, i64)>,
     /// Since when dead letters have failed, and why.

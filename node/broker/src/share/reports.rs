@@ -3,6 +3,7 @@
 //! repairs one that has missed a reset or a deletion.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use waymark_node_state::{Command, Reply};
 use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::ShardId;
 
+use super::calls::ShareMember;
 use super::leader::ShareLeader;
 use super::offset_reset::ShareOffsetReset;
 use super::start_offsets::{ITEMS_PER_ENTRY, open_shares};
@@ -27,6 +29,8 @@ const IDLE_AFTER: Duration = Duration::from_secs(10);
 const REPORT_SECONDS: u32 = 5;
 /// The time between two reports of any other, by which it learns that its group has expired.
 const IDLE_REPORT_INTERVAL: Duration = Duration::from_secs(3_600);
+/// A leader that knows this many members forgets them all, which costs each a report.
+const MOST_KNOWN_MEMBERS: usize = 2_000;
 
 type Unopened = BTreeMap<ShareKey, Failure>;
 
@@ -57,16 +61,32 @@ impl ShareGroups {
         }
     }
 
-    /// Makes share partitions ready for a fetch, and returns those that are not.
-    pub(super) async fn open_idle(&self, leaders: &[Arc<ShareLeader>]) -> Unopened {
-        let idle = leaders.iter().filter(|leader| is_idle(leader) || !leader.is_open());
-        let idle: Vec<_> = idle.cloned().collect();
-        let unopened = match idle.is_empty() {
+    /// Makes share partitions ready for a fetch, and returns those that are not. A new member may
+    /// belong to a new group of the same name, and a late entry may have opened the old one's
+    /// share partition again.
+    pub(super) async fn open_for(
+        &self,
+        member: &ShareMember,
+        leaders: &[Arc<ShareLeader>],
+    ) -> Unopened {
+        let member = BuildHasherDefault::<DefaultHasher>::new().hash_one(member);
+        let knows_member =
+            |leader: &ShareLeader| leader.memory.lock().known_members.contains(&member);
+        let in_doubt = leaders
+            .iter()
+            .filter(|leader| !knows_member(leader) || is_idle(leader) || !leader.is_open());
+        let in_doubt: Vec<_> = in_doubt.cloned().collect();
+        let unopened = match in_doubt.is_empty() {
             true => Unopened::new(),
-            false => Box::pin(self.report(&idle, true)).await,
+            false => Box::pin(self.report(&in_doubt, true)).await,
         };
         for leader in leaders.iter().filter(|leader| !unopened.contains_key(&leader.key)) {
-            leader.memory.lock().fetched_at = Some(Instant::now());
+            let mut memory = leader.memory.lock();
+            memory.fetched_at = Some(Instant::now());
+            if memory.known_members.len() >= MOST_KNOWN_MEMBERS {
+                memory.known_members.clear();
+            }
+            memory.known_members.insert(member);
         }
         unopened
     }

@@ -85,6 +85,7 @@ async fn an_acknowledgement_is_neither_answered_nor_undone_before_it_is_stored()
             let node = QueueNode::start(&[]).await;
             node.produce("-").await;
             node.fetch("a", 1).await;
+            node.fetch("b", 1).await;
             node.0.disk.stall(true);
             let is_answered = timeout(MOMENT, node.acknowledge("a", 0..1, Accept)).await.is_ok();
             let resume = sleep(MOMENT).map(|()| node.0.disk.stall(false));
@@ -124,7 +125,9 @@ async fn a_fetch_that_is_dropped_before_its_answer_locks_nothing() {
 #[tokio::test(start_paused = true)]
 async fn waiting_fetches_are_served_in_turn_by_appends_and_releases() {
     let node = QueueNode::start(&[]).await;
-    node.fetch("a", 1).await;
+    for id in ["a", "b", "c"] {
+        node.fetch(id, 1).await;
+    }
     let wait = |id| {
         node.fetch_with(
             ShareFetch { wait_until: Instant::now() + 4 * MOMENT, ..fetch_of(id, 1) },
