@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::history::Event;
+use crate::share_history::{ShareEvent, ShareFact};
 use crate::transaction_history::TransactionEvent;
 
 /// Events that are shown for one piece of evidence.
@@ -20,6 +21,7 @@ pub(crate) fn around(events: &[(Duration, Event)], evidence: &str) -> Vec<String
         // These events would match any evidence.
         Event::Settled { .. }
         | Event::Compared { .. }
+        | Event::Share(ShareEvent { fact: ShareFact::Drained(_), .. })
         | Event::Transaction(TransactionEvent::Settled { .. }) => false,
         event => !numbers(&format!("{event:?}")).is_disjoint(&named),
     };

@@ -13,6 +13,7 @@ use crate::admin_workload;
 use crate::drawn_settings;
 use crate::group::{DRAWN, MOVES, memory};
 use crate::net::call_faults::CALL_FAULTS;
+use crate::queued;
 use crate::readers::CHANGED;
 use crate::request_fields;
 use crate::scenarios::topic_churn::SHORT_LIVED;
@@ -60,6 +61,7 @@ pub fn states() -> impl Iterator<Item = &'static str> {
         .iter()
         .chain(coverage_marks::STATES_OF_COMPACTION)
         .chain(coverage_marks::STATES_OF_TRANSACTIONS)
+        .chain(queued::STATES)
         .copied()
         .chain(admin_workload::CHORES);
     let of_storms =

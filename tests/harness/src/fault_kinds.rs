@@ -43,9 +43,10 @@ pub(crate) enum FaultKind {
 
 /// Returns the kinds of faults possible in a run of this plan.
 pub(crate) fn of(plan: &Plan) -> BTreeSet<FaultKind> {
-    let members = plan.has_group().then_some(FaultKind::Members);
-    // A mirror follows its source, which deletes records that the group has not read.
-    let deletions = plan.is_in(StormShare::MIRROR).then_some(FaultKind::Retention);
+    let has_queues = plan.is_in(StormShare::QUEUES);
+    let members = (plan.has_group() || has_queues).then_some(FaultKind::Members);
+    // A mirror's source and a share group's operator delete records that a group has not read.
+    let deletions = (plan.is_in(StormShare::MIRROR) || has_queues).then_some(FaultKind::Retention);
     let drawn = plan.classes().into_iter().flat_map(of_class).copied();
     plan.scenario()
         .fault_kinds

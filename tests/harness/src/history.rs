@@ -17,6 +17,7 @@ use crate::compaction_history::CompactionEvent;
 use crate::group_history::GroupEvent;
 use crate::log_client::AppendResult;
 use crate::rebalance_history::RebalanceEvent;
+use crate::share_history::ShareEvent;
 use crate::transaction_history::TransactionEvent;
 
 /// A client action or observation. Each value is sent at most once, so it identifies its record. A
@@ -75,6 +76,14 @@ pub enum Event {
     Compaction(CompactionEvent),
     /// An event of the transactional workload.
     Transaction(TransactionEvent),
+    /// An event of a share group.
+    Share(ShareEvent),
+}
+
+impl From<ShareEvent> for Event {
+    fn from(event: ShareEvent) -> Self {
+        Self::Share(event)
+    }
 }
 
 impl From<TransactionEvent> for Event {

@@ -22,7 +22,8 @@ impl fmt::Display for Violation {
 }
 
 /// Promises that must hold for every prefix of a history.
-const AT_EVERY_MOMENT: [&str; 5] = ["G2", "G4e", "G6", "G10", "G10e"];
+const AT_EVERY_MOMENT: &[&str] =
+    &["G2", "G4e", "G6", "G10", "G10e", "G12", "G12b", "G12c", "G12d", "G12e", "G12f", "G12g"];
 
 /// Returns the violations of an unfinished run. Skips promises that need the final state.
 pub(crate) fn judge_unfinished(events: &[Event]) -> Vec<Violation> {

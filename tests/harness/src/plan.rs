@@ -35,6 +35,7 @@ impl StormShare {
     pub(crate) const TRANSACTIONS: Self = Self { divisor: 13, remainders: &[6, 10, 11] };
     pub(crate) const MIRROR: Self = Self { divisor: 17, remainders: &[6, 13] };
     pub(crate) const SCHEMAS: Self = Self { divisor: 19, remainders: &[4, 8] };
+    pub(crate) const QUEUES: Self = Self { divisor: 23, remainders: &[5, 11, 13, 18, 19] };
 }
 
 /// Cluster size of most storms.

@@ -30,6 +30,7 @@ mod read_token;
 mod reading;
 mod rebalances;
 mod repeated;
+mod shares;
 mod transactions;
 
 /// A guarantee to clients.
@@ -44,7 +45,7 @@ pub struct Invariant {
 }
 
 /// All guarantees that can be checked against a history.
-pub const TABLE: [Invariant; 38] = [
+pub const TABLE: [Invariant; 45] = [
     promise("G1", "an acknowledged record is readable at its offset", lost_ack::check),
     promise(
         "G1b",
@@ -186,6 +187,41 @@ pub const TABLE: [Invariant; 38] = [
     ),
     promise("G10d", "each input has one committed output", transactions::check_repeats),
     promise("G10e", "every transaction ends, and readers go on", transactions::check_endings),
+    promise(
+        "G12",
+        "a share group delivers each retained record until it is accepted or given up",
+        shares::endings::check_completion,
+    ),
+    promise(
+        "G12b",
+        "no record returns after a confirmed acceptance or rejection",
+        shares::endings::check_returns,
+    ),
+    promise(
+        "G12c",
+        "a lock has one holder, only failures count, a retry waits, and a last attempt is alone",
+        shares::locks::check,
+    ),
+    promise(
+        "G12d",
+        "the records of a key finish in order, and aborted records stay hidden",
+        shares::order::check,
+    ),
+    promise(
+        "G12e",
+        "a record that is given up has exactly one dead letter",
+        shares::endings::check_letters,
+    ),
+    promise(
+        "G12f",
+        "after a reset or deletion a share group gets all from its new start, and nothing before",
+        shares::endings::check_resets,
+    ),
+    promise(
+        "G12g",
+        "a partition's unfinished records stay within the group's limit",
+        shares::locks::check_bound,
+    ),
     promise(
         "S14",
         "a read of the catalog that asks for the newest state returns it",

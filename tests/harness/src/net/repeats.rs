@@ -16,7 +16,7 @@ use crate::checkers::repeated_calls::{RepeatableRequest, RepeatedAnswer};
 const HEAD: usize = 5;
 
 /// Idempotent calls. Their responses vary over time, so they are checked through the history.
-const HARMLESS: [&str; 48] = [
+const HARMLESS: [&str; 51] = [
     "AccessService/ListUsers",
     "AccessService/ListAcls",
     "AccessService/TestAcls",
@@ -59,6 +59,9 @@ const HARMLESS: [&str; 48] = [
     "OffsetService/EpochEndOffsets",
     "OffsetService/FetchOffsets",
     "RecordService/Read",
+    "ShareService/Heartbeat",
+    "ShareService/DescribeSharePartitions",
+    "ShareService/DescribeGroupConfigs",
     "TopicService/ListTopics",
     "TopicService/DescribeTopics",
     "TopicService/ListPartitions",
@@ -334,7 +337,7 @@ mod tests {
     }
 
     /// Calls that must not be repeated on a client's behalf, and why.
-    const NEVER: [(&str, &str); 26] = [
+    const NEVER: [(&str, &str); 30] = [
         ("AccessService/AlterAcls", "the second may undo a later change"),
         ("AccessService/DeleteUser", "the second finds no user, or another one"),
         ("AccessService/SetPassword", "the second may undo a later change"),
@@ -354,6 +357,10 @@ mod tests {
         ("RecordService/Append", "the second is another record"),
         ("RecordService/Tail", "it is a stream, and its client begins another"),
         ("SchemaService/AlterRegistry", "the second may undo a later change"),
+        ("ShareService/AlterGroupConfigs", "the second may undo a later change"),
+        ("ShareService/Receive", "the second locks other records"),
+        ("ShareService/Redrive", "the second may find the records finished again"),
+        ("ShareService/Settle", "the second finds no lock"),
         ("TopicService/AlterConfigs", "the second may be of an older version"),
         ("TopicService/DeleteRecords", "the second may find more that is to go"),
         ("TopicService/DeleteTopics", "the second finds no topic, or another one"),

@@ -20,6 +20,7 @@ pub(crate) mod late_retries;
 pub(crate) mod lost_writes;
 mod mirror;
 pub mod profile;
+mod queues;
 mod rare_fields;
 pub(crate) mod replaced_leaders;
 mod revocation;

@@ -8,6 +8,7 @@ use crate::admin_workload;
 use crate::compacted::{Clocks, CompactedTopic};
 use crate::mirrored::{MirroredTopics, kill_processes};
 use crate::plan::{Plan, StormShare};
+use crate::queued::QueueWorkload;
 use crate::schema_users::SchemaUsers;
 use crate::sim_hosts::Broken;
 use crate::sim_run::SimRun;
@@ -39,6 +40,7 @@ pub(super) fn begin_all(
         begin_in::<Administration>(StormShare::EVERY, plan, sim)?,
         begin_in::<MirroredTopics>(StormShare::MIRROR, plan, sim)?,
         begin_in::<SchemaUsers>(StormShare::SCHEMAS, plan, sim)?,
+        begin_in::<QueueWorkload>(StormShare::QUEUES, plan, sim)?,
     ];
     Ok(workloads.into_iter().flatten().collect())
 }
@@ -107,6 +109,20 @@ impl StormWorkload for SchemaUsers {
 
     fn settle(self: Box<Self>, sim: &mut SimRun) -> Result<(), Broken> {
         self.verdict(sim)
+    }
+}
+
+impl StormWorkload for QueueWorkload {
+    fn begin(plan: &Plan, sim: &mut SimRun) -> Result<Self, Broken> {
+        Self::begin(sim, !plan.classes().contains(&FaultClass::Pause))
+    }
+
+    fn after_faults(&mut self) {
+        self.calm();
+    }
+
+    fn settle(self: Box<Self>, sim: &mut SimRun) -> Result<(), Broken> {
+        Self::settle(*self, sim)
     }
 }
 

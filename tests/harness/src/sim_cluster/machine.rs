@@ -1,7 +1,6 @@
 //! One simulated machine: its disk, disk faults, clock and node process. Applies faults but never
 //! chooses them.
 
-use std::future::pending;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
@@ -10,7 +9,8 @@ use futures::FutureExt as _;
 use parking_lot::{Mutex, MutexGuard};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-use tokio::sync::watch;
+use tokio::runtime::Handle;
+use tokio::sync::{Notify, watch};
 use tokio::time::advance;
 use waymark_node_config::Config;
 use waymark_node_consensus::env::Env;
@@ -80,6 +80,10 @@ pub(super) struct SimMachine {
     pub(super) ended: AtomicBool,
     /// Sends timer jumps to the running node.
     pub(super) skip: watch::Sender<Duration>,
+    /// Asks the running node to stop, as SIGTERM does.
+    pub(super) stop: Notify,
+    /// The runtime of the node's latest start.
+    pub(super) runtime: Mutex<Option<Handle>>,
     /// Set by each start, taken by each power cut: nothing of a dead node may be kept alive.
     replicas: Mutex<Option<Consensus>>,
     /// Number of starts so far.
@@ -111,6 +115,8 @@ impl SimMachine {
             doomed: AtomicBool::default(),
             ended: AtomicBool::default(),
             skip: watch::Sender::default(),
+            stop: Notify::new(),
+            runtime: Mutex::default(),
             replicas: Mutex::default(),
             lives: AtomicU32::default(),
             is_spare: AtomicBool::default(),
@@ -240,7 +246,10 @@ impl SimMachine {
         self.has_damaged_file.store(false, Ordering::SeqCst);
         self.lives.fetch_add(1, Ordering::SeqCst);
         *self.replicas() = Some(node.consensus().clone());
-        node.run_until(pending().boxed()).await
+        *self.runtime.lock() = Some(Handle::current());
+        node.run_until(self.stop.notified().boxed()).await?;
+        self.replicas().take();
+        Ok(())
     }
 
     pub(super) fn replicas(&self) -> MutexGuard<'_, Option<Consensus>> {

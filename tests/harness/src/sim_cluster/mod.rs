@@ -15,6 +15,7 @@ mod machine;
 mod member;
 pub mod node_client;
 pub(crate) mod operator;
+mod processes;
 pub(crate) mod real;
 mod segment_rot;
 mod settings;

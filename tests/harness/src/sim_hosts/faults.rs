@@ -1,12 +1,18 @@
 //! Faults of the hosts of a run: broken and healed links, cut power, stopped processes, and harmed
 //! disks.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use rand::Rng;
 use waymark_sim_disk::conditions::{DiskCondition, Rot};
 
-use super::SimHosts;
+use super::{Broken, SimHosts};
 use crate::links::{Cause, Wrong};
 use crate::node_start::host;
+
+/// Longer than the timeouts of all steps of a graceful stop.
+const STOPS_WITHIN: Duration = Duration::from_secs(60);
 
 impl SimHosts {
     /// Cuts a client off from all nodes. Connections in use stay silent.
@@ -133,6 +139,15 @@ impl SimHosts {
         self.cluster.power_off(node);
         self.cluster.refusals.set_dead(host(node), true);
         self.sim.crash(host(node));
+    }
+
+    /// Stops a running node gracefully, and waits until its process has ended.
+    pub(crate) fn stop(&mut self, node: u32) -> Result<(), Broken> {
+        let cluster = Arc::clone(&self.cluster);
+        cluster.stop_in_order(node);
+        self.wait_until(STOPS_WITHIN, "a node does not stop", || cluster.life(node).is_none())?;
+        self.crash(node);
+        Ok(())
     }
 
     /// Cuts the power of these nodes in one tick. Their further messages and writes are dropped,

@@ -48,7 +48,8 @@ pub(crate) struct TransactionalWorkers {
     random: SmallRng,
 }
 
-async fn until_ok<T>(attempt: impl AsyncFn() -> Result<T>) -> T {
+/// Repeats a call until it succeeds.
+pub(crate) async fn until_ok<T>(attempt: impl AsyncFn() -> Result<T>) -> T {
     loop {
         match attempt().await {
             Ok(value) => return value,

@@ -36,7 +36,7 @@ fn ensure(holds: bool, otherwise: &str) -> Result<(), Broken> {
 
 impl SimRun {
     /// Starts a node on each spare among these hosts.
-    fn start_spares(&mut self, hosts: impl IntoIterator<Item = u32>) {
+    pub(super) fn start_spares(&mut self, hosts: impl IntoIterator<Item = u32>) {
         let spares: Vec<u32> = hosts.into_iter().filter(|it| self.cluster.install(*it)).collect();
         self.hosts.restart(&spares);
     }
@@ -82,12 +82,12 @@ impl SimRun {
     }
 
     /// Waits until nothing is left to move, and all replicas have caught up.
-    fn wait_until_settled(&mut self) -> Result<(), Broken> {
+    pub(super) fn wait_until_settled(&mut self) -> Result<(), Broken> {
         self.wait_for_layout("the cluster does not settle", |layout| layout.settled)?;
         self.wait_until_whole()
     }
 
-    fn wait_for_phase(
+    pub(super) fn wait_for_phase(
         &mut self,
         nodes: impl IntoIterator<Item = u32>,
         phase: NodePhase,

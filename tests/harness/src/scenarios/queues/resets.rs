@@ -1,0 +1,100 @@
+//! Scenario: a share group is reset and deleted, while old proposals arrive or its partition is
+//! away.
+
+use super::script::QueueScript;
+use crate::fault_kinds::FaultKind;
+use crate::queued::ShareDialect::Grpc;
+use crate::scenarios::declaration::{Scenario, Steps};
+use crate::share_history::AcknowledgeKind::{Accept, Release};
+use crate::share_history::QueueRules;
+use crate::share_history::ShareFact::Resetting;
+use crate::sim_hosts::Broken;
+use crate::sim_run::SimRun;
+use crate::workload::Pace;
+
+pub(crate) const SCENARIO: Scenario = Scenario {
+    name: "queue-resets",
+    description: "A share group is reset and deleted, and then gets late acknowledgements and \
+        proposals. Others are reset or deleted while the only replica of their partition is down.",
+    fault_kinds: &[FaultKind::Members, FaultKind::Moves, FaultKind::Down],
+    pace: Pace::STEADY,
+    ..Scenario::of(Steps::Fixed(run))
+};
+
+fn run(sim: &mut SimRun) -> Result<(), Broken> {
+    reset_while_away(sim)?;
+    deleted_while_away(sim)?;
+    late_after_reset(sim)?;
+    late_after_deletion(sim)
+}
+
+/// Writes ten records, and accepts the first six.
+fn get_halfway(script: &mut QueueScript<'_>) -> Result<(), Broken> {
+    script.write(&[None; 10])?;
+    let member = script.join(Grpc)?;
+    script.take_and_say(&member, 6, Accept)
+}
+
+fn late_after_reset(sim: &mut SimRun) -> Result<(), Broken> {
+    let mut script = QueueScript::new(sim, "reset", QueueRules::PATIENT)?;
+    get_halfway(&mut script)?;
+    let late = script.join_either()?;
+    let forgotten = script.take(&late, 4)?;
+    let before = script.snapshot()?;
+    script.run(async |queue| queue.reset((0, 2)).await)?;
+    let after = script.snapshot()?;
+    let member = script.join(Grpc)?;
+    let jobs = script.take(&member, 8)?;
+    script.say(&late, &forgotten, Accept)?;
+    // The start offset stays, so only the partition's shard knows of these.
+    script.say(&member, &jobs[1..], Accept)?;
+    script.say(&member, &jobs[..1], Release)?;
+    script.propose_late(&before)?;
+    if script.queue.committed(0) == Some(before.row.start().offset) {
+        return Err(Broken("an old report has undone a reset".to_owned()));
+    }
+    script.propose_late(&after)?;
+    script.finish()
+}
+
+fn late_after_deletion(sim: &mut SimRun) -> Result<(), Broken> {
+    let mut script = QueueScript::new(sim, "deleted", QueueRules::PATIENT)?;
+    get_halfway(&mut script)?;
+    let before = script.snapshot()?;
+    script.run(async |queue| queue.delete_group().await)?;
+    script.propose_late(&before)?;
+    script.finish()
+}
+
+/// The operator gives up, so the partition learns of the reset only from its own report.
+fn reset_while_away(sim: &mut SimRun) -> Result<(), Broken> {
+    let mut script = QueueScript::unreplicated(sim, "reset-away")?;
+    get_halfway(&mut script)?;
+    let node = script.leader()?;
+    script.sim.cluster.run_on(node, |consensus| async move { consensus.hand_over().await });
+    script.wait_for("other coordinator", |queue| queue.coordinator().filter(|new| *new != node))?;
+    let to = (0, 2);
+    let call = script.run(async move |queue| queue.note_call(|call| Resetting { call, to }))?;
+    // The coordinator asks the partition for its offsets first, and sends the reset there last.
+    let reset = script.begin(async move |queue| queue.try_to_reset(to).await);
+    script.wait_for("reset", |queue| (queue.committed(0)? == to.1).then_some(()))?;
+    script.sim.hosts.power_loss(&[node]);
+    let _unknown = script.end(reset)?;
+    // The coordinator's proposal ends with the deadline of the operator's last attempt.
+    script.sim.pause(1_500..2_000)?;
+    script.run(async move |queue| queue.note_answer(call, Some(true)))?;
+    script.sim.hosts.restart(&[node]);
+    script.finish()
+}
+
+fn deleted_while_away(sim: &mut SimRun) -> Result<(), Broken> {
+    let mut script = QueueScript::unreplicated(sim, "deleted-away")?;
+    get_halfway(&mut script)?;
+    let node = script.leader()?;
+    script.sim.hosts.crash(node);
+    script.run(async |queue| queue.delete_group().await)?;
+    let member = script.join_either()?;
+    script.sim.hosts.restart(&[node]);
+    script.take_and_say(&member, 1, Accept)?;
+    script.finish()
+}
