@@ -5,7 +5,7 @@ use waymark_client::ProducerRecord;
 use waymark_proto::v1::share_service_client::ShareServiceClient;
 use waymark_proto::v1::{self, AcknowledgeType, FailureCode};
 
-use super::{GROUP, queue, send, until_all_are_finished, worker};
+use super::{GROUP, queue, send, submit, until_all_are_finished, worker};
 use crate::cluster::TOPIC;
 
 fn topic() -> Option<v1::TopicRef> {
@@ -58,5 +58,25 @@ async fn limits_and_wrong_acknowledgements_cost_no_delivery_and_a_quota_stops_on
         assert_eq!(result.failure.unwrap().code(), FailureCode::NotOwner);
     }
     assert_eq!(node.settle(accept(0, 0, 1)).await.unwrap().into_inner().results[0].failure, None);
+    until_all_are_finished(&client).await;
+}
+
+#[tokio::test]
+async fn one_node_serves_a_worker_whose_partitions_have_several_leaders() {
+    let (cluster, client) = queue(3, 3).await;
+    submit(&client, 3, 1).await;
+    let _subscriber = worker(&client).await;
+    let mut node = ShareServiceClient::new(cluster.connect(1));
+    let mut settle = accept(0, 0, 1);
+    let settlement = settle.settlements.remove(0);
+    for partition in (0..3).map(Some) {
+        let mut request = receive(0);
+        request.partitions[0].partition = partition;
+        let answer = node.receive(request).await.unwrap().into_inner();
+        assert_eq!(answer.partitions[0].records.len(), 1, "{answer:?}");
+        settle.settlements.push(v1::Settlement { partition, ..settlement.clone() });
+    }
+    let results = node.settle(settle).await.unwrap().into_inner().results;
+    assert_eq!(results, vec![v1::SettlementResult::default(); 3]);
     until_all_are_finished(&client).await;
 }
