@@ -122,7 +122,7 @@ impl Admin {
     ///
     /// # Errors
     /// When there is no such share group, it has no topic for dead letters, a right is missing, or
-    /// no node answers in time. Another call goes on from there, and may reopen a few records twice.
+    /// no node answers in time. Another call goes on from there, and may reopen records twice.
     pub async fn redrive(&self, group: &str, options: RedriveOptions) -> Result<RedriveReport> {
         // Without this check, the letters of a missing group would be skipped for good.
         Box::pin(self.share_group_lag(group)).await?;

@@ -116,7 +116,7 @@ impl Admin {
         answer.await.map(GroupSettings::read)
     }
 
-    /// Changes settings of a share group atomically, and returns them all. The group need not exist.
+    /// Changes settings of a share group atomically, and returns them. The group need not exist.
     ///
     /// # Errors
     /// When a key or value is invalid, the topic for dead letters does not exist, a right is
