@@ -10,7 +10,11 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
+import org.apache.kafka.clients.consumer.AcknowledgeType;
+import org.apache.kafka.clients.consumer.ConsumerRecord;
+import org.apache.kafka.clients.consumer.ConsumerRecords;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
@@ -19,7 +23,7 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** A producer, a consumer or both. */
+/** A producer, a consumer, both, or a share consumer. */
 public class RemoteControl {
     /** Three records with this key fill a batch. */
     static final String LONG_KEY = "k".repeat(280);
@@ -29,6 +33,8 @@ public class RemoteControl {
 
     KafkaProducer<String, String> producer;
     KafkaConsumer<String, String> consumer;
+    KafkaShareConsumer<String, String> shareConsumer;
+    ConsumerRecords<String, String> polled = ConsumerRecords.empty();
     Map<TopicPartition, OffsetAndMetadata> nextOffsets = Map.of();
 
     public static void main(String[] args) {
@@ -49,7 +55,7 @@ public class RemoteControl {
     static String answer(List<String> words) {
         String name = words.get(0);
         String command = words.get(1);
-        if (List.of("produce", "assign", "join").contains(command)) {
+        if (List.of("produce", "assign", "join", "share").contains(command)) {
             CLIENTS.put(name, new RemoteControl());
         }
         try {
@@ -69,9 +75,13 @@ public class RemoteControl {
             case "poll" -> {
                 return poll();
             }
+            case "acknowledge" -> {
+                return acknowledge(arguments);
+            }
             case "produce" -> produce(arguments.isEmpty() ? null : arguments.get(0));
             case "assign" -> assign(arguments.get(0), arguments.subList(1, arguments.size()));
             case "join" -> join(arguments.get(0), arguments.get(1), arguments.size() > 2 ? arguments.get(2) : null);
+            case "share" -> share(arguments.get(0), arguments.get(1));
             case "begin" -> producer.beginTransaction();
             case "commit" -> commit();
             case "abort" -> abort();
@@ -121,6 +131,13 @@ public class RemoteControl {
         consumer.subscribe(List.of(topic));
     }
 
+    void share(String group, String topic) {
+        Map<String, Object> settings =
+                Map.of("bootstrap.servers", addresses, "group.id", group, "share.acknowledgement.mode", "explicit");
+        shareConsumer = new KafkaShareConsumer<>(settings, new StringDeserializer(), new StringDeserializer());
+        shareConsumer.subscribe(List.of(topic));
+    }
+
     List<String> send(List<String> records) throws InterruptedException {
         String key = consumer == null ? LONG_KEY : null;
         var pending = new ArrayList<Future<RecordMetadata>>();
@@ -141,13 +158,26 @@ public class RemoteControl {
     }
 
     List<String> poll() {
-        var records = consumer.poll(Duration.ofMillis(500));
-        nextOffsets = records.nextOffsets();
+        var brief = Duration.ofMillis(500);
+        polled = shareConsumer == null ? consumer.poll(brief) : shareConsumer.poll(brief);
+        nextOffsets = polled.nextOffsets();
         var words = new ArrayList<String>();
-        for (var record : records) {
+        for (var record : polled) {
             words.add(record.topic() + ":" + record.partition() + ":" + record.offset() + ":" + record.value());
         }
         return words;
+    }
+
+    List<String> acknowledge(List<String> types) {
+        var type = types.iterator();
+        for (ConsumerRecord<String, String> record : polled) {
+            shareConsumer.acknowledge(record, AcknowledgeType.valueOf(type.next()));
+        }
+        var confirmed = new ArrayList<String>();
+        shareConsumer.commitSync().forEach((partition, error) -> error.ifPresentOrElse(
+                cause -> System.err.println(partition + ": " + cause),
+                () -> confirmed.add(partition.topic() + ":" + partition.partition())));
+        return confirmed;
     }
 
     void commit() {
@@ -178,6 +208,9 @@ public class RemoteControl {
         }
         if (consumer != null) {
             consumer.close();
+        }
+        if (shareConsumer != null) {
+            shareConsumer.close();
         }
     }
 }

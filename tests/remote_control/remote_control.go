@@ -27,13 +27,18 @@ var (
 	longKey = bytes.Repeat([]byte("k"), 280)
 	ctx     = context.Background()
 	clients sync.Map
+
+	acknowledgeTypes = map[string]kgo.AckStatus{"ACCEPT": kgo.AckAccept, "RELEASE": kgo.AckRelease, "REJECT": kgo.AckReject}
 )
 
-// A client is a producer, a consumer, or both in a session.
+// A client is a producer, a consumer, both in a session, or a share consumer.
 type client struct {
 	*kgo.Client
 	session         *kgo.GroupTransactSession
 	isTransactional bool
+	polled          []*kgo.Record
+	// By partition, whether all of its acknowledgements have succeeded.
+	isConfirmed sync.Map
 }
 
 func main() {
@@ -53,7 +58,7 @@ func main() {
 }
 
 func obey(name, command string, arguments []string) ([]string, error) {
-	if command == "produce" || command == "assign" || command == "join" {
+	if command == "produce" || command == "assign" || command == "join" || command == "share" {
 		clients.Store(name, &client{})
 	}
 	found, isKnown := clients.Load(name)
@@ -68,6 +73,10 @@ func obey(name, command string, arguments []string) ([]string, error) {
 		return nil, c.assign(arguments[0], arguments[1:])
 	case "join":
 		return nil, c.join(arguments[0], arguments[1], arguments[2:])
+	case "share":
+		return nil, c.share(arguments[0], arguments[1])
+	case "acknowledge":
+		return c.acknowledge(arguments)
 	case "send":
 		return c.send(arguments), nil
 	case "poll":
@@ -156,6 +165,44 @@ func (c *client) join(group, topic string, transactionalID []string) (err error)
 	return err
 }
 
+func (c *client) share(group, topic string) (err error) {
+	// Acknowledgements wait behind a fetch, which by default may last as long as the run's locks.
+	wait := kgo.FetchMaxWait(500 * time.Millisecond)
+	c.Client, err = kgo.NewClient(options(kgo.ShareGroup(group), kgo.ConsumeTopics(topic), kgo.ShareAckCallback(c.noteResults), wait)...)
+	return err
+}
+
+// The acknowledgements of one partition may take several requests.
+func (c *client) noteResults(_ *kgo.Client, results kgo.ShareAckResults) {
+	for _, result := range results {
+		partition := fmt.Sprintf("%s:%d", result.Topic, result.Partition)
+		if result.Err == nil {
+			c.isConfirmed.LoadOrStore(partition, true)
+		} else {
+			log.Print(partition, ": ", result.Err)
+			c.isConfirmed.Store(partition, false)
+		}
+	}
+}
+
+func (c *client) acknowledge(types []string) (confirmed []string, err error) {
+	c.isConfirmed.Clear()
+	for position, record := range c.polled {
+		record.Ack(acknowledgeTypes[types[position]])
+	}
+	limited, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	if err = c.FlushAcks(limited); err != nil {
+		return nil, err
+	}
+	for partition, isConfirmed := range c.isConfirmed.Range {
+		if isConfirmed.(bool) {
+			confirmed = append(confirmed, partition.(string))
+		}
+	}
+	return confirmed, nil
+}
+
 func (c *client) send(words []string) []string {
 	outcomes := make([]string, len(words))
 	var pending sync.WaitGroup
@@ -188,9 +235,10 @@ func (c *client) poll() (words []string) {
 			log.Print(topic, "/", partition, ": ", err)
 		}
 	})
-	fetches.EachRecord(func(record *kgo.Record) {
+	c.polled = fetches.Records()
+	for _, record := range c.polled {
 		words = append(words, fmt.Sprintf("%s:%d:%d:%s", record.Topic, record.Partition, record.Offset, record.Value))
-	})
+	}
 	return words
 }
 

@@ -6,7 +6,16 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
+from confluent_kafka import (
+    AcknowledgeType,
+    Consumer,
+    KafkaError,
+    KafkaException,
+    Message,
+    Producer,
+    ShareConsumer,
+    TopicPartition,
+)
 
 # Three records with this key fill a batch.
 LONG_KEY = b"k" * 280
@@ -16,6 +25,10 @@ FLUSH_SECONDS = 60
 HANG_SECONDS = 30
 COMMON: dict[str, Any] = {"bootstrap.servers": sys.argv[1]}
 READING = COMMON | {"enable.auto.commit": False, "auto.offset.reset": "earliest", "isolation.level": "read_committed"}
+
+
+def describe(record: Message) -> str:
+    return f"{record.topic()}:{record.partition()}:{record.offset()}:{(record.value() or b'').decode()}"
 
 
 class Client:
@@ -92,10 +105,7 @@ class Client:
                 raise KafkaException(error)
             else:
                 print(error, file=sys.stderr)
-        return [
-            f"{record.topic()}:{record.partition()}:{record.offset()}:{(record.value() or b'').decode()}"
-            for record in self._polled
-        ]
+        return [describe(record) for record in self._polled]
 
     def _next_offsets(self) -> list[TopicPartition]:
         last = {(record.topic() or "", record.partition() or 0): record.offset() or 0 for record in self._polled}
@@ -134,7 +144,37 @@ class Client:
             self._consumer.close()
 
 
-CLIENTS: dict[str, Client] = {}
+class ShareClient:
+    """A share consumer. Each public method is a command."""
+
+    def __init__(self) -> None:
+        self._consumer: ShareConsumer
+        self._polled: list[Message] = []
+
+    def share(self, group: str, topic: str) -> None:
+        self._consumer = ShareConsumer(COMMON | {"group.id": group, "share.acknowledgement.mode": "explicit"})
+        self._consumer.subscribe([topic])
+
+    def poll(self) -> list[str]:
+        self._polled = list(self._consumer.poll(0.5))
+        for message in self._polled:
+            if error := message.error():
+                raise KafkaException(error)
+        return [describe(record) for record in self._polled]
+
+    def acknowledge(self, *types: str) -> list[str]:
+        for record, name in zip(self._polled, types, strict=True):
+            self._consumer.acknowledge(record, AcknowledgeType[name])
+        errors = self._consumer.commit_sync()
+        for error in filter(None, errors.values()):
+            print(error, file=sys.stderr)
+        return [f"{partition.topic}:{partition.partition}" for partition, error in errors.items() if error is None]
+
+    def close(self) -> None:
+        self._consumer.close()
+
+
+CLIENTS: dict[str, Client | ShareClient] = {}
 OUTPUT = threading.Lock()
 
 
@@ -142,6 +182,8 @@ def obey(name: str, command: str, *arguments: str) -> None:
     try:
         if command in ("produce", "assign", "join"):
             CLIENTS[name] = Client()
+        elif command == "share":
+            CLIENTS[name] = ShareClient()
         client = CLIENTS.pop(name) if command == "close" else CLIENTS[name]
         answer = ["done", *(getattr(client, command)(*arguments) or [])]
     except Exception as error:

@@ -121,7 +121,7 @@ pub(super) async fn run(
     .await?;
     // The records to read grow with the length of the run.
     let patience = PATIENCE + time / 4;
-    let verdict = kafka.finish(patience, &mut random).await?;
+    let verdict = kafka.finish(cluster, patience, &mut random).await?;
     let (partitions, copies) = (clients.partitions(), clients.replicas());
     let (client, seen) = (real.patient(random.random(), PATIENCE), history.clone());
     let trouble = LastError::default();

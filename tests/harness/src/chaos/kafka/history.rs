@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
 
+use super::shares::history::ShareGroupHistory;
+use super::workloads::INPUTS;
+
 /// A partition, by its topic's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct NamedPartition {
@@ -50,7 +53,7 @@ pub(super) struct SentRecord {
 }
 
 /// A record that a consumer returned.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct PolledRecord {
     pub(super) partition: NamedPartition,
     pub(super) offset: u64,
@@ -67,7 +70,8 @@ pub(super) struct KafkaHistory {
     pub(super) readers: BTreeMap<Rc<str>, Vec<PolledRecord>>,
     /// What the members of each group got.
     pub(super) groups: BTreeMap<Rc<str>, Vec<PolledRecord>>,
-    /// What a consumer got that read everything after all other clients had ended.
+    pub(super) share_groups: BTreeMap<Rc<str>, ShareGroupHistory>,
+    /// What a consumer got that read everything after all producers had ended.
     pub(super) last_read: Vec<PolledRecord>,
 }
 
@@ -79,6 +83,15 @@ impl KafkaHistory {
 
     pub(super) fn record(&self, value: u64) -> Option<&SentRecord> {
         self.sent.get(usize::try_from(value).ok()?)
+    }
+
+    /// Returns the offset at which the last read has ended in each partition of the inputs.
+    pub(super) fn last_input_offsets(&self) -> BTreeMap<u32, u64> {
+        let mut offsets = BTreeMap::new();
+        for input in self.last_read.iter().filter(|record| record.partition.topic == INPUTS) {
+            offsets.insert(input.partition.index, input.offset);
+        }
+        offsets
     }
 
     /// Returns the state of a record's transaction, if it has one.

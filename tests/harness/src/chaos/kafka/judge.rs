@@ -42,13 +42,14 @@ pub(super) fn judge(history: &KafkaHistory) -> Vec<Violation> {
         values: stored().map(|record| ((record.partition, record.offset), record.value)).collect(),
         by_value: stored().map(|record| (record.value, record)).collect(),
     };
-    let verdict = |(id, check): (&'static str, Check)| {
-        let cases = check(&log);
-        let shown = cases[..cases.len().min(SHOWN)].join("; ");
-        let evidence = format!("{shown} ({} in all)", cases.len());
-        (!cases.is_empty()).then_some(Violation { id, evidence })
-    };
-    CHECKS.into_iter().filter_map(verdict).collect()
+    CHECKS.into_iter().filter_map(|(id, check)| violation(id, &check(&log))).collect()
+}
+
+/// Sums up the cases that break a promise, if there are any.
+pub(super) fn violation(id: &'static str, cases: &[String]) -> Option<Violation> {
+    let shown = cases[..cases.len().min(SHOWN)].join("; ");
+    let evidence = format!("{shown} ({} in all)", cases.len());
+    (!cases.is_empty()).then_some(Violation { id, evidence })
 }
 
 impl FinalLog<'_> {
@@ -241,6 +242,7 @@ mod tests {
             transactions: states,
             readers: [("reader".into(), inputs.clone())].into(),
             groups: [("group".into(), inputs.clone())].into(),
+            share_groups: BTreeMap::new(),
             last_read: [inputs, vec![polled(OUTPUT, 6, 6), polled(OUTPUT, 7, 7)]].concat(),
         }
     }

@@ -10,8 +10,10 @@
 //! | `produce [ID]` | opens an idempotent producer with small batches; with an id, a transactional one | |
 //! | `assign RACK TOPIC:PARTITION:OFFSET…` | opens a consumer without a group | |
 //! | `join GROUP TOPIC [ID]` | opens a member; with an id, also a transactional producer | |
+//! | `share GROUP TOPIC` | opens a share consumer that acknowledges explicitly | |
 //! | `send TOPIC:PARTITION:VALUE…` | sends all records, and then waits for them | for each its offset, a negative number if the library has none, or `failed` |
 //! | `poll` | waits briefly for records | `TOPIC:PARTITION:OFFSET:VALUE…` |
+//! | `acknowledge TYPE…` | gives each record of the last poll its `ACCEPT`, `RELEASE` or `REJECT`, and waits | each `TOPIC:PARTITION` that has confirmed all of them |
 //! | `begin` | begins a transaction | |
 //! | `commit` | commits the transaction, the offsets of the last poll, or both together | |
 //! | `abort` | aborts the transaction; a member returns to its committed offsets | |

@@ -6,6 +6,7 @@
 //! | `worker`, `history` | what clients did and were told | |
 //! | `workloads` | the topics, and what clients do | a row of `WORKLOADS` |
 //! | `judge` | the verdicts | a row of `CHECKS`, with its test |
+//! | `shares` | the workload and the verdicts of share groups | |
 //! | `cut_coordinator` | a fault that is aimed at transactions | |
 
 mod cut_coordinator;
@@ -13,6 +14,7 @@ mod history;
 mod judge;
 mod library;
 mod programs;
+mod shares;
 mod worker;
 mod workloads;
 
@@ -31,6 +33,9 @@ use tokio::time::{Instant, sleep, timeout};
 use self::history::{CommitState, PolledRecord, SendOutcome};
 use self::library::LibraryProgram;
 pub(super) use self::programs::LibraryPrograms;
+use self::shares::judge::judge_shares;
+use self::shares::operator::{ShareOperator, prepare_group};
+use self::shares::workload::{SHARE_WORKERS, consume_shares};
 use self::worker::{ClientFailed, KafkaWorker, OutgoingRecord, SharedRun};
 use self::workloads::{PARTITIONS, TOPICS, WORKLOADS, partitions};
 use super::cluster::ChaosCluster;
@@ -46,6 +51,7 @@ pub(super) struct KafkaLoad {
     libraries: Vec<Rc<LibraryProgram>>,
     run: Rc<SharedRun>,
     tasks: RefCell<Vec<JoinHandle<()>>>,
+    share_tasks: RefCell<Vec<JoinHandle<()>>>,
     stalls: RefCell<Vec<Violation>>,
 }
 
@@ -76,6 +82,7 @@ impl KafkaLoad {
             load.libraries.push(Rc::new(library));
         }
         for library in &load.libraries {
+            load.start_share_group(cluster, library, random).await?;
             for (name, workers, life) in WORKLOADS {
                 for index in 0..workers {
                     let mut worker = load.worker(library, name, index, random);
@@ -95,6 +102,22 @@ impl KafkaLoad {
             Some(stall) => Err(io::Error::other(stall.evidence)),
             None => Ok(load),
         }
+    }
+
+    async fn start_share_group(
+        &self,
+        cluster: &ChaosCluster,
+        library: &Rc<LibraryProgram>,
+        random: &mut SmallRng,
+    ) -> io::Result<()> {
+        for index in 0..SHARE_WORKERS {
+            let worker = self.worker(library, "share", index, random);
+            if index == 0 {
+                prepare_group(cluster, &worker.group).await?;
+            }
+            self.share_tasks.borrow_mut().push(spawn_local(consume_shares(worker)));
+        }
+        Ok(())
     }
 
     fn worker(
@@ -157,6 +180,7 @@ impl KafkaLoad {
     /// Lets the clients catch up, ends them, reads everything back within `patience`, and judges.
     pub(super) async fn finish(
         &self,
+        cluster: &ChaosCluster,
         patience: Duration,
         random: &mut SmallRng,
     ) -> io::Result<KafkaVerdict> {
@@ -178,12 +202,25 @@ impl KafkaLoad {
         let late = |_| format!("after {patience:?}: {} cannot read everything", library.name);
         let records = timeout(patience, reading).await.map_err(late).map_err(io::Error::other)?;
         self.run.history.borrow_mut().last_read = records;
+        self.finish_share_groups(cluster).await?;
         for library in &self.libraries {
             library.kill().await?;
         }
         let mut violations = judge::judge(&self.run.history.borrow());
+        violations.extend(judge_shares(&self.run.history.borrow()));
         violations.extend(self.stalls.take());
         Ok(KafkaVerdict { summary: self.summary(), violations })
+    }
+
+    async fn finish_share_groups(&self, cluster: &ChaosCluster) -> io::Result<()> {
+        let operator = ShareOperator::connect(cluster, &self.run).await?;
+        let stall = operator.await_groups().await;
+        self.stalls.borrow_mut().extend(stall);
+        self.run.are_shares_ending.set(true);
+        for task in self.share_tasks.take() {
+            in_time("a share consumer does not end", task).await??;
+        }
+        in_time("the dead letters cannot be read", operator.read_letters()).await?
     }
 
     fn summary(&self) -> Vec<String> {
@@ -202,7 +239,8 @@ impl KafkaLoad {
         );
         let failures = self.run.failures.borrow();
         let failures = failures.iter().map(|(failure, times)| format!("{times:>6} × {failure}"));
-        [totals].into_iter().chain(failures).collect()
+        let shares = history.share_groups.iter().map(|(name, group)| format!("{name}: {group}"));
+        [totals].into_iter().chain(shares).chain(failures).collect()
     }
 }
 

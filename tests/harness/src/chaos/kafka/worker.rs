@@ -30,6 +30,8 @@ pub(super) struct SharedRun {
     /// The commands that failed, counted by library, command and reason. Faults may cause these.
     pub(super) failures: RefCell<BTreeMap<String, u32>>,
     pub(super) is_ending: Cell<bool>,
+    /// Share consumers go on after the others, until they have finished every input.
+    pub(super) are_shares_ending: Cell<bool>,
     clients: Cell<u64>,
 }
 
@@ -81,9 +83,13 @@ impl KafkaWorker {
         }
     }
 
+    pub(super) async fn pause(&mut self) {
+        sleep(Duration::from_millis(self.random.random_range(PAUSE_MS.0..PAUSE_MS.1))).await;
+    }
+
     /// Pauses, and returns whether the run goes on.
     pub(super) async fn goes_on(&mut self) -> bool {
-        sleep(Duration::from_millis(self.random.random_range(PAUSE_MS.0..PAUSE_MS.1))).await;
+        self.pause().await;
         !self.run.is_ending.get()
     }
 
@@ -186,7 +192,7 @@ impl KafkaWorker {
 }
 
 /// A garbled record gets a topic or a number that nobody has sent, so the judge finds it.
-fn parse_record(word: &str) -> PolledRecord {
+pub(super) fn parse_record(word: &str) -> PolledRecord {
     let mut fields = word.splitn(4, ':');
     let name = fields.next();
     let topic = TOPICS.into_iter().find(|topic| Some(*topic) == name).unwrap_or("unknown");

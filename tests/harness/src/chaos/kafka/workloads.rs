@@ -22,7 +22,7 @@ pub(super) const PARTITIONS: u32 = 2 * NODES;
 /// The records of five batches, the most that a library keeps in flight.
 pub(super) const PIPELINE: usize = 15;
 /// The mean number of steps after which a client is closed, and a new one takes its place.
-const STEPS_OF_A_CLIENT: u32 = 60;
+pub(super) const STEPS_OF_A_CLIENT: u32 = 60;
 /// One transaction in so many is aborted on purpose.
 const ONE_ABORT_IN: u32 = 6;
 
@@ -143,13 +143,13 @@ async fn poll_as_member(worker: &KafkaWorker) -> Result<Vec<PolledRecord>, Clien
 }
 
 /// Tells the run that the worker's group must keep up with every partition of the inputs.
-fn expect_inputs(worker: &KafkaWorker) {
+pub(super) fn expect_inputs(worker: &KafkaWorker) {
     for partition in partitions(0..PARTITIONS).filter(|partition| partition.topic == INPUTS) {
         worker.passed(format!("{} in {partition}", worker.group), None);
     }
 }
 
-fn note_progress(worker: &KafkaWorker, consumer: &str, records: &[PolledRecord]) {
+pub(super) fn note_progress(worker: &KafkaWorker, consumer: &str, records: &[PolledRecord]) {
     for record in records {
         worker.passed(format!("{consumer} in {}", record.partition), Some(record.value));
     }
