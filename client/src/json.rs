@@ -4,6 +4,23 @@ use serde::Serialize;
 
 use crate::admin::words::millis;
 use crate::admin::{GroupLag, OffsetChange, PartitionLag, TransactionDescription};
+use crate::{ShareCounts, ShareGroupLag};
+
+/// The unfinished records of a share group.
+#[derive(Debug, Serialize)]
+pub(crate) struct UnfinishedRecords {
+    pub(crate) locked: Option<i64>,
+    pub(crate) waiting: Option<i64>,
+    pub(crate) dead: Option<i64>,
+}
+
+fn unfinished(counts: Option<ShareCounts>) -> UnfinishedRecords {
+    UnfinishedRecords {
+        locked: counts.map(|counts| counts.locked),
+        waiting: counts.map(|counts| counts.waiting),
+        dead: counts.map(|counts| counts.dead),
+    }
+}
 
 /// One partition of a group.
 #[derive(Debug, Serialize)]
@@ -23,6 +40,9 @@ pub struct PartitionRow {
     pub(crate) loss_in_ms: Option<i64>,
     pub(crate) lost_records: i64,
     pub(crate) held: bool,
+    /// Only of a share group.
+    #[serde(flatten)]
+    pub(crate) unfinished: Option<UnfinishedRecords>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) error: Option<String>,
 }
@@ -44,6 +64,7 @@ pub fn row(lag: &PartitionLag) -> PartitionRow {
         loss_in_ms: lag.loss_in.map(millis),
         lost_records: lag.lost_records,
         held: lag.held,
+        unfinished: None,
         error: lag.error.as_ref().map(ToString::to_string),
     }
 }
@@ -61,9 +82,12 @@ pub struct Totals {
     /// Those of the unknown partitions whose topics the caller may not describe. They have no row.
     pub(crate) hidden_partitions: usize,
     pub(crate) measured_time_ms: i64,
+    /// Only of a share group.
+    #[serde(flatten)]
+    pub(crate) unfinished: Option<UnfinishedRecords>,
 }
 
-pub(crate) fn totals(lag: &GroupLag) -> Totals {
+fn totals(lag: &GroupLag) -> Totals {
     let is_known = lag.hidden() == 0 || lag.unknown() < lag.partitions.len();
     Totals {
         lag: is_known.then_some(lag.records),
@@ -74,6 +98,7 @@ pub(crate) fn totals(lag: &GroupLag) -> Totals {
         unknown_partitions: lag.unknown(),
         hidden_partitions: lag.hidden(),
         measured_time_ms: lag.measured_time_ms,
+        unfinished: None,
     }
 }
 
@@ -98,6 +123,25 @@ pub fn lag_output(lag: &GroupLag, partitions: bool) -> LagOutput {
         totals: totals(lag),
         partitions: rows,
     }
+}
+
+/// Describes a partition of a share group.
+#[must_use]
+pub fn share_row(share: &ShareGroupLag, lag: &PartitionLag) -> PartitionRow {
+    let counts = lag.records.map(|_| share.counts.get(&lag.at).copied().unwrap_or_default());
+    PartitionRow { unfinished: Some(unfinished(counts)), ..row(lag) }
+}
+
+/// Describes a share group's lag, with or without its partitions.
+#[must_use]
+pub fn share_lag_output(share: &ShareGroupLag, partitions: bool) -> LagOutput {
+    let mut output = lag_output(&share.lag, false);
+    output.totals.unfinished = Some(unfinished((share.lag.unknown() == 0).then(|| share.total())));
+    if partitions {
+        output.partitions =
+            share.lag.visible_partitions().map(|lag| share_row(share, lag)).collect();
+    }
+    output
 }
 
 /// One change of an offset.

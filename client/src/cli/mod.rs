@@ -87,7 +87,7 @@ pub enum Command {
     /// Look up the offsets of partitions; show and set a group's committed offsets
     #[command(subcommand)]
     Offsets(offsets::OffsetsCommand),
-    /// Consumer groups: list, describe, explain, watch; move their offsets, expel members
+    /// Consumer and share groups: list, describe, explain, watch; move offsets, redrive records
     #[command(subcommand)]
     Group(group::GroupCommand),
     /// Describe the cluster, check its health, compare its replicas, change its nodes

@@ -1,4 +1,4 @@
-//! Reads a topic's setting from the command line, where a time or a size may have a unit. The
+//! Reads a setting of a topic or a group, where a time or a size may have a unit. The
 //! cluster gets a plain number, as in Kafka, and checks its range.
 
 use super::global::key_value;

@@ -7,6 +7,7 @@ use std::process::Command;
 use std::{env, fs};
 
 use waymark_client::config::{CLIENT_KEYS, CONSUMER_KEYS, Key, PRODUCER_KEYS, SECURITY_KEYS};
+use waymark_node::broker::share::GROUP_KEYS;
 use waymark_node::config::Config;
 use waymark_node::state::topic_config::{TOPIC_KEYS, TopicKey, all_keys};
 
@@ -15,7 +16,7 @@ use crate::metrics::get;
 
 const REWRITE: &str = "WAYMARK_REWRITE_REFERENCE";
 /// The labels of the metrics that have no series in a quiet cluster.
-const RARE_SERIES: [(&str, &str); 13] = [
+const RARE_SERIES: [(&str, &str); 16] = [
     ("waymark_tls_certificate_expiry_seconds", "certificate"),
     ("waymark_produce_failures_total", "code"),
     ("waymark_fetch_failures_total", "code"),
@@ -27,6 +28,9 @@ const RARE_SERIES: [(&str, &str); 13] = [
     ("waymark_mirror_lag_seconds", "topic, partition"),
     ("waymark_mirror_problem", "topic, partition"),
     ("waymark_mirror_missed_offsets", "topic, partition"),
+    ("waymark_group_locked_records", "group, topic, partition"),
+    ("waymark_group_waiting_records", "group, topic, partition"),
+    ("waymark_group_dead_records", "group, topic, partition"),
     ("waymark_group_catching_up", "group, topic, partition"),
     ("waymark_group_until_loss_seconds", "group, topic, partition"),
 ];
@@ -121,6 +125,23 @@ fn the_page_of_topic_settings_has_every_key() {
          {SETTING_COLUMNS}\n{inert}"
     );
     assert_current("topic-settings.md", "Topic settings", &text);
+}
+
+#[test]
+fn the_page_of_group_settings_has_every_key() {
+    let rows = |is_inert: bool| -> String {
+        let keys = GROUP_KEYS.iter().map(|known| &known.key);
+        let keys = keys.filter(|key| key.doc.starts_with("No effect") == is_inert);
+        keys.map(|key| setting_row(key.name, key.default, key.range, key.doc)).collect()
+    };
+    let [effective, inert] = [false, true].map(rows);
+    let text = format!(
+        "These apply to a [share group](../queues.md). `waymark group alter` and `kafka-configs` set them, also before the group\n\
+         exists.\n\n{SETTING_COLUMNS}\n{effective}\n## Accepted without effect\n\n\
+         Kafka has these, so a node checks them, stores them and reads them back.\n\n\
+         {SETTING_COLUMNS}\n{inert}"
+    );
+    assert_current("group-settings.md", "Group settings", &text);
 }
 
 #[test]

@@ -85,6 +85,10 @@ pub enum Cause {
     CommitOfNonMember,
     /// A member subscribes to a topic that it may not read.
     UnreadableTopic,
+    /// A partition of a share group is at its limit of unfinished records.
+    PartitionPaused,
+    /// The topic of a share group's dead letters does not take them.
+    DeadLettersWait,
 }
 
 /// The severity of a finding. The most severe sorts first.
@@ -142,6 +146,8 @@ impl Cause {
             Self::CommitOfNonOwner => "commit_of_non_owner",
             Self::CommitOfNonMember => "commit_of_non_member",
             Self::UnreadableTopic => "unreadable_topic",
+            Self::PartitionPaused => "partition_paused",
+            Self::DeadLettersWait => "dead_letters_wait",
         }
     }
 
@@ -224,6 +230,8 @@ impl Cause {
             | Self::CommitOfNonOwner
             | Self::CommitOfNonMember
             | Self::UnreadableTopic
+            | Self::PartitionPaused
+            | Self::DeadLettersWait
             | Self::LagUnknown => Severity::Warning,
             _ => Severity::Note,
         }
@@ -378,7 +386,7 @@ impl Cause {
                 "the member gets none of its partitions; allow it to read, or remove the ACL that denies that; see which with: waymark acl test USER read --topic TOPIC"
             }
             Self::LagUnknown => "leaders did not answer; see: waymark cluster health",
-            _ => return None,
+            _ => return super::shares::advice(self),
         })
     }
 }

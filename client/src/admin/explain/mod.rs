@@ -6,6 +6,7 @@
 //! - `sentence` describes one event
 //! - `findings` draws conclusions from the rounds, `present` from members and lag
 //! - `transactions` names the transactions that hold the group up, `refusals` the refused clients
+//! - `shares` adds what is special to a share group
 //! - `text` renders the result, using `words` for durations, times and lists
 
 mod cause;
@@ -14,6 +15,7 @@ mod present;
 mod refusals;
 mod rounds;
 mod sentence;
+mod shares;
 mod text;
 mod transactions;
 pub(crate) mod words;

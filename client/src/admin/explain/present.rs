@@ -16,6 +16,8 @@ const BEHIND: Duration = Duration::from_secs(10);
 
 /// What the summary of a stable group says after its name.
 pub(super) const IS_STABLE: &str = "is stable";
+/// How that summary ends.
+pub(super) const ALL_OWNED: &str = "; every partition is with the member that should have it";
 
 /// Summarizes the group's state in one sentence.
 pub(super) fn summary(facts: &Facts<'_>, rounds: &[Round]) -> String {
@@ -29,10 +31,9 @@ pub(super) fn summary(facts: &Facts<'_>, rounds: &[Round]) -> String {
             let since = now.empty_since_ms.map(|at| format!(" since {}", rfc3339(at)));
             format!("{group} has no members{}; its offsets are kept", since.unwrap_or_default())
         }
-        GroupState::Stable => format!(
-            "{group} {IS_STABLE}: {members}, generation {}; every partition is with the member that should have it",
-            now.generation
-        ),
+        GroupState::Stable => {
+            format!("{group} {IS_STABLE}: {members}, generation {}{ALL_OWNED}", now.generation)
+        }
         GroupState::Moving if now.members.iter().all(|member| member.revoking.is_empty()) => {
             format!(
                 "{group} is rebalancing: {members}, generation {}; it waits until all have joined again and their leader has assigned",

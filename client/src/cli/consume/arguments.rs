@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 
 use super::super::exit::EXIT_CODES;
 use super::super::format::{Format, TOKENS};
@@ -15,13 +15,16 @@ use super::super::reading::{Condition, ShownAs};
 /// With --group it joins the group as a member: the group assigns partitions to it, and the offsets
 /// of printed records are committed. With --group and --partition it does not join: it reads these
 /// partitions, even while members of the group read them.
+///
+/// With --share it takes records from a queue: each goes to one member of the share group, and is
+/// accepted once it is printed.
 #[derive(Debug, Clone, Args)]
-#[command(after_help = EXIT_CODES)]
+#[command(after_help = EXIT_CODES, group = ArgGroup::new("membership").args(["group", "share"]))]
 pub struct ConsumeArguments {
     #[arg(required_unless_present = "pattern")]
     pub(super) topic: Option<String>,
     /// All topics whose whole name matches, also those created later (RE2 syntax)
-    #[arg(long, value_name = "REGEX", requires = "group", conflicts_with_all = ["partition", "exit_at_end"])]
+    #[arg(long, value_name = "REGEX", requires = "membership", conflicts_with_all = ["partition", "exit_at_end"])]
     pub(super) pattern: Option<String>,
     #[arg(long, value_name = "WHERE", help = format!("Where to begin: {OFFSET_FORMS} [default: beginning, with --group committed]"))]
     pub(super) from: Option<OffsetArg>,
@@ -48,29 +51,35 @@ pub struct ConsumeArguments {
     #[arg(short = 'n', long, value_name = "N")]
     pub(super) count: Option<u64>,
     /// Stop at the end offsets found at startup; a group member does so for the partitions that it
-    /// owns then. A partition ends before its first open transaction
+    /// owns then. A partition ends before its first open transaction. With --share, stop once the
+    /// group has finished all records up to there
     #[arg(short = 'e', long)]
     pub(super) exit_at_end: bool,
     /// Read as a member of this group; with --partition only start from its committed offsets
     #[arg(short, long)]
     pub(super) group: Option<String>,
+    /// Read as a member of this share group, and accept each record that is printed. One in a pipe
+    /// counts, even if nobody reads it: take a few with --count, not with head
+    #[arg(long, value_name = "GROUP")]
+    pub(super) share: Option<String>,
     /// Commit the offsets of printed records for the group; a member does so by default
-    #[arg(long, requires = "group", conflicts_with = "no_commit")]
+    #[arg(long, requires = "membership", conflicts_with = "no_commit")]
     pub(super) commit: bool,
     /// Commit nothing: the next owner of a partition prints its records again
-    #[arg(long, requires = "group")]
+    #[arg(long, requires = "membership")]
     pub(super) no_commit: bool,
     /// group.instance.id: a process that restarts under this name gets its partitions back without
     /// a rebalance
-    #[arg(long, value_name = "NAME", requires = "group", conflicts_with = "partition")]
+    #[arg(long, value_name = "NAME", requires = "membership", conflicts_with = "partition")]
     pub(super) instance: Option<String>,
     /// The group's assignment strategy [default: unchanged, sticky for a new group]
-    #[arg(long, value_name = "HOW", requires = "group", conflicts_with = "partition", value_parser = ["range", "roundrobin", "sticky"])]
+    #[arg(long, value_name = "HOW", requires = "membership", conflicts_with = "partition", value_parser = ["range", "roundrobin", "sticky"])]
     pub(super) assignor: Option<String>,
     /// After this long without a heartbeat, the group expels this member [default: 45s]
-    #[arg(long, value_name = "DURATION", requires = "group", conflicts_with = "partition", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", requires = "membership", conflicts_with = "partition", value_parser = humantime::parse_duration)]
     pub(super) session_timeout: Option<Duration>,
-    /// Do not report assigned and revoked partitions on standard error
+    /// Do not report assigned and revoked partitions, or where a share group begins, on standard
+    /// error
     #[arg(short, long)]
     pub(super) quiet: bool,
 }

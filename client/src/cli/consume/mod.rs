@@ -3,12 +3,15 @@
 //! - `arguments` defines the options, `partitions` finds the partitions to read
 //! - `reader` reads records and commits their offsets, `printer` decodes, tests and writes them
 //! - `member` reads as a group member; this file reads manually assigned partitions
+//! - `share` reads as a member of a share group, and `backlog` tells it when to end
 
 mod arguments;
+mod backlog;
 mod member;
 mod partitions;
 mod printer;
 mod reader;
+mod share;
 
 pub(super) use arguments::ConsumeArguments;
 pub(super) use partitions::partition_count;
@@ -28,6 +31,9 @@ pub(super) async fn run(
     arguments: ConsumeArguments,
     context: &mut Context<'_>,
 ) -> Result<Exit, Failure> {
+    if let Some(group) = &arguments.share {
+        return share::run(&arguments, group, context).await;
+    }
     let (client, config) = context.global.connect_consumer(&arguments.settings()).await?;
     let _warnings = warn_unreachable(&client);
     if arguments.is_member() {

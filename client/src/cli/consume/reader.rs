@@ -20,12 +20,12 @@ use crate::error::{Error, ErrorCode};
 use crate::record::{ConsumerRecord, OffsetAndMetadata, TopicPartition};
 
 /// The poll timeout, after which the end condition and the commit timer are checked.
-const POLL_TIMEOUT: Duration = Duration::from_millis(200);
+pub(super) const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 /// Bytes written per flush: a pipe's capacity, so that little is printed twice if the pipe's reader
 /// stops.
 const HANDED_ON: usize = 64 << 10;
 /// The time allowed for the last write after an interrupt. An active reader needs less.
-const LAST_LINES: Duration = Duration::from_millis(500);
+pub(super) const LAST_LINES: Duration = Duration::from_millis(500);
 /// The commit interval while records arrive.
 const COMMIT_EVERY: Duration = Duration::from_secs(1);
 /// The timeout for the final commit, and for leaving the group.

@@ -8,10 +8,14 @@ use waymark_proto::printable::printable;
 
 use super::super::Context;
 use super::super::output::or_dash;
-use super::rows::{self, PartitionRow, Totals, row, totals};
+use super::rows::{self, PartitionRow, Totals};
+use super::settings::{SettingsOutput, note_kept_settings};
+use super::shares::{detailed_lag, types_of};
 use super::{EXIT_CODES, Exit, Failure, about, select_groups};
+use crate::GroupType;
 use crate::admin::words::rfc3339;
-use crate::admin::{GroupDescription, GroupLag};
+use crate::admin::{Admin, GroupDescription, GroupLag};
+use crate::error::{Error, ErrorCode};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
@@ -25,11 +29,16 @@ pub struct DescribeArguments {
     /// Only partitions of this topic [default: all]
     #[arg(long, value_name = "TOPIC")]
     topic: Option<String>,
+    /// All settings of a share group, not only those that it has changed
+    #[arg(long)]
+    all: bool,
 }
 
 #[derive(Debug, Serialize)]
 struct GroupOutput {
     group: String,
+    #[serde(rename = "type")]
+    group_type: &'static str,
     state: &'static str,
     generation: i32,
     assignor: String,
@@ -40,6 +49,9 @@ struct GroupOutput {
     #[serde(flatten)]
     totals: Totals,
     partitions: Vec<PartitionRow>,
+    /// Only of a share group whose settings the caller may see.
+    #[serde(flatten)]
+    settings: Option<SettingsOutput>,
 }
 
 pub(super) async fn run(
@@ -51,14 +63,15 @@ pub(super) async fn run(
         select_groups(&admin, &arguments.groups, arguments.pattern.as_ref()).await?;
     let described = admin.describe_groups(groups.iter().cloned()).await?;
     let lags = admin.group_lag(groups.iter().cloned()).await?;
+    let types = types_of(&admin, &groups).await;
     let mut failure = None;
-    for ((name, group), lag) in groups.iter().zip(described).zip(lags) {
-        match group.and_then(|group| Ok((group, lag?))) {
-            Ok((group, lag)) => {
-                let reported = reported(group, &lag, arguments.topic.as_deref());
-                context.out.either(&reported, text)?;
-            }
+    for (((name, group), lag), group_type) in groups.iter().zip(described).zip(lags).zip(types) {
+        match async { reported(&admin, group?, group_type, &lag?, arguments).await }.await {
+            Ok(reported) => context.out.either(&reported, text)?,
             Err(error) => {
+                if error.is(ErrorCode::GroupNotFound) {
+                    note_kept_settings(&admin, name).await;
+                }
                 failure.get_or_insert_with(|| about(name, &error));
             }
         }
@@ -66,9 +79,24 @@ pub(super) async fn run(
     context.finished(failure.or(incomplete))
 }
 
-fn reported(group: GroupDescription, lag: &GroupLag, topic: Option<&str>) -> GroupOutput {
-    let wanted = |name: &str| topic.is_none_or(|topic| topic == name);
-    GroupOutput {
+async fn reported(
+    admin: &Admin,
+    group: GroupDescription,
+    group_type: GroupType,
+    lag: &GroupLag,
+    arguments: &DescribeArguments,
+) -> Result<GroupOutput, Error> {
+    let mut lag = detailed_lag(admin, lag, group_type).await?;
+    let mut settings = None;
+    if group_type == GroupType::Share {
+        match admin.group_settings(&group.group).await {
+            Ok(found) => settings = Some(SettingsOutput::new(found, arguments.all)),
+            Err(error) => print_note!("note: the settings are not shown: {error}"),
+        }
+    }
+    lag.partitions.retain(|row| arguments.topic.as_ref().is_none_or(|topic| *topic == row.topic));
+    Ok(GroupOutput {
+        group_type: group_type.as_str(),
         state: group.state.as_str(),
         group: group.group,
         generation: group.generation,
@@ -77,14 +105,25 @@ fn reported(group: GroupDescription, lag: &GroupLag, topic: Option<&str>) -> Gro
         members: group.members.len(),
         empty_since_ms: group.empty_since_ms,
         expires_time_ms: group.expires_time_ms,
-        totals: totals(lag),
-        partitions: lag.visible_partitions().filter(|p| wanted(&p.at.topic)).map(row).collect(),
-    }
+        totals: lag.totals,
+        partitions: lag.partitions,
+        settings,
+    })
 }
 
 fn text(reported: &GroupOutput) -> String {
+    let mut blocks = vec![state_text(reported)];
+    if let Some(settings) = &reported.settings {
+        blocks.push(settings.text());
+        blocks.extend(settings.warning());
+    }
+    blocks.join("\n")
+}
+
+fn state_text(reported: &GroupOutput) -> String {
+    let noun = if reported.totals.unfinished.is_some() { "share group" } else { "group" };
     let mut head = format!(
-        "group {}  state {}  members {}  generation {}  assignor {}  coordinator {}\n{}",
+        "{noun} {}  state {}  members {}  generation {}  assignor {}  coordinator {}\n{}",
         printable(&reported.group),
         reported.state,
         reported.members,

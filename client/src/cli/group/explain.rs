@@ -4,6 +4,7 @@ use clap::Args;
 
 use super::super::Context;
 use super::super::moment::{MOMENTS, Moment};
+use super::shares::is_share;
 use super::{EXIT_CODES, Exit, Failure, about};
 use crate::admin::{Explanation, Facts};
 
@@ -34,7 +35,15 @@ pub(super) async fn run(
         lag.iter().flat_map(|lag| lag.visible_partitions()).map(|it| it.at.clone()).collect();
     let blocking = admin.blocking_transactions(group, &partitions).await.unwrap_or_default();
     let refusals = admin.group_refusals(group).await.unwrap_or_default();
-    let explained = Explanation::of(facts).with_transactions(&blocking).with_refusals(&refusals);
+    let mut explained =
+        Explanation::of(facts).with_transactions(&blocking).with_refusals(&refusals);
+    if description.is_some()
+        && is_share(&admin, group).await
+        && let Ok(share) = admin.share_group_lag(group).await
+    {
+        let settings = admin.group_settings(group).await.ok();
+        explained = explained.with_share_group(&share, settings.as_ref());
+    }
     context.out.either(&explained, ToString::to_string)?;
     Ok(Exit::Done)
 }

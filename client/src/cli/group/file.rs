@@ -26,6 +26,8 @@ pub(super) struct SavedOffset {
     /// The bounds of the log when the file was written; 0 if the file does not have them.
     pub(super) log_start: i64,
     pub(super) log_end: i64,
+    /// Whether it is the start offset of a share group.
+    pub(super) is_share: bool,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -38,6 +40,8 @@ struct Item {
     offset: Option<i64>,
     log_start: Option<i64>,
     log_end: Option<i64>,
+    #[serde(skip)]
+    is_share: bool,
     /// The group whose description has the item.
     #[serde(skip)]
     group: Option<String>,
@@ -77,7 +81,8 @@ pub(super) fn offsets(text: &str, group: &str) -> Result<Vec<SavedOffset>, Strin
             _ => {}
         }
         let (log_start, log_end) = (item.log_start.unwrap_or(0), item.log_end.unwrap_or(0));
-        found.insert(at.clone(), (item.group, SavedOffset { at, offset, log_start, log_end }));
+        let saved = SavedOffset { at, offset, log_start, log_end, is_share: item.is_share };
+        found.insert(saved.at.clone(), (item.group, saved));
     }
     if let Some((at, groups)) = disputes.first_key_value() {
         return Err(format!(
@@ -164,7 +169,8 @@ fn collect(value: &Value, group: Option<&str>, items: &mut Vec<Item>) -> Result<
         return collect(all, value["group"].as_str(), items);
     }
     let item = Item::deserialize(value).map_err(|error| error.to_string())?;
-    items.push(Item { group: group.map(str::to_owned), ..item });
+    let is_share = value.get("locked").is_some();
+    items.push(Item { group: group.map(str::to_owned), is_share, ..item });
     Ok(())
 }
 

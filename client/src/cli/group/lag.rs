@@ -1,16 +1,22 @@
 //! `group lag`: one line per group, or one per partition for named groups.
 
 use clap::Args;
+use futures::{StreamExt as _, stream};
 use regex::Regex;
 use waymark_proto::printable::printable;
 
 use super::super::Context;
 use super::super::output::{rendered, table};
 use super::rows;
+use super::shares::{detailed_lag, types_of};
 use super::{EXIT_CODES, Exit, Failure, about, select_groups};
-use crate::admin::{Admin, GroupLag};
+use crate::admin::Admin;
 use crate::error::Result;
-pub(super) use crate::json::{LagOutput, lag_output};
+pub(super) use crate::json::LagOutput;
+use crate::json::lag_output;
+
+/// The groups whose partitions are looked up at a time.
+const GROUPS_AT_ONCE: usize = 16;
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = EXIT_CODES)]
@@ -42,12 +48,26 @@ impl LagOutput {
 pub(super) async fn query_lag(
     admin: &Admin,
     groups: Vec<String>,
-) -> Result<Vec<(String, Result<GroupLag>)>> {
-    if groups.is_empty() {
-        return admin.all_group_lag().await;
+    with_partitions: bool,
+) -> Result<Vec<(String, Result<LagOutput>)>> {
+    let lags = if groups.is_empty() {
+        admin.all_group_lag().await?
+    } else {
+        let lags = admin.group_lag(groups.iter().cloned()).await?;
+        groups.into_iter().zip(lags).collect()
+    };
+    if !with_partitions {
+        let each = lags.into_iter();
+        return Ok(each
+            .map(|(group, lag)| (group, lag.map(|lag| lag_output(&lag, false))))
+            .collect());
     }
-    let lags = admin.group_lag(groups.iter().cloned()).await?;
-    Ok(groups.into_iter().zip(lags).collect())
+    let names: Vec<String> = lags.iter().map(|(group, _)| group.clone()).collect();
+    let typed = lags.into_iter().zip(types_of(admin, &names).await);
+    let each = stream::iter(typed).map(|((group, lag), group_type)| async move {
+        (group, async { detailed_lag(admin, &lag?, group_type).await }.await)
+    });
+    Ok(each.buffered(GROUPS_AT_ONCE).collect().await)
 }
 
 pub(super) async fn run(
@@ -55,22 +75,26 @@ pub(super) async fn run(
     context: &mut Context<'_>,
 ) -> std::result::Result<Exit, Failure> {
     let admin = context.global.connect().await?.admin();
-    let named = !arguments.groups.is_empty();
+    let with_partitions = !arguments.groups.is_empty() || arguments.partitions;
     let (groups, incomplete) =
         select_groups(&admin, &arguments.groups, arguments.pattern.as_ref()).await?;
     let nothing_matches = groups.is_empty() && arguments.pattern.is_some();
-    let lags = if nothing_matches { Vec::new() } else { query_lag(&admin, groups).await? };
+    let lags = if nothing_matches {
+        Vec::new()
+    } else {
+        query_lag(&admin, groups, with_partitions).await?
+    };
     let mut failure = None;
     let mut all = Vec::new();
     for (group, lag) in lags {
         match lag {
-            Ok(lag) => all.push(lag_output(&lag, named || arguments.partitions)),
+            Ok(lag) => all.push(lag),
             Err(error) => {
                 failure.get_or_insert_with(|| about(&group, &error));
             }
         }
     }
-    if context.out.is_json() || named || arguments.partitions {
+    if context.out.is_json() || with_partitions {
         for lag in &all {
             context.out.either(lag, LagOutput::text)?;
         }

@@ -1,5 +1,7 @@
 //! The command `group list`: a line for each group.
 
+use std::collections::BTreeMap;
+
 use clap::{Args, ValueEnum};
 use regex::Regex;
 use serde::Serialize;
@@ -7,6 +9,7 @@ use serde::Serialize;
 use super::super::Context;
 use super::super::output::{listed, or_dash, rendered, table};
 use super::{EXIT_CODES, Exit, Failure};
+use crate::GroupType;
 use crate::admin::{GroupFilter, GroupListings, GroupState};
 
 #[derive(Debug, Clone, Args)]
@@ -51,6 +54,8 @@ struct Listed {
     committed_partitions: i32,
     assignor: String,
     coordinator: Option<i32>,
+    #[serde(rename = "type")]
+    group_type: &'static str,
 }
 
 #[derive(Debug, Serialize)]
@@ -69,15 +74,17 @@ pub(super) async fn run(
         states: arguments.state.iter().copied().map(GroupState::from).collect(),
         pattern: arguments.pattern.as_ref().map_or("", Regex::as_str).to_owned(),
     };
-    let reported = reported(admin.list_groups(&filter).await?);
+    let (listings, types) = admin.list_groups_with_types(&filter).await?;
+    let reported = reported(listings, &types);
     context.out.either(&reported, text)?;
     // The exit code must reveal an incomplete list.
     Ok(if reported.silent_nodes.is_empty() { Exit::Done } else { Exit::Different })
 }
 
-fn reported(listings: GroupListings) -> ListedGroups {
+fn reported(listings: GroupListings, types: &BTreeMap<String, GroupType>) -> ListedGroups {
     let groups = listings.groups.into_iter().map(|group| Listed {
         state: group.state.as_str(),
+        group_type: types.get(&group.group).unwrap_or(&GroupType::Unknown).as_str(),
         group: group.group,
         members: group.members,
         generation: group.generation,
@@ -89,8 +96,16 @@ fn reported(listings: GroupListings) -> ListedGroups {
 }
 
 fn text(reported: &ListedGroups) -> String {
-    let mut lines =
-        table(["group", "state", "members", "generation", "committed", "assignor", "coordinator"]);
+    let mut lines = table([
+        "group",
+        "state",
+        "members",
+        "generation",
+        "committed",
+        "assignor",
+        "coordinator",
+        "type",
+    ]);
     for group in &reported.groups {
         lines.add_row([
             group.group.clone(),
@@ -100,6 +115,7 @@ fn text(reported: &ListedGroups) -> String {
             group.committed_partitions.to_string(),
             or_dash(Some(&group.assignor).filter(|assignor| !assignor.is_empty())),
             or_dash(group.coordinator),
+            group.group_type.to_owned(),
         ]);
     }
     let mut text =

@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use super::super::Context;
 use super::super::output::{or_dash, printable, rendered, table};
+use super::shares::is_share;
 use super::{EXIT_CODES, Exit, Failure, about};
 use crate::admin::GroupMember;
 use crate::admin::words::{millis, partitions, rfc3339, span};
@@ -74,7 +75,8 @@ pub(super) async fn run(
         group: group.group,
         members: group.members.into_iter().map(reported).collect(),
     };
-    context.out.either(&reported, text)?;
+    let is_share = is_share(&admin, &arguments.group).await;
+    context.out.either(&reported, |reported| text(reported, is_share))?;
     Ok(Exit::Done)
 }
 
@@ -113,7 +115,7 @@ fn reported(member: GroupMember) -> MemberRow {
     }
 }
 
-fn text(reported: &MembersOutput) -> String {
+fn text(reported: &MembersOutput, is_share: bool) -> String {
     let head = format!(
         "group {}  state {}  members {}",
         printable(&reported.group),
@@ -123,8 +125,9 @@ fn text(reported: &MembersOutput) -> String {
     if reported.members.is_empty() {
         return head;
     }
+    let verb = if is_share { "shares" } else { "owns" };
     let mut lines = table([
-        "member", "instance", "client", "address", "state", "silent", "working", "joined", "owns",
+        "member", "instance", "client", "address", "state", "silent", "working", "joined", verb,
     ]);
     for member in &reported.members {
         lines.add_row([
@@ -132,7 +135,8 @@ fn text(reported: &MembersOutput) -> String {
             or_dash(member.instance.as_ref()),
             member.client_id.clone(),
             member.address.clone(),
-            state(member),
+            // Only heartbeats tell whether a share group's member lives.
+            if is_share { "joined".to_owned() } else { state(member) },
             of(member.silent_ms, member.session_timeout_ms),
             of(member.working_ms, member.processing_timeout_ms),
             rfc3339(member.joined_time_ms),

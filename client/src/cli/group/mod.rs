@@ -1,9 +1,11 @@
-//! `group …`: the commands for consumer groups. The cluster decides which operations are allowed.
+//! `group …`: the commands for consumer groups and share groups. The cluster decides what is
+//! allowed.
 //!
 //! - `list`, `describe`, `members`, `lag`, `watch` show the state; `explain`, `history` the past
 //! - `moves` has `reset`, `seek` and `undo`; `reset_target` and `file` parse their targets
 //! - `restored` fits the offsets of a file to a restored topic
 //! - `removal` deletes groups and expels members, `delete_offsets` deletes some offsets
+//! - `settings` and `redrive` are for share groups, and `shares` tells the others which those are
 //! - `rows` holds the rows of partitions that several of them print
 
 mod delete_offsets;
@@ -15,10 +17,13 @@ mod lag;
 mod list;
 mod members;
 mod moves;
+mod redrive;
 mod removal;
 mod reset_target;
 mod restored;
 mod rows;
+mod settings;
+mod shares;
 mod watch;
 
 use clap::Subcommand;
@@ -30,13 +35,14 @@ use super::exit::{EXIT_CODES, Exit, Failure};
 use super::output::listed;
 use crate::admin::{Admin, GroupFilter};
 use crate::error::{Error, ErrorCode};
+pub(super) use settings::AUTO_OFFSET_RESET;
 
-/// The commands about consumer groups.
+/// The commands about groups.
 #[derive(Debug, Clone, Subcommand)]
 pub enum GroupCommand {
-    /// List groups with their state and members
+    /// List groups with their state, members and type
     List(list::ListGroupsArguments),
-    /// Show the owner, offsets and lag of each partition of a group
+    /// Show the owner, offsets and lag of each partition of a group, and a share group's settings
     Describe(describe::DescribeArguments),
     /// Show the members of a group with their partitions and health
     Members(members::MembersArguments),
@@ -61,6 +67,10 @@ pub enum GroupCommand {
     RemoveMember(removal::RemoveMemberArguments),
     /// Watch groups, or the partitions of one, until Ctrl-C
     Watch(watch::WatchArguments),
+    /// Change the settings of a share group, also before its first member
+    Alter(settings::AlterGroupArguments),
+    /// Deliver the records of a share group's dead letters again, each letter once
+    Redrive(redrive::RedriveArguments),
 }
 
 pub(super) async fn run(command: GroupCommand, context: &mut Context<'_>) -> Result<Exit, Failure> {
@@ -77,6 +87,8 @@ pub(super) async fn run(command: GroupCommand, context: &mut Context<'_>) -> Res
         GroupCommand::DeleteOffsets(arguments) => delete_offsets::run(arguments, context).await,
         GroupCommand::Seek(arguments) => Box::pin(moves::seek(arguments, context)).await,
         GroupCommand::RemoveMember(arguments) => removal::remove(arguments, context).await,
+        GroupCommand::Alter(arguments) => settings::alter(arguments, context).await,
+        GroupCommand::Redrive(arguments) => Box::pin(redrive::run(arguments, context)).await,
         GroupCommand::Watch(arguments) => Box::pin(watch::run(&arguments, context)).await,
     }
 }

@@ -12,6 +12,7 @@ use super::reset_target::{
     ResetTarget, SeekTarget, Selection, TARGET_FORMS, partitions_of, scopes,
 };
 use super::restored::{self, CopyOptions};
+use super::shares::{create_for_reset, is_share};
 use super::{EXIT_CODES, Exit, Failure, about};
 use crate::admin::words::count;
 use crate::admin::{
@@ -99,13 +100,14 @@ pub(super) async fn reset(
     let to = to.map(|to| to.target(client.config().clock.now_ms()));
     let to = to.or(shift.map(ResetTo::Shift));
     let everywhere = |to| scopes(&topic).into_iter().map(|scope| (scope, to)).collect();
+    let has_share_offsets = saved.iter().flatten().any(|offset| offset.is_share);
     let targets = match saved {
         Some(saved) => restored::targets(&client, &saved, &copies).await?,
         None => to.map(everywhere).unwrap_or_default(),
     };
     let reset = GroupReset { targets, dry_run, note };
     require_partitions(&client, &group, &reset, "--topic").await?;
-    perform(&client, &group, reset, context).await
+    perform(&client, &group, reset, has_share_offsets, context).await
 }
 
 pub(super) async fn seek(
@@ -115,9 +117,11 @@ pub(super) async fn seek(
     let SeekArguments { group, topics, to, to_group, to_file, dry_run } = arguments;
     let saved = read(to_file.as_deref(), &group).await?;
     let client = context.global.connect().await?;
+    let mut has_share_offsets = saved.iter().flatten().any(|offset| offset.is_share);
     let targets = if let Some(saved) = saved {
         restored::targets(&client, &saved, &CopyOptions::default()).await?
     } else if let Some(other) = to_group {
+        has_share_offsets = is_share(&client.admin(), &other).await;
         of_group(&client, &other).await?
     } else {
         let selections: Vec<_> = topics.iter().map(|topic| Selection::topic(topic)).collect();
@@ -127,7 +131,7 @@ pub(super) async fn seek(
     };
     let reset = GroupReset { targets, dry_run, note: String::new() };
     require_partitions(&client, &group, &reset, "--topics").await?;
-    perform(&client, &group, reset, context).await
+    perform(&client, &group, reset, has_share_offsets, context).await
 }
 
 async fn read(
@@ -177,11 +181,15 @@ async fn perform(
     client: &Client,
     group: &str,
     reset: GroupReset,
+    has_share_offsets: bool,
     context: &mut Context<'_>,
 ) -> Result<Exit, Failure> {
+    if has_share_offsets {
+        create_for_reset(client, group, &reset).await?;
+    }
     let moved = client.admin().reset_group_offsets(group, &reset).await;
     let moved = moved.map_err(|error| about(group, &error))?;
-    print_moves(group, &moved, reset.dry_run, context)
+    print_moves(group, &moved, reset.dry_run, is_share(&client.admin(), group).await, context)
 }
 
 pub(super) async fn undo(
@@ -194,7 +202,8 @@ pub(super) async fn undo(
     let partitions = partitions_of(&client, &topic).await?;
     let restore = GroupRestore { to_time_ms, partitions, dry_run, note };
     let moved = client.admin().restore_group_offsets(&group, &restore).await;
-    print_moves(&group, &moved.map_err(|error| about(&group, &error))?, dry_run, context)
+    let moved = moved.map_err(|error| about(&group, &error))?;
+    print_moves(&group, &moved, dry_run, is_share(&client.admin(), &group).await, context)
 }
 
 #[derive(Debug, Serialize)]
@@ -226,6 +235,7 @@ fn print_moves(
     group: &str,
     moved: &GroupResetResult,
     dry_run: bool,
+    is_share: bool,
     context: &mut Context<'_>,
 ) -> Result<Exit, Failure> {
     let failure = moved.moves.iter().find_map(|one| one.outcome.as_ref().err());
@@ -241,6 +251,12 @@ fn print_moves(
         moves: moved.moves.iter().map(reported).collect(),
     };
     context.out.either(&reported, text)?;
+    if is_share && done().next().is_some() {
+        context.out.flush()?;
+        print_note!(
+            "note: a share group gets every record from its new start offsets on, also accepted ones; it forgets its locks, its delivery counts and the dead letters that wait"
+        );
+    }
     context.finished(failure)
 }
 

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::super::Context;
 use super::super::output::{or_dash, printable};
+use super::settings::note_kept_settings;
 use super::{EXIT_CODES, Exit, Failure, about};
 use crate::admin::MembersToRemove;
 use crate::error::ErrorCode;
@@ -49,6 +50,9 @@ pub(super) async fn delete(
                 continue;
             }
         };
+        if changed && !dry_run {
+            note_kept_settings(&admin, &group).await;
+        }
         context.out.either(&Deleted { group, changed, dry_run }, |reported| {
             match (reported.changed, reported.dry_run) {
                 (true, false) => format!("deleted group {}", printable(&reported.group)),

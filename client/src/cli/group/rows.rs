@@ -2,7 +2,14 @@
 
 use super::super::output::{or_dash, rendered, table};
 use crate::admin::words::span;
-pub(super) use crate::json::{PartitionRow, Totals, row, totals};
+use crate::json::UnfinishedRecords;
+pub(super) use crate::json::{PartitionRow, Totals};
+
+impl UnfinishedRecords {
+    fn cells(&self) -> [String; 3] {
+        [self.locked, self.waiting, self.dead].map(or_dash)
+    }
+}
 
 impl Totals {
     /// Renders the heading of a partition table.
@@ -19,7 +26,11 @@ impl Totals {
             Some([records, time]) => format!("{records}  {time} behind"),
             None => "unknown".to_owned(),
         };
-        format!("lag {lag}{unknown}{hidden}")
+        let unfinished = self.unfinished.as_ref().map_or_else(String::new, |unfinished| {
+            let [locked, waiting, dead] = unfinished.cells();
+            format!("  locked {locked}  waiting {waiting}  dead {dead}  lost {}", self.lost_records)
+        });
+        format!("lag {lag}{unfinished}{unknown}{hidden}")
     }
 
     /// Returns the lag in records and in time. Beside an unknown partition they are lower bounds,
@@ -45,33 +56,29 @@ impl Totals {
 }
 
 pub(super) fn text(rows: &[PartitionRow]) -> String {
-    let mut lines = table([
-        "topic",
-        "partition",
-        "member",
-        "committed",
-        "start",
-        "end",
-        "lag",
-        "lag time",
-        "catching up/s",
-        "time to loss",
-        "note",
-    ]);
+    let positions: &[&str] = match rows.iter().any(|row| row.unfinished.is_some()) {
+        true => &["start offset", "end", "locked", "waiting", "dead"],
+        false => &["member", "committed", "start", "end"],
+    };
+    let lags = ["lag", "lag time", "catching up/s", "time to loss", "note"];
+    let mut lines = table([&["topic", "partition"], positions, &lags].concat());
     for row in rows {
-        lines.add_row([
-            row.topic.clone(),
-            row.partition.to_string(),
-            or_dash(row.member.as_ref()),
-            or_dash(row.committed),
-            or_dash(row.log_start),
-            or_dash(row.log_end),
+        let mut cells = vec![row.topic.clone(), row.partition.to_string()];
+        if let Some(unfinished) = &row.unfinished {
+            cells.extend([row.committed, row.log_end].map(or_dash));
+            cells.extend(unfinished.cells());
+        } else {
+            cells.push(or_dash(row.member.as_ref()));
+            cells.extend([row.committed, row.log_start, row.log_end].map(or_dash));
+        }
+        cells.extend([
             or_dash(row.lag),
             or_dash(row.lag_ms.map(span)),
             speed(row.catching_up_per_second),
             loss(row.loss_in_ms, row.lost_records),
             remark(row),
         ]);
+        lines.add_row(cells);
     }
     rendered(&lines)
 }

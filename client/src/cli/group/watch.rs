@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 
 use super::super::Context;
-use super::lag::{LagOutput, lag_output, query_lag, summary};
+use super::lag::{LagOutput, query_lag, summary};
 use super::{EXIT_CODES, Exit, Failure, about};
 use crate::admin::Admin;
 use crate::admin::words::rfc3339;
@@ -63,11 +63,11 @@ pub(super) async fn run(
 
 async fn fetch_lag(admin: &Admin, group: Option<&str>) -> Result<Vec<LagOutput>, Failure> {
     let one = group.is_some();
-    let lags = query_lag(admin, group.map(str::to_owned).into_iter().collect()).await?;
+    let lags = query_lag(admin, group.map(str::to_owned).into_iter().collect(), one).await?;
     let mut all = Vec::new();
     for (name, lag) in lags {
         match lag {
-            Ok(lag) => all.push(lag_output(&lag, one)),
+            Ok(lag) => all.push(lag),
             Err(error) if one => return Err(about(&name, &error)),
             // When watching all groups, omit a group while its query fails.
             Err(_) => {}

@@ -16,7 +16,7 @@ const SETTINGS: &str = "[metrics]\naddress = 'off'\n[journal]\nfile_bytes = '8 M
     [store]\nmin_free_bytes = '64 MiB'\ncritical_free_bytes = '32 MiB'\n\
     [compaction]\ninterval = '200 ms'\n[cluster]\nshards_per_node = 1\n";
 
-pub(super) struct Machines {
+pub(crate) struct Machines {
     folder: TempDir,
     addresses: Vec<String>,
     running: BTreeMap<usize, Child>,
@@ -24,7 +24,7 @@ pub(super) struct Machines {
 }
 
 impl Machines {
-    pub(super) fn new(nodes: usize) -> Self {
+    pub(crate) fn new(nodes: usize) -> Self {
         let (folder, _turn) = (TempDir::new().unwrap(), Turn::wait());
         let mut new = Self { folder, addresses: Vec::new(), running: BTreeMap::new(), _turn };
         new.replace(nodes);
@@ -36,7 +36,7 @@ impl Machines {
     }
 
     /// Destroys the cluster, and configures an open one on new ports.
-    pub(super) fn replace(&mut self, nodes: usize) {
+    pub(crate) fn replace(&mut self, nodes: usize) {
         self.kill_all();
         self.run("rm -rf data-* node-* certs");
         let ports: Vec<[u16; 2]> = (0..nodes).map(|_| free_ports()).collect();
@@ -61,7 +61,7 @@ impl Machines {
     }
 
     /// Starts the nodes that are down, and waits until the cluster is healthy.
-    pub(super) fn start(&mut self) {
+    pub(crate) fn start(&mut self) {
         self.launch();
         self.run("waymark cluster health --wait 60s");
     }
@@ -104,7 +104,7 @@ impl Machines {
     }
 
     /// Runs a line that must end with this exit code and print these words.
-    pub(super) fn expect(&self, line: &str, code: i32, words: &str) -> String {
+    pub(crate) fn expect(&self, line: &str, code: i32, words: &str) -> String {
         let ran = self.shell(line).output().unwrap();
         let printed = String::from_utf8(ran.stdout).unwrap();
         let is_expected = ran.status.code() == Some(code) && printed.contains(words);
@@ -112,11 +112,11 @@ impl Machines {
         printed
     }
 
-    pub(super) fn run(&self, line: &str) -> String {
+    pub(crate) fn run(&self, line: &str) -> String {
         self.expect(line, 0, "")
     }
 
-    pub(super) fn json(&self, line: &str) -> Value {
+    pub(crate) fn json(&self, line: &str) -> Value {
         let printed = self.run(&format!("{line} --output json"));
         serde_json::from_str(printed.lines().last().unwrap()).unwrap()
     }

@@ -2,7 +2,7 @@
 //! `docs/backup.md`.
 
 mod empty_shards;
-mod machines;
+pub(crate) mod machines;
 mod missing_restores;
 mod schemas;
 

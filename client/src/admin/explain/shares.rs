@@ -1,0 +1,133 @@
+//! Explains a share group: what holds up its records, and advice that fits members without
+//! partitions of their own.
+
+use waymark_proto::suggested_command::SuggestedCommand;
+
+use super::present::ALL_OWNED;
+use super::words::{count, partitions};
+use super::{Cause, Explanation, Finding, Severity};
+use crate::{GroupSettings, ShareCounts, ShareGroupLag};
+
+const LOCK_LIMIT: &str = "share.partition.max.record.locks";
+
+/// Returns the advice that differs from that for a consumer group.
+pub(super) fn advice(cause: Cause) -> Option<&'static str> {
+    Some(match cause {
+        Cause::Joined | Cause::Left => "nothing to do: the members share the partitions",
+        Cause::Crash => {
+            "look at the member's host and at its log: it crashed, was killed or was cut off; each record that it had locked has one more failed delivery"
+        }
+        Cause::Heartbeat => {
+            "look for a process that has died, is paused or is cut off; only then raise share.session.timeout.ms of the group"
+        }
+        Cause::FallingBehind => {
+            "producers are faster than the group: add members, also beyond the number of partitions, or make the handler faster"
+        }
+        Cause::ExpiryAnnounced => "start a member before that date",
+        Cause::PartitionPaused => {
+            "new records follow once these are finished; allow more with: waymark group alter GROUP --set share.partition.max.record.locks=NUMBER"
+        }
+        Cause::DeadLettersWait => {
+            "no letter is lost, but a partition pauses once its dead records fill share.partition.max.record.locks"
+        }
+        _ => return None,
+    })
+}
+
+/// The coordinator does not follow the connections of a share group's members.
+fn omit_connection(cause: Cause, text: &mut String) {
+    if matches!(cause, Cause::Heartbeat | Cause::GoingSilent) {
+        *text = text.replace("connected, but ", "").replace("not connected", "silent");
+    }
+}
+
+fn counted(ShareCounts { locked, waiting, dead, .. }: ShareCounts) -> String {
+    format!("{locked} locked, {waiting} waiting, {dead} dead")
+}
+
+/// Finds the partitions whose unfinished records keep later ones from being delivered.
+fn paused(share: &ShareGroupLag, settings: &GroupSettings) -> Option<Finding> {
+    let limit: i64 = settings.value(LOCK_LIMIT)?.parse().ok()?;
+    let mut those = Vec::new();
+    let mut sum = ShareCounts::default();
+    for lag in &share.lag.partitions {
+        let Some(counts) = share.counts.get(&lag.at) else { continue };
+        let unfinished = counts.locked + counts.waiting + counts.dead;
+        if unfinished >= limit && lag.records > Some(unfinished) {
+            those.push(lag.at.clone());
+            sum.locked += counts.locked;
+            sum.waiting += counts.waiting;
+            sum.dead += counts.dead;
+        }
+    }
+    if those.is_empty() {
+        return None;
+    }
+    let why = if sum.dead >= sum.locked.max(sum.waiting) {
+        "most wait for their dead letters"
+    } else if sum.locked >= sum.waiting {
+        "the members hold most of them"
+    } else if settings.value("share.order") == Some("key") {
+        "most wait for an earlier record of their key, or for another attempt"
+    } else {
+        "most wait for another attempt"
+    };
+    let text = format!(
+        "delivery from {} is paused at the limit of {limit} unfinished records in a partition ({}): {why}",
+        partitions(&those),
+        counted(sum)
+    );
+    let alter = SuggestedCommand::new("group alter").operand(&share.lag.group);
+    let cause = Cause::PartitionPaused;
+    let advice = cause.advice_with(&alter.option("set", format_args!("{LOCK_LIMIT}=NUMBER")));
+    Some(Finding { advice, ..Finding::new(cause, None, text) })
+}
+
+fn waiting_letters(dead: i64, settings: &GroupSettings) -> Option<Finding> {
+    let problem = settings.dead_letter_problem.as_ref()?;
+    let (gravity, text) = match dead {
+        0 => (Severity::Warning, format!("dead letters would have to wait: {problem}")),
+        _ => (
+            Severity::Urgent,
+            format!("{} cannot be written: {problem}", count(dead, "dead letter")),
+        ),
+    };
+    Some(Finding { gravity, ..Finding::new(Cause::DeadLettersWait, None, text) })
+}
+
+impl Explanation {
+    /// Makes this the explanation of a share group. Without the settings, which need a right of
+    /// their own, it names neither paused partitions nor dead letters that wait.
+    #[must_use]
+    pub fn with_share_group(
+        mut self,
+        lag: &ShareGroupLag,
+        settings: Option<&GroupSettings>,
+    ) -> Self {
+        let state = self.summary.strip_suffix(ALL_OWNED).unwrap_or(&self.summary);
+        self.summary = match lag.lag.unknown() {
+            0 => format!("share group {state}; records: {}", counted(lag.total())),
+            _ => format!("share group {state}"),
+        };
+        let isolation = settings.and_then(|settings| settings.value("share.isolation.level"));
+        if isolation == Some("read_uncommitted") {
+            self.findings.retain(|finding| finding.cause != Cause::OpenTransaction);
+        }
+        let triggers = self.rounds.iter_mut().flat_map(|round| &mut round.triggers);
+        triggers.for_each(|trigger| omit_connection(trigger.cause, &mut trigger.text));
+        for finding in &mut self.findings {
+            omit_connection(finding.cause, &mut finding.text);
+            if let Some(own) = advice(finding.cause) {
+                own.clone_into(&mut finding.advice);
+            } else if matches!(finding.cause, Cause::OffsetsDeleted | Cause::OffsetsExpired) {
+                finding.advice = finding.advice.replacen("by auto.", "by share.auto.", 1);
+            }
+        }
+        if let Some(settings) = settings {
+            self.findings.extend(waiting_letters(lag.total().dead, settings));
+            self.findings.extend(paused(lag, settings));
+        }
+        self.findings.sort_by_key(|finding| finding.gravity);
+        self
+    }
+}
