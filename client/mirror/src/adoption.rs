@@ -1,7 +1,7 @@
 //! Turns a read-only topic into a mirror of the topic that was once promoted from it: a failback.
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use waymark_client::{GroupFilter, OffsetSpec, TopicPartition};
+use waymark_client::{GroupFilter, GroupType, OffsetSpec, TopicPartition};
 use waymark_node_base::mutants;
 use waymark_proto::ids::TopicId;
 use waymark_proto::mirror::{ORIGIN_KEY, READ_ONLY_KEY, origin};
@@ -119,11 +119,12 @@ impl Mirror {
 
     /// Marks the topic's committed offsets as imported, so that the source's replace them.
     async fn take_over_offsets(&self, topic: &wire::MirrorTopic) -> Result<Vec<String>> {
-        let listed = self.admin.list_groups(&GroupFilter::default()).await?;
+        let (listed, types) = self.admin.list_groups_with_types(&GroupFilter::default()).await?;
         if let Some(node) = listed.silent_nodes.first() {
             return Err(MirrorError::NotYet(format!("node {node} has not listed its groups")));
         }
         let groups = listed.groups.into_iter().map(|listing| listing.group);
+        let groups = groups.filter(|group| types.get(group) != Some(&GroupType::Share));
         let groups: Vec<String> = groups.filter(|group| self.options.groups.has(group)).collect();
         let each = stream::iter(groups).map(|group| self.take_over(group, topic));
         let staying: Vec<Option<String>> = each.buffered(GROUPS_AT_ONCE).try_collect().await?;

@@ -65,7 +65,7 @@ impl Mirror {
                 Err(error) => compared.push(Err(error)),
             }
         }
-        groups.retain(|group| self.options.groups.has(&group.name));
+        groups.retain(|group| !group.is_share && self.options.groups.has(&group.name));
         let topics = by_name(topics);
         let each = stream::iter(groups).map(|group| self.compare_group(group, &topics));
         compared.extend(each.buffered(GROUPS_AT_ONCE).collect::<Vec<_>>().await);

@@ -1,5 +1,6 @@
 //! Runs a mirror: follows topics, copies records and copies offsets, each in a loop of its own.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,8 +22,10 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 pub struct DryRun {
     /// The selected topics.
     pub topics: Vec<PlannedTopic>,
-    /// The selected groups.
+    /// The selected consumer groups.
     pub groups: Vec<String>,
+    /// The selected share groups, which are not copied.
+    pub share_groups: Vec<String>,
     /// The ACLs, if both clusters show theirs.
     pub acls: Option<AclPlan>,
     /// What could not be learnt, and why.
@@ -81,18 +84,19 @@ impl Mirror {
             }
             Err(error) => unknown.push(format!("the bytes are not known: {error}")),
         }
-        let mut groups = Vec::new();
+        let mut groups = BTreeMap::new();
         for listed in self.source.groups().await {
             match listed {
-                Ok(listed) => groups.extend(listed.into_iter().map(|group| group.name)),
+                Ok(listed) => {
+                    groups.extend(listed.into_iter().map(|group| (group.name, group.is_share)))
+                }
                 Err(error) => unknown.push(format!("some groups are not known: {error}")),
             }
         }
-        groups.retain(|group| self.options.groups.has(group));
-        groups.sort_unstable();
-        groups.dedup();
+        groups.retain(|group, _| self.options.groups.has(group));
+        let (share_groups, groups) = groups.keys().cloned().partition(|group| groups[group]);
         let acls = self.plan_acls(&[]).await;
         let acls = acls.map_err(|error| unknown.push(format!("the ACLs are not known: {error}")));
-        Ok(DryRun { topics, groups, acls: acls.ok(), unknown })
+        Ok(DryRun { topics, groups, share_groups, acls: acls.ok(), unknown })
     }
 }

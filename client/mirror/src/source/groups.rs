@@ -1,4 +1,4 @@
-//! The consumer groups of a source, and their committed offsets.
+//! The groups of a source, and the committed offsets of its consumer groups.
 
 use futures::future::join_all;
 use kafka_protocol::messages::{
@@ -15,6 +15,8 @@ use crate::error::{MirrorError, Result};
 pub(crate) struct SourceGroup {
     pub(crate) name: String,
     pub(crate) has_members: bool,
+    /// A share group has no offsets that could be copied: it finishes records in any order.
+    pub(crate) is_share: bool,
     coordinator: String,
 }
 
@@ -40,15 +42,17 @@ impl SourceCluster {
     async fn groups_of(&self, broker: &str) -> Result<Vec<SourceGroup>> {
         let answer = self.call(broker, &ListGroupsRequest::default(), 2..=5).await?;
         MirrorError::check(answer.error_code, || "list its groups".to_owned())?;
-        let group = |id: &GroupId, state: &str| SourceGroup {
+        let group = |id: &GroupId, state: &str, protocol_type: &str| SourceGroup {
             name: id.to_string(),
             has_members: has_members(state),
+            is_share: protocol_type == "share",
             coordinator: broker.to_owned(),
         };
-        // Share groups have no committed offsets.
-        let listed = answer.groups.iter().filter(|listed| listed.protocol_type.as_str() != "share");
+        let listed = answer.groups.iter();
         if listed.clone().all(|listed| !listed.group_state.is_empty()) {
-            return Ok(listed.map(|listed| group(&listed.group_id, &listed.group_state)).collect());
+            return Ok(listed
+                .map(|listed| group(&listed.group_id, &listed.group_state, &listed.protocol_type))
+                .collect());
         }
         // Before Kafka 2.6 the list has no states.
         let ids = listed.map(|listed| listed.group_id.clone()).collect();
@@ -57,7 +61,7 @@ impl SourceCluster {
         let each = described.groups.iter().map(|described| {
             let what = || format!("describe group {:?}", described.group_id.as_str());
             MirrorError::check(described.error_code, what)?;
-            Ok(group(&described.group_id, &described.group_state))
+            Ok(group(&described.group_id, &described.group_state, &described.protocol_type))
         });
         each.collect()
     }

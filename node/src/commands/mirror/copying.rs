@@ -90,7 +90,11 @@ fn plan_text(plan: &DryRun) -> String {
         format!("topic {}: not copied: {}", topic.name, topic.omitted_settings.join(", "))
     });
     let of_acls = plan.acls.iter().flat_map(|acls| acls.notes.iter().cloned());
-    let notes = blocked.chain(omitted).chain(of_acls).chain(plan.unknown.iter().cloned());
+    let of_shares = plan.share_groups.iter().map(|group| {
+        format!("share group {group:?}: not copied: let it finish at the source, and give it its settings and its start here")
+    });
+    let notes =
+        blocked.chain(omitted).chain(of_shares).chain(of_acls).chain(plan.unknown.iter().cloned());
     let closing = "Replication factors, passwords and quotas are not copied. This was a dry run.";
     blocks([table, lines(totals), lines(notes), closing.to_owned()])
 }
