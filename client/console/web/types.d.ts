@@ -43,7 +43,8 @@ interface Topic extends Page<PartitionRow> {
 interface Setting {
   key: string; value: Maybe<string>; is_set: boolean; default: string; read_only: boolean; legal: string; unit: string; help: string;
 }
-interface Settings { version: number; settings: Setting[] }
+/** A topic has `version`, and a group `dead_letter_problem`. */
+interface Settings { version?: number; settings: Setting[]; dead_letter_problem?: Maybe<string> }
 
 /** A key or a value. It is null if the record has none. `stored` has the bytes from which it was converted. */
 type Part = Maybe<{
@@ -78,9 +79,14 @@ interface GroupList extends Page<GroupRow> { silent_nodes: number[] }
 interface Group {
   name: string; state: string; generation: number; assignor: string; coordinator: Maybe<number>; members: number;
   expires_time_ms: Maybe<number>; type: string; client_assigned: boolean; assigning_member: Maybe<string>;
-  sum: Maybe<LagSum>; topics: string[]; compacted_topics: string[];
+  sum: Maybe<LagSum>; topics: string[]; compacted_topics: string[]; is_share: boolean; unfinished: Maybe<ShareCounts>;
 }
-interface LagRow {
+interface ShareCounts { locked: Maybe<number>; waiting: Maybe<number>; dead: Maybe<number> }
+interface RedriveReport {
+  reopened: number; unfinished: number; gone: number; topic_gone: number; remaining: number;
+  missing: { topic: string; partition: number; offset: number }[];
+}
+interface LagRow extends Partial<ShareCounts> {
   topic: string; partition: number; member: Maybe<string>; client_id: Maybe<string>; committed: Maybe<number>;
   log_start: Maybe<number>; log_end: Maybe<number>; lag: Maybe<number>; lag_ms: Maybe<number>; loss_in_ms: Maybe<number>;
   lost_records: number; held: boolean;

@@ -104,7 +104,7 @@ pub(super) async fn rights(call: &ApiCall) -> ApiResult {
     let ResourceQuery { resource: kind, name } = call.input()?;
     let words: &[&str] = match kind.as_str() {
         "topic" => &["read", "write", "alter", "alter-configs", "delete"],
-        "group" => &["read", "delete"],
+        "group" => &["read", "alter-configs", "delete"],
         _ => &["describe", "alter"],
     };
     let (admin, resource) = (call.session.reader().await?, resource(&kind, name)?);

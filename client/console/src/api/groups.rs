@@ -7,10 +7,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use waymark_client::explain::{Explanation, Facts};
-use waymark_client::json::{change_row, lag_output, row};
+use waymark_client::json::{change_row, lag_output, row, share_lag_output, share_row};
 use waymark_client::{
-    ConfigChange, GroupLag, GroupListing, GroupMember, GroupProtocols, MembersToRemove, Metric,
-    PartitionLag,
+    Admin, ConfigChange, GroupLag, GroupListing, GroupMember, GroupProtocols, GroupType,
+    MembersToRemove, Metric, PartitionLag, ShareGroupLag,
 };
 
 use super::charts::sparklines;
@@ -25,8 +25,8 @@ const NAMED_ITEMS: usize = 8;
 const MOST_TOPICS: usize = 100;
 
 #[derive(Deserialize)]
-struct GroupQuery {
-    group: String,
+pub(super) struct GroupQuery {
+    pub(super) group: String,
 }
 
 #[derive(Deserialize)]
@@ -146,16 +146,29 @@ pub(super) async fn list(call: &ApiCall) -> ApiResult {
     table(&call.session, &call.input()?, topic.as_deref()).await
 }
 
+/// Returns the lag of any group, and that of a share group also with its counts.
+async fn lag_of(admin: &Admin, group: &str) -> ApiResult<(GroupLag, Option<ShareGroupLag>)> {
+    let names = [group.to_owned()];
+    let (protocols, lag) = futures::join!(admin.group_protocols(&names), admin.group_lag([group]));
+    if !protocols.iter().flatten().flatten().any(|known| known.group_type == GroupType::Share) {
+        return Ok((only(lag?)?, None));
+    }
+    let share = admin.share_group_lag(group).await?;
+    Ok((share.lag.clone(), Some(share)))
+}
+
 pub(super) async fn describe(call: &ApiCall) -> ApiResult {
     let (GroupQuery { group }, admin) = (call.input()?, call.session.reader().await?);
     let names = [group.clone()];
     let (described, protocols, lag) = futures::join!(
         admin.describe_group(&group),
         admin.group_protocols(&names),
-        admin.group_lag([&group])
+        lag_of(&admin, &group)
     );
     let (described, protocols) = (described?, only(protocols?)?);
-    let sum = LagSum::of(lag.ok().and_then(|it| only(it).ok()).as_ref(), None);
+    let (lag, share) = lag.ok().unzip();
+    let sum = LagSum::of(lag.as_ref(), None);
+    let unfinished = share.flatten().map(|share| share.total());
     let topics: Vec<&String> = sum.iter().flat_map(|it| &it.topics).take(MOST_TOPICS).collect();
     let compacted = compacted_among(&call.session, topics.iter().copied()).await;
     Ok(json!({
@@ -163,20 +176,25 @@ pub(super) async fn describe(call: &ApiCall) -> ApiResult {
         "coordinator": described.coordinator, "members": described.members.len(), "expires_time_ms": described.expires_time_ms,
         "type": protocols.protocol_type, "client_assigned": protocols.is_client_assigned, "assigning_member": protocols.assigning_member,
         "sum": sum, "topics": topics, "compacted_topics": compacted,
+        "is_share": protocols.group_type == GroupType::Share, "unfinished": unfinished,
     }))
 }
 
 pub(super) async fn lag(call: &ApiCall) -> ApiResult {
     let (GroupQuery { group }, query): (_, TableQuery) = (call.input()?, call.input()?);
-    let mut lag = only(call.session.reader().await?.group_lag([group]).await?)?;
+    let (mut lag, share) = lag_of(&call.session.reader().await?, &group).await?;
     query.sort(&mut lag.partitions, |it, column| match column {
         "lag" => it.records.map(|it| it as f64),
         "lag_ms" => it.behind.map(|it| it.as_secs_f64()),
         _ => None,
     });
-    let mut answer = json!(lag_output(&lag, false));
+    let share = share.as_ref();
+    let totals =
+        share.map_or_else(|| lag_output(&lag, false), |share| share_lag_output(share, false));
+    let row = |lag| json!(share.map_or_else(|| row(lag), |share| share_row(share, lag)));
+    let mut answer = json!(totals);
     lag.partitions.retain(|partition| !partition.is_hidden());
-    answer["partitions"] = query.page(&lag.partitions).iter().map(|it| json!(row(it))).collect();
+    answer["partitions"] = query.page(&lag.partitions).iter().map(row).collect();
     answer["total"] = json!(lag.partitions.len());
     Ok(answer)
 }
@@ -209,10 +227,11 @@ pub(super) async fn explain(call: &ApiCall) -> ApiResult {
     let (events, description, lag) = futures::join!(
         admin.group_events(&group, None),
         admin.describe_group(&group),
-        admin.group_lag([&group])
+        lag_of(&admin, &group)
     );
-    let (events, description, lag) =
-        (events?, description.ok(), lag.ok().and_then(|it| only(it).ok()));
+    let events = events?;
+    let description = description.ok();
+    let (lag, share) = lag.ok().unzip();
     let partitions: Vec<_> =
         lag.iter().flat_map(GroupLag::visible_partitions).map(|it| it.at.clone()).collect();
     let blocking = admin.blocking_transactions(&group, &partitions).await.unwrap_or_default();
@@ -221,6 +240,10 @@ pub(super) async fn explain(call: &ApiCall) -> ApiResult {
     let refusals = admin.group_refusals(&group).await.unwrap_or_default();
     let mut explained =
         Explanation::of(facts).with_transactions(&blocking).with_refusals(&refusals);
+    if let Some(share) = share.flatten() {
+        let settings = admin.group_settings(&group).await.ok();
+        explained = explained.with_share_group(&share, settings.as_ref());
+    }
     let earlier =
         explained.rounds.drain(..explained.rounds.len().saturating_sub(MOST_ROUNDS)).count();
     let moved: Vec<usize> = explained.rounds.iter().map(|it| it.moved.len()).collect();

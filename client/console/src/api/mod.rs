@@ -10,6 +10,7 @@ mod overview;
 mod records;
 mod resets;
 mod schemas;
+mod shares;
 mod table;
 mod topics;
 mod transactions;
@@ -56,9 +57,10 @@ impl ApiCall {
 macro_rules! routes {
     ($path:ident, $call:ident: $($route:literal => $handler:path,)*) => {
         match $path {
-            $($route => $handler($call).boxed_local().await,)*
-            _ => Err(ApiError::not_found("the console has no such route, or not with this method")),
+            $($route => $handler($call).boxed_local(),)*
+            _ => return Err(ApiError::not_found("the console has no such route, or not with this method")),
         }
+        .await
     };
 }
 
@@ -82,6 +84,7 @@ pub(crate) async fn read(path: &str, call: &ApiCall) -> ApiResult {
         "group/members" => groups::members,
         "group/explain" => groups::explain,
         "group/history" => groups::history,
+        "group/settings" => shares::settings,
         "mirror/status" => mirrors::status,
         "transaction/list" => transactions::list,
         "cluster/describe" => nodes::describe,
@@ -102,6 +105,8 @@ pub(crate) async fn change(path: &str, call: &ApiCall) -> ApiResult {
         "produce" => records::produce,
         "group/reset" => resets::reset,
         "group/undo" => resets::undo,
+        "group/alter" => shares::alter,
+        "group/redrive" => shares::redrive,
         "group/hold" => groups::hold,
         "group/remove-member" => groups::remove_member,
         "group/delete" => groups::delete,

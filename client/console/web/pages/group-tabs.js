@@ -1,4 +1,4 @@
-// The tabs of a consumer group: partitions, members, events and offset history.
+// The tabs of a group: partitions, members, events and offset history.
 
 import { change } from '../api.js';
 import { command } from '../command.js';
@@ -12,6 +12,7 @@ import { href, route, setParams } from '../router.js';
 import { notify } from '../site.js';
 import { timeToLoss } from './groups.js';
 import { UndoReset } from './reset.js';
+import { SHARE_COUNTS } from './share-group.js';
 
 /** @typedef {{ group: Group, refusal: Maybe<string> }} TabProps */
 /** @template Row @typedef {import('../components/table.js').Column<Row>[]} Columns */
@@ -20,6 +21,11 @@ import { UndoReset } from './reset.js';
 const PROTOCOLS = { grpc: 'gRPC', kafka_classic: 'Kafka classic', kafka_consumer: 'Kafka consumer' };
 /** @type {Record<string, Tone>} */
 const TONES = { urgent: 'critical', warning: 'warning' };
+
+/** @type {Columns<LagRow>[0]} */
+const OWNER = { label: 'Owner', cell: (row) => (row.member ? html`<span title=${row.member}>${name(row.client_id ?? row.member)}</span>` : none('no owner')) };
+/** @type {Columns<LagRow>} */
+const UNFINISHED = SHARE_COUNTS.map(([key, label]) => ({ label, kind: 'number', cell: (row) => known(row[key]) }));
 
 /** @param {LagRow} row */
 function readPart({ log_start: start, log_end: end, lag }) {
@@ -34,13 +40,14 @@ export function Partitions({ group }) {
   /** @type {Columns<LagRow>} */
   const columns = [
     { label: 'Partition', sort: 'name', cell: (it) => html`${topicLink(it.topic)}<span class="muted">/${it.partition}</span>` },
-    { label: 'Owner', cell: (it) => (it.member ? html`<span title=${it.member}>${name(it.client_id ?? it.member)}</span>` : none('no owner')) },
+    ...(group.is_share ? [] : [OWNER]),
     { label: 'Read and unread', kind: 'wide', cell: readPart },
     {
-      label: 'Committed', kind: 'number',
+      label: group.is_share ? 'Start offset' : 'Committed', kind: 'number',
       cell: (it) => (it.committed == null ? none() : html`<a href=${href('topic', { name: it.topic, partition: it.partition, from: 'offset', at: it.committed })}>${count(it.committed)}</a>`),
     },
     { label: 'Log end', kind: 'number', cell: (it) => known(it.log_end) },
+    ...(group.is_share ? UNFINISHED : []),
     { label: 'Lag in records', sort: '-lag', kind: 'number', cell: (it) => known(it.lag, count, group.compacted_topics.includes(it.topic) ? '≤' : '') },
     { label: 'Lag in time', sort: '-lag_ms', kind: 'number', cell: (it) => known(it.lag_ms, duration) },
     { label: 'Time to loss', kind: 'number', cell: (it) => timeToLoss({ ...it, unknown_partitions: Number(it.lag == null) }) },
@@ -51,11 +58,11 @@ export function Partitions({ group }) {
     empty=${html`<${Empty} title="No partitions">${whyEmpty}<//>`} /><//>`;
 }
 
-/** @param {{ group: string, member: MemberRow }} props */
-const RemoveMember = ({ group, member }) => html`<${ChangeDialog} title="Remove member" verb="Remove"
+/** @param {{ group: Group, member: MemberRow }} props */
+const RemoveMember = ({ group: { name: group, is_share: isShare }, member }) => html`<${ChangeDialog} title="Remove member" verb="Remove"
   command=${command('group remove-member', [group], { member: member.member })}
   submit=${() => change('group/remove-member', { group, member: member.member }).then(() => notify('Member removed'))}>
-  <p>The partitions of ${name(member.instance ?? member.client_id)} go to other members, which repeat what it has not committed. If it still runs, it joins again.</p>
+  <p>The partitions of ${name(member.instance ?? member.client_id)} go to other members, which repeat what it has not ${isShare ? 'accepted' : 'committed'}. If it still runs, it joins again.</p>
 <//>`;
 
 /** @param {MemberRow} member */
@@ -73,7 +80,7 @@ export function Members({ group, refusal }) {
     { label: 'Address', cell: (it) => name(it.address) },
     { label: 'Partitions', kind: 'wide', cell: memberPartitions },
     { label: 'Last heartbeat', kind: 'number', cell: (it) => (it.away ? state('warning', 'Away') : known(it.silent_ms, (ms) => `${duration(ms)} ago`)) },
-    { label: 'Actions', kind: 'actions', cell: (it) => html`<${Action} refusal=${refusal} dialog=${html`<${RemoveMember} group=${group.name} member=${it} />`}>Remove<//>` },
+    { label: 'Actions', kind: 'actions', cell: (it) => html`<${Action} refusal=${refusal} dialog=${html`<${RemoveMember} group=${group} member=${it} />`}>Remove<//>` },
   ];
   const expiry = group.expires_time_ms != null && `Its offsets are kept until ${dateTime(group.expires_time_ms)}.`;
   return html`<${Card}><${PagedTable} label="Members" polled=${useTable('group/members', { group: group.name })} columns=${columns}

@@ -1,11 +1,12 @@
-// One consumer group: its lag over time, what an operator can do to it, and its tabs.
+// One consumer group or share group: its lag over time, what an operator can do to it, and its tabs.
 
 import { useState } from 'preact/hooks';
 import { change } from '../api.js';
 import { command } from '../command.js';
-import { Action, Banner, Field, PageHead, Pending, Stats, Tabs, chosenTab, known, name, useRefusal } from '../components/basics.js';
+import { Action, Banner, Card, Field, PageHead, Pending, Stats, Tabs, chosenTab, known, name, useRefusal } from '../components/basics.js';
 import { CHARTS, Charts } from '../components/chart.js';
 import { ChangeDialog } from '../components/dialog.js';
+import { SettingsTable } from '../components/settings.js';
 import { count } from '../format.js';
 import { html } from '../html.js';
 import { usePoll } from '../poll.js';
@@ -14,9 +15,11 @@ import { notify } from '../site.js';
 import { Events, Members, OffsetHistory, Partitions } from './group-tabs.js';
 import { groupState, lagInRecords, lagInTime, timeToLoss } from './groups.js';
 import { ResetOffsets } from './reset.js';
+import { DeadLetters, shareStats } from './share-group.js';
 
 const TABS = { partitions: 'Partitions', members: 'Members', events: 'Events', history: 'Offset history' };
-const TAB_COMMANDS = { partitions: 'group lag', members: 'group members', events: 'group explain', history: 'group history' };
+const SHARE_TABS = { ...TABS, settings: 'Settings' };
+const TAB_COMMANDS = { partitions: 'group lag', members: 'group members', events: 'group explain', history: 'group history', settings: 'group describe' };
 
 /** @param {{ group: Group }} props */
 function HoldRetention({ group }) {
@@ -58,6 +61,7 @@ function statsOf(group) {
     ['Lag in records', lagInRecords(group.sum, group.compacted_topics.length > 0)],
     ['Time to loss', timeToLoss(group.sum)],
   ];
+  if (group.is_share) return [...lag, ...shareStats(group), ['Members', count(group.members)]];
   const assigner = html`${group.client_assigned ? 'A member' : 'The cluster'}${group.assignor && html`<small>${name(group.assignor)}</small>`}`;
   return [
     ...(group.type === 'consumer' ? lag : []),
@@ -72,7 +76,10 @@ export default function GroupPage({ subject }) {
   /** @type {import('../poll.js').Polled<Group>} */
   const { data: group, error } = usePoll('group/describe', { group: subject });
   const refusal = useRefusal('group', subject);
-  const tab = /** @type {keyof typeof TABS} */ (chosenTab(TABS));
+  /** @type {import('../poll.js').Polled<Settings>} */
+  const settings = usePoll(group?.is_share ? 'group/settings' : null, { group: subject });
+  const tabs = group?.is_share ? SHARE_TABS : TABS;
+  const tab = /** @type {keyof typeof SHARE_TABS} */ (chosenTab(tabs));
   const isLagHidden = Boolean(group?.sum?.hidden_partitions);
   const noOffsets = group?.topics.length ? null : isLagHidden ? 'You need the right describe on its topics' : 'The group has no offsets';
   const beside = group && html`${groupState(group.state)}<span class="badge">${name(group.type)}</span>`;
@@ -83,11 +90,14 @@ export default function GroupPage({ subject }) {
       <${Action} kind="primary" refusal=${refusal('read') ?? noOffsets} dialog=${html`<${ResetOffsets} group=${group} />`}>Reset offsets<//>`}
   <//>`;
   if (!group) return html`${head}<${Pending} error=${error} />`;
-  const Tab = { partitions: Partitions, members: Members, events: Events, history: OffsetHistory }[tab];
+  const Tab = { partitions: Partitions, members: Members, events: Events, history: OffsetHistory, settings: null }[tab];
   return html`${head}
     ${isLagHidden && html`<${Banner} tone="note">The group reads topics that you may not describe, so their offsets and lag are unknown.<//>`}
     <${Stats} items=${statsOf(group)} />
-    ${group.type === 'consumer' && html`<${LagCharts} group=${subject} />`}
-    <${Tabs} tabs=${TABS} />
-    <${Tab} group=${group} refusal=${refusal('read')} />`;
+    ${settings.data && html`<${DeadLetters} group=${subject} settings=${settings.data} refusal=${refusal('read')} />`}
+    ${(group.type === 'consumer' || group.is_share) && html`<${LagCharts} group=${subject} />`}
+    <${Tabs} tabs=${tabs} />
+    ${Tab
+      ? html`<${Tab} group=${group} refusal=${refusal('read')} />`
+      : html`<${Card}><${SettingsTable} polled=${settings} kind="group" owner=${subject} refusal=${refusal('alter-configs')} /><//>`}`;
 }

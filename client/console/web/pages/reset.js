@@ -67,7 +67,10 @@ function Preview({ group, preview, after }) {
   if (mustWait(group)) {
     return html`<${Banner} tone="warning">A member assigns the partitions of this group, so the cluster cannot make the others move. Stop all members first.<//>`;
   }
-  return html`<div class="row"><h3>Preview</h3><${Button} kind="quiet" onClick=${preview.again}>Preview again<//></div>
+  return html`${group.is_share && html`<${Banner} tone="warning">
+      A share group gets every record from the new offsets on, also accepted ones. It forgets its locks, its delivery counts and the dead letters that wait.
+    <//>`}
+    <div class="row"><h3>Preview</h3><${Button} kind="quiet" onClick=${preview.again}>Preview again<//></div>
     ${preview.plan ? html`<${Moves} moves=${preview.plan.moves} after=${after} />` : html`<${Pending} error=${preview.error} />`}`;
 }
 

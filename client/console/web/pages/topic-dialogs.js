@@ -3,7 +3,7 @@
 import { useState } from 'preact/hooks';
 import { change } from '../api.js';
 import { command } from '../command.js';
-import { Banner, Button, Field, name, prose } from '../components/basics.js';
+import { Banner, Field, name, prose } from '../components/basics.js';
 import { ChangeDialog } from '../components/dialog.js';
 import { bytes, nodeNames, plural } from '../format.js';
 import { html } from '../html.js';
@@ -17,21 +17,6 @@ export function AddPartitions({ topic }) {
   return html`<${ChangeDialog} title="Add partitions" verb="Add" command=${command('topic alter', [topic.name], { partitions: total })} submit=${submit}>
     <${Field} label="Partitions afterwards" type="number" required min=${topic.total + 1} value=${total} set=${setTotal} />
     <${Banner} tone="warning">The records of a key may then go to another partition than before. Partitions cannot be removed.<//>
-  <//>`;
-}
-
-/** @param {{ topic: string, setting: Setting, version: number }} props */
-export function EditSetting({ topic, setting: { key, value: present, default: usual, legal, unit, help }, version }) {
-  const [value, setValue] = useState(present ?? '');
-  const isUsual = value === usual;
-  const submit = () => change('topic/alter', { topic, version, ...(isUsual ? { unset: [key] } : { set: { [key]: value } }) }).then(() => notify(`${key} changed`));
-  const line = command('topic alter', [topic], isUsual ? { unset: key } : { set: `${key}=${value}` });
-  const mayDelete = ['retention.ms', 'retention.bytes', 'cleanup.policy'].includes(key);
-  return html`<${ChangeDialog} title="Edit ${key}" verb="Save" command=${line} submit=${submit} confirm=${mayDelete ? topic : null}>
-    <p>${prose(help)}</p>
-    <${Field} label="Value" value=${value} set=${setValue} hint="${legal} ${unit}" />
-    <div><${Button} onClick=${() => setValue(usual)}>Use the default${usual && `, ${usual}`}<//></div>
-    ${mayDelete && html`<${Banner} tone="warning">This setting decides which records are deleted. It applies at once.<//>`}
   <//>`;
 }
 

@@ -5,9 +5,10 @@ import {
   Action, Banner, Card, PageHead, Pending, Stats, Tabs, badge, chosenTab, known, name, prose, state, useRefusal,
 } from '../components/basics.js';
 import { CHARTS, Charts } from '../components/chart.js';
-import { PagedTable, Table } from '../components/table.js';
+import { SettingsTable } from '../components/settings.js';
+import { PagedTable } from '../components/table.js';
 import { VerifyReplicas } from '../components/verify.js';
-import { bytes, count, duration, plural } from '../format.js';
+import { bytes, count, plural } from '../format.js';
 import { html } from '../html.js';
 import { usePoll } from '../poll.js';
 import { href, route } from '../router.js';
@@ -15,7 +16,7 @@ import { AclTable } from './acls.js';
 import { GroupTable } from './groups.js';
 import { Messages } from './messages.js';
 import { ProduceRecord } from './produce.js';
-import { AddPartitions, DeleteRecords, DeleteTopic, EditSetting, EraseKey } from './topic-dialogs.js';
+import { AddPartitions, DeleteRecords, DeleteTopic, EraseKey } from './topic-dialogs.js';
 import { isCompacted, replicaState } from './topics.js';
 
 const TABS = { messages: 'Messages', partitions: 'Partitions', groups: 'Consumer groups', settings: 'Settings', acls: 'ACLs' };
@@ -53,35 +54,16 @@ function Partitions({ topic, refusal }) {
   <//>`;
 }
 
-/** @param {Setting} setting */
-function settingValue({ key, value }) {
-  const number = Number(value);
-  const format = key.endsWith('.ms') ? duration : key.endsWith('.bytes') ? bytes : null;
-  const isReadable = format && number >= 1000 && Number.isSafeInteger(number);
-  return html`${value ? html`<code>${name(value)}</code>` : html`<span class="muted">empty</span>`}${isReadable && html` <span class="muted">${format(number)}</span>`}`;
-}
-
 /** @param {TabProps} props */
 function TopicSettings({ topic, refusal }) {
   /** @type {import('../poll.js').Polled<Settings>} */
-  const { data, error } = usePoll('topic/settings', { topic: topic.name });
-  /** @type {import('../components/table.js').Column<Setting>[]} */
-  const columns = [
-    { label: 'Setting', kind: 'wide', cell: (it) => html`<b>${it.key}</b>${it.is_set && badge('changed')}<small>${prose(it.help)}</small>` },
-    { label: 'Value', cell: settingValue },
-    {
-      label: 'Actions', kind: 'actions',
-      cell: (it) => !it.read_only && html`<${Action} label="Edit ${it.key}" refusal=${refusal('alter-configs')}
-        dialog=${html`<${EditSetting} topic=${topic.name} setting=${it} version=${data?.version} />`}>Edit<//>`,
-    },
-  ];
+  const polled = usePoll('topic/settings', { topic: topic.name });
   const deletion = { kind: 'danger', refusal: refusal('delete') };
   const tools = html`${isCompacted(topic.cleanup_policy) && html`<${Action} ...${deletion} dialog=${html`<${EraseKey} topic=${topic.name} />`}>Erase key<//>`}
     <${Action} ...${deletion} dialog=${html`<${DeleteRecords} topic=${topic} />`}>Delete records<//>
     <${Action} ...${deletion} dialog=${html`<${DeleteTopic} topic=${topic} />`}>Delete topic<//>`;
-  const rows = data?.settings.toSorted((one, other) => Number(other.is_set) - Number(one.is_set));
   return html`<${Card} title="Settings" tools=${tools}>
-    ${rows ? html`<${Table} label="Settings" columns=${columns} rows=${rows} id=${(/** @type {Setting} */ row) => row.key} />` : html`<${Pending} error=${error} />`}
+    <${SettingsTable} polled=${polled} kind="topic" owner=${topic.name} refusal=${refusal('alter-configs')} />
   <//>`;
 }
 

@@ -43,6 +43,11 @@ fn consumer_groups() {
 }
 
 #[test]
+fn share_groups() {
+    run("queues.test.js");
+}
+
+#[test]
 fn transactions() {
     run("transactions.test.js");
 }
