@@ -254,6 +254,20 @@ groups:
           summary: "group {{ $labels.group }} is {{ $value | humanizeDuration }} behind and does not catch up"
           description: "`waymark group explain` says what happened to it."
 
+      # A group that gives up many records has some dead ones at every moment, but its start offset moves on.
+      - alert: WaymarkDeadLettersWait
+        expr: >-
+          sum by (group) (
+            waymark_group_dead_records > 0
+            and changes(waymark_group_committed_offset[2m]) == 0
+          )
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} dead letters of group {{ $labels.group }} cannot be written"
+          description: "`waymark group explain` names the cause. A partition pauses once they fill share.partition.max.record.locks."
+
       - alert: WaymarkMirrorLags
         expr: max by (topic) (waymark_mirror_lag_seconds) > 300
         for: 10m

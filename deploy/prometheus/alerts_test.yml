@@ -97,6 +97,30 @@ tests:
         eval_time: 12m
         exp_samples: [{ labels: '{group="g"}', value: 0 }]
 
+  - name: the topic for dead letters is deleted, and created again half an hour later
+    interval: 1m
+    input_series:
+      - series: 'waymark_group_dead_records{instance="a", group="g", topic="t", partition="0"}'
+        values: '0x10 1+1x30 0x10'
+      - series: 'waymark_group_committed_offset{instance="a", group="g", topic="t", partition="0"}'
+        values: '0+100x10 1000x30 4000+100x10'
+    promql_expr_test:
+      - { expr: 'count(ALERTS{alertstate="firing"})', eval_time: 13m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="WaymarkDeadLettersWait"}', value: 1 }]
+      - { expr: count(ALERTS), eval_time: 45m, exp_samples: [] }
+
+  - name: a share group gives up records all the time, and their letters are written
+    interval: 1m
+    input_series:
+      - series: 'waymark_group_dead_records{instance="a", group="g", topic="t", partition="0"}'
+        values: '3x30'
+      - series: 'waymark_group_committed_offset{instance="a", group="g", topic="t", partition="0"}'
+        values: '0+100x30'
+    promql_expr_test:
+      - { expr: count(ALERTS), eval_time: 20m, exp_samples: [] }
+
   - name: a node stops answering
     interval: 1m
     input_series:

@@ -1,4 +1,4 @@
-//! Consumer group metrics, exported only by each group's coordinator. They are measured every few
+//! The metrics of groups, exported only by each group's coordinator. They are measured every few
 //! seconds, so a scrape sends no requests. An unknown value has no series: a lag of 0 is always a
 //! measured 0.
 
@@ -16,7 +16,7 @@ use super::scrape::Scrape;
 const MOST_SERIES: usize = 20_000;
 
 static COORDINATED: Family =
-    gauge("groups_coordinated", "Consumer groups that this node coordinates.");
+    gauge("groups_coordinated", "Consumer groups and share groups that this node coordinates.");
 static UNWATCHED: Family = gauge(
     "group_partitions_unwatched",
     "Partitions of groups that are left out of the page because there are too many.",
@@ -29,8 +29,14 @@ static GENERATION: Family = gauge(
     "group_generation",
     "Rises with each change of a group's members, partitions or positions; how often it rises is how often it rebalances.",
 );
-static COMMITTED: Family = gauge("group_committed_offset", "The next offset that a group reads.");
-static LAG: Family = gauge("group_lag_records", "Records that a group has not committed as read.");
+static COMMITTED: Family = gauge(
+    "group_committed_offset",
+    "The next offset that a group reads; of a share group, the first that is unfinished.",
+);
+static LAG: Family = gauge(
+    "group_lag_records",
+    "Records that a group has not committed as read, or a share group has not finished.",
+);
 static BEHIND: Family = gauge(
     "group_lag",
     "Age of the oldest record that a group has not committed as read; 0 when there is none.",
@@ -45,8 +51,20 @@ static UNTIL_LOSS: Family = gauge(
     "Time until retention removes the oldest unread record; no series where it will not.",
 )
 .seconds();
-static LOST: Family =
-    gauge("group_lost_records", "Records that retention removed before a group read them.");
+static LOST: Family = gauge(
+    "group_lost_records",
+    "Records that retention removed before a group read them, or a share group finished them.",
+);
+static LOCKED: Family =
+    gauge("group_locked_records", "Records that the members of a share group work on.");
+static WAITING: Family = gauge(
+    "group_waiting_records",
+    "Records of a share group that wait for another attempt, or for an earlier record of their key.",
+);
+static DEAD: Family = gauge(
+    "group_dead_records",
+    "Records that a share group has given up, and whose dead letters are not written yet.",
+);
 static HELD: Family =
     gauge("group_held_partitions", "Partitions in which retention waits for a group.");
 
@@ -61,13 +79,16 @@ const OF_GROUP: [OfGroup; 2] = [
 /// A per-partition metric and its accessor, which returns `None` for an unknown value.
 type OfPartition = (&'static Family, fn(&PartitionLag) -> Option<f64>);
 
-const OF_PARTITION: [OfPartition; 6] = [
+const OF_PARTITION: [OfPartition; 9] = [
     (&COMMITTED, |lag| lag.committed.map(number)),
     (&LAG, |lag| lag.records.map(number)),
     (&BEHIND, |lag| lag.behind_ms.map(seconds)),
     (&CATCHING_UP, |lag| lag.catching_up),
     (&UNTIL_LOSS, |lag| lag.loss_in_ms.map(seconds)),
     (&LOST, |lag| lag.records.map(|_| number(lag.lost_records))),
+    (&LOCKED, |lag| lag.share.as_ref().map(|counts| number(counts.locked))),
+    (&WAITING, |lag| lag.share.as_ref().map(|counts| number(counts.waiting))),
+    (&DEAD, |lag| lag.share.as_ref().map(|counts| number(counts.dead))),
 ];
 
 #[allow(clippy::cast_precision_loss, reason = "a sample is a float, exact up to 2^53")]
