@@ -16,11 +16,11 @@ use waymark_proto::failure::{Failure, FailureCode};
 use waymark_proto::ids::TopicId;
 use waymark_proto::v1;
 
-use super::cluster::node_number;
 use super::fields::{count, known, optional, or_default};
-use super::groups::{id, subscription};
-use super::records::MAX_RECORDS;
-use super::topics::{config_entry, id_bytes};
+use crate::convert::cluster::node_number;
+use crate::convert::groups::{id, subscription};
+use crate::convert::records::MAX_RECORDS;
+use crate::convert::topics::{config_entry, id_bytes};
 use crate::refusal::{invalid, missing, refuse, too_large};
 
 const DEFAULT_RECORDS: usize = 500;
@@ -98,7 +98,7 @@ pub(crate) fn receive_limits(request: &v1::ReceiveRequest) -> Result<ReceiveLimi
     }
     let max_bytes = or_default("max_bytes", request.max_bytes, DEFAULT_BYTES)?;
     let sizes = [0, 0, request.max_message_bytes];
-    let fetch = super::fetch::limits(request.max_wait_ms, sizes, ReadView::default())?;
+    let fetch = crate::convert::fetch::limits(request.max_wait_ms, sizes, ReadView::default())?;
     Ok(ReceiveLimits {
         max_records,
         max_wait: fetch.max_wait,
