@@ -6,8 +6,9 @@ use regex::Regex;
 use serde_json::Value;
 
 /// The fields that identify an element of a list. The protocol promises no order.
-const KEYS: [&str; 16] = [
+const KEYS: [&str; 18] = [
     "Name",
+    "TopicName",
     "Topic",
     "GroupId",
     "ResourceName",
@@ -21,6 +22,7 @@ const KEYS: [&str; 16] = [
     "BatchIndex",
     "Offset",
     "BaseOffset",
+    "FirstOffset",
     "Key",
     "User",
 ];

@@ -146,7 +146,8 @@ impl BothSides {
         let sides = Self { kafka: list(kafka), waymark: list(waymark), played: Cell::new(0) };
         for addresses in [&sides.kafka, &sides.waymark] {
             let mut session = CaseSession::new(addresses, 0, 0);
-            for request in calls::groups::coordinator_is_ready() {
+            let ready = calls::groups::coordinator_is_ready();
+            for request in ready.into_iter().chain(calls::shares::empty_group()) {
                 session.insist(&request).await.unwrap();
             }
             for worker in 0..WORKERS {

@@ -10,7 +10,7 @@ use crate::schema::{NO_ID, call_of};
 use crate::session::base_time;
 
 /// Numbers of which only the sign counts. Kafka has one node here, and Waymark three.
-const ANY_POSITIVE: [&str; 17] = [
+const ANY_POSITIVE: [&str; 19] = [
     "AssignmentEpoch",
     "BrokerId",
     "ControllerId",
@@ -19,10 +19,12 @@ const ANY_POSITIVE: [&str; 17] = [
     "HeartbeatIntervalMs",
     "IsrNodes",
     "LeaderId",
+    "LogEndOffset",
     "MemberEpoch",
     "NodeId",
     "PartitionSize",
     "Port",
+    "ReplicaId",
     "ReplicaNodes",
     "ReplicationFactor",
     "SessionId",
@@ -34,9 +36,10 @@ const ANY_FROM_ZERO: [&str; 3] = ["Epoch", "LeaderEpoch", "ProducerId"];
 /// Strings of which only the presence counts.
 const ANY_TEXT: [&str; 4] = ["ClusterId", "Documentation", "LogDir", "TopicId"];
 /// Lists with an element for each node.
-const OF_NODES: [&str; 4] = ["Brokers", "IsrNodes", "NodeEndpoints", "ReplicaNodes"];
+const OF_NODES: [&str; 6] =
+    ["Brokers", "CurrentVoters", "IsrNodes", "NodeEndpoints", "Nodes", "ReplicaNodes"];
 /// Lists that may name every topic or group of the cluster.
-const OF_ALL_CASES: [&str; 3] = ["Groups", "ReplicaElectionResults", "Topics"];
+const OF_ALL_CASES: [&str; 4] = ["ConfigResources", "Groups", "ReplicaElectionResults", "Topics"];
 /// Lists in no order whose elements have no field that identifies them.
 const UNORDERED: [&str; 3] = ["CredentialInfos", "Entity", "Entries"];
 const HOUR: i64 = 3_600_000;
@@ -56,7 +59,8 @@ impl Normaliser<'_> {
         match value {
             Value::Object(all) => {
                 // Some clients take any message for an error, so that of a success is compared.
-                let succeeds = all.get("ErrorCode").is_some_and(|code| code == 0);
+                let succeeds = all.get("ErrorCode").is_some_and(|code| code == 0)
+                    && all.get("AcknowledgeErrorCode").is_none_or(|code| code == 0);
                 let compared =
                     all.into_iter().filter(|(name, _)| succeeds || !name.ends_with("ErrorMessage"));
                 compared.map(|(name, value)| (name.clone(), self.apply(&name, value))).collect()
@@ -84,7 +88,9 @@ impl Normaliser<'_> {
         if element["CredentialInfos"][0].is_object() || element["Values"].is_array() {
             return !element.to_string().contains(self.prefix);
         }
-        let name = ["Name", "Topic", "GroupId"].iter().find_map(|key| element[key].as_str());
+        let name = ["Name", "Topic", "GroupId", "ResourceName"]
+            .iter()
+            .find_map(|key| element[key].as_str());
         OF_ALL_CASES.contains(&list)
             && name.is_some_and(|name| !name.contains(self.prefix) && !mentions(self.sent, name))
     }
@@ -109,10 +115,12 @@ fn mentions(value: &Value, name: &str) -> bool {
 fn normal_number(field: &str, number: i64) -> Value {
     let since_base = number.saturating_sub(base_time());
     match field {
-        "ErrorCode" => match ResponseError::try_from_code(number.try_into().unwrap()) {
-            Some(error) => json!(format!("{error:?}")),
-            None => json!("NoError"),
-        },
+        "ErrorCode" | "AcknowledgeErrorCode" => {
+            match ResponseError::try_from_code(number.try_into().unwrap()) {
+                Some(error) => json!(format!("{error:?}")),
+                None => json!("NoError"),
+            }
+        }
         "ApiKey" => json!(call_of(number)),
         _ if number > 0 && ANY_POSITIVE.contains(&field) => json!("positive"),
         _ if number >= 0 && ANY_FROM_ZERO.contains(&field) => json!("set"),

@@ -27,7 +27,8 @@ const ELSEWHERE: [i64; 5] = [5, 6, 14, 15, 16];
 /// After this time such a code counts as the answer.
 const REDIRECTED_FOR: Duration = Duration::from_secs(3);
 /// The calls that are answered before every node knows of their change.
-const SPREAD_LATER: [&str; 3] = ["AlterClientQuotas", "AlterUserScramCredentials", "CreateTopics"];
+const SPREAD_LATER: [&str; 4] =
+    ["IncrementalAlterConfigs", "AlterClientQuotas", "AlterUserScramCredentials", "CreateTopics"];
 const MEMBER_ID_REQUIRED: i64 = 79;
 const PAUSE: Duration = Duration::from_millis(10);
 
@@ -207,7 +208,7 @@ impl CaseSession {
                 ("$producer_epoch", &answer["ProducerEpoch"]),
             ],
             "Fetch" => vec![("$session", &answer["SessionId"])],
-            "JoinGroup" | "ConsumerGroupHeartbeat" => vec![
+            "JoinGroup" | "ConsumerGroupHeartbeat" | "ShareGroupHeartbeat" => vec![
                 ("$member", if is_new_member { &answer["MemberId"] } else { &Value::Null }),
                 ("$generation", answer.get("GenerationId").unwrap_or(&answer["MemberEpoch"])),
             ],

@@ -3,11 +3,12 @@
 use serde_json::{Value, json};
 
 use crate::calls::records::{fetch, list_offsets};
+use crate::calls::shares::first_fetch;
 use crate::cases::Message;
 use crate::session::CaseSession;
 
-/// The source of a setting that was made for the topic itself.
-const OF_THE_TOPIC: i64 = 1;
+/// The sources of a setting that was made for the topic itself, or for the group.
+const OWN_SOURCES: [i64; 2] = [1, 8];
 
 /// A part of the state that a call may change.
 #[derive(Debug, Clone, Copy)]
@@ -20,6 +21,12 @@ pub(crate) enum StatePart {
     Offsets,
     /// Whether `$group` and `$unknown` exist, and their members.
     Groups,
+    /// The members of the share group `$group`, and its start offset.
+    ShareGroup,
+    /// The records that another member of that group gets.
+    Available,
+    /// The own settings of `$group`.
+    GroupSettings,
     /// The SCRAM credentials of all users of the case.
     Credentials,
     /// The quotas of all users and client ids of the case.
@@ -45,6 +52,15 @@ pub(crate) async fn observe(session: &mut CaseSession, part: StatePart) -> Resul
         StatePart::Groups => {
             json!([group(session, "$group").await, group(session, "$unknown").await])
         }
+        StatePart::ShareGroup => share_group(session).await,
+        StatePart::Available => {
+            let request = Message::new("ShareFetch", 2, first_fetch("$other", 10, 2_000));
+            session.read(&request).await["Responses"][0]["Partitions"][0]["AcquiredRecords"].clone()
+        }
+        StatePart::GroupSettings => {
+            session.settle().await?;
+            own_settings(session, 32, "$group").await
+        }
         StatePart::Credentials => everything(session, "DescribeUserScramCredentials").await?,
         StatePart::Quotas => everything(session, "DescribeClientQuotas").await?,
     })
@@ -62,18 +78,31 @@ async fn topic(session: &mut CaseSession, name: &str) -> Value {
     if found["ErrorCode"] != "NoError" {
         return json!({ "Name": name, "ErrorCode": found["ErrorCode"] });
     }
-    let resource = json!({ "ResourceType": 2, "ResourceName": name, "ConfigurationKeys": null });
-    let request = Message::new("DescribeConfigs", 4, json!({ "Resources": [resource] }));
-    let described = session.read(&request).await;
-    let own = elements(&described["Results"][0]["Configs"])
-        .filter(|config| config["ConfigSource"] == OF_THE_TOPIC)
-        .map(|config| (config["Name"].as_str().unwrap(), config["Value"].clone()));
     json!({
         "Name": name,
         "ErrorCode": found["ErrorCode"],
         "Partitions": elements(&found["Partitions"]).count(),
-        "Configs": own.collect::<Value>(),
+        "Configs": own_settings(session, 2, name).await,
     })
+}
+
+async fn own_settings(session: &mut CaseSession, kind: i8, name: &str) -> Value {
+    let resource = json!({ "ResourceType": kind, "ResourceName": name, "ConfigurationKeys": null });
+    let request = Message::new("DescribeConfigs", 4, json!({ "Resources": [resource] }));
+    let described = session.read(&request).await;
+    let own = elements(&described["Results"][0]["Configs"])
+        .filter(|config| OWN_SOURCES.iter().any(|source| config["ConfigSource"] == *source))
+        .map(|config| (config["Name"].as_str().unwrap(), config["Value"].clone()));
+    own.collect()
+}
+
+async fn share_group(session: &mut CaseSession) -> Value {
+    let request = Message::new("ShareGroupDescribe", 1, json!({ "GroupIds": ["$group"] }));
+    let mut found = session.read(&request).await["Groups"][0].clone();
+    let request = json!({ "Groups": [{ "GroupId": "$group", "Topics": null }] });
+    let offsets = session.read(&Message::new("DescribeShareGroupOffsets", 0, request)).await;
+    found["Start"] = offsets["Groups"][0]["Topics"][0]["Partitions"][0]["StartOffset"].clone();
+    found
 }
 
 async fn log(session: &mut CaseSession) -> Value {

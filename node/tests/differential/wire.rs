@@ -144,6 +144,7 @@ impl WireFormat {
         }
         match kind {
             "bool" => Some(json!(bytes.try_get_u8().ok()? != 0)),
+            "uint16" => Some(json!(bytes.try_get_u16().ok()?)),
             "float64" => Some(json!(bytes.try_get_f64().ok()?)),
             "uuid" => Some(json!(Uuid::from_u128(bytes.try_get_u128().ok()?).to_string())),
             _ if field.fields.is_empty() => take_int(bytes, kind).map(Value::from),

@@ -3,8 +3,9 @@
 
 use std::time::Duration;
 
+use kafka_protocol::messages::alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
-use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, GroupId};
+use kafka_protocol::messages::{AlterConfigsRequest, ConsumerGroupHeartbeatRequest, GroupId};
 use tokio::time::sleep;
 use uuid::Uuid;
 
@@ -26,6 +27,7 @@ struct HeartbeatingMember {
     topic: &'static str,
     is_pattern: bool,
     epoch: i32,
+    interval_ms: i32,
     topic_id: Uuid,
     owned: Vec<i32>,
 }
@@ -63,6 +65,7 @@ impl HeartbeatingMember {
         let told = client.ask_coordinator(self.group, request, 1).await;
         if told.error_code == 0 {
             self.epoch = told.member_epoch;
+            self.interval_ms = told.heartbeat_interval_ms;
             for topic in told.assignment.into_iter().flat_map(|given| given.topic_partitions) {
                 (self.topic_id, self.owned) = (topic.topic_id, topic.partitions);
             }
@@ -180,5 +183,27 @@ fn a_commit_of_a_partition_that_has_moved_is_refused() {
         let moved = second.owned[0];
         assert_eq!(send(&mut client, &first, moved, 9).await, 25);
         assert_eq!(committed(&mut client, "moved-848", "moved-848", moved).await, 5);
+    });
+}
+
+#[test]
+fn the_settings_of_a_group_give_its_members_their_interval_and_their_session() {
+    on_one_node_and_on_three(async |mut client| {
+        let name = "own-timeouts";
+        client.create_topic(name, 1, &[]).await;
+        let configs =
+            [("consumer.heartbeat.interval.ms", "700"), ("consumer.session.timeout.ms", "6000")];
+        let configs = configs.map(|(key, value)| {
+            AlterableConfig::default().with_name(text(key)).with_value(Some(text(value)))
+        });
+        let group =
+            AlterConfigsResource::default().with_resource_type(32).with_resource_name(text(name));
+        let change =
+            AlterConfigsRequest::default().with_resources(vec![group.with_configs(configs.into())]);
+        assert_eq!(client.ask(1, change, 2).await.responses[0].error_code, 0);
+        let mut member = HeartbeatingMember::new(name, "a");
+        assert_eq!((member.heartbeat(&mut client).await, member.interval_ms), (0, 700));
+        sleep(Duration::from_secs(10)).await;
+        assert_ne!(member.heartbeat(&mut client).await, 0);
     });
 }

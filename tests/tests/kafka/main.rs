@@ -21,6 +21,7 @@ mod produce;
 mod reassignments;
 mod requester;
 mod shared_cluster;
+mod shares;
 mod stale_catalog;
 mod topics;
 mod versions;

@@ -1,4 +1,4 @@
-//! A private three-node cluster, for tests that inject faults.
+//! A private cluster, by default of three nodes, for tests that inject faults.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -23,8 +23,16 @@ impl OwnCluster {
     }
 
     pub(crate) fn of(cluster: SimCluster, seed: u64) -> Self {
+        Self::with_nodes(cluster, 3, seed)
+    }
+
+    pub(crate) fn of_one_node(seed: u64) -> Self {
+        Self::with_nodes(SimCluster::new(1, seed), 1, seed)
+    }
+
+    fn with_nodes(cluster: SimCluster, nodes: u32, seed: u64) -> Self {
         let cluster = Arc::new(cluster);
-        let hosts = SimHosts::start(Arc::clone(&cluster), 3, seed);
+        let hosts = SimHosts::start(Arc::clone(&cluster), nodes, seed);
         Self { cluster, hosts }
     }
 
@@ -33,7 +41,7 @@ impl OwnCluster {
         &mut self,
         question: impl AsyncFnOnce(Requester) -> T + 'static,
     ) -> T {
-        let client = Requester::new(Arc::clone(&self.cluster), 3);
+        let client = Requester::new(Arc::clone(&self.cluster), *self.hosts.nodes().end());
         let heard = Rc::new(RefCell::new(None));
         let answer = Rc::clone(&heard);
         self.hosts.client(async move {

@@ -135,6 +135,7 @@ coordinator_answers! {
     SyncGroupResponse: |answer| Some(answer.error_code);
     HeartbeatResponse: |answer| Some(answer.error_code);
     ConsumerGroupHeartbeatResponse: |answer| Some(answer.error_code);
+    ShareGroupHeartbeatResponse: |answer| Some(answer.error_code);
     OffsetDeleteResponse: |answer| Some(answer.error_code);
     LeaveGroupResponse: |answer| answer.members.first().map(|member| member.error_code);
     DeleteGroupsResponse: |answer| answer.results.first().map(|result| result.error_code);

@@ -44,7 +44,9 @@ impl Tour {
         request: impl Fn(i16) -> R,
     ) -> R::Response {
         let mut last = None;
-        for version in self.left.remove(&R::KEY).expect("it is advertised") {
+        let advertised = self.left.remove(&R::KEY).expect("it is advertised");
+        // The differential test sends the versions that the library lacks.
+        for version in advertised.filter(|version| *version <= R::VERSIONS.max) {
             let answer = self.client.ask(self.node, request(version), version).await;
             // Each call has its codes in other fields, but they all have this name.
             let shown = format!("{answer:?}");
@@ -82,6 +84,7 @@ fn every_advertised_version_of_every_call_is_answered() {
         offsets(&mut tour).await;
         transactions(&mut tour).await;
         members(&mut tour).await;
+        shares(&mut tour).await;
         assert!(tour.left.is_empty(), "these calls need a request here: {:?}", tour.left);
     });
 }
@@ -159,6 +162,15 @@ async fn topics(tour: &mut Tour) {
 
 async fn cluster(tour: &mut Tour) {
     tour.same(&[], kafka::ApiVersionsRequest::default()).await;
+    tour.same(&[], kafka::ListConfigResourcesRequest::default()).await;
+    let quorum = message!(describe_quorum_request::TopicData {
+        topic_name: topic_name("__cluster_metadata"),
+        partitions: vec![Default::default()]
+    });
+    let found =
+        tour.all(&[], |_| message!(DescribeQuorumRequest { topics: vec![quorum.clone()] })).await;
+    let voters = found.topics[0].partitions[0].current_voters.iter();
+    assert_eq!(voters.filter(|voter| voter.log_end_offset > 0).count(), tour.client.nodes as usize);
     tour.same(&[], kafka::DescribeClusterRequest::default()).await;
     tour.same(&[], kafka::AlterPartitionReassignmentsRequest::default()).await;
     tour.same(&[], kafka::ListPartitionReassignmentsRequest::default()).await;
@@ -292,4 +304,29 @@ async fn members(tour: &mut Tour) {
         _ => message!(LeaveGroupRequest { group_id: group(), members: vec![member.clone()] }),
     })
     .await;
+}
+
+async fn shares(tour: &mut Tour) {
+    let group = || GroupId(text("versions-share"));
+    let join = message!(ShareGroupHeartbeatRequest {
+        group_id: group(),
+        member_id: text("m"),
+        subscribed_topic_names: Some(vec![topic_name(NAME)])
+    });
+    tour.client.ask_coordinator(&group(), join.clone(), 1).await;
+    tour.node = tour.client.coordinator(&group()).await;
+    tour.same(&[], join).await;
+    tour.same(&[], message!(ShareGroupDescribeRequest { group_ids: vec![group()] })).await;
+    let open = message!(ShareFetchRequest { group_id: Some(group()), member_id: Some(text("m")) });
+    tour.same(&[], open).await;
+    let close =
+        message!(ShareAcknowledgeRequest { group_id: Some(group()), share_session_epoch: -1 });
+    tour.same(&[], close.with_member_id(Some(text("m")))).await;
+    let mut offsets =
+        message!(DescribeShareGroupOffsetsRequest { groups: vec![Default::default()] });
+    offsets.groups[0].group_id = group();
+    offsets.groups[0].topics = None;
+    tour.same(&[], offsets).await;
+    tour.same(&[68], message!(AlterShareGroupOffsetsRequest { group_id: group() })).await;
+    tour.same(&[68], message!(DeleteShareGroupOffsetsRequest { group_id: group() })).await;
 }

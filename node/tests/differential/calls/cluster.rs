@@ -15,7 +15,9 @@ pub(super) fn all() -> Vec<Situation> {
     let cancelled = json!([{ "PartitionIndex": 0, "Replicas": null }]);
     let cancelled = json!({ "Topics": [{ "Name": "$topic", "Partitions": cancelled }] });
     let election = json!({ "TopicPartitions": partition, "TimeoutMs": AMPLE });
+    let quorum = json!({ "TopicName": "__cluster_metadata", "Partitions": [{}] });
     let mut all = vec![
+        every_field("DescribeQuorum", "voters", json!({ "Topics": [quorum] })),
         every_field("ApiVersions", "a client", software).with("ClientSoftwareName", json!(["a b"])),
         every_field("SaslHandshake", "no security", json!({ "Mechanism": "PLAIN" })),
         every_field("SaslAuthenticate", "no security", json!({ "AuthBytes": "token" })),

@@ -16,7 +16,7 @@ pub(crate) fn coordinator_is_ready() -> [Message; 2] {
     ]
 }
 
-fn join(member: &str, instance: Option<&str>) -> Value {
+pub(super) fn join(member: &str, instance: Option<&str>) -> Value {
     json!({
         "GroupId": "$group", "MemberId": member, "GroupInstanceId": instance,
         "SessionTimeoutMs": 300_000, "RebalanceTimeoutMs": AMPLE, "ProtocolType": "consumer",
@@ -53,7 +53,7 @@ pub(super) fn static_member() -> Vec<Message> {
     [topic(2), joins(Some("$instance")), joins(Some("$instance"))].concat()
 }
 
-fn consumer_join(instance: Option<&str>) -> Value {
+pub(super) fn consumer_join(instance: Option<&str>) -> Value {
     json!({
         "GroupId": "$group", "MemberId": "$member", "MemberEpoch": 0, "InstanceId": instance,
         "RebalanceTimeoutMs": AMPLE, "SubscribedTopicNames": ["$topic"], "TopicPartitions": [],

@@ -5,6 +5,7 @@ pub(crate) mod groups;
 mod offsets;
 mod produce;
 pub(crate) mod records;
+pub(crate) mod shares;
 mod topics;
 mod transactions;
 mod users;
@@ -22,6 +23,7 @@ pub(crate) fn all() -> Vec<Situation> {
         records::all,
         groups::all,
         offsets::all,
+        shares::all,
         transactions::all,
         users::all,
     ];

@@ -8,7 +8,7 @@ use crate::cases::{Message, Situation, every_field, situation};
 use crate::state::StatePart::Offsets;
 
 /// A commit from outside of the group, as tools and consumers with `assign` send it.
-fn commit(offset: i64) -> Value {
+pub(super) fn commit(offset: i64) -> Value {
     let partition = json!({
         "PartitionIndex": 0, "CommittedOffset": offset, "CommittedLeaderEpoch": 7,
         "CommittedMetadata": "note",

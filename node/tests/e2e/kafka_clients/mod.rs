@@ -28,6 +28,7 @@ mod rebalances;
 pub(crate) mod requests;
 mod scenarios;
 pub(crate) mod secured;
+mod shares;
 pub(crate) mod steps;
 mod tools;
 pub(crate) mod word_count;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::path::PathBuf;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use futures::FutureExt as _;
@@ -168,8 +169,59 @@ fn of_groups() -> KafkaRows {
         row("read group, read topic", 1, beat),
         row("describe group, describe topic", 1, message!(ConsumerGroupDescribeRequest, group_ids: vec![group()])),
         row("delete group, read topic", 0, message!(OffsetDeleteRequest, group_id: group(), topics: vec![deleted])),
-        row("delete group", 2, message!(DeleteGroupsRequest, groups_names: vec![group()])),
     ]
+}
+
+#[rustfmt::skip]
+fn of_shares(id: Uuid) -> KafkaRows {
+    let leave = message!(ConsumerGroupHeartbeatRequest, group_id: group(), member_id: "a".into(), member_epoch: -1);
+    let start = message!(alter_share_group_offsets_request::AlterShareGroupOffsetsRequestTopic, topic_name: topic(), partitions: vec![Default::default()]);
+    let deleted = message!(delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic, topic_name: topic());
+    let stored = message!(describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestTopic, topic_name: topic(), partitions: vec![0]);
+    let offsets = |topics| message!(DescribeShareGroupOffsetsRequest,
+        groups: vec![message!(describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup, group_id: group(), topics: topics)]);
+    let wanted = message!(share_fetch_request::FetchTopic, topic_id: id, partitions: vec![Default::default()]);
+    let open = message!(ShareFetchRequest, group_id: Some(group()), member_id: Some("a".into()));
+    let fetch = open.clone().with_max_records(1).with_topics(vec![wanted]);
+    let done = message!(share_acknowledge_request::AcknowledgeTopic, topic_id: id, partitions: vec![Default::default()]);
+    let done = message!(ShareAcknowledgeRequest, group_id: Some(group()), member_id: Some("a".into()), share_session_epoch: 1, topics: vec![done]);
+    let shown = message!(describe_configs_request::DescribeConfigsResource, resource_type: 32, resource_name: GROUP.into());
+    let whole = message!(alter_configs_request::AlterConfigsResource, resource_type: 32, resource_name: GROUP.into());
+    let letters = message!(incremental_alter_configs_request::AlterableConfig, name: "errors.deadletterqueue.topic.name".into(), value: Some(TOPIC.into()));
+    let letters = message!(incremental_alter_configs_request::AlterConfigsResource, resource_type: 32, resource_name: GROUP.into(), configs: vec![letters]);
+    vec![
+        // These two free the name of the consumer group.
+        row("read group", 1, leave),
+        row("delete group", 2, message!(DeleteGroupsRequest, groups_names: vec![group()])),
+        row("read group, read topic", 0, message!(AlterShareGroupOffsetsRequest, group_id: group(), topics: vec![start])),
+        row("describe group, describe topic", 0, offsets(Some(vec![stored]))),
+        row("describe group, describe topic", 0, offsets(None)).showing(TOPIC),
+        row("read group, read topic", 1, fetch.clone().with_max_wait_ms(10_000)).showing(RECORD),
+        row("read group, read topic", 1, fetch),
+        in_session(open, row("read group, read topic", 1, done)),
+        row("delete group, read topic", 0, message!(DeleteShareGroupOffsetsRequest, group_id: group(), topics: vec![deleted])),
+        row("read group, read topic", 1, message!(ShareGroupHeartbeatRequest, group_id: group(), member_id: "a".into(), subscribed_topic_names: Some(vec![topic()]))),
+        row("describe group, describe topic", 1, message!(ShareGroupDescribeRequest, group_ids: vec![group()])),
+        row("describe-configs group", 4, message!(DescribeConfigsRequest, resources: vec![shown])),
+        row("alter-configs group, write topic", 1, message!(IncrementalAlterConfigsRequest, resources: vec![letters])),
+        row("alter-configs group", 2, message!(AlterConfigsRequest, resources: vec![whole])),
+    ]
+}
+
+/// Makes a row open a share session before its request.
+fn in_session(open: kafka::ShareFetchRequest, row: Row<KafkaCall>) -> Row<KafkaCall> {
+    let KafkaCall { key, send } = row.call;
+    let steps = Rc::new((open, send));
+    let send = move |mut stream: BoxedIo| {
+        let steps = Rc::clone(&steps);
+        let both = async move {
+            let (open, send) = &*steps;
+            kafka_call_on(&mut stream, open, 1).await.unwrap();
+            send(stream).await
+        };
+        both.boxed_local()
+    };
+    Row::new(row.needs, KafkaCall { key, send: Box::new(send) })
 }
 
 #[rustfmt::skip]
@@ -189,6 +241,8 @@ fn of_cluster() -> KafkaRows {
         row("", 1, message!(DescribeClusterRequest)),
         row("describe cluster", 4, message!(DescribeLogDirsRequest, topics: None)),
         row("describe cluster", 0, message!(ListPartitionReassignmentsRequest)),
+        row("describe cluster", 2, message!(DescribeQuorumRequest)),
+        row("describe-configs cluster", 1, message!(ListConfigResourcesRequest)),
         row("alter cluster", 1, message!(AlterPartitionReassignmentsRequest)),
         row("alter cluster", 2, message!(ElectLeadersRequest, topic_partitions: None)),
         row("describe-configs cluster", 4, message!(DescribeConfigsRequest, resources: vec![node])),
@@ -226,11 +280,17 @@ async fn every_kafka_call_needs_exactly_its_rights_at_every_node() {
     let (nodes, admin) = Nodes::start().await;
     let mut users = Users::new(&nodes, &admin).await;
     let id = Uuid::from_bytes(admin.describe_topic(TOPIC).await.unwrap().id.0);
-    let rows: KafkaRows =
-        [of_records(id), of_topics(id), of_transactions(), of_groups(), of_cluster()]
-            .into_iter()
-            .flatten()
-            .collect();
+    let rows: KafkaRows = [
+        of_records(id),
+        of_topics(id),
+        of_transactions(),
+        of_groups(),
+        of_shares(id),
+        of_cluster(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect();
     let mut stream = nodes.tls(1, Port::SaslSsl, None).await.unwrap();
     let served =
         kafka_call_on(&mut stream, &message!(ApiVersionsRequest), 0).await.unwrap().api_keys;
