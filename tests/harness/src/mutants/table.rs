@@ -306,7 +306,7 @@ pub const TABLE: &[Mutant] = &[
     mutant("aborted-delivered", "G12", Profile::QueueLocks, Breaks("G12d"), 1),
     mutant("finished-before-letter", "G12", Profile::QueueLeaders, Breaks("G12e"), 1),
     mutant("parcel-changes-on-retry", "G12", Profile::QueueLeaders, Breaks("G12e"), 1),
-    mutant("old-report-undoes-reset", "G12", Profile::QueueResets, Says("undone a reset"), 1),
+    mutant("old-report-undoes-reset", "G12", Profile::QueueResets, Breaks("G12f"), 1),
     mutant("drop-ignores-epoch", "G12", Profile::QueueResets, Breaks("G12b"), 1),
     mutant("new-group-inherits-row", "G12", Profile::QueueResets, Breaks("G12f"), 1),
     mutant("locks-unbounded", "G12", Profile::QueueLocks, Breaks("G12g"), 1),

@@ -54,6 +54,8 @@ fn cut_off(sim: &mut SimRun) -> Result<(), Broken> {
     let mut script = QueueScript::new(sim, "cut-off", QueueRules::PATIENT)?;
     let holder = script.join_either()?;
     let other = script.join_either()?;
+    // A member's first fetch needs the coordinator too.
+    script.accept_any(&other)?;
     // Nobody acknowledges the first record before the old leader's proposals arrive.
     script.write(&[None; 2])?;
     let jobs = script.take(&holder, 2)?;

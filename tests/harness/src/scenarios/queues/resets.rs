@@ -50,9 +50,6 @@ fn late_after_reset(sim: &mut SimRun) -> Result<(), Broken> {
     script.say(&member, &jobs[1..], Accept)?;
     script.say(&member, &jobs[..1], Release)?;
     script.propose_late(&before)?;
-    if script.queue.committed(0) == Some(before.row.start().offset) {
-        return Err(Broken("an old report has undone a reset".to_owned()));
-    }
     script.propose_late(&after)?;
     script.finish()
 }
