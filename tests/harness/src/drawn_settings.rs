@@ -199,7 +199,8 @@ mod tests {
     use super::*;
 
     /// The compacted topic and the scenarios of mirrors and schemas choose these themselves.
-    const OF_SIDE_TOPICS: [&str; 9] = [
+    const OF_SIDE_TOPICS: [&str; 10] = [
+        "errors.deadletterqueue.group.enable",
         "confluent.key.schema.validation",
         "confluent.key.subject.name.strategy",
         "confluent.value.schema.validation",
