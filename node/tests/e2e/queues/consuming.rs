@@ -53,15 +53,12 @@ async fn a_closed_pipe_and_an_interrupt_leave_the_jobs_that_were_not_written() {
     let mut blocked = Running::start(&cluster, CONSUME);
     assert_eq!(sorted_numbers(&blocked.read_lines(2).await.join("\n")), [2, 3]);
     wait_for(&cluster, "group lag workers", "lag 6 ").await;
-    assert_eq!(
-        sorted_numbers(&cluster.run(&format!("{CONSUME} -n 1"))),
-        [5],
-        "only 4 stays locked"
-    );
+    let others = sorted_numbers(&cluster.run(&format!("{CONSUME} -n 5")));
+    assert_eq!(others, [5, 6, 7, 8, 9], "a blocked member keeps only the job that it writes");
     blocked.signal(Signal::INT);
     wait_for(&cluster, "group members workers", "members 0").await;
     assert_eq!(blocked.wait().await.0.code(), Some(130));
-    assert_eq!(drain(&cluster), [4, 6, 7, 8, 9]);
+    assert_eq!(drain(&cluster), [4]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
