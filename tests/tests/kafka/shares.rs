@@ -113,6 +113,9 @@ fn the_waiting_fetch_of_a_client_that_has_gone_locks_nothing() {
 fn a_follower_names_the_leader_and_sends_a_client_that_stays_to_the_metadata() {
     deterministic_libc::run(1, || {
         OwnCluster::start(1).ask(async |mut client| {
+            // No hint has epoch 0, and a topic that is created anew begins above it.
+            client.create_topic("jobs", 1, &[]).await;
+            client.delete_topic("jobs").await;
             let mut worker = Worker::first(&mut client, "jobs").await;
             let (leader, epoch) = client.leader("jobs", 0).await;
             worker.connection = client.connect(leader % 3 + 1).await;
