@@ -28,7 +28,7 @@ const RUN: [(&str, usize); 4] =
 
 /// The first lines of the blocks that are not run, and the commands in the text that are not, each
 /// with the reason.
-const NOT_RUN: [(&str, &str); 10] = [
+const NOT_RUN: [(&str, &str); 12] = [
     (
         "kubectl get pods --selector app.kubernetes.io/instance=waymark --output wide",
         "it needs Kubernetes; deploy/checks lists the racks",
@@ -51,6 +51,8 @@ const NOT_RUN: [(&str, &str); 10] = [
     ),
     ("waymark node", "the table of exit codes only names it; every cluster here runs it"),
     ("waymark recover", "the text only names it; the blocks on lost disks run it"),
+    ("waymark group redrive GROUP", "it needs dead letters; the tests of queues run it"),
+    ("waymark consume TOPIC --share GROUP", "it never ends; the tests of queues run it"),
 ];
 
 /// The commands in the text that are run: those that only call the test's cluster.
@@ -213,7 +215,7 @@ async fn the_commands_of_the_page_succeed_one_after_the_other() {
     wait_until_healthy(&mut cluster).await;
     assert_eq!(cluster.run("consume orders -e").lines().count(), 5);
     let mut in_text = commands_in_text(PAGE);
-    in_text.retain(|line| RUN_IN_TEXT.iter().any(|run| line.starts_with(run)));
+    in_text.retain(|line| !is_excused(line) && RUN_IN_TEXT.iter().any(|run| line.starts_with(run)));
     in_text.sort_unstable();
     in_text.dedup();
     for line in in_text {

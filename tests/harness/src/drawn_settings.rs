@@ -198,7 +198,8 @@ mod tests {
 
     use super::*;
 
-    /// The compacted topic and the scenarios of mirrors, schemas and queues choose these themselves.
+    /// The compacted topic and the scenarios of mirrors, schemas and queues choose these
+    /// themselves.
     const OF_SIDE_TOPICS: [&str; 10] = [
         "errors.deadletterqueue.group.enable",
         "confluent.key.schema.validation",
