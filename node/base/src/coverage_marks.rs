@@ -60,6 +60,15 @@ pub const STATES_OF_ELASTICITY: &[&str] = &[
 pub const STATES_OF_TRANSACTIONS: &[&str] =
     &["aborted-page-read", "transaction-timed-out", "late-end-refused"];
 
+/// States that only tiered topics reach, which the scenario `tiering` must cover.
+pub const STATES_OF_TIERING: &[&str] = &[
+    "segments-offloaded",
+    "bundle-extended",
+    "bundles-replaced",
+    "chunk-downloaded",
+    "orphans-swept",
+];
+
 /// Records that a state was reached.
 #[macro_export]
 macro_rules! mark {

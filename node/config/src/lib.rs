@@ -14,6 +14,7 @@
 //! | `page` | the commented file of all defaults, `deploy/node.toml` |
 
 mod advertised;
+mod bucket;
 mod console;
 mod environment;
 mod kafka_listeners;
@@ -32,6 +33,7 @@ mod value;
 use std::collections::BTreeSet;
 
 pub use advertised::{DerivedAddress, reached_from_here};
+pub use bucket::{BucketLocation, BucketSection, Cloud, endpoint_flaw};
 pub use console::{AutoSwitch, ConsoleSection};
 use kafka_listeners::{KAFKA_LISTENERS, read_listeners};
 pub use kafka_listeners::{KafkaListenerSettings, KafkaProtocol};
@@ -145,6 +147,8 @@ pub struct Config {
     pub broker: BrokerSection,
     /// `[compaction]`.
     pub compaction: CompactionSection,
+    /// `[bucket]`.
+    pub bucket: BucketSection,
     /// `[transaction]`.
     pub transaction: TransactionSection,
     /// `[registry]`.
@@ -172,6 +176,7 @@ macro_rules! each_section {
         $do!(network: NetworkSection);
         $do!(broker: BrokerSection);
         $do!(compaction: CompactionSection);
+        $do!(bucket: BucketSection);
         $do!(transaction: TransactionSection);
         $do!(registry: RegistrySection);
         $do!(metrics: MetricsSection);
@@ -299,6 +304,7 @@ impl Config {
         if let Some(malformed) = self.malformed_listener() {
             return Err(ConfigError::Address(malformed));
         }
+        self.bucket.check(&self.node.data).map_err(ConfigError::Contradiction)?;
         self.check_advertised()?;
         self.check_nodes()
     }

@@ -85,7 +85,7 @@ fn principals() -> Legal<Vec<String>> {
 }
 
 /// Returns the file that a URL such as `file:///etc/my%20keys.json` names.
-fn file_of_url(url: &str) -> Option<PathBuf> {
+pub(super) fn file_of_url(url: &str) -> Option<PathBuf> {
     let rest =
         ["file://localhost", "file://", "file:"].iter().find_map(|start| url.strip_prefix(start));
     let mut parts = rest.filter(|path| path.starts_with('/'))?.split('%');

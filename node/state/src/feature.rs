@@ -51,11 +51,13 @@ pub enum Feature {
     Schemas,
     /// Share groups, and the settings of groups (S35).
     ShareGroups,
+    /// Old segments move to a bucket (S36).
+    TieredStorage,
 }
 
 impl Feature {
     /// Every feature that this program knows, in the order of their bits.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 19] = [
         Self::ResetKeepsHandOff,
         Self::JournalReferences,
         Self::KafkaCompatibility,
@@ -74,6 +76,7 @@ impl Feature {
         Self::Mirror,
         Self::Schemas,
         Self::ShareGroups,
+        Self::TieredStorage,
     ];
 
     /// Returns the name that is stored on disks and in catalogs.
@@ -98,6 +101,7 @@ impl Feature {
             Self::Mirror => "mirror",
             Self::Schemas => "schemas",
             Self::ShareGroups => "share-groups",
+            Self::TieredStorage => "tiered-storage",
         }
     }
 
@@ -135,6 +139,7 @@ impl Feature {
             Self::Mirror => "a topic may copy one of another cluster, with the same offsets",
             Self::Schemas => "the cluster stores schemas, and a topic may demand a known one",
             Self::ShareGroups => "any number of workers may share a partition, as in a queue",
+            Self::TieredStorage => "a topic may move its old segments to object storage",
         }
     }
 
@@ -271,6 +276,12 @@ impl Command {
             Self::Compaction(_) => return Some(Feature::Compaction),
             Self::Share(_) => return Some(Feature::ShareGroups),
             Self::Mirror(_) => return Some(Feature::Mirror),
+            Self::Tiering(_) => return Some(Feature::TieredStorage),
+            Self::OpenPartitions { settings, .. } | Self::AlterPartitions { settings, .. }
+                if settings.tiering.is_some() =>
+            {
+                return Some(Feature::TieredStorage);
+            }
             Self::OpenPartitions { settings, .. } | Self::AlterPartitions { settings, .. }
                 if settings.role != PartitionRole::Writable =>
             {
@@ -344,8 +355,10 @@ impl CatalogCommand {
                 KeySet::LargeMessageLimit => return Some(Feature::LargeMessageLimit),
                 KeySet::ReadOnly => return Some(Feature::Mirror),
                 KeySet::Schemas => return Some(Feature::Schemas),
+                KeySet::Tiering => return Some(Feature::TieredStorage),
             },
             Self::AlterGroup { .. } => return Some(Feature::ShareGroups),
+            Self::ClaimBucket { .. } => return Some(Feature::TieredStorage),
             Self::Schema(_) => return Some(Feature::Schemas),
             Self::Mirror { .. } => return Some(Feature::Mirror),
             Self::ScatterSlots => return Some(Feature::ScatteredSlots),

@@ -13,6 +13,7 @@
 //! | `partition_table`, `partition`, `log_start`, `batch`, `producer` | offsets, stamps, segments, idempotence |
 //! | `producer_status` | what a leader asks about producers |
 //! | `compaction` | rewrites of segments, and how far a log is clean |
+//! | `tiering` | the bundles of a partition, which lie in the bucket |
 //! | `groups`, `offsets` | consumer groups: members, hand-off, committed offsets and their history |
 //! | `transactions`, `transactional_writes`, `pending_offsets` | transactions, their records and their offsets |
 //! | `share` | which records share groups have finished |
@@ -51,6 +52,7 @@ pub mod rows;
 pub mod schemas;
 mod shard;
 pub mod share;
+pub mod tiering;
 pub mod topic_config;
 mod transactional_writes;
 pub mod transactions;

@@ -38,6 +38,7 @@ impl Partition {
                 compaction.rewrite.take_if(|rewrite| rewrite.next <= to);
             }
             self.transactions.iter_mut().for_each(|it| it.forget_below(to));
+            self.remote.iter_mut().for_each(|remote| remote.expire_below(to));
         }
     }
 }

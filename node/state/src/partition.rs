@@ -16,6 +16,7 @@ use super::mirror::MirrorProgress;
 use super::producer::{Producer, RememberedBatch, SequenceRule, SequenceVerdict, check, forward};
 use super::reply::{Receipt, Refusal, StampedBatch};
 use super::retention_holds::Floor;
+use super::tiering::RemoteLog;
 use super::transactions::PartitionTransactions;
 
 /// The state of the active segment, which determines when it rolls.
@@ -59,6 +60,8 @@ pub struct Partition {
     pub(crate) transactions: Option<Box<PartitionTransactions>>,
     /// `None` unless the partition is a mirror.
     pub(crate) mirror: Option<Box<MirrorProgress>>,
+    /// `None` until the topic is first tiered. It stays, so that no revision comes back.
+    pub(crate) remote: Option<Box<RemoteLog>>,
 }
 
 /// A read-only view of a partition.
@@ -84,6 +87,10 @@ pub struct PartitionView<'a> {
     pub sealed_end: i64,
     /// Its compaction; `None` if the topic never had that policy.
     pub compaction: Option<&'a Compaction>,
+    /// Its bundles; `None` if the topic was never tiered.
+    pub remote: Option<&'a RemoteLog>,
+    /// The first offset that is not offloaded, and at least the log start.
+    pub local_start: i64,
     /// Its settings.
     pub settings: &'a PartitionSettings,
 }
@@ -113,6 +120,7 @@ impl Partition {
         Self {
             compaction: settings.compaction.map(|_| Box::default()),
             mirror: matches!(settings.role, PartitionRole::Mirror { .. }).then(Box::default),
+            remote: settings.tiering.map(|_| Box::default()),
             settings,
             log_start: 0,
             next_offset: 0,
@@ -147,6 +155,7 @@ impl Partition {
             Some(compaction) => compaction.revise(),
             None => self.compaction = settings.compaction.map(|_| Box::default()),
         }
+        self.follow_tiering();
         true
     }
 
@@ -353,6 +362,8 @@ impl Partition {
             hold_floor: self.hold_floor(),
             sealed_end: self.sealed_end(),
             compaction: self.compaction.as_deref(),
+            remote: self.remote.as_deref(),
+            local_start: self.local_start(),
             settings: &self.settings,
         }
     }
@@ -386,6 +397,7 @@ mod tests {
             hold_groups: Vec::new(),
             hold_max_bytes: None,
             compaction: None,
+            tiering: None,
             role: PartitionRole::Writable,
             version: 1,
         }

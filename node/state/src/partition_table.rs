@@ -9,6 +9,7 @@ use super::compaction::{CompactionStep, StepAt};
 use super::partition::{AppendAt, Partition};
 use super::reply::{Effect, Receipt, Refusal};
 use super::retention_holds::Hold;
+use super::tiering::TieringEntry;
 
 /// The number of expired producers whose sequences a shard keeps, over all its partitions.
 pub(super) const EXPIRED_PRODUCERS: usize = 10_000;
@@ -21,6 +22,8 @@ pub(super) struct Partitions {
     pub(super) dirty: BTreeSet<TopicPartition>,
     /// Producers whose row changed since the last drain.
     pub(super) dirty_producers: BTreeSet<(TopicPartition, i64)>,
+    /// The base offsets of bundles whose rows are to be drained. An open partition notes its own.
+    pub(super) dirty_bundles: BTreeSet<(TopicPartition, i64)>,
     /// The pairs of producer and partition that have not expired; derived.
     pub(super) active_producers: usize,
     /// Whether the entry that is being applied has raised a leader epoch.
@@ -54,38 +57,50 @@ impl Partitions {
         if at.partition.0 < 0 {
             return None;
         }
-        if let Some(partition) = self.by_id.get_mut(&at) {
-            let epoch_base = partition.epoch_base;
-            if partition.take_settings(&new.settings) {
-                self.dirty.insert(at);
-            }
-            self.has_raised_epoch |= partition.epoch_base != epoch_base;
-            return None;
+        if self.by_id.contains_key(&at) {
+            return self.take_settings(at, &new.settings);
         }
         self.by_id.insert(at, new.clone());
         self.dirty.insert(at);
         Some(Effect::Opened(at))
     }
 
-    pub(super) fn alter(&mut self, topic: TopicId, settings: &PartitionSettings) {
-        for (at, partition) in self.by_id.range_mut(topic_range(topic)) {
-            let epoch_base = partition.epoch_base;
-            if partition.take_settings(settings) {
-                self.dirty.insert(*at);
-            }
-            self.has_raised_epoch |= partition.epoch_base != epoch_base;
+    pub(super) fn alter(&mut self, topic: TopicId, settings: &PartitionSettings) -> Vec<Effect> {
+        let all = self.of_topic(topic).into_iter();
+        all.filter_map(|at| self.take_settings(at, settings)).collect()
+    }
+
+    /// Has an effect if the end of tiering raises the log start.
+    fn take_settings(
+        &mut self,
+        at: TopicPartition,
+        settings: &PartitionSettings,
+    ) -> Option<Effect> {
+        let partition = self.by_id.get_mut(&at)?;
+        let (epoch_base, log_start) = (partition.epoch_base, partition.log_start);
+        if partition.take_settings(settings) {
+            self.dirty.insert(at);
         }
+        self.has_raised_epoch |= partition.epoch_base != epoch_base;
+        let offset = partition.log_start;
+        (offset > log_start).then_some(Effect::LogStart { at, offset })
+    }
+
+    fn of_topic(&self, topic: TopicId) -> Vec<TopicPartition> {
+        self.by_id.range(topic_range(topic)).map(|(at, _)| *at).collect()
     }
 
     pub(super) fn close(&mut self, topic: TopicId, effects: &mut Vec<Effect>) {
-        let closed: Vec<TopicPartition> =
-            self.by_id.range(topic_range(topic)).map(|(at, _)| *at).collect();
-        for at in closed {
+        for at in self.of_topic(topic) {
             let Some(partition) = self.by_id.remove(&at) else { continue };
             self.dirty.insert(at);
             self.dirty_producers.extend(partition.producers.keys().map(|id| (at, *id)));
             let active = partition.producers.values().filter(|producer| !producer.expired);
             self.active_producers -= active.count();
+            if let Some(remote) = partition.remote {
+                let bases = remote.bundles.iter().map(|bundle| bundle.base_offset);
+                self.dirty_bundles.extend(bases.chain(remote.dirty).map(|base| (at, base)));
+            }
             effects.push(Effect::Closed(at));
         }
     }
@@ -125,6 +140,13 @@ impl Partitions {
     ) -> Result<(), Refusal> {
         let partition = self.by_id.get_mut(&entry.at).ok_or(Refusal::NoPartition(entry.at))?;
         effects.extend(partition.compact(step, entry)?);
+        self.dirty.insert(entry.at);
+        Ok(())
+    }
+
+    pub(super) fn change_tiers(&mut self, entry: &TieringEntry, index: u64) -> Result<(), Refusal> {
+        let partition = self.by_id.get_mut(&entry.at).ok_or(Refusal::NoPartition(entry.at))?;
+        partition.change_tiers(entry.step, index)?;
         self.dirty.insert(entry.at);
         Ok(())
     }

@@ -6,7 +6,7 @@ mod recovery;
 
 use bytes::Bytes;
 use waymark_node_base::mutants;
-use waymark_proto::ids::{PartitionId, ReplicaId, ShardId, TopicPartition};
+use waymark_proto::ids::{PartitionId, ReplicaId, ShardId, TopicId, TopicPartition};
 
 use super::catalog::Catalog;
 use super::codec::DecodeError;
@@ -21,6 +21,7 @@ use super::partition::{AppendAt, Partition};
 use super::partition_table::Partitions;
 use super::reply::{Effect, Refusal, Reply};
 use super::share::SharePartitions;
+use super::tiering::TieringEntry;
 use super::transactions::Coordinator;
 use super::transactions::participant::Participant;
 
@@ -181,7 +182,7 @@ impl ShardState {
                 Reply::Done
             }
             Command::AlterPartitions { topic, settings } => {
-                self.partitions.alter(topic, &settings);
+                effects.extend(self.partitions.alter(topic, &settings));
                 Reply::Done
             }
             Command::ClosePartitions { topic } => {
@@ -195,6 +196,7 @@ impl ShardState {
                 Reply::LogStarts(items.iter().map(set).collect())
             }
             Command::Compaction(entry) => self.compact(at, entry, effects),
+            Command::Tiering(entry) => self.change_tiers(at, &entry),
             Command::ExpireProducers { last_append_before_ms, keeps_sequences } => {
                 self.partitions.expire_producers(last_append_before_ms, keeps_sequences);
                 Reply::Done
@@ -217,11 +219,7 @@ impl ShardState {
                 Reply::Done
             }
             Command::SkipLostValues { skipped } => self.skip_lost_values(skipped, effects),
-            Command::ForgetTopic { topic } => {
-                self.deleted.record(topic, at.index);
-                self.groups.forget_topic(topic);
-                Reply::Done
-            }
+            Command::ForgetTopic { topic } => self.forget_topic(at, topic),
             Command::Catalog(command) => self.change_catalog(at, command, effects),
         }
     }
@@ -249,6 +247,16 @@ impl ShardState {
         let step_at = StepAt { at: entry.at, index: at.index, term: at.term };
         let outcome = self.partitions.compact(entry.step, step_at, effects);
         outcome.map_or_else(Reply::Refused, |()| Reply::Done)
+    }
+
+    fn forget_topic(&mut self, at: EntryAt, topic: TopicId) -> Reply {
+        self.deleted.record(topic, at.index);
+        self.groups.forget_topic(topic);
+        Reply::Done
+    }
+
+    fn change_tiers(&mut self, at: EntryAt, entry: &TieringEntry) -> Reply {
+        self.partitions.change_tiers(entry, at.index).map_or_else(Reply::Refused, |()| Reply::Done)
     }
 
     fn change_group(

@@ -12,7 +12,7 @@ use crate::topic_config::KeySet;
 
 const KEYS: KeySet = KeySet::ReadOnly;
 /// The keys that a topic may have from other entries, and keeps when its mirror changes it.
-const KEPT_KEYS: KeySet = KeySet::Schemas;
+const KEPT_KEYS: KeySet = KeySet::Tiering;
 /// The version of a new topic.
 const FIRST_LINK: u64 = 1;
 

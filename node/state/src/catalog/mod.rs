@@ -35,6 +35,7 @@ use super::feature::Features;
 use super::group_slot::{GROUP_SLOTS, group_slot, scattered};
 use super::reply::{Refusal, Reply};
 use super::schemas::{SchemaChange, SchemaEntry, SchemaRegistry};
+use super::tiering::BucketClaim;
 
 /// Bits of a producer id below the cluster's salt.
 const PRODUCER_COUNTER_BITS: u32 = 40;
@@ -70,6 +71,7 @@ pub struct Catalog {
     pub(crate) schemas: SchemaRegistry,
     pub(crate) group_configs: BTreeMap<String, BTreeMap<String, String>>,
     pub(crate) topology: Topology,
+    pub(crate) bucket_claim: BucketClaim,
     pub(crate) dirty: CatalogDirty,
 }
 
@@ -116,6 +118,7 @@ impl Default for Catalog {
             schemas: SchemaRegistry::default(),
             group_configs: BTreeMap::new(),
             topology: Topology::default(),
+            bucket_claim: BucketClaim::default(),
             dirty: CatalogDirty::default(),
         }
     }
@@ -173,6 +176,7 @@ impl Catalog {
             CatalogCommand::Access(change) => self.change_access(change),
             CatalogCommand::Schema(entry) => self.change_schemas(entry),
             CatalogCommand::AlterGroup { group, ops } => self.alter_group(group, ops),
+            CatalogCommand::ClaimBucket { claim, is_forced } => Ok(self.claim(claim, is_forced)),
             CatalogCommand::Topology(change) => self.change_topology(change),
             CatalogCommand::Audited(..) => Err(Refusal::Misplaced("a change has one record")),
             CatalogCommand::ActivateFeatures { features } => Ok(self.activate(features)),
@@ -214,6 +218,18 @@ impl Catalog {
         self.nodes = nodes.into_iter().map(|node| (node.node, node)).collect();
         self.note_change();
         Ok(Reply::Done)
+    }
+
+    /// The numbers rise every minute, which wakes no watcher of metadata, and fills no history.
+    fn claim(&mut self, claim: BucketClaim, is_forced: bool) -> Reply {
+        let own = &mut self.bucket_claim;
+        own.number = own.number.max(claim.number);
+        own.confirmed = own.confirmed.max(claim.confirmed);
+        self.dirty.root = true;
+        if is_forced {
+            self.note_change();
+        }
+        Reply::Done
     }
 
     fn activate(&mut self, features: Features) -> Reply {
@@ -284,6 +300,12 @@ impl Catalog {
     #[must_use]
     pub fn schemas(&self) -> &SchemaRegistry {
         &self.schemas
+    }
+
+    /// The cluster's claim on its bucket.
+    #[must_use]
+    pub fn bucket_claim(&self) -> BucketClaim {
+        self.bucket_claim
     }
 
     /// The nodes by id, without the removed ones.

@@ -2,7 +2,8 @@
 //! computes them on its own, and gets the same.
 //!
 //! A backup takes the catalog first and each shard a moment later, so a shard may know changes that
-//! the catalog does not. The catalog wins, except over a deletion, whose records are gone.
+//! the catalog does not. The catalog wins, except over a deletion, whose records are gone, and
+//! over the start of tiering, whose records are only in the bucket.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,6 +19,7 @@ use crate::groups::{Actor, ChangeKind, ExpelCause, GroupChange, GroupEntry, Grou
 use crate::majority;
 use crate::reply::Refusal;
 use crate::shard::ShardState;
+use crate::tiering::BucketClaim;
 use crate::topic_config::TopicConfig;
 use crate::transactions::Coordinator;
 
@@ -90,7 +92,18 @@ impl RestoreTarget {
             catalog.delete_topic(topic.id, None)?;
             changes.topics.push(format!("topic {} was deleted while the backup ran", topic.name));
         }
+        let offloaded = newest_offloading_versions(states);
         for topic in catalog.topics.values_mut() {
+            // Older settings with bundles mean that the catalog has given the bundles up.
+            if !topic.config.tiering.is_enabled && offloaded.get(&topic.id) > Some(&topic.version) {
+                topic.configs.retain(|key, _| !key.starts_with("local.retention."));
+                topic.configs.insert("remote.storage.enable".to_owned(), "true".to_owned());
+                changes.topics.push(format!(
+                    "topic {} became tiered while the backup ran: it stays so, without its \
+                     local.retention.*",
+                    topic.name
+                ));
+            }
             self.adapt(topic, nodes, &mut changes.topics)?;
         }
         for state in states.values_mut() {
@@ -140,6 +153,18 @@ impl RestoreTarget {
     }
 }
 
+/// Returns the newest version of the settings under which a partition of each topic has bundles.
+fn newest_offloading_versions(states: &BTreeMap<ShardId, ShardState>) -> BTreeMap<TopicId, u64> {
+    let mut versions = BTreeMap::new();
+    for (at, view) in states.values().flat_map(ShardState::partitions) {
+        if view.remote.is_some_and(|remote| !remote.bundles().is_empty()) {
+            let newest = versions.entry(at.topic).or_default();
+            *newest = view.settings.version.max(*newest);
+        }
+    }
+    versions
+}
+
 impl Catalog {
     /// Returns the shards that a backup copies after the catalog. An unopened shard holds nothing,
     /// and may never get a leader.
@@ -164,6 +189,7 @@ impl Catalog {
             }
         }
         self.bootstrap = Some(Bootstrap { cluster, producer_salt });
+        self.bucket_claim = BucketClaim::default();
     }
 
     /// Places new replicas of every shard on these nodes in turn. Returns the number of nodes.

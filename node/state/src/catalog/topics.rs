@@ -108,6 +108,8 @@ impl Catalog {
             };
         }
         let config = check_config(&configs, keys, topic.replication)?;
+        let allowed = config.check_change_from(&topic.config);
+        allowed.map_err(|error| Refusal::Invalid(error.to_string()))?;
         if configs == topic.configs {
             return Ok(reply(topic));
         }

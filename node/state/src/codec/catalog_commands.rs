@@ -17,19 +17,15 @@ use crate::topic_config::KeySet;
 
 pub(super) fn to_stored(command: &CatalogCommand) -> Option<Kind> {
     Some(match command {
-        CatalogCommand::BootstrapCluster { cluster, producer_salt, nodes } => {
-            Kind::FoundCluster(stored::FoundCluster {
-                cluster_id: Bytes::copy_from_slice(&cluster.0),
-                producer_salt: *producer_salt,
-                nodes: nodes.iter().map(stored_node).collect(),
-                ..stored::FoundCluster::default()
-            })
-        }
+        CatalogCommand::BootstrapCluster { .. } => stored_bootstrap(command)?,
         CatalogCommand::CreatePool { replication, shards } => {
             Kind::CreatePool(stored::CreatePool {
                 replication: *replication,
                 shards: shards.iter().map(|(ids, node)| stored_new_shard(ids, *node)).collect(),
             })
+        }
+        CatalogCommand::ClaimBucket { claim, is_forced } => {
+            super::tiering::stored_claim_bucket(*claim, *is_forced)
         }
         CatalogCommand::ScatterSlots => Kind::ScatterSlots(stored::ScatterSlots {}),
         CatalogCommand::ShardInitialized { shard } => {
@@ -121,6 +117,7 @@ fn stored_create(command: &CatalogCommand) -> Option<Kind> {
         KeySet::LargeMessageLimit => Kind::CreateTopicWithLargeMessageLimit,
         KeySet::ReadOnly => Kind::CreateTopicWithReadOnly,
         KeySet::Schemas => Kind::CreateTopicWithSchemas,
+        KeySet::Tiering => Kind::CreateTopicWithTiering,
     };
     Some(kind(stored::CreateTopicEntry {
         topic_id: topic_bytes(*topic),
@@ -129,6 +126,18 @@ fn stored_create(command: &CatalogCommand) -> Option<Kind> {
         replication: *replication,
         configs: configs.iter().map(config).collect(),
         time_ms: *time_ms,
+    }))
+}
+
+fn stored_bootstrap(command: &CatalogCommand) -> Option<Kind> {
+    let CatalogCommand::BootstrapCluster { cluster, producer_salt, nodes } = command else {
+        return None;
+    };
+    Some(Kind::FoundCluster(stored::FoundCluster {
+        cluster_id: Bytes::copy_from_slice(&cluster.0),
+        producer_salt: *producer_salt,
+        nodes: nodes.iter().map(stored_node).collect(),
+        ..stored::FoundCluster::default()
     }))
 }
 
@@ -147,6 +156,7 @@ fn stored_alter(command: &CatalogCommand) -> Option<Kind> {
         KeySet::LargeMessageLimit => Kind::AlterTopicWithLargeMessageLimit,
         KeySet::ReadOnly => Kind::AlterTopicWithReadOnly,
         KeySet::Schemas => Kind::AlterTopicWithSchemas,
+        KeySet::Tiering => Kind::AlterTopicWithTiering,
     };
     Some(kind(stored::AlterTopicEntry {
         topic_id: topic_bytes(*topic),
@@ -265,6 +275,7 @@ impl fmt::Display for CatalogCommand {
                 write!(f, "create {} shards of {replication} replicas", shards.len())
             }
             Self::ScatterSlots => f.write_str("scatter the group slots"),
+            Self::ClaimBucket { claim, .. } => write!(f, "claim the bucket by {}", claim.number),
             Self::ShardInitialized { shard } => write!(f, "shard {shard} is initialized"),
             Self::CreateTopic { topic, name, partitions, replication, .. } => {
                 let size = format!("{partitions} partitions and {replication} replicas");

@@ -15,6 +15,7 @@ pub(crate) mod mirror;
 pub(crate) mod schemas;
 mod shard_commands;
 pub(crate) mod share;
+pub(crate) mod tiering;
 pub(crate) mod topology;
 pub(crate) mod transactions;
 pub(crate) mod values;
@@ -30,7 +31,7 @@ use waymark_proto::stored::{AuditedEntry, StoredCommand};
 
 use self::catalog_commands::{alter, create, delete};
 use self::shard_commands::ProduceKind;
-use self::values::{compacted_settings, plain_settings, settings_with_role};
+use self::values::{compacted_settings, plain_settings, settings_with_role, tiered_settings};
 use super::command::{CatalogCommand, Command};
 use super::feature::{Features, InactiveFeature, UnknownFeature};
 use super::topic_config::KeySet;
@@ -154,6 +155,9 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         Kind::OpenCompacted(it) => shard_commands::open_with(it, compacted_settings),
         Kind::OpenWithRole(entry) => shard_commands::open_with(entry, settings_with_role),
         Kind::AlterWithRole(entry) => shard_commands::alter_partitions(&entry, settings_with_role),
+        Kind::OpenTiered(entry) => shard_commands::open_with(entry, tiered_settings),
+        Kind::AlterTiered(entry) => shard_commands::alter_partitions(&entry, tiered_settings),
+        Kind::Tiering(entry) => tiering::entry(entry).map(Command::Tiering),
         Kind::Import(entry) => mirror::import(entry),
         Kind::ConfirmVerified(entry) => mirror::confirm_verified(&entry),
         Kind::ImportOffsets(entry) => mirror::import_offsets(entry),
@@ -196,6 +200,7 @@ fn from_kind(kind: Kind) -> Result<Command, DecodeError> {
         | Kind::PreferLeader(_) | Kind::AdmitDisk(_) | Kind::ReplaceReplica(_)
         | Kind::ReplicaReplaced(_) | Kind::AllocateProducerIds(_) | Kind::Access(_)
         | Kind::Topology(_) | Kind::Audited(_) | Kind::AlterGroup(_) | Kind::ActivateFeatures(_)
+        | Kind::CreateTopicWithTiering(_) | Kind::AlterTopicWithTiering(_) | Kind::ClaimBucket(_)
         => from_catalog_kind(kind).map(Command::Catalog),
     }
 }
@@ -205,6 +210,9 @@ fn from_catalog_kind(kind: Kind) -> Result<CatalogCommand, DecodeError> {
     use CatalogCommand as Catalog;
     use KeySet::LargeMessageLimit;
     Ok(match kind {
+        Kind::ClaimBucket(entry) => tiering::claim_bucket(entry),
+        Kind::CreateTopicWithTiering(entry) => create(entry, KeySet::Tiering)?,
+        Kind::AlterTopicWithTiering(entry) => alter(entry, KeySet::Tiering)?,
         Kind::AlterGroup(entry) => share::alter_group(entry),
         Kind::Schema(entry) => Catalog::Schema(schemas::entry(entry)?),
         Kind::CreateTopicWithSchemas(entry) => create(entry, KeySet::Schemas)?,
@@ -272,6 +280,7 @@ impl fmt::Display for Command {
                 write!(f, "{how} {} floors of groups", items.len())
             }
             Self::Compaction(entry) => write!(f, "compact partition {}", entry.at),
+            Self::Tiering(entry) => write!(f, "change the tiers of partition {}", entry.at),
             Self::ExpireProducers { last_append_before_ms, .. } => {
                 write!(f, "expire producers idle since {last_append_before_ms}")
             }

@@ -44,6 +44,7 @@ pub(super) fn to_stored(command: &Command) -> Option<Kind> {
         }
         Command::AdvanceLogStart { items } => Kind::AdvanceLogStart(stored_advance(items)),
         Command::Compaction(entry) => compaction::to_stored(entry),
+        Command::Tiering(entry) => super::tiering::to_stored(entry),
         Command::SetHolds { items, lower } => Kind::SetHolds(stored_holds(items, *lower)),
         Command::ExpireProducers { last_append_before_ms, keeps_sequences } => {
             let kind =
@@ -76,6 +77,7 @@ pub(super) fn to_stored(command: &Command) -> Option<Kind> {
 
 fn stored_alter(topic: TopicId, settings: &PartitionSettings) -> Kind {
     let kind = match settings.compaction {
+        _ if settings.tiering.is_some() => Kind::AlterTiered,
         _ if settings.role != PartitionRole::Writable => Kind::AlterWithRole,
         Some(_) => Kind::AlterCompacted,
         None => Kind::AlterPartitions,
@@ -92,7 +94,9 @@ fn stored_open(
 ) -> Kind {
     let Inheritance { first_epoch, first_new_producer } = inheritance.unwrap_or_default();
     let has_role = settings.role != PartitionRole::Writable;
+    let is_tiered = settings.tiering.is_some();
     let kind = match (settings.compaction, inheritance) {
+        _ if is_tiered => Kind::OpenTiered,
         _ if has_role => Kind::OpenWithRole,
         (Some(_), _) => Kind::OpenCompacted,
         (None, Some(_)) => Kind::OpenSuccessors,
@@ -104,7 +108,7 @@ fn stored_open(
         partitions: partitions.to_vec(),
         first_epoch,
         first_new_producer,
-        inherits: inheritance.is_some() && (has_role || settings.compaction.is_some()),
+        inherits: inheritance.is_some() && (is_tiered || has_role || settings.compaction.is_some()),
     })
 }
 

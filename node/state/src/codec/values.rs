@@ -9,6 +9,7 @@ use super::DecodeError;
 use crate::command::{NodeEntry, PartitionRole, PartitionSettings, ShardEntry};
 use crate::compaction::CompactionSettings;
 use crate::groups::Actor;
+use crate::tiering::{LocalRetention, TieringSettings};
 
 /// `message.timestamp.type` as stored.
 const LOG_APPEND_TIME: i32 = 1;
@@ -69,6 +70,13 @@ pub(crate) fn settings(
             max_lag_ms: it.max_lag_ms,
             dirty_millionths: it.dirty_millionths,
         }),
+        tiering: stored.tiering.map(|tiering| TieringSettings {
+            local_retention: (!tiering.has_default_retention).then(|| LocalRetention {
+                ms: limit(tiering.local_retention_ms),
+                bytes: limit(tiering.local_retention_bytes),
+            }),
+            is_copy_disabled: tiering.is_copy_disabled,
+        }),
         role: match (stored.mirror_link, stored.read_only) {
             (Some(link), _) => PartitionRole::Mirror { link },
             (None, true) => PartitionRole::ReadOnly,
@@ -78,17 +86,29 @@ pub(crate) fn settings(
     })
 }
 
+/// Reads the settings of a kind of entry that is older than tiering.
+fn untiered(stored: Option<&stored::PartitionSettings>) -> Result<PartitionSettings, DecodeError> {
+    Ok(PartitionSettings { tiering: None, ..settings(stored)? })
+}
+
+pub(super) fn tiered_settings(
+    stored: Option<&stored::PartitionSettings>,
+) -> Result<PartitionSettings, DecodeError> {
+    let settings = Some(settings(stored)?).filter(|settings| settings.tiering.is_some());
+    settings.ok_or(DecodeError::Missing("settings of tiering"))
+}
+
 /// Reads the settings of a kind of entry that is older than compaction.
 pub(super) fn plain_settings(
     stored: Option<&stored::PartitionSettings>,
 ) -> Result<PartitionSettings, DecodeError> {
-    Ok(PartitionSettings { compaction: None, role: PartitionRole::Writable, ..settings(stored)? })
+    Ok(PartitionSettings { compaction: None, role: PartitionRole::Writable, ..untiered(stored)? })
 }
 
 pub(super) fn compacted_settings(
     stored: Option<&stored::PartitionSettings>,
 ) -> Result<PartitionSettings, DecodeError> {
-    let settings = PartitionSettings { role: PartitionRole::Writable, ..settings(stored)? };
+    let settings = PartitionSettings { role: PartitionRole::Writable, ..untiered(stored)? };
     let settings = Some(settings).filter(|settings| settings.compaction.is_some());
     settings.ok_or(DecodeError::Missing("settings of compaction"))
 }
@@ -96,7 +116,7 @@ pub(super) fn compacted_settings(
 pub(super) fn settings_with_role(
     stored: Option<&stored::PartitionSettings>,
 ) -> Result<PartitionSettings, DecodeError> {
-    let settings = Some(settings(stored)?);
+    let settings = Some(untiered(stored)?);
     let settings = settings.filter(|settings| settings.role != PartitionRole::Writable);
     settings.ok_or(DecodeError::Missing("role"))
 }
@@ -117,6 +137,14 @@ pub(crate) fn stored_settings(settings: &PartitionSettings) -> stored::Partition
             min_lag_ms: it.min_lag_ms,
             max_lag_ms: it.max_lag_ms,
             dirty_millionths: it.dirty_millionths,
+        }),
+        tiering: settings.tiering.map(|TieringSettings { local_retention, is_copy_disabled }| {
+            stored::TieringSettings {
+                local_retention_ms: local_retention.and_then(|own| own.ms).unwrap_or(NEVER),
+                local_retention_bytes: local_retention.and_then(|own| own.bytes).unwrap_or(NEVER),
+                has_default_retention: local_retention.is_none(),
+                is_copy_disabled,
+            }
         }),
         mirror_link: match settings.role {
             PartitionRole::Mirror { link } => Some(link),

@@ -170,6 +170,13 @@ pub enum CatalogCommand {
         /// Key and new value; `None` restores the default.
         ops: Vec<(String, Option<String>)>,
     },
+    /// Raise the numbers of the cluster's claim on its bucket.
+    ClaimBucket {
+        /// The new numbers.
+        claim: crate::tiering::BucketClaim,
+        /// Whether an operator has asked for it.
+        is_forced: bool,
+    },
     /// Change the nodes, or the homes of replicas.
     Topology(TopologyChange),
     /// Apply another command and, if it changes anything, add a record to the history.

@@ -17,6 +17,7 @@ use super::mirror::MirrorEntry;
 use super::producer::SequenceRule;
 use super::retention_holds::Hold;
 use super::share::ShareEntry;
+use super::tiering::{TieringEntry, TieringSettings};
 use super::transactions::{TransactionEntry, TransactionalWrite};
 
 /// A change to a shard's state, carried by a Raft entry.
@@ -63,6 +64,8 @@ pub enum Command {
     },
     /// Take a step in the compaction of a partition.
     Compaction(CompactionEntry),
+    /// Change which offsets of a partition lie in the bucket.
+    Tiering(TieringEntry),
     /// Expire producers whose last append was before the given time.
     ExpireProducers {
         /// Unix ms.
@@ -192,6 +195,8 @@ pub struct PartitionSettings {
     pub hold_max_bytes: Option<i64>,
     /// `None`: the topic is not compacted.
     pub compaction: Option<CompactionSettings>,
+    /// `None`: the topic is not tiered.
+    pub tiering: Option<TieringSettings>,
     /// Who may add records.
     pub role: PartitionRole,
     /// The catalog's version of the topic; an older one never replaces a newer one.

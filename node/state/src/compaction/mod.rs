@@ -97,7 +97,7 @@ impl Compaction {
         }
     }
 
-    fn check_revision(&self, seen: u64) -> Result<(), Refusal> {
+    pub(super) fn check_revision(&self, seen: u64) -> Result<(), Refusal> {
         if seen == self.revision { Ok(()) } else { Err(Refusal::Outdated) }
     }
 
@@ -227,6 +227,7 @@ impl Partition {
                 let swap = compaction.swap(generation, entry)?;
                 // A pass goes upward, and leaves no aborted record behind it.
                 self.transactions.iter_mut().for_each(|it| it.forget_below(next));
+                self.remote.iter_mut().for_each(|remote| remote.revise());
                 return Ok(vec![swap]);
             }
             CompactionStep::MarkClean { revision, pass } => {

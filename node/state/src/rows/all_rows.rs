@@ -18,6 +18,7 @@ enum About {
     Leaders,
     Partition(TopicPartition),
     Producer(TopicPartition, i64),
+    Bundle(TopicPartition, i64),
     Deleted(TopicId),
     Offset(String, TopicPartition),
     GroupsMade,
@@ -60,6 +61,8 @@ impl ShardState {
         for (at, partition) in &self.partitions.by_id {
             all.push(About::Partition(*at));
             all.extend(partition.producers.keys().map(|id| About::Producer(*at, *id)));
+            let bundles = partition.remote.iter().flat_map(|remote| &remote.bundles);
+            all.extend(bundles.map(|bundle| About::Bundle(*at, bundle.base_offset)));
         }
         all.extend(self.deleted.topics.keys().map(|topic| About::Deleted(*topic)));
         self.all_of_groups(&mut all);
@@ -111,6 +114,7 @@ impl ShardState {
             (About::Leaders, _) => self.leaders.dirty = true,
             (About::Partition(at), _) => self.partitions.dirty.extend([at]),
             (About::Producer(at, id), _) => self.partitions.dirty_producers.extend([(at, id)]),
+            (About::Bundle(at, base), _) => self.partitions.dirty_bundles.extend([(at, base)]),
             (About::Deleted(topic), _) => self.deleted.dirty.extend([topic]),
             (About::Offset(name, at), _) => {
                 groups.offsets.dirty.entry(name).or_default().extend([at]);

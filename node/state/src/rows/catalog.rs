@@ -7,8 +7,10 @@ use waymark_proto::stored::{CatalogRow, PoolCursor};
 use super::key::{CATALOG, KeyWriter, read_key};
 use super::{RowError, read, row};
 use crate::catalog::{Bootstrap, Catalog, Pool};
+use crate::codec::tiering::{claim, stored_claim};
 use crate::codec::values::{node, stored_node};
 use crate::reply::Row;
+use crate::tiering::BucketClaim;
 
 const FAMILY: &str = "catalog";
 
@@ -33,6 +35,8 @@ fn to_stored(catalog: &Catalog, bootstrap: Bootstrap) -> CatalogRow {
         nodes: catalog.nodes.values().map(stored_node).collect(),
         slot_shards: catalog.slot_shards.iter().map(|shard| shard.0).collect(),
         scatters_slots: catalog.scatters_slots,
+        bucket_claim: (catalog.bucket_claim != BucketClaim::default())
+            .then(|| stored_claim(catalog.bucket_claim)),
         pools: catalog.pools.iter().map(cursor).collect(),
     }
 }
@@ -56,6 +60,7 @@ pub(super) fn load(catalog: &mut Catalog, key: &[u8], value: &[u8]) -> Result<()
     catalog.nodes = nodes.map(|node| (node.node, node)).collect();
     catalog.slot_shards = message.slot_shards.into_iter().map(ShardId).collect();
     catalog.scatters_slots = message.scatters_slots;
+    catalog.bucket_claim = claim(message.bucket_claim);
     let pool = |cursor: PoolCursor| {
         (cursor.replication, Pool::new(Vec::new(), usize::try_from(cursor.next).unwrap_or(0)))
     };

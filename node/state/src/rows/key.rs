@@ -34,6 +34,7 @@ pub(super) const SUBJECT: u8 = 27;
 pub(super) const SCHEMA_VERSION: u8 = 28;
 pub(super) const SHARE_PARTITION: u8 = 29;
 pub(super) const GROUP_CONFIGS: u8 = 30;
+pub(super) const BUNDLE: u8 = 31;
 
 /// A key being written.
 pub(super) struct KeyWriter(Vec<u8>);

@@ -34,11 +34,13 @@
 //! | 28 | subject, version | a version | shard 0, until it is deleted permanently |
 //! | 29 | topic, partition, group | a share partition | until its offset or its partition is deleted |
 //! | 30 | group | its settings | shard 0, while one is set |
+//! | 31 | topic, partition, base offset | a bundle | until it expires or is replaced, or the partition is closed |
 //!
 //! Tags from 64 upward are reserved for other layers.
 
 mod access;
 mod all_rows;
+mod bundle;
 mod catalog;
 mod compaction;
 mod deleted;
@@ -60,6 +62,7 @@ mod topic;
 mod topology;
 mod transactions;
 
+pub use bundle::bundle_of;
 pub use partition::PartitionExtent;
 use waymark_proto::ids::ShardId;
 
@@ -130,6 +133,7 @@ impl ShardState {
             schemas::drain(&mut state.schemas, &mut rows);
         }
         share::drain(self, &mut rows);
+        bundle::drain(&mut self.partitions, &mut rows);
         rows
     }
 
@@ -158,6 +162,7 @@ impl ShardState {
             (key::LEADERS, _) => leaders::load(&mut self.leaders, key, value),
             (key::PARTITION, _) => partition::load(&mut self.partitions, key, value),
             (key::PRODUCER, _) => producer::load(&mut self.partitions, key, value),
+            (key::BUNDLE, _) => bundle::load(&mut self.partitions, key, value),
             (key::DELETED, _) => deleted::load(&mut self.deleted, key, value),
             (key::OFFSET, _) => offset::load(&mut self.groups.offsets, key, value),
             (key::GROUPS, _) => group::load_counter(&mut self.groups, key, value),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use waymark_node_base::mutants;
 use waymark_proto::ids::TopicPartition;
 use waymark_proto::stored::{self, PartitionRow};
 
@@ -14,6 +15,7 @@ use crate::partition::{EpochStart, OpenSegment, Partition};
 use crate::partition_table::Partitions;
 use crate::reply::Row;
 use crate::retention_holds::Floor;
+use crate::tiering::RemoteLog;
 
 const FAMILY: &str = "partition";
 
@@ -22,8 +24,8 @@ const FAMILY: &str = "partition";
 pub struct PartitionExtent {
     /// The partition.
     pub at: TopicPartition,
-    /// The first offset held.
-    pub log_start: i64,
+    /// The first offset that segments must hold: the log start, unless later ones are offloaded.
+    pub local_start: i64,
     /// The offset after the last record.
     pub next_offset: i64,
     /// First offset of the active segment.
@@ -42,9 +44,12 @@ impl PartitionExtent {
     pub fn of(key: &[u8], value: &[u8]) -> Option<Self> {
         let at = read_key(FAMILY, key.strip_prefix(&[PARTITION])?, KeyReader::partition).ok()?;
         let row: PartitionRow = read(FAMILY, value).ok()?;
+        let offloaded_to = row.remote.map(|remote| remote.local_start_offset);
         Some(Self {
             at,
-            log_start: row.log_start_offset,
+            local_start: offloaded_to
+                .filter(|_| !mutants::planted!("pull-takes-bundles"))
+                .map_or(row.log_start_offset, |to| to.max(row.log_start_offset)),
             next_offset: row.next_offset,
             segment_base: row.segment_base_offset,
             segment_bytes: row.segment_bytes,
@@ -58,6 +63,10 @@ pub(super) fn drain(partitions: &mut Partitions, rows: &mut Vec<Row>) {
     for at in std::mem::take(&mut partitions.dirty) {
         let key = KeyWriter::new(PARTITION).partition(at).finish();
         rows.push(row(key, partitions.by_id.get(&at).map(to_stored)));
+        if let Some(remote) = partitions.by_id.get_mut(&at).and_then(|open| open.remote.as_mut()) {
+            let changed = std::mem::take(&mut remote.dirty);
+            partitions.dirty_bundles.extend(changed.into_iter().map(|base| (at, base)));
+        }
     }
 }
 
@@ -87,6 +96,18 @@ fn to_stored(partition: &Partition) -> PartitionRow {
         compaction: partition.compaction.as_deref().map(compaction::to_stored),
         transactions: partition.transactions.as_deref().map(partition_transactions::to_stored),
         mirror: partition.mirror.as_deref().map(stored_progress),
+        remote: partition.remote.as_deref().map(|remote| stored::RemoteLogRow {
+            revision: remote.revision,
+            local_start_offset: remote.local_start,
+        }),
+    }
+}
+
+fn remote_log(row: stored::RemoteLogRow) -> RemoteLog {
+    RemoteLog {
+        revision: row.revision,
+        local_start: row.local_start_offset,
+        ..RemoteLog::default()
     }
 }
 
@@ -94,7 +115,8 @@ pub(super) fn load(partitions: &mut Partitions, key: &[u8], value: &[u8]) -> Res
     let at = read_key(FAMILY, key, KeyReader::partition)?;
     let message: PartitionRow = read(FAMILY, value)?;
     let (log_start, next_offset) = (message.log_start_offset, message.next_offset);
-    if log_start < 0 || log_start > next_offset {
+    let local_start = message.remote.map_or(0, |remote| remote.local_start_offset);
+    if log_start < 0 || log_start.max(local_start) > next_offset {
         let what = "the log start lies between 0 and the next offset";
         return Err(RowError::Impossible { family: FAMILY, what });
     }
@@ -129,6 +151,7 @@ pub(super) fn load(partitions: &mut Partitions, key: &[u8], value: &[u8]) -> Res
         compaction: message.compaction.map(compaction::from_stored).map(Box::new),
         transactions: message.transactions.map(partition_transactions::from_stored).map(Box::new),
         mirror: message.mirror.map(progress).map(Box::new),
+        remote: message.remote.map(remote_log).map(Box::new),
     };
     partitions.by_id.insert(at, partition);
     Ok(())

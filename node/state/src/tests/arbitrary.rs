@@ -84,6 +84,7 @@ fn settings() -> impl Strategy<Value = PartitionSettings> {
                     max_lag_ms: limit * 3,
                     dirty_millionths: 5,
                 }),
+                tiering: super::arbitrary_tiering::settings(segment_ms, limit),
                 role: match (version, log_append_time) {
                     (3, true) => PartitionRole::Mirror { link: 3 },
                     (4, true) => PartitionRole::ReadOnly,
@@ -398,7 +399,8 @@ fn keys() -> impl Strategy<Value = KeySet> {
         Just(KeySet::Compaction),
         Just(KeySet::LargeMessageLimit),
         Just(KeySet::ReadOnly),
-        Just(KeySet::Schemas)
+        Just(KeySet::Schemas),
+        Just(KeySet::Tiering)
     ]
 }
 
@@ -482,7 +484,10 @@ pub(crate) fn command() -> impl Strategy<Value = Command> {
     let schemas = super::arbitrary_schemas::schema_entry().prop_map(Command::Catalog);
     let mirror = super::arbitrary_mirror::command();
     let shares = super::arbitrary_shares::command();
-    prop_oneof![12 => of_shard(), 8 => of_catalog(), 3 => mirror, 2 => schemas, 3 => shares]
+    let tiering = super::arbitrary_tiering::command();
+    prop_oneof![
+        12 => of_shard(), 8 => of_catalog(), 3 => mirror, 2 => schemas, 3 => shares, 3 => tiering
+    ]
 }
 
 /// Generates a log of shard 0 with leader changes. Setup commands come first, so that the random

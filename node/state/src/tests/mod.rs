@@ -11,6 +11,7 @@ pub(crate) mod arbitrary;
 mod arbitrary_mirror;
 mod arbitrary_schemas;
 mod arbitrary_shares;
+mod arbitrary_tiering;
 mod arbitrary_topology;
 mod arbitrary_transactions;
 mod effects;

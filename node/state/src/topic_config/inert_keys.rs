@@ -7,7 +7,7 @@ use super::keys::{TopicKey, ValueKind};
 const LONGEST_LIST: usize = 16 << 10;
 const NEVER: &str = "9223372036854775807";
 const NO_ENCODING: &str = "No effect: batches are stored as the producer compressed them.";
-const NO_TIERS: &str = "No effect: there is no tiered storage.";
+const NO_EARLY_COPY: &str = "No effect: a segment is uploaded when its local retention ends.";
 const ALWAYS_SYNCED: &str = "No effect: every record is synced before it is acknowledged.";
 const OF_KAFKA: &str = "No effect: it tunes Kafka's own storage.";
 
@@ -49,13 +49,12 @@ const fn inert(
 
 const FROM_0: (Legal, &str) = (Long(0), "at least 0");
 const FROM_1: (Legal, &str) = (Long(1), "at least 1");
-const LOCAL_LIMIT: (Legal, &str) = (Long(-2), "at least -2");
 const COPY_LAG: (Legal, &str) = (Long(-1), "at least -1");
 const SWITCH: (Legal, &str) = (Boolean, "true or false");
 const REPLICAS: (Legal, &str) = (List, "a list of at most 16 KiB");
 
 /// The keys, in the order of names, with Kafka's defaults and ranges.
-pub(super) static INERT_KEYS: [InertKey; 21] = [
+pub(super) static INERT_KEYS: [InertKey; 16] = [
     inert("compression.gzip.level", "-1", (Int(-1, 9), "-1 to 9"), NO_ENCODING),
     inert("compression.lz4.level", "9", (Int(1, 17), "1 to 17"), NO_ENCODING),
     inert("compression.zstd.level", "3", (Int(-131_072, 22), "-131072 to 22"), NO_ENCODING),
@@ -65,8 +64,6 @@ pub(super) static INERT_KEYS: [InertKey; 21] = [
     inert("follower.replication.throttled.replicas", "", REPLICAS, OF_KAFKA),
     inert("index.interval.bytes", "4096", (Int(0, i32::MAX), "at least 0"), OF_KAFKA),
     inert("leader.replication.throttled.replicas", "", REPLICAS, OF_KAFKA),
-    inert("local.retention.bytes", "-2", LOCAL_LIMIT, NO_TIERS),
-    inert("local.retention.ms", "-2", LOCAL_LIMIT, NO_TIERS),
     inert(
         "max.decompressed.message.bytes",
         "2147483639",
@@ -74,16 +71,8 @@ pub(super) static INERT_KEYS: [InertKey; 21] = [
         "No effect: every batch is limited to 64 MiB once decompressed.",
     ),
     inert("preallocate", "false", SWITCH, OF_KAFKA),
-    inert("remote.copy.lag.bytes", "-1", COPY_LAG, NO_TIERS),
-    inert("remote.copy.lag.ms", "0", COPY_LAG, NO_TIERS),
-    inert("remote.log.copy.disable", "false", SWITCH, NO_TIERS),
-    inert("remote.log.delete.on.disable", "false", SWITCH, NO_TIERS),
-    inert(
-        "remote.storage.enable",
-        "false",
-        (False, "false (there is no tiered storage)"),
-        NO_TIERS,
-    ),
+    inert("remote.copy.lag.bytes", "-1", COPY_LAG, NO_EARLY_COPY),
+    inert("remote.copy.lag.ms", "0", COPY_LAG, NO_EARLY_COPY),
     inert("segment.index.bytes", "10485760", (Int(4, i32::MAX), "at least 4"), OF_KAFKA),
     inert("segment.jitter.ms", "0", FROM_0, OF_KAFKA),
     inert(

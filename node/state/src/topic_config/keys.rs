@@ -35,7 +35,7 @@ pub enum ValueKind {
 }
 
 /// Every key that has an effect, in the order of names.
-pub const TOPIC_KEYS: [TopicKey; 23] = [
+pub const TOPIC_KEYS: [TopicKey; 28] = [
     TopicKey {
         name: "cleanup.policy",
         kind: ValueKind::List,
@@ -99,6 +99,22 @@ pub const TOPIC_KEYS: [TopicKey; 23] = [
         default: "false",
         range: "true or false",
         doc: "Share groups may write their dead letters to this topic.",
+    },
+    TopicKey {
+        name: "local.retention.bytes",
+        kind: ValueKind::Long,
+        unit: "bytes",
+        default: "-2",
+        range: "at least -2 (-1: no limit; -2: not set)",
+        doc: "The oldest segment of a tiered partition moves to the bucket while the other local ones hold at least as much.",
+    },
+    TopicKey {
+        name: "local.retention.ms",
+        kind: ValueKind::Long,
+        unit: "ms",
+        default: "-2",
+        range: "at least -2 (-1: for ever; -2: not set)",
+        doc: "A segment of a tiered topic moves to the bucket when its newest record is older. If neither local limit is set, the node's bucket.local_retention holds.",
     },
     TopicKey {
         name: "max.compaction.lag.ms",
@@ -171,6 +187,30 @@ pub const TOPIC_KEYS: [TopicKey; 23] = [
         default: "false",
         range: "true or false",
         doc: "The topic refuses new records, as before a switch to its mirror. Open transactions can still end. Not a key of Kafka.",
+    },
+    TopicKey {
+        name: "remote.log.copy.disable",
+        kind: ValueKind::Boolean,
+        unit: "",
+        default: "false",
+        range: "true or false",
+        doc: "No more segments move to the bucket. Those that are there stay readable.",
+    },
+    TopicKey {
+        name: "remote.log.delete.on.disable",
+        kind: ValueKind::Boolean,
+        unit: "",
+        default: "false",
+        range: "true or false",
+        doc: "Allows remote.storage.enable=false on a tiered topic, which deletes its offloaded records.",
+    },
+    TopicKey {
+        name: "remote.storage.enable",
+        kind: ValueKind::Boolean,
+        unit: "",
+        default: "false",
+        range: "true or false",
+        doc: "Old segments move to the cluster's bucket. Retention counts both tiers.",
     },
     TopicKey {
         name: "retention.bytes",

@@ -5,15 +5,18 @@
 //! |---|---|
 //! | `keys` | the keys that have an effect, with their defaults |
 //! | `inert_keys` | Kafka's keys that are only stored |
+//! | `tiering` | the keys of tiered storage, and their checks |
 
 mod inert_keys;
 mod keys;
+mod tiering;
 mod values;
 
 use thiserror::Error;
 
 use self::inert_keys::INERT_KEYS;
 pub use self::keys::{TOPIC_KEYS, TopicKey, ValueKind};
+pub use self::tiering::TieringConfig;
 use self::values::{bad, groups, is_on, limit, millionths, number, word};
 use super::command::{PartitionRole, PartitionSettings};
 use super::compaction::CompactionSettings;
@@ -37,6 +40,8 @@ pub enum KeySet {
     ReadOnly,
     /// Confluent's keys for the validation of schema ids too, from the feature `schemas` on.
     Schemas,
+    /// `remote.storage.enable=true` too, from the feature `tiered-storage` on.
+    Tiering,
 }
 
 impl KeySet {
@@ -55,6 +60,8 @@ impl KeySet {
                 Self::LargeMessageLimit
             }
             "read.only" => Self::ReadOnly,
+            "remote.storage.enable" if value.trim().eq_ignore_ascii_case("true") => Self::Tiering,
+            _ if TieringConfig::has_key(key) => Self::Kafka,
             _ if key.starts_with("confluent.") => Self::Schemas,
             "compression.type" if value.trim() != "producer" => Self::Kafka,
             "delete.retention.ms"
@@ -167,6 +174,8 @@ pub struct TopicConfig {
     pub segment_bytes: i64,
     /// `segment.ms`.
     pub segment_ms: i64,
+    /// The keys of tiered storage.
+    pub tiering: TieringConfig,
 }
 
 impl Default for TopicConfig {
@@ -194,6 +203,7 @@ impl Default for TopicConfig {
             retention_ms: Some(7 * DAY_MS),
             segment_bytes: 128 * MIB,
             segment_ms: 7 * DAY_MS,
+            tiering: TieringConfig::default(),
         }
     }
 }
@@ -206,7 +216,7 @@ impl TopicConfig {
     pub fn parse<'a>(
         configs: impl IntoIterator<Item = (&'a str, &'a str)>,
     ) -> Result<Self, TopicConfigError> {
-        Self::parse_within(KeySet::Schemas, configs)
+        Self::parse_within(KeySet::Tiering, configs)
     }
 
     /// Like [`TopicConfig::parse`], but takes only these keys.
@@ -222,6 +232,7 @@ impl TopicConfig {
             config.set(find(key)?, value)?;
             if !keys.has(key, value) {
                 let feature = match KeySet::first_with(key, value) {
+                    KeySet::Tiering => Feature::TieredStorage,
                     KeySet::Schemas => Feature::Schemas,
                     KeySet::ReadOnly => Feature::Mirror,
                     KeySet::LargeMessageLimit => Feature::LargeMessageLimit,
@@ -235,6 +246,7 @@ impl TopicConfig {
         if config.is_compacted && max_lag_ms < min_lag_ms {
             return Err(bad(find("max.compaction.lag.ms")?, &max_lag_ms.to_string()));
         }
+        config.check_local_retention()?;
         Ok(config)
     }
 
@@ -279,6 +291,7 @@ impl TopicConfig {
                 self.segment_bytes = number(key, value, MIN_SEGMENT_BYTES..=MAX_SEGMENT_BYTES)?;
             }
             "segment.ms" => self.segment_ms = number(key, value, 1..=i64::MAX)?,
+            name if TieringConfig::has_key(name) => self.tiering.set(key, value)?,
             name if name.starts_with("confluent.") => self.set_validation(key, value)?,
             name if INERT_KEYS.iter().any(|inert| inert.key.name == name && inert.takes(value)) => {
             }
@@ -333,6 +346,7 @@ impl TopicConfig {
             hold_groups: self.hold_groups.clone(),
             hold_max_bytes: self.hold_max_bytes,
             compaction: self.is_compacted.then_some(self.compaction),
+            tiering: self.tiering.settings(),
             role: if self.is_read_only { PartitionRole::ReadOnly } else { PartitionRole::Writable },
             version,
         }

@@ -7,6 +7,7 @@ use super::*;
 use crate::batch::tests::batch;
 use crate::command::{CatalogCommand, Command, Produce, ProduceItem, TopologyChange};
 use crate::tests::arbitrary::{bootstrap, command, create, log, pool, topic};
+use crate::tiering::{Bundle, TieringEntry, TieringStep};
 use crate::topic_config::KeySet;
 use crate::{EntryAt, Reply, SequenceRule};
 
@@ -196,5 +197,58 @@ proptest! {
             let rows = state.clone().into_rows().flatten().map(|it| (it.key, it.value.unwrap()));
             prop_assert_eq!(ShardState::from_rows(id, &rows.collect::<Vec<_>>()).unwrap(), state);
         }
+    }
+}
+
+fn set_tiering(pairs: &[(&str, &str)]) -> CatalogCommand {
+    let ops = pairs.iter().map(|(key, value)| ((*key).to_owned(), Some((*value).to_owned())));
+    let (ops, keys) = (ops.collect(), KeySet::Tiering);
+    CatalogCommand::AlterTopic { topic: topic(1), ops, keys, expected_version: None }
+}
+
+/// Makes the topic `a` tiered, and moves its five records to the bucket.
+fn offload(states: &mut States) {
+    change(states, set_tiering(&[("remote.storage.enable", "true")]));
+    let entry = |step| Command::Tiering(TieringEntry { at: at(1, 0), step });
+    apply(states, ShardId(1), entry(TieringStep::SealSegment { below: 5 }));
+    let revision = states[&ShardId(1)].partition(at(1, 0)).unwrap().remote.unwrap().revision;
+    let bundle = Bundle { next_offset: 5, bytes: 1, chunks: 1, ..Bundle::default() };
+    apply(states, ShardId(1), entry(TieringStep::Offload { revision, bundle }));
+}
+
+/// Returns the log start of the topic `a`, and the number of its bundles.
+fn start_and_bundles(states: &States) -> (i64, usize) {
+    let view = states[&ShardId(1)].partition(at(1, 0)).unwrap();
+    (view.log_start, view.remote.unwrap().bundles().len())
+}
+
+#[test]
+fn a_topic_that_became_tiered_during_the_backup_keeps_its_bundles() {
+    let mut states = cluster();
+    // Without tiering, nothing checks this against `retention.ms`.
+    change(&mut states, set_tiering(&[("local.retention.ms", "9000"), ("retention.ms", "1000")]));
+    let earlier = states[&ShardId::CATALOG].clone();
+    change(&mut states, set_tiering(&[("retention.ms", "9000")]));
+    offload(&mut states);
+    states.insert(ShardId::CATALOG, earlier);
+
+    let (catalog, changes) = restore(&mut states, 3);
+    assert_eq!(start_and_bundles(&states), (0, 1));
+    assert!(catalog.topic(topic(1)).unwrap().config.tiering.is_enabled);
+    assert!(changes.topics[0].starts_with("topic a became tiered"), "{changes:?}");
+}
+
+#[test]
+fn the_end_of_tiering_takes_the_bundles_whichever_checkpoint_knows_it() {
+    let mut before = cluster();
+    offload(&mut before);
+    let mut after = before.clone();
+    let end = [("remote.storage.enable", "false"), ("remote.log.delete.on.disable", "true")];
+    change(&mut after, set_tiering(&end));
+    for behind in [ShardId::CATALOG, ShardId(1)] {
+        let mut states = after.clone();
+        states.insert(behind, before[&behind].clone());
+        assert_eq!(restore(&mut states, 3).1, RestoreChanges::default());
+        assert_eq!(start_and_bundles(&states), (5, 0));
     }
 }
