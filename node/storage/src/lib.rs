@@ -2,6 +2,7 @@
 //! batches), tables and checkpoints, all built on the `Disk` trait. Never decides which entries are
 //! committed; the consensus layer does.
 
+pub mod bucket;
 mod damaged_range;
 pub mod digest;
 pub mod disk;
@@ -18,4 +19,4 @@ mod store_error;
 pub mod tables;
 mod write_limit;
 
-pub use segment::backup;
+pub use segment::{backup, bundles};

@@ -4,6 +4,9 @@ use std::io::ErrorKind;
 
 use waymark_proto::ids::TopicPartition;
 
+use super::bucket::BucketError;
+use super::segment::bundles::DownloadId;
+
 impl StoreError {
     /// Whether the error was caused by a missing file or folder.
     pub(super) fn is_missing_file(&self) -> bool {
@@ -60,6 +63,12 @@ pub enum StoreError {
         /// The reason.
         why: &'static str,
     },
+    /// A request for offloaded records has failed.
+    #[error(transparent)]
+    Bucket(#[from] BucketError),
+    /// Offloaded records are not in the cache yet.
+    #[error("the records are in the bucket, and their download has not ended yet: try again")]
+    Loading(DownloadId),
     /// The partition has no files here.
     #[error("partition {0} is not stored here")]
     NoPartition(TopicPartition),

@@ -11,6 +11,7 @@
 //! [`reference_rows`], a reader of `.refs` files; and [`store_model`] and [`shard_model`], which
 //! compute what a replica must hold.
 
+mod bucket;
 pub mod conditions;
 mod content;
 mod crash_points;
@@ -36,6 +37,7 @@ use parking_lot::{Mutex, MutexGuard};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
+pub use self::bucket::{BucketCondition, MemoryBucket};
 use self::content::{ContentChange, Inode, SECTOR, keep_prefix, keep_some};
 pub use self::crash_points::{ArmedPoint, Point};
 use self::crash_points::{DiskCall, Stage, Trap};

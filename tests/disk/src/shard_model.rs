@@ -76,6 +76,7 @@ fn settings() -> PartitionSettings {
         hold_groups: Vec::new(),
         hold_max_bytes: None,
         compaction: None,
+        tiering: None,
         role: waymark_node_state::PartitionRole::Writable,
         version: 1,
     }

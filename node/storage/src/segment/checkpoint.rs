@@ -311,8 +311,8 @@ fn extent(segment: &Segment, row: &PartitionExtent) -> Option<FileExtent> {
             ..whole
         });
     }
-    // A segment entirely below the log start is never read again.
-    (next > row.log_start).then_some(whole)
+    // A segment entirely below the log start, or offloaded, is never read again.
+    (next > row.local_start).then_some(whole)
 }
 
 /// Builds the partitions' state from a checkpoint's file list.

@@ -39,15 +39,29 @@ impl SegmentFrame {
     /// Encodes the head: the frame's own fields and the batch's stamp.
     fn put_head(&self, head: &mut BytesMut) {
         let batch = &self.0;
-        head.put_u32_le(u32::try_from(batch.batch_len()).unwrap_or(u32::MAX));
-        head.put_u32_le(0);
-        head.put_u64_le(batch.index);
-        head.put_u64_le(batch.term);
-        head.put_i64_le(batch.append_time_ms);
-        let crc = checksum(head, &batch.stamp);
-        head[CRC_AT..CRC_END].copy_from_slice(&crc.to_le_bytes());
+        let entry = (batch.index, batch.term);
+        put_fields(head, batch.batch_len(), entry, batch.append_time_ms, &batch.stamp);
         head.put_slice(&batch.stamp);
     }
+}
+
+/// Encodes a frame's own fields into an empty buffer.
+fn put_fields(head: &mut BytesMut, len: usize, entry: (u64, u64), time_ms: i64, stamp: &[u8]) {
+    head.put_u32_le(u32::try_from(len).unwrap_or(u32::MAX));
+    head.put_u32_le(0);
+    head.put_u64_le(entry.0);
+    head.put_u64_le(entry.1);
+    head.put_i64_le(time_ms);
+    let crc = checksum(head, stamp);
+    head[CRC_AT..CRC_END].copy_from_slice(&crc.to_le_bytes());
+}
+
+/// Returns the fields that precede a stored batch which no entry has carried.
+pub(super) fn fields_of(batch: &[u8], append_time_ms: i64) -> Bytes {
+    let mut fields = BytesMut::with_capacity(FRAME_OVERHEAD);
+    let stamp = batch.get(..STAMP_LEN).unwrap_or(batch);
+    put_fields(&mut fields, batch.len(), (0, 0), append_time_ms, stamp);
+    fields.freeze()
 }
 
 /// Returns the buffers to write for these frames, in file order. All heads share one allocation.

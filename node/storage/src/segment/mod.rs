@@ -33,10 +33,12 @@
 //! | `staged` | resuming an interrupted pull |
 //! | `pull_source` | serving a follower's pull |
 //! | `backup` | a directory with a copy of each shard's checkpoint and segments |
+//! | `bundles` | segments that have moved to the bucket |
 
 mod append_time;
 pub mod backup;
 mod body_ref;
+pub mod bundles;
 mod check;
 mod checkpoint;
 mod damage;

@@ -50,20 +50,24 @@ impl Stretch {
 }
 
 /// The batches that a read has found, as slices of the buffers in which they lie.
-struct Gathered {
-    pieces: Pieces,
+pub(super) struct Gathered {
+    pub(super) pieces: Pieces,
     /// The offset that the read has reached.
-    next: i64,
+    pub(super) next: i64,
     /// The end of the last batch taken. The reader goes on there, and not after the fillers that
     /// follow: they may cover the start of a leader epoch that it has not seen.
-    taken_to: i64,
+    pub(super) taken_to: i64,
     limit: i64,
     most: usize,
 }
 
 impl Gathered {
+    pub(super) fn new(offset: i64, limit: i64, most: usize) -> Self {
+        Self { pieces: Pieces::default(), next: offset, taken_to: offset, limit, most }
+    }
+
     /// Adds a batch if it is in range and fits. Returns `false` when the read is complete.
-    fn take(&mut self, location: BatchSpan, pieces: &[Bytes]) -> bool {
+    pub(super) fn take(&mut self, location: BatchSpan, pieces: &[Bytes]) -> bool {
         if location.next_offset <= self.next {
             return true;
         }
@@ -128,8 +132,7 @@ impl ReplicaStore {
         limit: i64,
         most: usize,
     ) -> Result<ReadBatches<Pieces>, StoreError> {
-        let mut gathered =
-            Gathered { pieces: Pieces::default(), next: offset, taken_to: offset, limit, most };
+        let mut gathered = Gathered::new(offset, limit, most);
         let mut more = offset < limit;
         while more {
             more = match self.locate(at, gathered.next)? {

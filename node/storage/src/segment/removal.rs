@@ -147,9 +147,9 @@ fn take_unlisted(
     gone
 }
 
-/// Whether a segment is entirely below the log start and will not grow. An empty log starts a new
+/// Whether a segment is entirely deleted or offloaded, and will not grow. An empty log starts a new
 /// segment, whereas a non-empty log still appends to its last one.
 fn passed(segment: &Segment, row: &PartitionExtent) -> bool {
     let grows = row.segment_bytes > 0 && segment.base >= row.segment_base;
-    segment.next <= row.log_start && !grows
+    segment.next <= row.local_start && !grows
 }

@@ -1,8 +1,9 @@
-//! Reads all batches of a segment in order, with their append times, for compaction.
+//! Reads all batches of a segment in order, with their append times, for compaction and uploads.
 //! Verifies every frame, and that none is missing.
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use waymark_node_state::FRAME_OVERHEAD;
 use waymark_node_state::compaction::RewrittenBatch;
 
@@ -46,27 +47,28 @@ impl SegmentScan {
     /// # Errors
     /// On damage, which is then repaired in the background, or on an I/O error.
     pub async fn next_batch(&mut self) -> Result<Option<RewrittenBatch>, StoreError> {
-        loop {
-            let step = self.frames.step().await;
-            let flaw = match step.map_err(|error| io_error(&self.replica.path(self.key))(error))? {
-                FrameStep::Frame(frame) => {
-                    let batch = [frame.bytes.slice(FRAME_OVERHEAD..)];
-                    if is_filler(&batch) {
-                        continue;
-                    }
-                    let append_time_ms = Head::read(&frame.bytes).map_or(0, |it| it.append_time_ms);
-                    let [batch] = batch;
-                    return Ok(Some(RewrittenBatch { append_time_ms, batch }));
-                }
-                FrameStep::Flaw(flaw) => flaw,
-                FrameStep::End => match self.frames.location() {
-                    (position, Some(found)) if found != self.next => {
-                        Flaw { position, end: None, offset: None, what: astray(found, self.next) }
-                    }
-                    _ => return Ok(None),
-                },
-            };
-            return Err(self.replica.met(self.key, flaw));
+        while let Some(frame) = self.next_frame().await? {
+            let batch = frame.slice(FRAME_OVERHEAD..);
+            if !is_filler(std::slice::from_ref(&batch)) {
+                let append_time_ms = Head::read(&frame).map_or(0, |head| head.append_time_ms);
+                return Ok(Some(RewrittenBatch { append_time_ms, batch }));
+            }
         }
+        Ok(None)
+    }
+
+    pub(super) async fn next_frame(&mut self) -> Result<Option<Bytes>, StoreError> {
+        let step = self.frames.step().await;
+        let flaw = match step.map_err(|error| io_error(&self.replica.path(self.key))(error))? {
+            FrameStep::Frame(frame) => return Ok(Some(frame.bytes)),
+            FrameStep::Flaw(flaw) => flaw,
+            FrameStep::End => match self.frames.location() {
+                (position, Some(found)) if found != self.next => {
+                    Flaw { position, end: None, offset: None, what: astray(found, self.next) }
+                }
+                _ => return Ok(None),
+            },
+        };
+        Err(self.replica.met(self.key, flaw))
     }
 }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use waymark_node_base::mutants;
+use waymark_node_state::Row;
 use waymark_node_storage::backup::{Backup, BackupError, ShardManifest, ShardSource};
 use waymark_node_storage::disk::Disk as _;
 use waymark_node_storage::shard_store::{SegmentKey, ShardStore, Store};
@@ -17,16 +18,16 @@ use waymark_sim_disk::store_model::{Logs, Op, open, segments, simulated};
 use waymark_sim_disk::{Crash, SimDisk};
 
 /// A replica that is backed up. The index of its checkpoint serves as the time of the backup.
-struct Original {
+pub(crate) struct Original {
     _store: Store,
-    shard: ShardStore,
-    logs: Logs,
-    index: u8,
+    pub(crate) shard: ShardStore,
+    pub(crate) logs: Logs,
+    pub(crate) index: u8,
     recoveries: u64,
-    sent: AtomicU64,
+    pub(crate) sent: AtomicU64,
 }
 
-struct OriginalSource<'a>(&'a Original, ShardManifest, u32);
+pub(crate) struct OriginalSource<'a>(&'a Original, ShardManifest, u32);
 
 #[async_trait]
 impl ShardSource for OriginalSource<'_> {
@@ -49,7 +50,7 @@ impl ShardSource for OriginalSource<'_> {
 
 impl Original {
     /// Creates three partitions whose segments differ only in the bytes of their records.
-    async fn new(fill: u8) -> Self {
+    pub(crate) async fn new(fill: u8) -> Self {
         let (_store, shard) = open(&SimDisk::new(1)).await.unwrap();
         let logs = Logs::default();
         let mut new = Self { _store, shard, logs, index: 0, recoveries: 0, sent: 0.into() };
@@ -60,19 +61,30 @@ impl Original {
         new
     }
 
-    async fn advance(&mut self, entries: usize) {
+    pub(crate) async fn advance(&mut self, entries: usize) {
+        self.advance_with(entries, Vec::new()).await;
+    }
+
+    /// Applies random entries, and writes a checkpoint that also changes these rows.
+    pub(crate) async fn advance_with(&mut self, entries: usize, rows: Vec<Row>) {
         let mut rng = StdRng::seed_from_u64(self.index.into());
         for _ in 0..entries {
             self.logs.apply(&self.shard, self.logs.any_op(&mut rng));
         }
         self.index += 1;
-        self.shard.write_checkpoint(self.logs.cut(self.index.into())).await.unwrap();
+        let mut cut = self.logs.cut(self.index.into());
+        cut.rows.extend(rows);
+        self.shard.write_checkpoint(cut).await.unwrap();
     }
 
-    /// Backs up through a connection that breaks after so many reads.
-    async fn back_up(&self, disk: &SimDisk, reads: u32) -> Result<Backup, BackupError> {
+    /// Opens the newest checkpoint through a connection that breaks after so many reads.
+    pub(crate) fn source(&self, reads: u32) -> OriginalSource<'_> {
         let encoded = self.shard.checkpoint().unwrap().encoded;
-        let source = OriginalSource(self, ShardManifest::decode(encoded, self.recoveries)?, reads);
+        OriginalSource(self, ShardManifest::decode(encoded, self.recoveries).unwrap(), reads)
+    }
+
+    pub(crate) async fn back_up(&self, disk: &SimDisk, reads: u32) -> Result<Backup, BackupError> {
+        let source = self.source(reads);
         let previous = Backup::previous(disk, ClusterId([1; 16])).await?;
         previous.update(disk, vec![source], self.index.into(), &drop).await
     }

@@ -12,6 +12,7 @@
 mod backlog;
 mod backup;
 mod brittle_tables;
+mod bucket_backup;
 mod crash;
 mod damage;
 mod many_files;

@@ -3,13 +3,25 @@
 use std::io;
 
 use waymark_proto::ids::{ClusterId, ShardId};
+use waymark_proto::suggested_command::SuggestedCommand;
 
+use crate::bucket::BucketError;
 use crate::shard_store::StoreError;
 
 /// The number of damaged files that a message names.
 const NAMED: usize = 20;
 
-/// An error of a backup directory.
+/// Returns the command that backs up under a name.
+fn backup_command(name: &str) -> SuggestedCommand {
+    SuggestedCommand::new("cluster backup").option("bucket", name).option("config", "FILE")
+}
+
+fn lock_cure(name: &str) -> String {
+    let command = backup_command(name).flag("take-over");
+    format!("run `{command}`, which finishes the backup, or add --delete to remove it")
+}
+
+/// An error of a backup in a directory or in the bucket.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// Reading or writing a file failed.
@@ -68,4 +80,71 @@ pub enum BackupError {
     /// The cluster did not send a shard.
     #[error("cannot read a shard: {0}")]
     Source(io::Error),
+    /// A directory cannot hold the cluster's bundles.
+    #[error(
+        "the cluster has offloaded records, which a directory would lack: back up into the cluster's bucket, with \
+         `waymark cluster backup --bucket NAME --config FILE`"
+    )]
+    Offloaded,
+    /// A request to the bucket has failed.
+    #[error(transparent)]
+    Bucket(#[from] BucketError),
+    /// The text cannot be part of an object's name.
+    #[error(
+        "a backup's name has 1 to 64 ASCII letters, digits, `.`, `_` and `-`, and a letter or digit at both ends"
+    )]
+    IllegalName,
+    /// The bucket is not that of the cluster.
+    #[error(
+        "the bucket has no claim of cluster {0}, so it is not the one that the nodes use: give --config the file of \
+         one of them. `waymark cluster bucket` shows their bucket, and whether they have claimed it"
+    )]
+    Unclaimed(ClusterId),
+    /// The store accepts a conditional put of an object that exists.
+    #[error(
+        "the store ignores conditional puts, so no lock could keep two backups apart: use a store or a version that \
+         supports If-None-Match"
+    )]
+    IgnoresConditions,
+    /// A backup runs, or has died.
+    #[error("the backup {name} is locked: wait for its end. If its command has died, {}", lock_cure(.name))]
+    Locked {
+        /// The backup.
+        name: String,
+        /// When the lock was taken, Unix ms, unless the lock is unreadable.
+        since_ms: Option<i64>,
+    },
+    /// Somebody has replaced or removed this run's lock.
+    #[error(
+        "this run has lost the lock of the backup {0}, because another has taken it over: let that one finish, or \
+         back up again"
+    )]
+    TakenOver(String),
+    /// This run has not removed its lock.
+    #[error("the backup {name} may stay locked ({why}), and then no sweep deletes anything: {}", lock_cure(.name))]
+    LockStays {
+        /// The backup.
+        name: String,
+        /// The cause.
+        why: String,
+    },
+    /// Nobody can tell which objects a backup in the bucket needs.
+    #[error(
+        "the index of the backup {name} cannot be used: {why}. Otherwise remove the backup, with `{}`",
+        backup_command(.name).flag("delete")
+    )]
+    UnusableIndex {
+        /// The backup.
+        name: String,
+        /// The cause, and a cure that keeps the backup.
+        why: String,
+    },
+    /// Objects of bundles are damaged or missing; a sentence for each bundle.
+    #[error(
+        "{} bundles of offloaded records cannot be read. Check that bucket.url is that of the cluster's nodes, and \
+         otherwise bring the objects back from the store's older versions or from a copy:\n  {}",
+        .0.len(),
+        .0[..NAMED.min(.0.len())].join("\n  ")
+    )]
+    DamagedBundles(Vec<String>),
 }

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 
 use bytes::{Buf as _, Bytes};
 use prost::Message as _;
-use waymark_proto::ids::{ClusterId, ShardId};
+use waymark_node_state::tiering::Bundle;
+use waymark_proto::ids::{ClusterId, ShardId, TopicPartition};
 use waymark_proto::stored::{StoredBackup, StoredBackupShard};
 
 use super::verified::VerifiedPrefix;
@@ -42,6 +43,11 @@ pub struct Backup {
 }
 
 impl Backup {
+    /// Returns what a cluster's first backup builds on.
+    pub(super) fn empty(cluster: ClusterId) -> Self {
+        Self { cluster, time_ms: 0, shards: BTreeMap::new() }
+    }
+
     /// Reads a directory's index. Returns `None` if the directory is empty.
     ///
     /// # Errors
@@ -77,6 +83,14 @@ impl Backup {
         self.manifests().map(ShardManifest::bytes).sum()
     }
 
+    /// Returns the bundles of all shards, by partition and offset within each shard.
+    ///
+    /// # Errors
+    /// If a newer version wrote them.
+    pub fn bundles(&self) -> Result<Vec<(TopicPartition, Bundle)>, BackupError> {
+        Ok(self.manifests().map(ShardManifest::bundles).collect::<Result<Vec<_>, _>>()?.concat())
+    }
+
     /// Replaces the index, atomically and durably.
     pub(super) async fn save(&self, disk: &dyn Disk) -> Result<(), BackupError> {
         let write = async {
@@ -106,7 +120,7 @@ impl Backup {
         manifest::to_file(&[&FORMAT.to_le_bytes()[..], &stored.encode_to_vec()].concat().into())
     }
 
-    fn decode(file: &Bytes) -> Result<Self, BackupError> {
+    pub(super) fn decode(file: &Bytes) -> Result<Self, BackupError> {
         let damaged = BackupError::DamagedIndex;
         let mut body = manifest::from_file(file).map_err(|_| damaged("its checksum differs"))?;
         let format = body.try_get_u32_le().map_err(|_| damaged("it names no format"))?;

@@ -7,9 +7,11 @@
 //! ```
 //!
 //! Equal names mean equal bytes, and segments only grow. So a later backup appends to the files of
-//! the earlier one, which stays whole until the index is replaced.
+//! the earlier one, which stays whole until the index is replaced. `in_bucket` keeps the same
+//! files as objects.
 
 mod error;
+mod in_bucket;
 mod index;
 mod restore;
 mod shard;
@@ -17,6 +19,10 @@ mod update;
 mod verified;
 
 pub use error::BackupError;
+pub use in_bucket::{
+    BackupListing, BackupLock, BucketBackup, BucketDisk, BundleCheck, HeldBundles, OpenBackup,
+    copy_bundles, held_bundles, list_in_bucket,
+};
 pub use index::Backup;
 pub use shard::ShardManifest;
 pub use update::ShardSource;

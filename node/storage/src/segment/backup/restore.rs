@@ -36,6 +36,10 @@ impl Backup {
                     Ok(None) => continue,
                     Ok(Some(defect)) => defect,
                     Err(error) if error.kind() == ErrorKind::NotFound => "is missing".to_owned(),
+                    // An outage of the bucket says nothing about a file, and would fail them all.
+                    Err(error) if error.kind() == ErrorKind::HostUnreachable => {
+                        return Err(io_error(&path)(error).into());
+                    }
                     Err(error) => format!("cannot be read: {error}"),
                 };
                 damaged.push(format!("{path} {defect}"));

@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 use waymark_node_state::ShardState;
-use waymark_proto::ids::{ShardId, TopicId};
+use waymark_node_state::rows::bundle_of;
+use waymark_node_state::tiering::Bundle;
+use waymark_proto::ids::{ShardId, TopicId, TopicPartition};
 
 use super::BackupError;
 use crate::raft_record::LogId;
@@ -75,6 +77,25 @@ impl ShardManifest {
     pub fn state(&self) -> Result<ShardState, BackupError> {
         let rows = manifest::decode(self.checkpoint.encoded.clone()).map_err(newer)?.rows;
         ShardState::from_rows(self.shard(), &rows).map_err(newer)
+    }
+
+    /// Returns the bundles that the checkpoint names, by partition and offset.
+    ///
+    /// # Errors
+    /// If a newer version wrote them.
+    pub fn bundles(&self) -> Result<Vec<(TopicPartition, Bundle)>, BackupError> {
+        let (_, rows, _) =
+            manifest::decode_in_place(self.checkpoint.encoded.clone()).map_err(newer)?;
+        let bundles = rows.iter().filter_map(|row| bundle_of(&row.key, &row.value).transpose());
+        bundles.collect::<Result<_, _>>().map_err(newer)
+    }
+
+    /// Checks that the segments have all records, as a backup in a directory needs.
+    ///
+    /// # Errors
+    /// If some are in the bucket.
+    pub fn check_all_local(&self) -> Result<(), BackupError> {
+        if self.bundles()?.is_empty() { Ok(()) } else { Err(BackupError::Offloaded) }
     }
 
     pub(super) fn segments(&self) -> impl Iterator<Item = (SegmentKey, FileExtent)> + use<> {

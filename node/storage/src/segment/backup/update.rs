@@ -41,7 +41,7 @@ impl Backup {
     /// As [`Self::load`], and if the directory belongs to another cluster.
     pub async fn previous(disk: &dyn Disk, live: ClusterId) -> Result<Self, BackupError> {
         match Self::load(disk).await? {
-            None => Ok(Self { cluster: live, time_ms: 0, shards: BTreeMap::new() }),
+            None => Ok(Self::empty(live)),
             Some(backup) if backup.cluster == live => Ok(backup),
             Some(backup) => Err(BackupError::OtherCluster { saved: backup.cluster, live }),
         }
@@ -70,8 +70,8 @@ impl Backup {
     /// Replaces this backup with one of the sources, which began at `time_ms`.
     ///
     /// # Errors
-    /// If a source or the disk fails. The directory still holds a whole backup then, and the next
-    /// update uses the bytes that this one has copied.
+    /// If a source has bundles, or it or the disk fails. The directory still holds a whole backup
+    /// then, and the next update uses the bytes that this one has copied.
     pub async fn update(
         self,
         disk: &dyn Disk,
@@ -83,10 +83,9 @@ impl Backup {
             // Without an index, nothing would say whose segments an interrupted backup has left.
             self.save(disk).await?;
         }
-        let copies = stream::iter(sources).map(|source| self.copy(disk, source, progress));
-        let copies = copies.buffer_unordered(SHARDS_AT_ONCE);
-        let shards = copies.map_ok(|saved| (saved.manifest.shard(), saved)).try_collect().await?;
-        let updated = Self { cluster: self.cluster, time_ms, shards };
+        let updated = self.copy_all(disk, sources, time_ms, progress).await?;
+        // A source may have switched to a newer checkpoint since the caller saw it.
+        updated.manifests().try_for_each(ShardManifest::check_all_local)?;
         let (listed, before) = (updated.paths(), self.paths());
         let folders: BTreeSet<&str> = listed.difference(&before).map(|it| parent(it)).collect();
         for folder in folders {
@@ -98,6 +97,20 @@ impl Backup {
         updated.save(disk).await?;
         remove_unlisted(disk, &listed).await?;
         Ok(updated)
+    }
+
+    /// Appends the missing bytes, and returns the backup whose index may replace this one's.
+    pub(super) async fn copy_all(
+        &self,
+        disk: &dyn Disk,
+        sources: Vec<impl ShardSource>,
+        time_ms: i64,
+        progress: OnProgress<'_>,
+    ) -> Result<Self, BackupError> {
+        let copies = stream::iter(sources).map(|source| self.copy(disk, source, progress));
+        let copies = copies.buffer_unordered(SHARDS_AT_ONCE);
+        let shards = copies.map_ok(|saved| (saved.manifest.shard(), saved)).try_collect().await?;
+        Ok(Self { cluster: self.cluster, time_ms, shards })
     }
 
     /// Returns the saved shard whose files a checkpoint shares.
@@ -156,7 +169,7 @@ impl Backup {
     }
 
     /// Returns the paths of all segments and of their folders.
-    fn paths(&self) -> BTreeSet<String> {
+    pub(super) fn paths(&self) -> BTreeSet<String> {
         let mut paths = BTreeSet::new();
         for saved in self.shards.values() {
             for key in saved.segments.keys() {
@@ -182,7 +195,11 @@ async fn append(
     let file = disk.open(&path, OpenMode::Write).await.map_err(&failed)?;
     if !mutants::planted!("backup-copies-again") {
         // An interrupted backup may have left frames here, of which a power cut may have torn any.
-        prefix.extend(&file, key, to, &drop).await.map_err(&failed)?;
+        match prefix.extend(&file, key, to, &drop).await {
+            // A bucket reports a damaged object in this way.
+            Err(error) if error.kind() == ErrorKind::InvalidData => {}
+            verified => drop(verified.map_err(&failed)?),
+        }
     }
     let mut from = prefix.bytes;
     while from < to {

@@ -1,0 +1,207 @@
+//! Changes a backup under its lock. The previous backup stays whole wherever a run ends, and
+//! whenever its last requests take effect.
+//!
+//! A conditional put creates each index under the next number. A take-over first saves the index
+//! again, so the number that the former run would use is gone.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use futures::TryStreamExt as _;
+
+use super::disk::delete_all;
+use super::folder::{BackupFolder, encode_lock};
+use super::{BucketBackup, BundleCheck, OpenBackup, with_retries};
+use crate::backup::{Backup, BackupError, OnProgress, ShardSource};
+use crate::bucket::{BucketError, BucketErrorKind};
+
+/// A take-over gives up after so many indexes that former runs have written just before it.
+const MOST_LATE_INDEXES: usize = 4;
+
+/// One run's right to change a backup. Call [`Self::release`] however the run ends, also after
+/// cancelling a call.
+#[derive(Debug)]
+pub struct BackupLock {
+    backup: BucketBackup,
+    content: Bytes,
+    /// Whether a put of the lock was sent.
+    may_exist: bool,
+    /// Whether an index may yet appear. Without the lock, a sweep could take its bundles first.
+    is_index_in_doubt: bool,
+}
+
+impl BucketBackup {
+    /// Prepares the lock of a run with a random number. Makes no request.
+    #[must_use]
+    pub fn lock(&self, run: u64, now_ms: i64) -> BackupLock {
+        let (backup, content) = (self.clone(), encode_lock(now_ms, run));
+        BackupLock { backup, content, may_exist: false, is_index_in_doubt: false }
+    }
+}
+
+impl BackupLock {
+    fn folder(&self) -> &BackupFolder {
+        &self.backup.folder
+    }
+
+    /// Takes the lock, and returns the previous backup. Ask for checkpoints only afterwards: a
+    /// sweep may have deleted the bundles of an earlier one.
+    ///
+    /// # Errors
+    /// If the bucket is not the cluster's, fails or ignores conditions, the index cannot be used,
+    /// or another run has the lock and this one does not take over.
+    pub async fn begin(&mut self, takes_over: bool) -> Result<OpenBackup, BackupError> {
+        self.backup.check_claim().await?;
+        self.take(takes_over).await?;
+        for _ in 0..MOST_LATE_INDEXES {
+            let mut previous = self.backup.open().await?;
+            // The run removes only listed objects, so it now removes none of a later run.
+            self.check_own().await?;
+            if !self.is_index_in_doubt {
+                return Ok(previous);
+            }
+            previous.number += 1;
+            if self.save(previous.number, &previous.backup).await? {
+                return Ok(previous);
+            }
+        }
+        Err(self.taken_over())
+    }
+
+    /// Replaces the previous backup with one of the sources, which began at `time_ms`.
+    ///
+    /// # Errors
+    /// If a source or the bucket fails, an object of a bundle is missing, or another run has taken
+    /// over. The next run uses the objects that this one has written.
+    pub async fn update(
+        &mut self,
+        OpenBackup { backup: previous, disk, number }: OpenBackup,
+        sources: Vec<impl ShardSource>,
+        time_ms: i64,
+        progress: OnProgress<'_>,
+    ) -> Result<Backup, BackupError> {
+        // Runs that keep failing must not pile up segments that the cluster has dropped since.
+        let mut wanted: BTreeSet<String> = previous.paths();
+        for source in &sources {
+            let manifest = source.manifest();
+            wanted.extend(manifest.segments().map(|(key, _)| manifest.path(key)));
+        }
+        disk.keep_only(&wanted).await?;
+        let updated = previous.copy_all(&disk, sources, time_ms, progress).await?;
+        updated.check_bundles(&self.backup.store, BundleCheck::Sizes, &drop).await?;
+        self.check_own().await?;
+        if !self.save(number + 1, &updated).await? {
+            return Err(self.taken_over());
+        }
+        self.check_own().await?;
+        disk.keep_only(&updated.paths()).await?;
+        disk.remove_superseded().await?;
+        Ok(updated)
+    }
+
+    /// Takes the lock and removes the backup, whatever its index holds.
+    ///
+    /// # Errors
+    /// If the bucket fails, or another run has the lock and this one does not take over.
+    pub async fn delete(&mut self, takes_over: bool) -> Result<(), BackupError> {
+        self.take(takes_over).await?;
+        let (folder, mut names) = (self.folder(), Vec::new());
+        let mut listing = folder.bucket.list(&folder.path());
+        while let Some(object) = listing.try_next().await? {
+            names.extend(Some(object.name).filter(|name| *name != folder.lock_name()));
+        }
+        self.check_own().await?;
+        // The oldest index goes first and the segments last, so what seems a backup is whole.
+        for number in folder.indexes().await?.into_keys() {
+            folder.bucket.delete(&[folder.index_name(number)]).await?;
+        }
+        delete_all(folder.bucket.as_ref(), &names).await?;
+        self.is_index_in_doubt = false;
+        Ok(())
+    }
+
+    /// Removes the lock, if it is this run's.
+    ///
+    /// # Errors
+    /// If it may stay.
+    pub async fn release(self) -> Result<(), BackupError> {
+        let folder = self.folder();
+        let stays = |why: String| BackupError::LockStays { name: folder.name.clone(), why };
+        if !self.may_exist || !self.is_own().await.map_err(|error| stays(error.to_string()))? {
+            return Ok(());
+        }
+        if self.is_index_in_doubt {
+            return Err(stays("a new index may still arrive".to_owned()));
+        }
+        // Never repeated: a deletion that arrives late would hit the next run's lock.
+        folder.bucket.delete(&[folder.lock_name()]).await.map_err(|error| stays(error.to_string()))
+    }
+
+    async fn take(&mut self, takes_over: bool) -> Result<(), BackupError> {
+        let folder = self.folder().clone();
+        let name = folder.lock_name();
+        let other = folder.read_lock().await?;
+        if let Some(other) = other.as_ref().filter(|_| !takes_over) {
+            return Err(folder.locked(other));
+        }
+        (self.may_exist, self.is_index_in_doubt) = (true, other.is_some());
+        if other.is_some() {
+            folder.bucket.put(&name, self.content.clone()).await?;
+        } else if !is_created(folder.bucket.put_if_absent(&name, self.content.clone()).await)? {
+            // The store's client may have repeated the put.
+            let winner = folder.read_lock().await?.unwrap_or_default();
+            if winner != self.content {
+                return Err(folder.locked(&winner));
+            }
+        }
+        if is_created(folder.bucket.put_if_absent(&name, self.content.clone()).await)? {
+            return Err(BackupError::IgnoresConditions);
+        }
+        Ok(())
+    }
+
+    async fn is_own(&self) -> Result<bool, BucketError> {
+        let lock = with_retries(|| self.folder().read_lock()).await?;
+        Ok(lock.is_some_and(|lock| lock == self.content))
+    }
+
+    async fn check_own(&self) -> Result<(), BackupError> {
+        if self.is_own().await? { Ok(()) } else { Err(self.taken_over()) }
+    }
+
+    fn taken_over(&self) -> BackupError {
+        BackupError::TakenOver(self.folder().name.clone())
+    }
+
+    /// Creates an index, reads it back, and removes the older ones. Returns `false` if another run
+    /// has used the number.
+    async fn save(&mut self, number: u64, backup: &Backup) -> Result<bool, BackupError> {
+        self.is_index_in_doubt = true;
+        let folder = self.folder().clone();
+        let (bucket, name, index) = (&folder.bucket, folder.index_name(number), backup.encode());
+        let is_new = is_created(with_retries(|| bucket.put_if_absent(&name, index.clone())).await)?;
+        if with_retries(|| folder.read(&name)).await?.is_none_or(|stored| stored != index) {
+            if !is_new {
+                return Ok(false);
+            }
+            bucket.delete(std::slice::from_ref(&name)).await?;
+            let why =
+                format!("{name} reads back differently from what was written: check the store");
+            return Err(BucketError::new(BucketErrorKind::Damaged, why).into());
+        }
+        self.is_index_in_doubt = false;
+        let indexes = with_retries(|| folder.indexes()).await?;
+        let older: Vec<_> =
+            indexes.range(..number).map(|(old, _)| folder.index_name(*old)).collect();
+        delete_all(bucket.as_ref(), &older).await?;
+        Ok(true)
+    }
+}
+
+/// Returns whether a conditional put has created its object.
+fn is_created(outcome: Result<(), BucketError>) -> Result<bool, BucketError> {
+    match outcome {
+        Err(error) if error.kind == BucketErrorKind::Exists => Ok(false),
+        outcome => outcome.map(|()| true),
+    }
+}
